@@ -12,15 +12,15 @@ import { mutate, partsOf } from "../scripts/mutations/mutation.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-describe("mutation", () => {
-  it("names are unique, and there are at least 20", () => {
+describe("the catalogue of source mutations", () => {
+  it("has at least 20 mutations, each with a unique name", () => {
     const names = new Set(catalogue.map(({ name }) => name));
     assert.equal(names.size, catalogue.length);
     assert.ok(names.size >= 20, `there are ${names.size}`);
   });
 
   for (const mutation of catalogue) {
-    it(`${mutation.name} matches the source exactly once`, () => {
+    it(`has a search text for ${mutation.name} that matches the source exactly once`, () => {
       for (const part of partsOf(mutation)) {
         const text = readFileSync(`${root}/${part.file}`, "utf8");
         assert.notEqual(mutate(part, text), text);
@@ -28,7 +28,7 @@ describe("mutation", () => {
     });
   }
 
-  it("is detected by the simulator in a copy of the source", async () => {
+  it("has a sample mutation that the simulator detects when it is applied to a copy of the source", async () => {
     const mutation = catalogue.find(({ name }) => name === "session_ignored")!;
     const none = { first: 1, count: 0 };
     const results = await runMutant(root, mutation, {
@@ -51,7 +51,7 @@ describe("mutation", () => {
     assert.ok(isCaught, `not detected in ${results.length} seeds`);
   });
 
-  it("throws unless its search text occurs exactly once", () => {
+  it("cannot apply a mutation unless its search text occurs exactly once", () => {
     const mutation = { ...catalogue[0]!, find: "a" };
     assert.throws(() => mutate(mutation, "aa"), /occurs 2 times/);
     assert.throws(() => mutate(mutation, "b"), /occurs 0 times/);

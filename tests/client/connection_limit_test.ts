@@ -5,8 +5,8 @@ import { RaftClient } from "../../src/client/raft_client.ts";
 import { UnreachableError } from "../../src/base/errors.ts";
 import { ScriptedCluster } from "./scripted_node.ts";
 
-describe("a client that is refused until its deadline", () => {
-  it("reports the node's reason", async () => {
+describe("a client that a node refuses because of a connection limit", () => {
+  it("fails at its deadline with an error that includes the node's reason for the refusal", async () => {
     const cluster = await ScriptedCluster.start(1);
     const reason = "127.0.0.1 has reached the limit of 6";
     cluster.node(1).helloReply = { refusal: "tooManyConnections", reason };

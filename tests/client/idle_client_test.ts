@@ -18,7 +18,7 @@ function issuedMs(exchanges: readonly Exchange[]): number[] {
 }
 
 describe("an idle client", () => {
-  it("keeps advancing log time even if a follower reports an older time", async () => {
+  it("keeps advancing the log time that it puts in command ids, even if a follower reports an older log time", async () => {
     const { cluster, client } = await ScriptedCluster.withClient({ endpoints: [addressOf(1)] });
     cluster.node(1).status = { members: [] };
     await cluster.settle(client.propose(COMMAND));

@@ -31,7 +31,7 @@ async function assertWarnedOnce(cases: readonly [() => Promise<unknown>, RegExp]
 }
 
 describe("knownOptions", () => {
-  it("warns about the consequence of ignoring an unknown option", async () => {
+  it("warns about an unknown option and explains the consequence of ignoring it", async () => {
     const step = { put: "a", value: "b" };
     await assertWarnedOnce([
       [() => store.getItem("a", js({ ttl: 5 })), /"ttl" of a key read/],

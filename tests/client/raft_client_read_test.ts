@@ -33,7 +33,7 @@ describe("RaftClient.query", () => {
     assert.deepEqual(cluster.nodes.map((node) => node.received("query").length), [2, 2, 2]);
   });
 
-  it("sends only to the given endpoint", async () => {
+  it("sends the query only to the given endpoint, even if that node is down", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     const endpoint = addressOf(3);
     const options = { consistency: "stale", maxAgeMs: 50, endpoint } as const;
@@ -63,7 +63,7 @@ describe("RaftClient.query", () => {
     assert.ok(cluster.nowMs - startMs < 100);
   });
 
-  it("fails at the deadline with its observations", async () => {
+  it("fails at the deadline with an error that lists what the client observed at each node", async () => {
     const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 1_500 });
     cluster.on("query", (exchange) => exchange.refuse("noQuorum"));
     const startMs = cluster.nowMs;
@@ -150,7 +150,7 @@ describe("RaftClient.status, statusOfAll and leader", () => {
     assert.equal(client.observations[0]?.reached, true);
   });
 
-  it("uses the dialed address if the leader has not advertised one", async () => {
+  it("returns the dialed address as the leader's address if the leader has not advertised one", async () => {
     const { cluster, client } = await ScriptedCluster.withClient({ endpoints: [addressOf(1)] }, 1);
     cluster.node(1).status = { members: [memberOf(1, "")] };
     assert.equal((await cluster.settle(client.leader())).address, addressOf(1));

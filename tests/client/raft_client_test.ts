@@ -37,7 +37,7 @@ describe("RaftClient.propose", () => {
     assert.equal(client.clusterId, cluster.nodes[0]?.hellos.length === 0 ? "" : client.clusterId);
   });
 
-  it("sends nothing but the command once the leader is known", async () => {
+  it("sends commands without any further status requests once the leader is known", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     await cluster.run(100);
@@ -157,7 +157,7 @@ describe("RaftClient.propose", () => {
     assert.ok(cluster.nowMs - askedMs < 50, `a read took ${cluster.nowMs - askedMs} ms`);
   });
 
-  it("stays with a hung leader if there is no other, and rarely probes others", async () => {
+  it("keeps waiting for a hung leader if no other leader is elected, and probes the other nodes only rarely", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     await cluster.run(1_000);
@@ -214,7 +214,7 @@ describe("RaftClient.propose", () => {
   });
 });
 
-describe("RaftClient.propose: not applied", () => {
+describe("RaftClient.propose if the command is not applied", () => {
   it("reports that no endpoint responded", async () => {
     const cluster = new ScriptedCluster();
     using client = cluster.createClient({ endpoints: ["client:1", "client:2"], timeoutMs: 1_000 });
@@ -312,7 +312,7 @@ describe("RaftClient.propose: not applied", () => {
   });
 });
 
-describe("RaftClient.propose: unknown (trap 53)", () => {
+describe("RaftClient.propose if the outcome may be unknown (trap 53)", () => {
   it("fails exactly at the deadline and reports the command id for a retry", async () => {
     const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 2_500 });
     cluster.node(1).script = ({ request }) => request.type === "propose";
@@ -325,7 +325,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.deepEqual(idsOf(cluster.received("propose")), [String(report?.commandId)]);
   });
 
-  it("stays unknown if a retry is refused as not applied", async () => {
+  it("reports an unknown outcome if the first response is lost, even if a retry is refused as not applied", async () => {
     const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 2_000 });
     cluster.node(1).on("propose", (exchange, earlierCount) => {
       if (earlierCount === 0) exchange.stream.destroy();
@@ -337,7 +337,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(new Set(idsOf(cluster.received("propose"))).size, 1);
   });
 
-  it("stays unknown if a retry is rejected permanently", async () => {
+  it("still reports an unknown outcome if a retry is rejected permanently", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).on("propose", (exchange, earlierCount) => {
       if (earlierCount === 0) exchange.refuse("leadershipLost", { applied: "unknown" });
@@ -347,7 +347,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(cluster.node(1).received("propose").length, 2);
   });
 
-  it("stays unknown if the id expired before the retry", async () => {
+  it("still reports an unknown outcome if the command id expired before the retry", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).on("propose", (exchange, earlierCount) => {
       if (earlierCount === 0) exchange.stream.destroy();
@@ -357,7 +357,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(cluster.node(1).received("propose").length, 2);
   });
 
-  it("generates a new id if its own id is expired on the first attempt", async () => {
+  it("retries with a new command id if the id that the client generated is rejected as expired on the first attempt", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     const logTimeMs = 99_000_000;
@@ -406,7 +406,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     second.close();
   });
 
-  it("is unknown if the client is closed while the command is in flight", async () => {
+  it("reports an unknown outcome if the client is closed while the command is in flight", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).script = ({ request }) => request.type === "propose";
     const outcome = client.propose(COMMAND);

@@ -18,7 +18,7 @@ describe("a retry with a command id", () => {
     ["invalidRequest", {}, "invalid_request"],
   ] as const;
   for (const [refusal, fields, code] of refusals) {
-    it(`has an unknown outcome after ${code}, unlike a first attempt`, async () => {
+    it(`reports an unknown outcome if it is refused with ${code}, whereas a first attempt reports not applied`, async () => {
       const { cluster, client } = await ScriptedCluster.withClient();
       cluster.node(1).on("propose", (exchange) => {
         exchange.refuse(refusal, { applied: "no", logTimeMs: cluster.logTimeMs, ...fields });
@@ -91,7 +91,7 @@ describe("a retry with a command id", () => {
     assert.deepEqual([error.code, error.applied], ["refused", "no"]);
   });
 
-  it("does not include the first attempt of a session's command", async () => {
+  it("is distinguished from the first attempt of a session command, which is reported as not applied if it is never sent", async () => {
     const world = new RecipeWorld(3);
     const { runtime } = world.client("user");
     using client = new RaftClient(runtime, { endpoints: world.cluster.addresses });

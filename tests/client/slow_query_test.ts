@@ -73,7 +73,7 @@ describe("a query that blocks its node", () => {
     await cluster.settle(slow);
   });
 
-  it("does not block later queries if the blocked node keeps its role", async () => {
+  it("does not block later queries, which go to another node, even if the blocked node remains the leader", async () => {
     const { cluster, client } = await start();
     const slow = client.query(SLOW).catch(() => null);
     await cluster.run(100);
@@ -117,7 +117,7 @@ describe("a query that a paused node has not started", () => {
     client.close();
   });
 
-  it("goes to another node although an earlier query had a notice", async () => {
+  it("goes to another node, even if the paused node had reported the start of an earlier blocking query", async () => {
     const { cluster, client, unblock } = await start();
     const slow = client.query(SLOW);
     await cluster.run(50);

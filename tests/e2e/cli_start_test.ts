@@ -132,7 +132,7 @@ describe("raft start", () => {
     assert.equal(existsSync(bench.path("raft-data")), false);
   });
 
-  it("refuses an address in use and a directory without identity", async () => {
+  it("refuses to start if the address is in use, or if the data directory is uninitialized and --bootstrap is missing", async () => {
     await readyNode("--bootstrap");
     const taken = bench.start("taken", ["--id", "1", "--bootstrap", "--listen", address]);
     assert.equal((await taken.ended).code, 1, bench.log("taken"));

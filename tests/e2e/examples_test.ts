@@ -238,13 +238,17 @@ describe("the examples", () => {
   });
 
   for (const [name, command] of sliceOf(Object.entries(runners), { oneIn: 3 })) {
-    it(`simulated_machine.ts finds its bug on ${name}, and none after the fix`, {
-      timeout: TEST_TIMEOUT_MS,
-    }, async () => {
-      const printed = await new Program([...command, "simulated_machine.ts"]).ends();
-      assert.match(printed, /Seed \d+: .*diverged at entry.*restored a snapshot earlier/);
-      assert.match(printed, /To reproduce this, pass .* seed: \d+, seeds: 1/);
-      assert.match(printed, /Fixed: all nodes agree after \d+ operations/);
-    });
+    it(
+      `simulated_machine.ts finds the bug in its example state machine on ${name}, and finds no bug in the fixed version`,
+      {
+        timeout: TEST_TIMEOUT_MS,
+      },
+      async () => {
+        const printed = await new Program([...command, "simulated_machine.ts"]).ends();
+        assert.match(printed, /Seed \d+: .*diverged at entry.*restored a snapshot earlier/);
+        assert.match(printed, /To reproduce this, pass .* seed: \d+, seeds: 1/);
+        assert.match(printed, /Fixed: all nodes agree after \d+ operations/);
+      },
+    );
   }
 });

@@ -27,7 +27,7 @@ function startEtcdctl(...args: readonly string[]): OwnProcess {
 
 const options = { name: "locks shared by raft and etcdctl", nodeCount: 1, isPlain: true, skip };
 describeCluster({ ...options, flags: ["--etcd", etcd] }, (clusterIt) => {
-  clusterIt("lets only one program hold a lock at a time", async (cluster) => {
+  clusterIt("`raft` and etcdctl never hold the same lock at the same time", async (cluster) => {
     const file = join(cluster.folder, "work");
     const work = ["sh", "-c", 'echo begin >> "$0"; sleep 0.01; echo end >> "$0"', file];
     const endpoints = ["--endpoints", cluster.endpoints[0]!];
@@ -43,7 +43,7 @@ describeCluster({ ...options, flags: ["--etcd", etcd] }, (clusterIt) => {
     assert.deepEqual(readFileSync(file, "utf8").trim().split("\n"), turns);
   });
 
-  clusterIt("elects one leader, which the other program sees", async (cluster) => {
+  clusterIt("`raft elect` waits for the leader that etcdctl elected", async (cluster) => {
     const { store } = await cluster.client();
     const leader = startEtcdctl("elect", "post", "10.0.0.1:80");
     await eventually({

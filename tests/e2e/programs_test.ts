@@ -30,7 +30,7 @@ async function worker(cluster: TestCluster, name: string, work: string): Promise
 }
 
 describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
-  clusterIt("run once for each change that a watch reports", async (cluster) => {
+  clusterIt("`raft watch` runs the child program once for each change", async (cluster) => {
     const { store } = await cluster.client();
     const { revision } = await store.put("color", "red");
     await store.put("color", "blue");
@@ -44,7 +44,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     assert.match(ran.stdout, /^put red \{.*"value":"red".*\}\nput blue \{.*\}\n$/);
   });
 
-  clusterIt("inherit the streams of raft lock and set its exit code", async (cluster) => {
+  clusterIt("`raft lock` shares stdio and the exit code with its child", async (cluster) => {
     const script = 'cat; echo "$RAFT_LOCK_NAME"; exit 7';
     const ran = await runRaft(lockLine(cluster, "streams", "--", "sh", "-c", script), {
       input: "hello\n",
@@ -53,12 +53,15 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     assert.equal(ran.stdout, "hello\nstreams\n");
   });
 
-  clusterIt("inherit no engine settings, even if the lock is named start", async (cluster) => {
-    const ran = await runRaft(lockLine(cluster, "start", "--", "env"));
-    assertExit(ran, 0);
-    assert.match(ran.stdout, /^RAFT_LOCK_NAME=start$/m);
-    assert.doesNotMatch(ran.stdout, /^(BUN_JSC|MIMALLOC)_/m);
-  });
+  clusterIt(
+    "the child program inherits no Bun engine settings in its environment, even if the lock is named `start`",
+    async (cluster) => {
+      const ran = await runRaft(lockLine(cluster, "start", "--", "env"));
+      assertExit(ran, 0);
+      assert.match(ran.stdout, /^RAFT_LOCK_NAME=start$/m);
+      assert.doesNotMatch(ran.stdout, /^(BUN_JSC|MIMALLOC)_/m);
+    },
+  );
 
   clusterIt(
     "are killed with their children if the lock is broken, even if they trap signals",
@@ -78,7 +81,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     },
   );
 
-  clusterIt("hold a lock through a pipe and release it by closing the pipe", async (cluster) => {
+  clusterIt("`raft lock` without a child holds the lock until stdin closes", async (cluster) => {
     const holder = startRaft(lockLine(cluster, "pipe"));
     await eventually({ what: "the lock", look: () => holder.output.stdout[0] ?? null });
     // Closing the pipe releases the lock.
@@ -87,7 +90,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     assert.deepEqual(await lockPlaces((await cluster.client()).store, "pipe"), []);
   });
 
-  clusterIt("keep their lock until their background processes exit", async (cluster) => {
+  clusterIt("`raft lock` also waits for its child's background processes", async (cluster) => {
     const end = join(cluster.folder, "end");
     assert.equal(spawnSync("mkfifo", [end]).status, 0);
     const args = ["left", "--", "sh", "-c", 'cat "$0" & exit 3', end];

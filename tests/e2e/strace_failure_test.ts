@@ -106,7 +106,7 @@ describeCluster({ name: "strace: a disk that fails or hangs", skip: straceSkip }
 describeCluster(
   { name: "strace: a hanging disk", nodeCount: 1, skip: straceSkip },
   (clusterIt) => {
-    clusterIt("does not delay the forced stop after a second signal", async (cluster) => {
+    clusterIt("a second SIGTERM stops the node even if a disk sync hangs", async (cluster) => {
       const node = await cluster.leader();
       const inject = "fdatasync:delay_enter=60000000";
       const trace = await Strace.attach(node, { calls: CALLS, inject });
@@ -126,7 +126,10 @@ describeCluster(
       node.signal("SIGTERM");
       // The hung thread keeps the dead process in the process table until strace releases it. If
       // the second signal had no effect, the node would exit later with a different code.
-      await eventually({ what: "the node to end", look: () => hasEnded(node.process.pid) || null });
+      await eventually({
+        what: "the node to end",
+        look: () => hasEnded(node.process.pid) || null,
+      });
       await trace.abandon();
       const ending = await node.process.ended;
       await put.kill();

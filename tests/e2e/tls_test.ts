@@ -166,7 +166,9 @@ describe("a cluster with TLS", () => {
     };
   }
 
-  it("is discovered by an empty node whose certificate has its id", { timeout }, async () => {
+  it("can be discovered by an uninitialized node whose certificate contains its node id", {
+    timeout,
+  }, async () => {
     const options = {
       ...await cluster.certificate(1),
       runtime: await detectRuntime(),
@@ -298,7 +300,10 @@ describe("a plaintext cluster", () => {
 describe("certificates", () => {
   const skip = needsTool("openssl");
 
-  it("from three external CAs and our own work in one cluster", { skip, timeout }, async () => {
+  it("from three external CAs and from `raft tls ca` work together in one cluster", {
+    skip,
+    timeout,
+  }, async () => {
     const cluster = await SecuredCluster.create();
     const { folder, addresses } = cluster;
     try {

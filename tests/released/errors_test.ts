@@ -65,7 +65,7 @@ const requestErrors: readonly [RaftError, string, string, "no" | "yes" | "unknow
   [new QuotaError("A", { cause }), "QuotaError", "quota", "no"],
 ];
 
-it("first-release API: request errors keep their names, codes and fields", () => {
+it("request errors have the same names, codes and fields as in the first release", () => {
   for (const [error, name, code, applied] of requestErrors) {
     assert.ok(error instanceof Error && error instanceof RaftError, name);
     assert.deepEqual([error.name, error.code, error.applied], [name, code, applied]);
@@ -77,7 +77,7 @@ it("first-release API: request errors keep their names, codes and fields", () =>
   assert.deepEqual([why, fix, new DeniedError("A").fix], [["B"], ["C"], []]);
 });
 
-it("first-release API: data, storage and network errors keep their fields", () => {
+it("data, storage and network errors have the same fields as in the first release", () => {
   const bad = new BadDataError("A", ["B"], { cause });
   assert.deepEqual([bad.name, bad.message, bad.fix, bad.cause], [
     "BadDataError",

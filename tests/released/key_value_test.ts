@@ -163,7 +163,9 @@ async function useLeases(store: KeyValueClient): Promise<void> {
   });
 }
 
-it("first-release API: reads and writes keys and leases", { timeout: 60_000 }, async () => {
+it("code written for the first release can still read and write keys and leases", {
+  timeout: 60_000,
+}, async () => {
   const dataPath = mkdtempSync(join(tmpdir(), "raft-released-"));
   const runtime = await detectRuntime();
   const stateMachine = new CountingStore();

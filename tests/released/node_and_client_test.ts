@@ -100,81 +100,88 @@ function optionsOf(name: string): RaftOptions {
   };
 }
 
-describe("first-release API: an embedded node", () => {
-  it("proposes, queries, reports status, snapshots and restarts", limit, async () => {
-    const options = optionsOf("in_process");
-    const raft: Raft = await Raft.start(runtime, options);
-    const readiness: Readiness[] = ["listening", "joined", "leader"];
-    for (const each of readiness) await raft.ready(each);
-    const nodeId: NodeId = raft.nodeId;
-    const address: Address = raft.address;
-    const clusterId: ClusterId = raft.clusterId;
-    const logTimeMs: LogTimeMs = raft.logTimeMs;
-    assert.equal(nodeId, 1);
-    assert.match(address, /^127\.0\.0\.1:\d+$/);
-    assert.match(clusterId, /^[0-9a-f]{32}$/);
-    assert.equal(typeof logTimeMs, "number");
-    const leader: { readonly id: NodeId; readonly address: Address | "" } | null = raft.leader;
-    assert.deepEqual(leader, { id: 1, address });
+describe("an embedded node in code written for the first release", () => {
+  it(
+    "accepts commands and queries, reports its status, takes a snapshot and restarts",
+    limit,
+    async () => {
+      const options = optionsOf("in_process");
+      const raft: Raft = await Raft.start(runtime, options);
+      const readiness: Readiness[] = ["listening", "joined", "leader"];
+      for (const each of readiness) await raft.ready(each);
+      const nodeId: NodeId = raft.nodeId;
+      const address: Address = raft.address;
+      const clusterId: ClusterId = raft.clusterId;
+      const logTimeMs: LogTimeMs = raft.logTimeMs;
+      assert.equal(nodeId, 1);
+      assert.match(address, /^127\.0\.0\.1:\d+$/);
+      assert.match(clusterId, /^[0-9a-f]{32}$/);
+      assert.equal(typeof logTimeMs, "number");
+      const leader: { readonly id: NodeId; readonly address: Address | "" } | null = raft.leader;
+      assert.deepEqual(leader, { id: 1, address });
 
-    const id = commandId();
-    const first = await raft.propose(bytes("one"), id);
-    const index: Index = first.index;
-    const term: Term = first.term;
-    const duplicate: boolean = first.duplicate;
-    const result: Uint8Array = first.result;
-    assert.ok(index > 0 && term > 0);
-    assert.deepEqual([duplicate, text(result)], [false, "1"]);
-    const again = await raft.propose(bytes("one"), id);
-    assert.deepEqual([again.duplicate, again.index, text(again.result)], [true, index, "1"]);
-    await raft.propose(bytes("two"));
+      const id = commandId();
+      const first = await raft.propose(bytes("one"), id);
+      const index: Index = first.index;
+      const term: Term = first.term;
+      const duplicate: boolean = first.duplicate;
+      const result: Uint8Array = first.result;
+      assert.ok(index > 0 && term > 0);
+      assert.deepEqual([duplicate, text(result)], [false, "1"]);
+      const again = await raft.propose(bytes("one"), id);
+      assert.deepEqual([again.duplicate, again.index, text(again.result)], [true, index, "1"]);
+      await raft.propose(bytes("two"));
 
-    const fresh: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
-    const stale: QueryFreshness = { consistency: "stale", maxAgeMs: 60_000 };
-    const lease: QueryFreshness = { consistency: "lease", maxAgeMs: 0 };
-    for (const freshness of [undefined, fresh, stale, lease]) {
-      const answer = await raft.query(bytes(""), freshness);
-      assert.deepEqual([text(answer.result), answer.servedBy], ["one\ntwo", 1]);
-      assert.ok(answer.index > index && answer.ageMs >= 0);
-    }
+      const fresh: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
+      const stale: QueryFreshness = { consistency: "stale", maxAgeMs: 60_000 };
+      const lease: QueryFreshness = { consistency: "lease", maxAgeMs: 0 };
+      for (const freshness of [undefined, fresh, stale, lease]) {
+        const answer = await raft.query(bytes(""), freshness);
+        assert.deepEqual([text(answer.result), answer.servedBy], ["one\ntwo", 1]);
+        assert.ok(answer.index > index && answer.ageMs >= 0);
+      }
 
-    const status: RaftStatus = raft.status();
-    const { role, leaderId, leaderAddress, members, clusterName, version, notes, alarms } = status;
-    assert.deepEqual([status.nodeId, role, leaderId, leaderAddress], [1, "leader", 1, address]);
-    assert.deepEqual([status.clusterId, clusterName, version], [clusterId, "released", "1.2.3"]);
-    assert.deepEqual([status.joint, status.promotions, status.transferTarget], [false, [], 0]);
-    assert.deepEqual([notes, alarms, status.leaderContactAgeMs], [[], [], 0]);
-    assert.ok(status.term === term && status.commitIndex >= again.index && status.uptimeMs >= 0);
-    assert.ok(status.appliedIndex <= status.lastIndex && status.firstIndex === 1);
-    assert.ok(status.configurationIndex > 0 && status.logTimeMs >= 0 && status.snapshotIndex === 0);
-    const [member] = members;
-    assert.deepEqual([member?.id, member?.address, member?.voter], [1, address, true]);
-    assert.deepEqual([member?.reachable, member?.version], [true, "1.2.3"]);
-    assert.ok((member?.matchIndex ?? 0) > 0);
+      const status: RaftStatus = raft.status();
+      const { role, leaderId, leaderAddress, members, clusterName, version, notes, alarms } =
+        status;
+      assert.deepEqual([status.nodeId, role, leaderId, leaderAddress], [1, "leader", 1, address]);
+      assert.deepEqual([status.clusterId, clusterName, version], [clusterId, "released", "1.2.3"]);
+      assert.deepEqual([status.joint, status.promotions, status.transferTarget], [false, [], 0]);
+      assert.deepEqual([notes, alarms, status.leaderContactAgeMs], [[], [], 0]);
+      assert.ok(status.term === term && status.commitIndex >= again.index && status.uptimeMs >= 0);
+      assert.ok(status.appliedIndex <= status.lastIndex && status.firstIndex === 1);
+      assert.ok(
+        status.configurationIndex > 0 && status.logTimeMs >= 0 && status.snapshotIndex === 0,
+      );
+      const [member] = members;
+      assert.deepEqual([member?.id, member?.address, member?.voter], [1, address, true]);
+      assert.deepEqual([member?.reachable, member?.version], [true, "1.2.3"]);
+      assert.ok((member?.matchIndex ?? 0) > 0);
 
-    const { raft: own, log, snapshotBytes } = raft.readings();
-    assert.ok(own !== null && own.proposals.logged >= 2 && own.syncs.count > 0);
-    assert.ok(log !== null && log.segments > 0 && snapshotBytes === 0);
+      const { raft: own, log, snapshotBytes } = raft.readings();
+      assert.ok(own !== null && own.proposals.logged >= 2 && own.syncs.count > 0);
+      assert.ok(log !== null && log.segments > 0 && snapshotBytes === 0);
 
-    const stored = await raft.triggerSnapshot();
-    assert.ok(stored.totalBytes > 0 && stored.meta.lastIncludedIndex >= again.index);
-    const reader = await raft.openSnapshot("stale");
-    assert.equal((await reader.read(0, 16)).length, 16);
-    assert.ok(reader.snapshot.totalBytes > 0);
-    await reader.close();
+      const stored = await raft.triggerSnapshot();
+      assert.ok(stored.totalBytes > 0 && stored.meta.lastIncludedIndex >= again.index);
+      const reader = await raft.openSnapshot("stale");
+      assert.equal((await reader.read(0, 16)).length, 16);
+      assert.ok(reader.snapshot.totalBytes > 0);
+      await reader.close();
 
-    const transfer: TransferResult = await raft.transferLeadership(1);
-    assert.deepEqual(transfer, { leaderId: 1, term });
-    await raft.stop({ handOver: true });
-    const stopped: StopReason = await raft.stopped;
-    assert.deepEqual(stopped, { error: null });
+      const transfer: TransferResult = await raft.transferLeadership(1);
+      assert.deepEqual(transfer, { leaderId: 1, term });
+      await raft.stop({ handOver: true });
+      const stopped: StopReason = await raft.stopped;
+      assert.deepEqual(stopped, { error: null });
 
-    const formation: ClusterFormation = { kind: "existing" };
-    const restarted = await Raft.start(runtime, { ...options, formation });
-    await restarted.ready("leader");
-    assert.equal(text((await restarted.query(bytes(""))).result), "one\ntwo");
-    await restarted.stop();
-  });
+      const formation: ClusterFormation = { kind: "existing" };
+      const restarted = await Raft.start(runtime, { ...options, formation });
+      await restarted.ready("leader");
+      assert.equal(text((await restarted.query(bytes(""))).result), "one\ntwo");
+      await restarted.stop();
+    },
+  );
 
   it("adds a learner", limit, async () => {
     const raft = await Raft.start(runtime, optionsOf("members"));
@@ -190,8 +197,8 @@ describe("first-release API: an embedded node", () => {
   });
 });
 
-describe("first-release API: a client", () => {
-  it("proposes, queries and manages the cluster", limit, async () => {
+describe("a client in code written for the first release", () => {
+  it("sends commands and queries, and manages the cluster", limit, async () => {
     const lines = new Lines();
     const nodeOptions: NodeOptions = { ...optionsOf("served"), logger: lines };
     const node: RunningNode = await startNode(runtime, nodeOptions);
@@ -291,7 +298,7 @@ describe("first-release API: a client", () => {
   });
 });
 
-it("first-release API: the Raft types and entry kinds are unchanged", () => {
+it("the Raft types and entry kinds are the same as in the first release", () => {
   const instanceId: InstanceId = "00".repeat(16);
   const member: Member = { id: 1, address: "127.0.0.1:7238", instanceId };
   const listed = (configuration: Configuration): NodeId[] => [

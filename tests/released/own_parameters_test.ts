@@ -20,7 +20,7 @@ class Chunked implements StateMachine {
 }
 
 describe("a state machine with extra optional parameters", () => {
-  it("still compiles and receives no arguments for them", async () => {
+  it("still compiles, and the library passes no arguments for those parameters", async () => {
     const machine = new Chunked();
     const gate = new CommandGate(machine);
     await gate.restoreSnapshot((async function* () {

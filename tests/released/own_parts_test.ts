@@ -259,7 +259,7 @@ async function withFolder(body: (folder: string) => Promise<void>): Promise<void
   }
 }
 
-describe("first-release API: custom components", () => {
+describe("custom components written for the first release", () => {
   it("can run a node", { timeout: 60_000 }, () =>
     withFolder(async (dataPath) => {
       const { runtime, opened } = countingRuntime(await detectRuntime());

@@ -74,7 +74,7 @@ import { Journal } from "./journal.ts";
 const bytes = (content: string): Uint8Array => new TextEncoder().encode(content);
 const quick: Latency = { minMs: 0.1, typicalMs: 0.2, tailChance: 0, tailMs: 1 };
 
-it("first-release API: runs a custom state machine in a simulated cluster", async () => {
+it("code written for the first release can still run a custom state machine in a simulated cluster", async () => {
   const frameFault: FrameFault = (frame: ObservedFrame): FrameVerdict =>
     frame.bytes.length > 0 ? { kind: "deliver" } : { kind: "drop" };
   const network: Partial<NetworkFaults> = { latency: quick, frameFault, splitChance: 0.1 };
@@ -141,7 +141,7 @@ it("first-release API: runs a custom state machine in a simulated cluster", asyn
   assert.match(world.trace.digest(), /^[0-9a-f]{16}$/);
 });
 
-it("first-release API: simulates disk faults", async () => {
+it("code written for the first release can still simulate disk faults", async () => {
   const world = new SimulatedWorld({ seed: 7 });
   const kinds: DiskCallKind[] = [];
   const onCall = ({ kind, path, number }: DiskCall): DiskVerdict => {
@@ -161,7 +161,7 @@ it("first-release API: simulates disk faults", async () => {
   assert.equal(new SimulatedCrashError("one").name, "SimulatedCrashError");
 });
 
-it("first-release API: runs a simulation and reports the result", async () => {
+it("code written for the first release can still run a simulation and read its report", async () => {
   const kinds: FaultKind[] = ["kill", "partition"];
   assert.ok(kinds.every((kind) => faultKinds.includes(kind)));
   const options: SimulationOptions = {
@@ -192,7 +192,7 @@ it("first-release API: runs a simulation and reports the result", async () => {
   assert.ok(failure.violation.includes("A"));
 });
 
-it("first-release API: checks a history for linearizability", () => {
+it("code written for the first release can still check a history for linearizability", () => {
   let nowMs = 0;
   const history = new History<KeyValueInput, KeyValueOutput>(() => nowMs++);
   const condition: KeyValueCondition = { kind: "absent" };
@@ -223,7 +223,7 @@ it("first-release API: checks a history for linearizability", () => {
   assert.throws(check, PropertyViolation);
 });
 
-it("first-release API: checks the safety properties", () => {
+it("code written for the first release can still use the checkers of Raft's safety properties", () => {
   const checkers = new SafetyCheckers();
   const observations: Observations = checkers;
   const entry: ObservedEntry = { index: 1, term: 1, payloadHash: "a" };

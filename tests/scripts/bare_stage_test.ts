@@ -7,7 +7,7 @@ import { describe, it } from "node:test";
 import { linkOtherPrograms } from "../../scripts/test_runner/bare_stage.ts";
 
 describe("linkOtherPrograms", () => {
-  it("omits optional tools and links the first match of every other program", () => {
+  it("links every program on the search path except the optional tools, and uses the first match for each name", () => {
     const scratch = mkdtempSync(join(tmpdir(), "raft-bare-"));
     try {
       const programs = { a: ["sh", "chromium-browser"], b: ["sh", "node", "strace"] };

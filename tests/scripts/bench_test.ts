@@ -15,7 +15,7 @@ describe("median", () => {
     assert.equal(median([4, 1, 2, 100]), 3);
   });
 
-  it("is computed separately for each figure", () => {
+  it("is computed separately for each metric across the benchmark rounds", () => {
     const rounds = [{ a: 1, b: 30 }, { a: 2, b: 10 }, { a: 3, b: 20 }];
     assert.deepEqual(mediansOf(rounds), { a: 2, b: 20 });
   });
@@ -51,7 +51,7 @@ describe("Results", () => {
     assert.deepEqual(both.list().map(({ ratios }) => ratios), [undefined, undefined]);
   });
 
-  it("prints ratios only for figures that can be better or worse", () => {
+  it("prints ratios only for metrics that measure performance", () => {
     const lines = tablesOf(results.list()).split("\n").filter((line) => line.includes("other"));
     const cells = lines.map((line) => line.split("│").map((cell) => cell.trim()).slice(2, -1));
     assert.deepEqual(cells, [
@@ -109,7 +109,7 @@ class WaitingClock implements Clock {
 }
 
 describe("probePauses", () => {
-  it("counts a pause in every interval it spans, for the paused node only", async () => {
+  it("counts a pause in every probe interval that it spans, and only for the paused node", async () => {
     const clock = new WaitingClock();
     const quick = { ask: (): Promise<void> => Promise.resolve(), waitedMs: () => 0 };
     // The node is paused from 200 to 260 ms, and waits for a CPU from 210 to 230 ms.
@@ -154,7 +154,7 @@ describe("countWireBytes", () => {
     ]);
   });
 
-  it("is smaller than JSON lines, even if the values are text", () => {
+  it("counts fewer bytes for the binary protocol than for JSON lines, even if the values are text", () => {
     for (const batch of [1, 64, 256]) {
       const { clientBytesPerPut, peerBytesPerPut } = countWireBytes(batch);
       const json = countJsonBytes(batch, "text");

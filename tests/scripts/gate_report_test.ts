@@ -38,7 +38,7 @@ async function runFiles(runtime: RuntimeName, texts: Record<string, string>): Pr
 
 describe("test result counting", () => {
   for (const runtime of runtimes) {
-    it(`fails throwing tests and empty files, and reports skips: ${runtime}`, async () => {
+    it(`counts a test that throws and a file without tests as failures, and reports skipped tests: ${runtime}`, async () => {
       const result = await runFiles(runtime, {
         "good_test.mjs": 'describe("good", () => { it("does", () => {}); });',
         "empty_test.mjs": "",

@@ -25,7 +25,7 @@ function recording(events: string[], parts: readonly string[], rest: Partial<Sta
 }
 
 describe("runStages", () => {
-  it("runs two parts at a time, in order", async () => {
+  it("runs at most two parts of the stages at a time, and starts them in order", async () => {
     const events: string[] = [];
     await runStages([recording(events, ["a", "b"]), recording(events, ["c"])], schedule);
     assert.deepEqual(events.slice(0, 3), ["+a", "+b", "-a"]);
@@ -41,7 +41,7 @@ describe("runStages", () => {
     assert.deepEqual(ended, [["a", 3]]);
   });
 
-  it("keeps the failure of a part that is followed by a passing part", async () => {
+  it("reports a failed part of a stage even if a later part passes", async () => {
     const parts = () => [oneFailed("Broken"), onePassed()].map((one) => () => Promise.resolve(one));
     const results = await runStages([recording([], ["a"], { parts })], schedule);
     assert.deepEqual([results.get("a")?.passed, results.get("a")?.failed], [1, 1]);

@@ -13,7 +13,7 @@ function seedsWith(env: Record<string, string>, seeds = "seedsOf({ whole: 5, sli
 }
 
 describe("seedsOf", () => {
-  it("gives each slice and each round its own seeds", () => {
+  it("returns different seeds for different values of TEST_SLICE or TEST_ROUND", () => {
     assert.deepEqual(seedsWith({ TEST_SLICE: "3" }), [7, 8]);
     assert.deepEqual(seedsWith({}), [1, 2, 3, 4, 5]);
     assert.deepEqual(seedsWith({ TEST_ROUND: "1" }), [6, 7, 8, 9, 10]);
@@ -25,8 +25,8 @@ describe("seedsOf", () => {
   });
 });
 
-describe("SEED", () => {
-  it("follows the slice or the round", () => {
+describe("the SEED constant", () => {
+  it("is derived from TEST_SLICE or TEST_ROUND", () => {
     assert.equal(seedsWith({ TEST_SLICE: "3" }, "SEED"), 4);
     assert.equal(seedsWith({ TEST_ROUND: "2" }, "SEED"), 3);
   });

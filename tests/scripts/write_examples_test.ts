@@ -40,7 +40,7 @@ describe("findExamples", () => {
 });
 
 describe("usesWorld", () => {
-  it("detects undeclared fixture names, but not in strings, comments or fields", () => {
+  it("detects an example that uses a test fixture without declaring it, and ignores names in strings, comments and fields", () => {
     assert.equal(usesWorld(`import { Raft } from "raft";\nawait store.put("a", "b");`), true);
     assert.equal(usesWorld(`const store = new KeyValueClient(raft);`), true);
     assert.equal(usesWorld(`using client = connect(); // not raft\nawait client.leader();`), false);

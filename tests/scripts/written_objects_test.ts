@@ -12,7 +12,7 @@ describe("readNames", () => {
 describe("violationsOf", () => {
   const [a, b] = ["configmap/a", "configmap/b"];
 
-  it("reports lost objects and objects that no watch delivered", () => {
+  it("reports acknowledged objects that are lost, and existing objects that no watch delivered", () => {
     const objects = { acknowledged: new Set([a]), listed: new Set([b]), watched: new Set([a]) };
     assert.deepEqual(violationsOf(objects), [
       "configmap/a was acknowledged and is lost",

@@ -20,14 +20,14 @@ describe("simulator sample", () => {
     const kind = witness ? "with a witness" : "without a witness";
 
     for (const seed of seedsOf({ whole: 2, slice: 2 })) {
-      it(`a cluster ${kind} keeps every property in seed ${seed}`, async () => {
+      it(`a cluster ${kind} satisfies every checked property in seed ${seed}`, async () => {
         const report = await simulate({ seed, witness, durationMs: CLUSTER_MS }, { drain });
         assert.equal(report.undecidedKeys, 0);
         assert.ok(report.operationCount > 0);
       });
     }
 
-    it(`bare cores ${kind} keep every property`, () => {
+    it(`consensus cores that run without the rest of the node, ${kind}, satisfy every checked property`, () => {
       const reports = seedsOf({ whole: 10, slice: 10 })
         .map((seed) => runCores(drawCorePlan(seed, { witness })));
       assert.ok(reports.some(({ committed }) => committed! > 0));

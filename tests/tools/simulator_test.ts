@@ -56,12 +56,13 @@ describe("simulate", () => {
 
   for (let at = 0; at < seeds.length; at += SEEDS_PER_TEST) {
     const own = seeds.slice(at, at + SEEDS_PER_TEST);
-    it(`keeps every property in the seeds from ${own[0]} on`, () => keepsEveryProperty(own));
+    it(`satisfies every checked property in the seeds that start at ${own[0]}`, () =>
+      keepsEveryProperty(own));
   }
 
   for (let at = 0; at < witnessSeeds.length; at += SEEDS_PER_TEST) {
     const own = witnessSeeds.slice(at, at + SEEDS_PER_TEST);
-    it(`keeps every property with a witness in the seeds from ${own[0]} on`, async () => {
+    it(`satisfies every checked property with a witness in the seeds that start at ${own[0]}`, async () => {
       for (const seed of own) {
         const { timeline, undecidedKeys } = await replayable({ seed, witness: true });
         assert.equal(undecidedKeys, 0, `seed ${seed} left keys undecided`);

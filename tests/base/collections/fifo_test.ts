@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { Fifo } from "../../../src/base/collections/fifo.ts";
 
 describe("Fifo", () => {
-  it("keeps the order after a deletion from the middle and after being empty", () => {
+  it("keeps insertion order after an item is deleted from the middle, and after the queue is emptied and refilled", () => {
     const fifo = new Fifo<string>();
     assert.equal(fifo.first, null);
     for (const item of ["a", "b", "c", "d"]) fifo.add(item);

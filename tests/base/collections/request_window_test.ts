@@ -13,7 +13,7 @@ function request(): ConnectionRequest {
 }
 
 describe("RequestWindow", () => {
-  it("numbers requests from 1 and lets each be taken only once", () => {
+  it("assigns request ids starting at 1, and take returns each request only once", () => {
     const window = new RequestWindow<ConnectionRequest>();
     const [first, second] = [request(), request()];
     assert.equal(window.next, 1);

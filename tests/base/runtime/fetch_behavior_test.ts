@@ -9,13 +9,13 @@ describe("proxyFor", () => {
     { url = "https://s3.example.test:9000", name = "bun" } = {},
   ): EnvironmentProxy | null => proxyFor(new URL(url), { runtime: { name }, environment });
 
-  it("returns the variable and the host without credentials", () => {
+  it("returns the name of the proxy environment variable and the proxy host, without the credentials", () => {
     assert.deepEqual(find({ HTTPS_PROXY }), { variable: "HTTPS_PROXY", host: "proxy.test:3128" });
     assert.deepEqual(find({ ALL_PROXY: "proxy:1" }), { variable: "ALL_PROXY", host: "proxy:1" });
     assert.equal(find({ HTTP_PROXY: "proxy:1" }), null);
   });
 
-  it("follows the rules of each runtime", () => {
+  it("selects the proxy environment variable by the rules of the current runtime (Bun, Deno or Node)", () => {
     const both = { "HTTPS_PROXY": HTTPS_PROXY, "https_proxy": "http://other" };
     assert.equal(find(both)?.host, "other");
     assert.equal(find(both, { name: "deno" })?.variable, "HTTPS_PROXY");

@@ -8,7 +8,7 @@ import { runtimeCommand } from "../../kit/runtime_command.ts";
 const SCRIPT = fileURLToPath(new URL("./throwing_handler.ts", import.meta.url));
 
 for (const side of ["accepted", "dialled"]) {
-  test(`an error thrown by the handler of the ${side} side stops the process`, async () => {
+  test(`an error thrown by a connection handler on the ${side} side terminates the process`, async () => {
     const [program, ...args] = runtimeCommand(SCRIPT);
     const child = spawn(program, [...args, side], { stdio: ["ignore", "ignore", "pipe"] });
     let stderr = "";

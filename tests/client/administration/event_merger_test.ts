@@ -30,7 +30,7 @@ function members(index: number, ...list: readonly (readonly [id: number, voter: 
 }
 
 describe("EventMerger", () => {
-  it("reports a version upgrade and the reason for an alarm only once", () => {
+  it("reports a version upgrade only once, and an alarm's reason only once, if several nodes report them", () => {
     const stuck = { index: 9, reason: "Why", stuck: true };
     assert.deepEqual(
       merged([
@@ -80,7 +80,7 @@ describe("EventMerger", () => {
     );
   });
 
-  it("derives membership changes even if no node saw all of them", () => {
+  it("derives membership change events from the member lists of all nodes, even if no single node saw every change", () => {
     assert.deepEqual(
       merged([
         [1, 9, "members", members(1, [1, true], [2, true])],

@@ -81,7 +81,7 @@ describe("RaftClient.changeMembership", () => {
     assert.equal(cluster.received("changeMembership").length, 3);
   });
 
-  it("does not send an action that needs a newer format than the leader's", async () => {
+  it("rejects a change without sending it if it needs a newer data format than the cluster uses", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     const instanceId = "f".repeat(32);
     const newer: MemberChange[] = [
@@ -158,7 +158,7 @@ describe("RaftClient.changeMembership", () => {
     }
   });
 
-  it("reports an unknown outcome and the members if the change never appears", async () => {
+  it("reports an unknown outcome and lists the members if the response is lost and the member list never shows the change", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("changeMembership", (exchange) => exchange.stream.destroy());
     const error = await cluster.rejectionOf(client.changeMembership([REMOVE]), UnknownOutcomeError);
@@ -234,7 +234,7 @@ describe("RaftClient.transferLeadership", () => {
 });
 
 describe("RaftClient.triggerSnapshot", () => {
-  it("sends to the given node and retries if the response is lost", async () => {
+  it("sends the request to the given node, and retries if the response is lost", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("triggerSnapshot", ({ stream, reply }, count) => {
       if (count === 0) stream.destroy();

@@ -4,7 +4,7 @@ import { viewWitness } from "../../../src/client/administration/witness_view.ts"
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
 
 describe("viewWitness", () => {
-  it("ignores a server that does not know that it has lost its vote", () => {
+  it("ignores the outdated status of a server that does not know yet that it was demoted", () => {
     // Node 1 holds the only copy of the data and is down.
     const members = (voters: number[]) =>
       [1, 2, 3].map((id) => ({ id, voter: voters.includes(id), reachable: id !== 1 }));

@@ -317,7 +317,7 @@ describe("ClientConnection", () => {
     connection.close();
   });
 
-  it("closes gracefully only if requests are in flight", async () => {
+  it("close shuts the socket down gracefully if requests are in flight, and destroys it otherwise", async () => {
     const question: ConnectionRequest = {
       message: { type: "status", requestId: 0 },
       deadlineMs: Infinity,

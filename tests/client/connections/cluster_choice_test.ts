@@ -63,7 +63,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("still rejects while one endpoint is down", async () => {
+  it("still rejects commands if one endpoint is down and the reachable ones belong to different clusters", async () => {
     const { cluster, client } = await split();
     cluster.node(3).kill();
     await checkRefused(cluster, client.propose(COMMAND));
@@ -71,7 +71,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("sends as soon as all reachable endpoints are in one cluster", async () => {
+  it("sends commands again as soon as all reachable endpoints belong to one cluster", async () => {
     const { cluster, client } = await split();
     await checkRefused(cluster, client.propose(COMMAND));
     cluster.node(1).kill();
@@ -81,7 +81,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("stops using a lone node after the other cluster becomes reachable", async () => {
+  it("uses the only reachable cluster at first, and rejects commands after the second cluster becomes reachable", async () => {
     const { cluster, client } = await split();
     for (const id of [2, 3]) cluster.node(id).kill();
     await cluster.settle(client.propose(COMMAND));
@@ -95,7 +95,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("keeps using a confirmed cluster and ignores the other one", async () => {
+  it("keeps using the cluster that it has already confirmed if one endpoint later moves to another cluster", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     cluster.node(1).kill();

@@ -6,7 +6,7 @@ import { securedNetwork } from "../../../src/core/transport/secured_network.ts";
 import { addressOf, ScriptedCluster } from "../scripted_node.ts";
 
 describe("HostCheck", () => {
-  it("skips the TLS handshake, which a blocked process could not complete", async () => {
+  it("finds the host of a paused process reachable, because it connects without a TLS handshake", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).machine.runtime!.process.pause();
     const { clock, random, network } = cluster.runtime;

@@ -39,7 +39,7 @@ describe("checkNames", () => {
     await world.result(client.propose(Uint8Array.of(1)));
   });
 
-  it("sends if the name resolves to one cluster and a dead address", async () => {
+  it("lets the client send a command if the name resolves to nodes of one cluster and to an unreachable address", async () => {
     const [world, client] = await clientOf(["node-1", "node-9", "node-2"]);
     await world.result(client.propose(Uint8Array.of(1)));
     await world.until(() => world.node(1).sum === 1);

@@ -161,7 +161,8 @@ const states: Record<string, readonly [string, StateOptions]> = {
 
 describe("the health verdict", () => {
   for (const [title, [expected, options]] of Object.entries(states)) {
-    it(`is right for ${title}`, () => assert.equal(summaryOf(survey(options)), expected));
+    it(`has the expected summary for ${title}`, () =>
+      assert.equal(summaryOf(survey(options)), expected));
   }
 
   it("ignores the higher term of a removed node", () => {
@@ -184,7 +185,7 @@ describe("the health verdict", () => {
     assert.ok(actionsOf(probes).includes("recover_cluster"));
   });
 
-  it("offers recovery only if the voters that are known to be down prevent a quorum", () => {
+  it("suggests cluster recovery only if so many voters are known to be down, not just unreachable, that no quorum is possible", () => {
     const offers = (options: StateOptions): boolean =>
       actionsOf(survey({ leader: 0, ...options })).includes("recover_cluster");
     assert.equal(offers({ down: [2, 3] }), true);
@@ -201,7 +202,7 @@ describe("the health verdict", () => {
     assert.ok(!actionsOf(survey({ hidden: [1], unreachable: [3] })).includes("replace_member"));
   });
 
-  it("suspects an old binary if a member with an older format is disconnected", () => {
+  it("names the data format as a possible cause if a disconnected member reports an older format than the leader", () => {
     const probes = survey({ cuts: [[1, 2]], fields: { 1: { format: 4 }, 2: { format: 1 } } });
     assert.match(verdictOf(probes).reasons[0]!, /format 4/);
   });

@@ -298,7 +298,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("reports a write as applied if its result is evicted or undecodable", async () => {
+  it("reports a write as applied if its result is no longer in the deduplication cache or cannot be decoded", async () => {
     const { cluster, client, keyValue } = await startStore();
     cluster.node(1).on("propose", (exchange) => {
       exchange.refuse("answerForgotten", { applied: "yes" });

@@ -126,7 +126,7 @@ describe("KeyValueClient.watch", () => {
     });
   }
 
-  it("advances its revision on progress broadcasts until its request ends", async () => {
+  it("advances the watch's revision on progress broadcasts from the node, but only while its watch request is active", async () => {
     const world = await WatchedWorld.start(1);
     const { cluster, client, store } = world;
     const watches = ["a", "b", "c", "d"].map((key) => store.watch(key));
@@ -202,7 +202,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 11);
   });
 
-  it("cancels while the consumer is slow, and resumes later", async () => {
+  it("cancels the watch on the node if a slow consumer lets the queue fill, and resumes it after the queue is drained", async () => {
     using world = await WatchedWorld.start(1);
     const watch = world.store.watch("key", { from: 1 });
     const first = watch.next();
@@ -224,7 +224,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 4);
   });
 
-  it("starts with the existing keys, paged at one revision", async () => {
+  it("can deliver the existing keys first, reading all pages of them at the same revision", async () => {
     using world = await WatchedWorld.start(1);
     const entries = ["a", "b", "c"].map((name): KvEntry => ({
       ...changeOf(name.charCodeAt(0) - 90),
@@ -264,7 +264,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal(watch.revision, 5);
   });
 
-  it("cancels on the node when the loop exits", async () => {
+  it("cancels the watch on the node when the caller leaves the `for await` loop", async () => {
     using world = await WatchedWorld.start(1);
     const watch = world.store.watch("key");
     const left = (async () => {
@@ -330,7 +330,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal(world.cluster.nowMs - startMs, 5_000);
   });
 
-  it("spreads watches over the nodes and accepts shared responses", async () => {
+  it("spreads watches over the nodes, and delivers a response that is addressed to several watches to each of them", async () => {
     using world = await WatchedWorld.start();
     const watches = Array.from({ length: 6 }, () => world.store.watch("key"));
     const first = Promise.all(watches.map((watch) => watch.next()));

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { ByteSlab, splitChunk } from "../../../src/client/pending/byte_slab.ts";
 
 describe("ByteSlab", () => {
-  it("splitChunk copies many small responses into slabs, but no large ones", () => {
+  it("splitChunk copies a chunk of many small responses into 8 KiB buffers, but does not copy a chunk of large responses", () => {
     const chunk = Uint8Array.from({ length: 20_000 }, (_, at) => at % 251);
     const pieces = splitChunk(chunk, 100);
     assert.deepEqual(pieces.map(({ buffer }) => buffer.byteLength), [8_192, 8_192, 3_616]);
@@ -11,7 +11,7 @@ describe("ByteSlab", () => {
     assert.equal(splitChunk(chunk, 2)[0], chunk);
   });
 
-  it("detach retains at most one slab or twice the size of the result", () => {
+  it("detach returns bytes whose backing buffer is at most 8 KiB (one slab) or twice their length", () => {
     for (const chunkBytes of [200, 8_192, 8_193, 65_536]) {
       for (const length of [33, 128, 1_025, 40_000].filter((bytes) => bytes <= chunkBytes)) {
         const view = new Uint8Array(chunkBytes).fill(7).subarray(0, length);

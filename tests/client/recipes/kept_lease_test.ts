@@ -35,7 +35,7 @@ describe("keepLease", () => {
     assert.equal(await world.settle(store.getText("here")), null);
   });
 
-  it("signals the loss with a third of the TTL left, before its keys expire", async () => {
+  it("reports the lease as lost when a third of the TTL is left if the client is partitioned, before its keys expire", async () => {
     // Some seeds also change the leader, which may only slow down the cluster's clock.
     for (let seed = 1; seed <= 4; seed += 1) {
       const world = new RecipeWorld(seed);
@@ -73,7 +73,7 @@ describe("keepLease", () => {
     assert.equal(await world.settle(store.getText("here")), "yes");
   });
 
-  it("is lost at the first renewal that a new cluster denies", async () => {
+  it("reports the lease as lost at the next renewal if the cluster was replaced by a new one", async () => {
     const world = new RecipeWorld(5);
     const { lease } = await keeper(world);
     await replaceCluster(world);
@@ -82,7 +82,7 @@ describe("keepLease", () => {
     assert.ok(lease.remainingMs > TTL_MS / 2, `lost with ${lease.remainingMs} ms left`);
   });
 
-  it("notices a new cluster before the next renewal in a lock or election", async () => {
+  it("reports a lock or an election as lost without waiting for the next renewal if the cluster was replaced by a new one", async () => {
     const world = new RecipeWorld(6);
     const { store, runtime } = world.client("holder");
     const options = { ttlMs: 3_600_000, runtime };

@@ -77,7 +77,7 @@ describe("acquireLock", () => {
     assert.equal(ok(await world.settle(former.store.transaction(allowed))).succeeded, true);
   });
 
-  it("waits for etcd clients, including those that chose their lease id", async () => {
+  it("waits for a lock that an etcd client holds, even if that client chose its own lease id", async () => {
     const world = new RecipeWorld(4);
     const { store, runtime } = world.client("other");
     const leases = [0x694dn, -0x1fn];
@@ -168,7 +168,7 @@ describe("a cluster outage longer than the lease TTL", () => {
   });
 
   for (const again of [acquireLock, tryLock]) {
-    it(`does not make a former holder wait for itself in ${again.name}`, async () => {
+    it(`does not make a holder that lost the lock wait for its own old lease when it calls ${again.name}`, async () => {
       const world = new RecipeWorld(12);
       const machine = world.client("holder");
       const { store, runtime } = machine;
@@ -194,7 +194,7 @@ describe("a cluster outage longer than the lease TTL", () => {
     assert.ok(ok(await world.settle(waiting)) > TTL_MS * 0.9);
   });
 
-  it("does not expire a lease that was requested during it", async () => {
+  it("does not cause the loss of a lease that was requested during the outage", async () => {
     const world = new RecipeWorld(13);
     const { store, runtime } = world.client("user");
     const kept = keepLease(store, { ttlMs: TTL_MS, runtime, timeoutMs: 10 * TTL_MS });

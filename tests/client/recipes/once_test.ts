@@ -87,7 +87,7 @@ describe("runOnce", () => {
     assert.deepEqual([run.attempt, await world.ended(second)], [1, ["again", "done"]]);
   });
 
-  it("makes callers wait for a run longer than withinMs, then starts the next", async () => {
+  it("makes late callers wait for a run that lasts longer than withinMs, and then starts one new run for them", async () => {
     const world = await formed(2);
     const runner = world.call();
     const long = await world.run(1);
@@ -103,7 +103,7 @@ describe("runOnce", () => {
     assert.deepEqual(await world.ended(late), ["done", "next"]);
   });
 
-  it("restarts the job at most twice if its runner is unreachable", async () => {
+  it("restarts the job at most twice if the machine that runs it becomes unreachable", async () => {
     const world = await formed(3);
     const callers = Array.from({ length: 5 }, () => world.call());
     for (const number of [1, 2, 3]) {
@@ -127,7 +127,7 @@ describe("runOnce", () => {
     assert.deepEqual([await world.ended([world.call()]), world.runs.length], [["failed"], 1]);
   });
 
-  it("retries on the next or the same machine if retries is set", async () => {
+  it("retries a failed job if `retries` is set: on another waiting machine, or on the same one if no other waits", async () => {
     const world = await formed(5);
     const callers = [world.call({ retries: 1 }), world.call({ retries: 1 })];
     const first = await world.run(1);
@@ -152,7 +152,7 @@ describe("runOnce", () => {
     assert.deepEqual([await world.ended(callers), world.runs.length], [["done", "meanwhile"], 1]);
   });
 
-  it("treats a run imported with a higher revision as expired", async () => {
+  it("starts a new run if an imported run record has a start revision that is higher than the cluster's revision", async () => {
     const world = await formed(9);
     const run = { state: "done", by: "", attempts: 1, failures: 0, startedAt: 1e6 };
     await world.settle(world.client("import").store.put("job.once", JSON.stringify(run)));
@@ -204,7 +204,7 @@ describe("runOnce for a caller that reaches the cluster late", () => {
     });
   }
 
-  it("starts a new run if it called after withinMs, even with a slow clock", async () => {
+  it("starts a new run if the call was made after withinMs had passed, even if the caller's clock is behind", async () => {
     const world = await formed(11);
     void world.call({ withinMs: SHORT_MS });
     (await world.run(1)).end("here");
@@ -215,7 +215,7 @@ describe("runOnce for a caller that reaches the cluster late", () => {
     assert.equal((await world.run(2)).attempt, 1);
   });
 
-  it("starts the next run if it has waited for the end of an outage", async () => {
+  it("starts a new run if the call was made after withinMs had passed and then waited for a cluster outage to end", async () => {
     const world = await formed(12);
     void world.call({ withinMs: SHORT_MS });
     (await world.run(1)).end("here");
@@ -238,7 +238,7 @@ describe("runOnce for a caller that reaches the cluster late", () => {
   });
 });
 
-describe("runOnce if the result is refused", () => {
+describe("runOnce if the cluster refuses to store the job's result", () => {
   for (const state of ["done", "failed"]) {
     it(`records "${state}" although the store has become full`, async () => {
       const world = await formed(14);
@@ -267,7 +267,7 @@ describe("runOnce if the result is refused", () => {
     assert.deepEqual(await world.ended([runner, world.call()]), ["done", "here"]);
   });
 
-  it("ignores its markers after an older version has started another attempt", async () => {
+  it("ignores the marker keys of an earlier run after a client of an older version has started another attempt", async () => {
     const world = await formed(16);
     const first = world.call();
     (await world.run(1)).end("here");

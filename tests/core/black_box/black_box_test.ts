@@ -56,7 +56,7 @@ describe("BlackBox", () => {
     assert.ok(savedBy(node).some((one) => one.type === "role" && one.role === "leader"));
   });
 
-  it("stops writing while the node is idle and catches up on the next command", async () => {
+  it("stops writing to its file while the node is idle, and writes the pending records after the next command", async () => {
     const { world, node } = await loneWorld();
     await world.pass(61_000);
     const whenIdle = node.machine.disk.content(PATH)!.slice();

@@ -28,7 +28,7 @@ function packed(all: readonly { atMs: number; stored: readonly object[] }[]): Ui
 }
 
 describe("unpack", () => {
-  it("restores packed data, and only the complete turns of truncated data", () => {
+  it("restores all packed data, and restores only the complete driver turns if the data is truncated", () => {
     fc.assert(
       fc.property(turns, fc.nat(), (all, cut) => {
         const bytes = packed(all);

@@ -40,7 +40,7 @@ describe("Pages", () => {
     assert.ok(Math.max(...pages.dirty) < 200);
   });
 
-  it("retains fault sections and their neighbours, but only recent normal ones", () => {
+  it("retains sections that contain a fault and the sections next to them, but other sections only if they are recent", () => {
     const pages = new Pages(100 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 200; number += 1) {
       add(pages, number, { atMs: number * BLACK_BOX_CALM_MS / 2, hasFault: number === 7 });
@@ -48,7 +48,7 @@ describe("Pages", () => {
     assert.deepEqual(numbersIn(readAll(pages)), [6, 7, 8, 198, 199, 200]);
   });
 
-  it("reserves half of the pages for recent sections despite many faults", () => {
+  it("reserves half of the pages for the most recent sections, even if many older sections contain a fault", () => {
     const pages = new Pages(12 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 60; number += 1) add(pages, number, { hasFault: number < 30 });
     assert.deepEqual(numbersIn(readAll(pages)), [25, 26, 27, 28, 29, 30, 55, 56, 57, 58, 59, 60]);
@@ -80,7 +80,7 @@ describe("Pages", () => {
 });
 
 describe("findSections", () => {
-  it("ends a section at a page that is outdated on disk", () => {
+  it("truncates a section at a page whose copy on disk is older than the pages after it", () => {
     const pages = new Pages(20 * PAGE_BYTES, NOTHING);
     add(pages, 1);
     const older = pages.copy([0]);

@@ -51,7 +51,7 @@ describe("append_entries", () => {
     }
   });
 
-  it("returns the highest read sequence to the current leader only", () => {
+  it("echoes the highest read sequence number that it has received, but only to the leader of the current term", () => {
     const node = loneNode({ currentTerm: 2 });
     assert.equal(responseTo(node, { term: 2, readSequence: 7 }).readSequence, 7);
     const refused = responseTo(node, { term: 2, readSequence: 8, prevLogIndex: 5, prevLogTerm: 2 });
@@ -112,7 +112,7 @@ describe("append_entries", () => {
     assert.equal(node.core.lastIndex, 5, "no conflict, so no truncation");
   });
 
-  it("trap 18, ancestor A2: a longer stale tail is neither acknowledged nor committed", () => {
+  it("trap 18, trap A2: a longer stale tail is neither acknowledged nor committed", () => {
     const node = loneNode({ terms: [1, 2, 2, 2], currentTerm: 3 });
     assert.equal(matchOf(node, { term: 3, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 4 }), 1);
     assert.equal(node.core.commitIndex, 1);
@@ -126,7 +126,7 @@ describe("append_entries", () => {
     assert.ok(answer.accepted && answer.matchIndex === 1);
   });
 
-  it("trap 17, ancestor A6: commit index only rises, to min(leaderCommit, last new entry)", () => {
+  it("trap 17, trap A6: advances the commit index to min(leaderCommit, index of the last new entry) and never lowers it", () => {
     const node = loneNode({ terms: [1, 1, 1, 1], currentTerm: 1 });
     const commitAfter = (fields: Parameters<typeof appendEntries>[0]): number => {
       matchOf(node, fields);

@@ -59,7 +59,7 @@ function leaders(cluster: CoreCluster): NodeId[] {
   return [1, 2, 3].filter((id) => cluster.node(id).core.isLeader);
 }
 
-describe("a leadership transfer", () => {
+describe("a leadership transfer if some state machines lag behind the commit index", () => {
   it("prefers a voter that is not behind", () => {
     const cluster = clusterWith([2]);
     assert.deepEqual(cluster.node(1).core.applyBehind, [2]);
@@ -89,7 +89,7 @@ describe("a leadership transfer", () => {
       { type: "storageStalled" },
     ] as const
   ) {
-    it(`does not wait if the leader cannot serve: ${input.type}`, () => {
+    it(`does not wait for the target to catch up if the leader itself cannot serve requests: ${input.type}`, () => {
       const cluster = clusterWith([2, 3]);
       cluster.node(1).run(input);
       transfer(cluster, null);
@@ -104,7 +104,7 @@ describe("a leadership transfer", () => {
   });
 });
 
-describe("a leader that is behind", () => {
+describe("a leader whose state machine lags behind the commit index", () => {
   it("transfers leadership to a caught-up voter if it was already behind when elected", () => {
     const cluster = clusterWith([1, 2, 3]);
     transfer(cluster, 2);
@@ -115,14 +115,14 @@ describe("a leader that is behind", () => {
     assert.deepEqual(leaders(cluster), [3]);
   });
 
-  it("remains the leader if it fell behind later", () => {
+  it("remains the leader if it fell behind only after it was elected", () => {
     const cluster = clusterWith([1]);
     passElectionTimeout(cluster);
     assert.deepEqual(leaders(cluster), [1]);
   });
 });
 
-describe("the promotion of a learner that is behind", () => {
+describe("the promotion of a learner whose state machine lags behind the commit index", () => {
   it("happens when the learner has caught up", () => {
     const cluster = waitingLearner();
     report(cluster, 3, false);
@@ -139,7 +139,7 @@ describe("the promotion of a learner that is behind", () => {
     assert.deepEqual(voters(cluster), [1, 2, 3]);
   });
 
-  it("does not wait if the leader is behind too", () => {
+  it("is not delayed if the leader's state machine lags too", () => {
     const cluster = waitingLearner();
     report(cluster, 1, true);
     heartbeat(cluster);
@@ -153,7 +153,7 @@ describe("the promotion of a learner that is behind", () => {
     assert.equal(core.isCaughtUp(3), true);
   });
 
-  it("does not wait if it replaces a voter", () => {
+  it("is not delayed if the learner replaces a voter", () => {
     const cluster = waitingLearner();
     change(cluster, ["promote", 3], ["remove", 2]);
     assert.deepEqual(voters(cluster), [1, 3]);

@@ -26,7 +26,7 @@ describe("commit", () => {
     assert.equal(node.core.commitIndex, 3);
   });
 
-  it("ancestor A1: Figure 8: an old-term entry on a majority can still be overwritten", () => {
+  it("trap A1: Figure 8: an old-term entry on a majority can still be overwritten", () => {
     // (a), (b): S1 led term 2 and replicated entry 2 to S2. S5 led term 3 and has its own entry 2.
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1], 4: [1], 5: [1, 3] };
     const cluster = new CoreCluster({ nodes: 5, logs });
@@ -63,7 +63,7 @@ describe("commit", () => {
     assert.deepEqual(cluster.node(1).log, cluster.node(5).log);
   });
 
-  it("trap 2, ancestor A5: the no-op of a new leader commits the entries before it", () => {
+  it("trap 2, trap A5: the no-op of a new leader commits the entries before it", () => {
     const node = loneLeader({ terms: [1, 1, 1] });
     acknowledgeAll(node, [3]);
     assert.deepEqual([node.core.commitIndex, node.appliedIndex], [4, 4]);

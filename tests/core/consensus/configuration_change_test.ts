@@ -164,7 +164,7 @@ describe("planChange", () => {
     assert.match(plan(five, ["remove 1"], facts({ down: [4, 5] })), /2 of 4 voters/);
   });
 
-  it("waits for a member that was just contacted if its response could allow the change", () => {
+  it("asks the caller to retry if a pending response from a member could make the change acceptable", () => {
     const asked = (...ids: NodeId[]) => ({ isAwaited: (id: NodeId) => ids.includes(id) });
     assert.equal(
       plan(voters123, ["demote 1"], { ...facts({ down: [3] }), ...asked(3) }),
@@ -181,7 +181,7 @@ describe("planChange", () => {
     );
   });
 
-  describe("rejoin", () => {
+  describe("planChange for a member that rejoins with a new data directory", () => {
     const [member] = membersOf([3]);
     const known = member!.instanceId as string;
     const address = "node-3:1";
@@ -205,7 +205,7 @@ describe("planChange", () => {
       assert.equal(show(target!), "1 2 3 |");
     });
 
-    it("fills a member slot that was reserved after a removal", () => {
+    it("lets a removed node rejoin into a learner slot that was reserved for its id", () => {
       const members = configurationOf([1, 2], { learners: [3] });
       const free = { ...member!, instanceId: "" };
       const reserved = { ...members, learners: [free], promotions: [3] };
@@ -356,7 +356,7 @@ describe("planChange", () => {
       assert.deepEqual(listed(["demote 2"], drain), [2], "draining twice");
     });
 
-    it("leave the list when they are promoted, permanently demoted, removed or rejoin", () => {
+    it("are no longer listed as drained after they are promoted, permanently demoted or removed, or after they rejoin", () => {
       for (const action of ["promote", "demote", "remove"]) {
         assert.deepEqual(listed([`${action} 2`]), [], action);
       }
@@ -421,7 +421,7 @@ describe("planChange with a witness", () => {
     assert.deepEqual(withoutJoint(joint), without);
   });
 
-  it("draining removes a server's vote if there are four servers, but not if there are two", () => {
+  it("draining a server demotes it if there are four servers, but leaves it a voter if there are only two", () => {
     assert.equal(outcome(pair, changes("demote 2"), { isDrain: true }), "1 2 9 |");
     assert.equal(outcome(four, changes("demote 4"), { isDrain: true }), "1 2 3 | 4 9");
   });
@@ -521,7 +521,7 @@ describe("planChange with automatic id assignment", () => {
     );
   });
 
-  it("records the highest id after its member leaves, until a higher id is used", () => {
+  it("records the highest node id after that member is removed, until a member with a higher id is added", () => {
     const left = after(four, changes("remove 4"));
     assert.deepEqual([left.lastId, left.spares], [4, undefined]);
     assert.equal(after(left, changes("remove 3")).lastId, 4);
@@ -678,7 +678,7 @@ describe("planChange for a member that suspends its vote", () => {
     assert.match(outcome(voters123, suspend(4)), /^not_found: /);
   });
 
-  it("accepts the member's address as identification, then allows a rejoin as a learner", () => {
+  it("identifies the member by its address if its data directory is unknown, and then lets it rejoin as a learner", () => {
     const down = facts({ down: [3] });
     const unknown = { ...suspend(3)[0]!, instanceId: "" };
     assert.match(outcome(voters123, [{ ...unknown, address: "other:1" }], down), /^invalid: /);
@@ -688,7 +688,7 @@ describe("planChange for a member that suspends its vote", () => {
     assert.equal(outcome(after(voters123, [unknown], down), rejoin, any), "1 2 | 3+");
   });
 
-  it("waits while a recent response could make the leader promote the member again", () => {
+  it("asks the caller to retry if the member responded so recently that the leader could promote it again at once", () => {
     const waits =
       /^in_progress: Cannot suspend the vote of node \d for a repair because it responded recently$/;
     assert.match(outcome(voters123, suspend(3)), waits);

@@ -25,8 +25,8 @@ function tokensTo(node: CoreNode, to: number): number[] {
   });
 }
 
-describe("confirmation of age tokens", () => {
-  it("proves a token once a quorum acknowledges a round that started after it arrived", () => {
+describe("confirmation of age tokens, which nodes use to bound the staleness of their reads", () => {
+  it("confirms a follower's token once a quorum acknowledges a heartbeat round that started after the token arrived", () => {
     const node = leader();
     respond(node, 2, 0, 71);
     assert.deepEqual(tokensTo(node, 2), [0], "round 1 starts");
@@ -36,7 +36,7 @@ describe("confirmation of age tokens", () => {
     assert.deepEqual(tokensTo(node, 2), [71]);
   });
 
-  it("does not prove a token with the round whose response carried it", () => {
+  it("does not confirm a token with the heartbeat round in whose response the token arrived", () => {
     const node = leader();
     assert.deepEqual(tokensTo(node, 2), [0]);
     respond(node, 2, 1, 71);
@@ -47,7 +47,7 @@ describe("confirmation of age tokens", () => {
     assert.deepEqual(tokensTo(node, 2), [72]);
   });
 
-  it("keeps a round's tokens until that round or a later one is acknowledged", () => {
+  it("keeps the tokens of a heartbeat round pending until a quorum acknowledges that round or a later one", () => {
     const node = leader();
     respond(node, 2, 0, 71);
     node.fire("heartbeat");
@@ -70,7 +70,7 @@ describe("confirmation of age tokens", () => {
     assert.deepEqual(tokensTo(node, 2), [0]);
   });
 
-  it("proves the leader's own token, and clears it when the leader steps down", () => {
+  it("confirms the leader's own token, and clears it when the leader steps down", () => {
     const node = leader();
     node.run({ type: "ageToken", token: 5 });
     node.fire("heartbeat");

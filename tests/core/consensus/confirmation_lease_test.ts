@@ -30,8 +30,8 @@ function promise(readSequence: number, promiseMs = PROMISE_MS) {
   return accepted({ matchIndex: 1, readSequence, promiseMs });
 }
 
-describe("lease", () => {
-  it("starts a round with each heartbeat and reports when a quorum has promised", () => {
+describe("the leader lease", () => {
+  it("starts a confirmation round with each heartbeat, and is usable once a quorum has promised not to vote", () => {
     const node = readyLeader();
     node.fire("heartbeat");
     assert.deepEqual(node.roundsStarted, [{ term: 1, readSequence: 1 }]);
@@ -115,7 +115,7 @@ describe("lease", () => {
   });
 });
 
-describe("promise", () => {
+describe("a follower's lease promise (not to vote for a limited time)", () => {
   /** Creates a follower that has given its leader a lease promise (a promise not to vote). */
   function promised(options: Parameters<typeof loneNode>[0] = {}): CoreNode {
     const node = loneNode({ promiseMs: PROMISE_MS, ...options });
@@ -165,7 +165,7 @@ describe("promise", () => {
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
   });
 
-  it("trap 42: is assumed after a restart, so the node does not vote or campaign at first", () => {
+  it("trap 42: is assumed to be active after a restart, so the node does not vote or campaign until it expires", () => {
     const node = promised();
     node.crash();
     node.restart();

@@ -47,7 +47,7 @@ describe("read_index", () => {
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: 1 }]);
   });
 
-  it("ancestor A4: a leader serves no reads without confirmation from a quorum", () => {
+  it("trap A4: a leader serves no reads without confirmation from a quorum", () => {
     const node = readyLeader();
     read(node, 1);
     node.fire("heartbeat");
@@ -234,7 +234,7 @@ describe("read_index", () => {
     assert.deepEqual(sentTo(leader, 2), [readReply({ term: 9, readId: 7, readIndex: null })]);
   });
 
-  it("a follower accepts a refusal from any term, but a read index only from its own", () => {
+  it("a follower accepts the refusal of a read request from any term, but accepts a read index only from its current term", () => {
     const node = loneNode();
     node.receive(2, appendEntries({ term: 4 }));
     read(node, 1);

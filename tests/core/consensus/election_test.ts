@@ -98,7 +98,7 @@ describe("election", () => {
     assert.equal(node.core.isLeader, false, "two learners are no quorum");
   });
 
-  it("trap 8: a node with a higher term raises the leader's term and rejoins", () => {
+  it("trap 8: a restarted node with a higher term makes the leader step down, and follows the next leader", () => {
     const cluster = electedCluster({ nodes: 3 });
     // Node 3 won an earlier pre-vote and raised its term, but its vote requests were lost.
     cluster.node(3).storage.currentTerm = 8;
@@ -115,7 +115,7 @@ describe("election", () => {
     assert.equal(cluster.node(1).core.term, 9);
   });
 
-  it("trap 15, ancestor A11: a single node leads after a restart, regardless of its last vote", () => {
+  it("trap 15, trap A11: a single node leads after a restart, regardless of its last vote", () => {
     for (const votedFor of [0, 1, 2]) {
       const node = loneNode({ voters: [1], terms: [1, 1], currentTerm: 3, votedFor });
       node.fire("election");
@@ -186,7 +186,7 @@ describe("election", () => {
     }
   });
 
-  it("ancestor A7: in a newer term, the leader is unknown until it sends AppendEntries", () => {
+  it("trap A7: in a newer term, the leader is unknown until it sends AppendEntries", () => {
     const node = loneNode();
     node.receive(2, appendEntries());
     node.fire("leaderContact");
@@ -248,7 +248,7 @@ describe("election", () => {
     }
   });
 
-  it("yields its early pre-vote only to a concurrent pre-candidate with a lower id", () => {
+  it("abandons its early pre-vote if a concurrent pre-candidate has a lower id, but not if it has a higher id", () => {
     for (const [from, role] of [[1, "follower"], [3, "preCandidate"]] as const) {
       const node = nodeOfSilentLeader();
       node.run({ type: "leaderSilent" });
@@ -271,7 +271,7 @@ describe("election", () => {
     }
   });
 
-  it("after a restart, campaigns once a quorum is connected, unless it has a leader, vote or promise", () => {
+  it("after a restart, campaigns as soon as a quorum is connected, unless it knows a leader, has voted or has a lease promise", () => {
     const voters = [1, 2, 3, 4, 5];
     const cases = [
       { what: "free", run: () => {}, stands: true },

@@ -171,7 +171,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.terms, node.appliedIndex], [[1, 1, 3], 3]);
   });
 
-  it("a learner withholds later acknowledgements while restoring, to delay its promotion", () => {
+  it("a learner does not acknowledge entries after the snapshot until it has restored it, so it is not promoted early", () => {
     const snapshot = snapshotOf([1, 1], { index: 1, configuration: AS_LEARNER });
     const { node, matchIndex } = restoring(snapshot);
     assert.equal(matchIndex, 2);

@@ -41,7 +41,7 @@ function beginChange(cluster: CoreCluster): void {
 }
 
 describe("Consensus.outgoingVoters", () => {
-  it("lists the old voters until the node knows that the last entry is committed", () => {
+  it("lists the old voters until the node knows that the final configuration of the change is committed", () => {
     const cluster = oldCluster();
     const { core } = cluster.node(3);
     const seen = new Set<string>();

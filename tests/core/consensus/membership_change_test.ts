@@ -156,7 +156,7 @@ describe("membership change", () => {
     assert.equal(cluster.node(2).changes.length, 0, "this leader has no caller");
   });
 
-  it("trap 36: a removed node campaigns while only it has the new configuration", () => {
+  it("trap 36: a removed node still campaigns if it is the only node that has the uncommitted new configuration", () => {
     const cluster = newCluster(2, 2);
     cluster.change(1, [{ action: "remove", id: 1 }]);
     cluster.deliver();
@@ -248,7 +248,7 @@ describe("membership change", () => {
     assert.deepEqual(cluster.node(1).core.peers.map(({ id }) => id), [2]);
   });
 
-  it("promotes a learner once it has the entries from one election timeout ago", () => {
+  it("promotes a learner once it has all entries that the leader had one election timeout ago", () => {
     const cluster = newCluster(3, 4);
     cluster.propose(1, "a", "b", "c");
     cluster.stabilize();

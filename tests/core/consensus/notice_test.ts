@@ -34,8 +34,8 @@ function rotation(node: CoreNode, followers?: number[]): number[][] {
   return one.includes(2) ? [one, other] : [other, one];
 }
 
-describe("notices", () => {
-  it("half of the followers respond to each heartbeat, forming a quorum with the leader", () => {
+describe("notices (heartbeats that need no response)", () => {
+  it("the leader asks half of the followers in rotation to respond to each heartbeat, which is enough for a quorum", () => {
     assert.deepEqual(rotation(leader()), [[2, 4], [3, 5]]);
   });
 

@@ -4,7 +4,7 @@ import { Outbox } from "../../../src/core/consensus/outbox.ts";
 import { vote } from "../../kit/core_messages.ts";
 
 describe("outbox", () => {
-  it("take returns all effects once and starts the next record", () => {
+  it("take returns all collected effects once, and starts an empty record with the next sequence number", () => {
     const outbox = new Outbox();
     assert.equal(outbox.record.sequence, 1);
     outbox.record.hardState = { currentTerm: 2, votedFor: 3 };

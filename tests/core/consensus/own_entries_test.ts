@@ -52,7 +52,7 @@ describe("proposal", () => {
     assert.equal(node.refusals.length, 1);
   });
 
-  it("ancestor A12: resets the count of uncommitted bytes when a leader is re-elected", () => {
+  it("trap A12: resets the count of uncommitted bytes when a leader is re-elected", () => {
     const node = loneLeader({ voters: [1] });
     const other = loneLeader();
     other.run(bytesOf(UNCOMMITTED_BYTES_MAX));
@@ -64,7 +64,7 @@ describe("proposal", () => {
     assert.deepEqual([node.refusals, other.refusals], [[], []]);
   });
 
-  it("ancestor A8: an empty command is an entry like any other", () => {
+  it("trap A8: an empty command is an entry like any other", () => {
     const node = loneLeader({ voters: [1] });
     node.run({ ...bytesOf(0), source: [""] });
     assert.equal(node.core.commitIndex, 2);
@@ -76,7 +76,7 @@ describe("proposal", () => {
     assert.throws(() => loneLeader().run(proposalOf([])), /cannot propose 0/);
   });
 
-  it("ancestor A10: reports lost leadership immediately, with the new term and no leader", () => {
+  it("trap A10: reports lost leadership immediately, with the new term and no leader", () => {
     const node = loneLeader();
     node.run(proposalOf(["a"]));
     node.core.step({ type: "message", from: 2, message: vote({ term: 4, voteGranted: false }) });

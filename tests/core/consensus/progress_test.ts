@@ -88,7 +88,7 @@ describe("progress", () => {
     ]);
   });
 
-  it("sent does not block a probe that started during the send", () => {
+  it("sent() does not count as the probe if the follower switched to probing while the send was in progress", () => {
     const progress = replicating(3);
     progress.sending = true;
     progress.probeFrom(4);
@@ -110,7 +110,7 @@ describe("progress", () => {
     assert.equal(progress.nextIndex, 4);
   });
 
-  it("sent waits for the next heartbeat if the driver sent nothing", () => {
+  it("sent() pauses replication until the next heartbeat if the driver sent no entries", () => {
     for (const progress of [new Progress(4, 0), replicating(3)]) {
       progress.sending = true;
       progress.sent(3, 0);

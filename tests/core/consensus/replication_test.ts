@@ -67,7 +67,7 @@ describe("replication", () => {
     assert.deepEqual(rangesTo2(node), ["2:3"]);
   });
 
-  it("ancestor A15: keeps sending heartbeats even if no follower responds", () => {
+  it("trap A15: keeps sending heartbeats even if no follower responds", () => {
     const node = leaderOf2();
     for (let round = 0; round < 5; round += 1) {
       assert.ok(node.timers.has("heartbeat"));
@@ -115,7 +115,7 @@ describe("replication", () => {
     assert.equal(appendsTo2(node).length, 1);
   });
 
-  it("ancestor A12: an unresponsive follower gets one window, then only heartbeats", () => {
+  it("trap A12: an unresponsive follower gets one window, then only heartbeats", () => {
     const node = leaderOf2();
     for (let count = 0; count < 2 * INFLIGHT_MESSAGES_MAX; count += 1) node.run(proposalOf(["a"]));
     node.takeOutgoing();
@@ -235,7 +235,7 @@ describe("replication", () => {
     assert.equal(node.core.commitIndex, 2);
   });
 
-  it("a fetch that outlives its connection does not delay the next probe", () => {
+  it("a log read that completes after the connection was lost does not delay the next probe", () => {
     const node = leaderOf2();
     node.fetchesAtOnce = false;
     node.run(proposalOf(["a"]));

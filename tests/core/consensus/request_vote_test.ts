@@ -86,7 +86,7 @@ describe("request_vote", () => {
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
   });
 
-  it("trap 5, ancestor A3: compares the last terms first, then the indexes", () => {
+  it("trap 5, trap A3: compares the last terms first, then the indexes", () => {
     const cases = [
       { lastLogTerm: 3, lastLogIndex: 1, granted: true },
       { lastLogTerm: 2, lastLogIndex: 3, granted: true },

@@ -91,7 +91,7 @@ describe("role", () => {
     }
   });
 
-  it("ancestor A10: stepping down clears the leader's state and timers", () => {
+  it("trap A10: stepping down clears the leader's state and timers", () => {
     const state = stateOf();
     becomeCandidate(state);
     becomeLeader(state);

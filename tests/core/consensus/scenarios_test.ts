@@ -14,7 +14,8 @@ const isRewriting = process.env.SCENARIOS === "rewrite";
 const names = readdirSync(folder).filter((name) => name.endsWith(".txt"));
 
 describe("scenario", () => {
-  it("files exist", () => assert.ok(names.length > 0, `no file in ${folder}`));
+  it("at least one scenario file exists", () =>
+    assert.ok(names.length > 0, `no file in ${folder}`));
 
   for (const name of names) {
     it(name, () => {

@@ -36,8 +36,8 @@ function textOf(outcome: ChangeOutcome | undefined): string | undefined {
   return `${outcome.refusal.reason}: ${describeRefusal(outcome.refusal).message}`;
 }
 
-describe("steerWitness", () => {
-  it("activates the witness at an election, and idles and empties it one timeout later", () => {
+describe("steerWitness (how the leader activates and idles the witness)", () => {
+  it("activates the witness after an election, then makes it idle and empties its log one election timeout later", () => {
     const configuration = configurationWithWitness([1, 2], 3);
     const cluster = electedCluster({ nodes: 3, configuration });
     write(cluster, "a");
@@ -65,7 +65,7 @@ describe("steerWitness", () => {
     assert.deepEqual(cluster.inFlight.map(({ to }) => to), [2]);
   });
 
-  it("activates the witness from a committed base if a needed server is lost", () => {
+  it("activates the witness if a server needed for the quorum is lost, and starts its log after the commit index", () => {
     const cluster = idleWitness();
     write(cluster, "committed");
     const index = cluster.propose(1, "open");
@@ -94,7 +94,7 @@ describe("steerWitness", () => {
     assert.equal(cluster.checker.committed.at(-1)?.payload, "a");
   });
 
-  it("gives a slow server one election timeout to store the no-op that idles the witness", () => {
+  it("does not reactivate the witness for one election timeout if a server is slow to store the no-op that made it idle", () => {
     const cluster = activeWitness();
     const leader = cluster.node(1);
     cluster.restart(2);
@@ -109,7 +109,7 @@ describe("steerWitness", () => {
     assert.deepEqual([isActive(cluster), leader.core.commitIndex], [true, leader.core.lastIndex]);
   });
 
-  it("resends a lost base with the next heartbeat", () => {
+  it("resends the witness's log base (its starting point) with the next heartbeat if the message was lost", () => {
     const cluster = idleWitness();
     write(cluster, "a");
     cluster.crash(2);
@@ -138,7 +138,7 @@ describe("steerWitness", () => {
     assert.deepEqual(heldBy(cluster, 3), []);
   });
 
-  it("demotes a full witness and the lost server, and later promotes both in one change", () => {
+  it("demotes the witness and the lost server if the witness's storage is full, and later promotes both in one change", () => {
     const cluster = activeWitness();
     cluster.node(3).run({ type: "storageRoom", isFull: true });
     cluster.stabilize();
@@ -156,7 +156,7 @@ describe("steerWitness", () => {
     assert.deepEqual(votersSoFar(cluster), ["1", "1 2 and the witness"]);
   });
 
-  it("a new leader moves a full witness's base to its no-op, even after a rejection", () => {
+  it("a new leader compacts the log of a witness with full storage up to its own no-op, even after the witness rejected an append", () => {
     const cluster = activeWitness();
     cluster.restart(2);
     cluster.heartbeat(1);
@@ -173,7 +173,7 @@ describe("steerWitness", () => {
     assert.equal(cluster.node(3).baseIndex, cluster.node(2).core.lastIndex);
   });
 
-  it("idles a full witness immediately, without a demotion, if the server is back", () => {
+  it("makes a witness with full storage idle immediately, without demoting it, if the lost server is back", () => {
     const cluster = activeWitness();
     cluster.restart(2);
     cluster.heartbeat(1);
@@ -204,7 +204,7 @@ describe("stepChangeMembership with a witness", () => {
     return cluster;
   }
 
-  it("holds back the commit index until a lagging server catches up, then proceeds", () => {
+  it("pauses commits until a lagging server has caught up, and then makes the membership change", () => {
     const cluster = waiting();
     cluster.stabilize();
     assert.deepEqual(cluster.node(1).changes.map(textOf), ["done"]);
@@ -232,14 +232,14 @@ describe("stepChangeMembership with a witness", () => {
     return cluster;
   }
 
-  it("waits longer on a retry, because a server may always lag by more than a heartbeat", () => {
+  it("waits longer for the lagging server if the change is retried, because its lag may always exceed one heartbeat", () => {
     const cluster = waitingAgain();
     cluster.node(1).fire("heartbeat");
     cluster.stabilize();
     assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
   });
 
-  it("ends a longer wait with the first heartbeat after the server is lost", () => {
+  it("rejects a retried change at the next heartbeat if the lagging server that it waits for goes down", () => {
     const cluster = waitingAgain();
     cluster.crash(2);
     cluster.disconnect(1, 2);
@@ -291,7 +291,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.deepEqual(votersSoFar(cluster), ["1", "1 3 and the witness"]);
   });
 
-  it("promotes a witness that joins two servers once it knows that it is a member", () => {
+  it("promotes a witness that joins two servers only after the witness has received the configuration that adds it", () => {
     const cluster = idleWitness();
     cluster.change(1, [{ action: "remove", id: 3 }]);
     cluster.stabilize();

@@ -42,7 +42,7 @@ function leadingWitness(): CoreCluster {
 }
 
 describe("witness", () => {
-  it("replaces its log with a new base if it lacks the base entry", () => {
+  it("discards its log and restarts it at the base (starting point) sent by the leader if it lacks the entry at that base", () => {
     for (const terms of [[1], [1, 1, 1, 1]]) {
       const witness = loneWitness(terms);
       sendBase(witness, [1, 2, 2]);
@@ -148,7 +148,7 @@ describe("witness", () => {
     assert.deepEqual(cluster.inFlight, []);
   });
 
-  it("transfers leadership without a commit if one of two remaining servers lacks its base", () => {
+  it("as leader, transfers leadership without first committing an entry if one of the two remaining servers is behind its log base", () => {
     const cluster = idleWitness(4);
     stop(cluster, 4);
     write(cluster, "without 4");

@@ -189,7 +189,7 @@ describe("effect order", () => {
     assert.equal(world.queryResults.get(second), "answered");
   });
 
-  it("ends a queued query even if a hard state save starts and then hangs", async () => {
+  it("does not leave a queued query pending forever if a hard state save starts and then hangs", async () => {
     const world = await startLeader();
     const query = world.query();
     const request = { term: 3, lastLogIndex: 100, lastLogTerm: 2, preVote: false };
@@ -322,7 +322,7 @@ describe("a driver loop that fails or stops", () => {
 });
 
 describe("a driver loop that loses leadership", () => {
-  it("ancestor A10: fails pending proposals at once with an unknown outcome", async () => {
+  it("trap A10: fails pending proposals at once with an unknown outcome", async () => {
     const world = await startLeader();
     const proposal = world.propose();
     await world.clock.settle();

@@ -38,7 +38,7 @@ function heldLease(clock: TestClock, promiseMs = PROMISE_MS): LeaderLease {
 }
 
 describe("LeaderLease", () => {
-  it("is held after the acknowledgements, but counts from when the round was sent", () => {
+  it("becomes valid when a quorum acknowledges a heartbeat round, but its duration counts from when the round was sent", () => {
     const clock = new TestClock();
     const lease = new LeaderLease(clock);
     lease.roundStarted({ term: 3, readSequence: 1 });
@@ -111,7 +111,7 @@ describe("LeaderLease", () => {
     assert.equal(lease.isHeldIn(3), false);
   });
 
-  it("is not granted by a promise that is no longer than the drift margin", () => {
+  it("is not granted if the followers' promise is not longer than the clock drift margin", () => {
     assert.equal(leaseDurationMs(LEASE_DRIFT_MS), 0);
     assert.equal(heldLease(new TestClock(), LEASE_DRIFT_MS).isHeldIn(3), false);
   });

@@ -85,7 +85,7 @@ describe("logContents", () => {
     });
   });
 
-  it("rejects a log without a configuration, with a fix for its storage type", async () => {
+  it("rejects a log without a configuration, and suggests a different fix for on-disk and in-memory storage", async () => {
     const log = await recoveredLog(1, []);
     for (const [isOnDisk, fix] of [[true, /raft recover rejoin/], [false, /in-memory/]] as const) {
       assert.throws(

@@ -136,7 +136,7 @@ describe("TickTimer", () => {
     assert.deepEqual(world.ticks, [5_800]);
   });
 
-  it("rate-limits ticks unless overdue items remain after a tick", async () => {
+  it("rate-limits tick entries, unless expired items are still waiting after the previous tick was applied", async () => {
     const world = new TickWorld();
     world.watch(5_001);
     await world.clock.pass(1);
@@ -152,7 +152,7 @@ describe("TickTimer", () => {
     assert.ok(world.ticks.length <= 7 + 2_000 / TICK_INTERVAL_MS_MIN, `${world.ticks.length}`);
   });
 
-  it("logs the time at intervals that grow from one second to one minute", async () => {
+  it("appends tick entries to record the log time, at intervals that grow from one second to one minute", async () => {
     const world = new TickWorld();
     const apartMs = () => world.ticks.map((atMs, i) => atMs - (world.ticks[i - 1] ?? 5_000));
     world.watch(25_000);

@@ -92,7 +92,7 @@ class TimersWorld {
 }
 
 describe("Timers", () => {
-  it("a new promise does not shorten a longer one from before the restart", () => {
+  it("a new lease promise does not shorten a longer promise that was made before the restart", () => {
     for (const [owedMs, wanted] of [[0, [1_400, 7_000]], [5_000, [5_000, 7_000]]] as const) {
       const world = new TimersWorld(owedMs);
       world.arm("promise");
@@ -146,7 +146,7 @@ describe("Timers", () => {
     assert.ok(atMs >= 4_499 && atMs <= 4_501, `expired at ${atMs}`);
   });
 
-  it("trap 42: report an expiry that was superseded before it was processed", () => {
+  it("trap 42: report an expiry as obsolete if the timer was armed again or cancelled before the expiry was processed", () => {
     const world = new TimersWorld();
     world.arm("promise");
     world.clock.advance(1_000);
@@ -260,7 +260,7 @@ describe("Timers", () => {
 describe("Timers of a node whose leader is unreachable", () => {
   const FOLLOWER = { voters: [1, 2, 3], nodeId: 3, leaderId: 2 };
 
-  it("schedule campaign turns by id, after the promise and before the timeout", () => {
+  it("schedule early campaigns in order of node id, after the leader contact timer expires and before the election timeout", () => {
     for (const [nodeId, turn] of [[1, "turn 1050"], [3, "turn 1100"]] as const) {
       const world = new TimersWorld(0, factsOf({ ...FOLLOWER, nodeId }));
       world.fraction = 0.1;
@@ -269,13 +269,13 @@ describe("Timers of a node whose leader is unreachable", () => {
     }
   });
 
-  it("give a witness no campaign turn", () => {
+  it("schedule no early campaign on a witness", () => {
     const world = new TimersWorld(0, factsOf({ ...FOLLOWER, witness: 3 }));
     world.heartbeatAt(0);
     assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", "election 2500"]);
   });
 
-  it("skip the turn and use a later timeout if a heartbeat was recently late", () => {
+  it("skip the early campaign and use a longer election timeout if a heartbeat recently arrived late", () => {
     for (const [untilMs, hasTurn] of [[29_000, false], [31_000, true]] as const) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
       world.heartbeatAt(0);
@@ -285,7 +285,7 @@ describe("Timers of a node whose leader is unreachable", () => {
     }
   });
 
-  it("do not count time without a leader as a late heartbeat of the next one", () => {
+  it("do not treat the first heartbeat of a new leader as late because of the time without a leader", () => {
     const facts = factsOf(FOLLOWER);
     const world = new TimersWorld(0, facts);
     world.heartbeatAt(0);
@@ -294,7 +294,7 @@ describe("Timers of a node whose leader is unreachable", () => {
     assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", "turn 1100", "election 1575"]);
   });
 
-  it("trap 13: give no campaign turn if this process was paused", () => {
+  it("trap 13: start no early campaign if this process was paused", () => {
     for (const fromMs of [0, 1_050]) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
       world.heartbeatAt(0);
@@ -314,7 +314,7 @@ async function untilNewLeader(world: MembershipWorld, id: number): Promise<numbe
 }
 
 describe("SuccessionTurns", () => {
-  it("orders turns by id and backs off until a leader is elected", () => {
+  it("staggers early campaigns by node id, and backs off exponentially until a leader is elected", () => {
     const voters = [1, 2, 3].map((id) => ({ id, address: `node-${id}:1`, instanceId: "" }));
     const configuration = configurationWith(voters);
     const consensus = { nodeId: 3, leaderId: 1 as number | null, configuration };

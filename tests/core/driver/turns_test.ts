@@ -58,7 +58,7 @@ class GatheringWorld {
 }
 
 describe("BatchDelay", () => {
-  it("batches the next commands of clients whose commands completed together", () => {
+  it("collects the next commands of clients into one batch if their previous commands completed together", () => {
     const world = new GatheringWorld();
     world.arrive(8);
     world.arrive(56);
@@ -122,7 +122,7 @@ describe("the driver's turn schedule", () => {
     assert.deepEqual(turns, [false]);
   });
 
-  it("runs one urgent turn in a microtask while requests are still batched", async () => {
+  it("runs a single urgent driver turn in a microtask, and still runs the normal turn for batched requests afterwards", async () => {
     const { clock, turns, schedule } = createSchedule();
     schedule.wake();
     schedule.wakeNow();

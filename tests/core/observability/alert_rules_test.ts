@@ -75,7 +75,9 @@ describe("the alert rules", () => {
     });
   }
 
-  it("forget a node that never joined a cluster", { skip: needsTool("promtool") }, () => {
+  it("raise no alert for a node that disappeared without ever joining a cluster", {
+    skip: needsTool("promtool"),
+  }, () => {
     const target = 'job="kv",instance="new"';
     assertAlerts([
       ...seriesOf(healthy("kv")),

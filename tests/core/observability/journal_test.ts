@@ -6,7 +6,7 @@ import { type LogFields, silentLogger } from "../../../src/core/observability/lo
 import { DriverClock } from "../driver/driver_world.ts";
 
 describe("the event journal", () => {
-  it("records log lines that have an event field, and logs them without it", async () => {
+  it("records log lines that have an `event` field as events, and passes them to the logger without that field", async () => {
     const lines: unknown[] = [];
     const info = (message: string, fields?: LogFields): void => void lines.push([message, fields]);
     const journal = new Journal({ ...silentLogger, info }, new DriverClock());

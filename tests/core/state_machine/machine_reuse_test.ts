@@ -10,7 +10,7 @@ import { CounterMachine, decodeSum } from "./counter_machine.ts";
 
 const CONTEXT = { index: 1, term: 1, logTimeMs: 1 };
 
-it("rejects every reuse of a machine that cannot restore its initial state", async () => {
+it("rejects every attempt to reuse a state machine instance that cannot be reset to its initial state", async () => {
   class Forgetful extends CounterMachine {
     override takeSnapshot = () => [].values() as Iterator<Uint8Array, void>;
   }
@@ -20,7 +20,7 @@ it("rejects every reuse of a machine that cannot restore its initial state", asy
   await assert.rejects(acquireMachine(machine), /failed to restore/);
 });
 
-it("does not reset a machine whose initial state is too large", async () => {
+it("does not reset a reused state machine instance if its initial state was too large to save", async () => {
   let drawn = 0;
   class Large extends CounterMachine {
     override *takeSnapshot(): Generator<Uint8Array, void> {

@@ -87,7 +87,7 @@ describe("the snapshot of a state machine", () => {
     assert.ok(lengths.reduce((sum, length) => sum + length) > 1_000_000);
   });
 
-  it("has the same bytes if chunks are recycled, and leaves machine buffers intact", () => {
+  it("has the same bytes if its chunk buffers are reused, and never overwrites buffers that the state machine owns", () => {
     const own = Uint8Array.from({ length: 65_536 }, (_, at) => at);
     const machine = Object.assign(new KeyValueStore(), {
       takeSnapshotInParts: (memory?: SnapshotFrameMemory) => {
@@ -198,7 +198,7 @@ describe("restoring a state machine", () => {
   });
 });
 
-it("a state machine may keep the context of a command", () => {
+it("a state machine may keep the context object passed to apply, because later commands do not modify it", () => {
   const world = new RegisterWorld();
   for (const command of ["one", "two"]) world.apply(command);
   assert.deepEqual(world.register.contexts.map(({ index }) => index), [1, 2]);

@@ -212,7 +212,7 @@ describe("the other files with every kind of damage", () => {
     assert.ok(ends["copies mended"] > 50 && ends.refusals > 20);
   });
 
-  it("refuses an identity with any byte flipped, and one that was cut", async () => {
+  it("rejects an identity file that has any byte flipped or is truncated", async () => {
     const files = new MemoryFiles();
     const options = { path: "/data", nodeId: 3, clusterName: "blue", segmentBytes: 64 * 1024 };
     const directory = await openDataDirectory(files.runtime, options);

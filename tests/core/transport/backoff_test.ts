@@ -36,7 +36,7 @@ describe("Backoff", () => {
     assert.deepEqual(delays(backoff, 2), [25, 50]);
   });
 
-  it("has no first delay with isFirstAtOnce, also after a reset", () => {
+  it("makes the first delay zero if isFirstAtOnce is set, also after a reset", () => {
     const backoff = new Backoff(constantRandom(0), { ...bounds, isFirstAtOnce: true });
     assert.deepEqual(delays(backoff, 3), [0, 25, 50]);
     backoff.reset();

@@ -47,7 +47,7 @@ describe("Credentials", () => {
     return new Credentials(source, { holder, clock, network, files });
   }
 
-  it("prefer the holder's own key pair and fall back to tls.crt and tls.key", async () => {
+  it("prefer the key pair named after the role (node or client), and fall back to tls.crt and tls.key", async () => {
     const certificateOf = async (holder: "node" | "client") =>
       atob((await open(holder).latest()).certificate.split("\n")[1]!);
     for (const name of ["node", "tls"]) {

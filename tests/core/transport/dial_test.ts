@@ -42,7 +42,7 @@ async function start(seed: string, answer: Uint8Array): Promise<DialWorld> {
 }
 
 describe("Dial", () => {
-  it("hands over the connection, the reply (even a refusal) and any later bytes", async () => {
+  it("resolves with the connection, the handshake reply (even a refusal) and any bytes received after the reply", async () => {
     const reply = replyOf(2, "notReady");
     const world = await start("answer", new Uint8Array([...replyBytes(reply), 7, 7, 7]));
     const dial = world.dial();

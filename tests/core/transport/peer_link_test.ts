@@ -286,7 +286,7 @@ describe("PeerLink", () => {
   });
 
   for (const how of ["refuses", "does not answer"] as const) {
-    it(`sends large messages on the first connection if the peer ${how} a second`, async () => {
+    it(`sends large messages on the main connection if the peer ${how} a second connection`, async () => {
       const world = new LinkWorld(how);
       const listening = world.peer.listen(world, world.peerRuntime, (end) => {
         const isFirst = world.peer.ends.length === 1;
@@ -366,7 +366,7 @@ describe("PeerLink", () => {
     await world.until(() => link.isConnected);
   });
 
-  it("drops a connection without keepalives, even if the peer is otherwise active", async () => {
+  it("drops a connection on which keepalives stop arriving, even if other messages from the peer still arrive", async () => {
     const world = new LinkWorld("signs");
     const link = await world.connected(KEEPALIVE_REPLY);
     const keepalive = (receivedBytes: number) =>
@@ -415,7 +415,7 @@ describe("PeerLink", () => {
     await world.until(() => world.events.includes("lost"), 100);
   });
 
-  it("does not wait for a pending dial once a powered-off peer is back", async () => {
+  it("reconnects at once when a powered-off peer is back, without waiting for an earlier dial to time out", async () => {
     const world = new LinkWorld("power");
     const machine = world.world.machines[1]!;
     machine.crash("power_loss");

@@ -348,7 +348,7 @@ describe("TcpTransport", () => {
     assert.deepEqual([one.events, two.events], [["connected 2"], ["connected 1"]]);
   });
 
-  it("keeps a connection open if it carries only notices, which need no response", async () => {
+  it("keeps a connection open if it carries only heartbeats that need no response (notices)", async () => {
     const { world, one, two } = await connectedPair("notices");
     const notice = appendEntries({ isNotice: true });
     for (let round = 0; round < 10; round += 1) {
@@ -451,7 +451,7 @@ describe("TcpTransport: large messages", () => {
     return { world, one, two, arrived, append, heartbeat };
   }
 
-  it("do not delay heartbeats, which refer only to entries already delivered", async () => {
+  it("do not delay heartbeats, and a heartbeat that overtakes them refers only to entries that were already delivered", async () => {
     const { world, two, arrived, append, heartbeat } = await pair("ahead", 1_000);
     append(1, 100);
     append(2, 2_000_000);
@@ -488,7 +488,7 @@ describe("TcpTransport: large messages", () => {
     assert.equal(world.world.network.connectionCount, 2, "one each way");
   });
 
-  it("close both connections if interrupted, because data may be lost", async () => {
+  it("cause both connections to the peer to close if their transfer is interrupted, because data may have been lost", async () => {
     const { world, one, append } = await pair("broken", 1_000);
     append(1, 3_000_000);
     await world.pass(500);

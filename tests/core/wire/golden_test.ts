@@ -287,7 +287,7 @@ test("the fields added in format 8 and protocol 9 match the schema", () => {
   assert.deepEqual(spares.map((spare) => spare.getId()), [5n, 2n ** 40n]);
 });
 
-test("golden: a configuration of format 7 has two words of data and five pointers", () => {
+test("golden: a format 7 configuration is encoded as a Cap'n Proto struct with two data words and five pointers", () => {
   assert.equal(words(storage.encodeConfiguration(witnessConfiguration))[1], "0000000002000500");
   assert.equal(words(storage.encodeConfiguration(spareConfiguration))[1], "0000000003000600");
 });

@@ -362,7 +362,7 @@ test("messages about spares round-trip, and member id 0 requires an instance id"
   assert.throws(() => decodeClientMessage(frame), /member id 0: expected 1 or higher/);
 });
 
-test("an uninitialized node's initial members are validated and fit into a reply", () => {
+test("the initial member list of an uninitialized node is validated, and the largest list fits in a handshake reply", () => {
   const roundTrip = (founders: typeof newcomer.founders) =>
     storage.decodeStartupState(storage.encodeStartupState({ ...newcomer, founders }));
   assert.deepEqual(roundTrip(newcomer.founders), newcomer);

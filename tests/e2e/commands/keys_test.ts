@@ -37,7 +37,7 @@ describe("raft put, get, incr", () => {
     assert.deepEqual(keys, [0xe8, 0xe9]);
   });
 
-  itWithKeys("apply a request once if its id is a digest", async ({ cluster, prefix }) => {
+  itWithKeys("deduplicate by a --request-id that is a digest", async ({ cluster, prefix }) => {
     const words = ["incr", `${prefix}n`, "--request-id", "5d41402abc4b2a76b9719d911017c592"];
     for (const time of ["first", "again"]) {
       assert.equal((await cluster.run(words)).stdout, "1\n", time);
@@ -45,11 +45,19 @@ describe("raft put, get, incr", () => {
     assert.equal((await cluster.run(["get", `${prefix}n`])).stdout, "1");
   });
 
-  itWithKeys("reject a wrong --cluster, and ignore RAFT_CLUSTER", async (context) => {
+  itWithKeys("fail for a wrong --cluster, but ignore $RAFT_CLUSTER", async (context) => {
     const { cluster, prefix } = context;
     const key = `${prefix}name`;
-    for (const words of [`put ${key} first`, "status", "bench put --count 1", "snapshot save no"]) {
-      const refused = await cluster.run([...words.split(" "), "--cluster", "other", "-o", "json"]);
+    for (
+      const words of [`put ${key} first`, "status", "bench put --count 1", "snapshot save no"]
+    ) {
+      const refused = await cluster.run([
+        ...words.split(" "),
+        "--cluster",
+        "other",
+        "-o",
+        "json",
+      ]);
       assertExit(refused, 8);
       const output = refused.stdout + refused.stderr;
       assert.match(output, /belongs to cluster \\"e2e\\", not \\"other\\"/);
@@ -69,18 +77,21 @@ describe("a command whose output pipe is closed", () => {
     assert.equal(stderr, "");
   });
 
-  itWithKeys("stops following without waiting for a change", async ({ cluster, prefix }) => {
-    assertExit(await cluster.run(["put", `${prefix}followed`, "1"]), 0);
-    const followers = [
-      `raft watch ${prefix}followed --initial --count 2 | head -c 1`,
-      "raft events --follow | head -c 1",
-      "raft status --watch --interval 1h | head -c 1",
-    ];
-    const { stdout, stderr } = await cluster.shell(
-      `set -o pipefail; ${followers.join(" & ")} & wait -n %1; echo $?; wait`,
-    );
-    // The watch ends before it reaches its count, so it exits with 141 (SIGPIPE).
-    assert.match(stdout, /141/);
-    assert.equal(stderr, "");
-  });
+  itWithKeys(
+    "exits without waiting for the next change if it is watching keys, events or the status",
+    async ({ cluster, prefix }) => {
+      assertExit(await cluster.run(["put", `${prefix}followed`, "1"]), 0);
+      const followers = [
+        `raft watch ${prefix}followed --initial --count 2 | head -c 1`,
+        "raft events --follow | head -c 1",
+        "raft status --watch --interval 1h | head -c 1",
+      ];
+      const { stdout, stderr } = await cluster.shell(
+        `set -o pipefail; ${followers.join(" & ")} & wait -n %1; echo $?; wait`,
+      );
+      // The watch ends before it reaches its count, so it exits with 141 (SIGPIPE).
+      assert.match(stdout, /141/);
+      assert.equal(stderr, "");
+    },
+  );
 });

@@ -4,7 +4,7 @@ import { assertExit } from "../kit/run_raft.ts";
 import { itWithKeys } from "../kit/shared_cluster.ts";
 
 describe("raft lease", () => {
-  itWithKeys("prints an id, and revoke deletes attached keys", async ({ cluster, prefix }) => {
+  itWithKeys("grant prints an id; revoke deletes the lease's keys", async ({ cluster, prefix }) => {
     const answer = await cluster.shell(`
       set -e
       id=$(raft lease grant 1h -q)

@@ -31,14 +31,14 @@ async function discover(source: string, file = ""): Promise<[readonly string[], 
   return [found, asked];
 }
 
-describe("a name with a final dot", () => {
-  it("keeps the dot in the lookup of --find", async () => {
+describe("a host name with a trailing dot", () => {
+  it("keeps the dot when --find looks it up in DNS", async () => {
     assert.deepEqual(await discover("Shop."), [["10.0.0.1:7"], ["shop.", "10.0.0.1"]]);
     assert.deepEqual(await discover("shop.:9"), [["10.0.0.1:9"], ["shop.", "10.0.0.1"]]);
     assert.deepEqual(await discover("shop"), [["10.0.0.1:7"], ["shop", "10.0.0.1"]]);
   });
 
-  it("is dialed with the dot from a list or file, but the member's address has none", async () => {
+  it("keeps the dot for dialing if it comes from a list or file, but loses it in the member's address", async () => {
     const expected = [["a:7", "b:7", "10.0.0.3:7"], ["a.", "b", "10.0.0.3"]];
     assert.deepEqual(await discover("a.,b,10.0.0.3."), expected);
     assert.deepEqual(await discover("./nodes", "a.:7\nb\n10.0.0.3\n"), expected);

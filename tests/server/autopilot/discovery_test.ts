@@ -72,7 +72,7 @@ describe("parseEntries", () => {
     }
   });
 
-  it("keeps a host that follows a full address and a semicolon", () => {
+  it("reads the text after a semicolon as another host if a fully qualified name precedes the semicolon", () => {
     for (const text of ["a.test ; b", "a.test;b\n", "a.test ; b2\n", "a.test ; localhost\n"]) {
       assert.equal(parseEntries(text, 7).length, 2, text);
     }
@@ -131,7 +131,7 @@ describe("Discovery.addresses", () => {
     assert.deepEqual(await discovery.addresses(), ["a:7238"]);
   });
 
-  it("suggests a path with a slash if an unresolved name is also a file", async () => {
+  it("suggests writing ./NAME if a name does not resolve but a file with that name exists", async () => {
     const machine = new Machine();
     machine.files["nodes.txt"] = "a\n";
     await assert.rejects(machine.discover("nodes.txt").addresses(), /slash: \.\/nodes\.txt/);
@@ -143,7 +143,7 @@ describe("Discovery.ownAddress", () => {
     assert.equal(await new Machine().discover("all", undefined, "me:1").ownAddress("x:2"), "me:1");
   });
 
-  it("is the entry that resolves to this machine and has its port", async () => {
+  it("is the entry that resolves to this machine and has this node's port", async () => {
     const machine = new Machine();
     machine.names = { all: ["10.0.0.1", "10.0.0.2"], a: ["10.0.0.1"], b: ["10.0.0.2"] };
     assert.equal(await machine.discover("all").ownAddress(null), "10.0.0.2:7238");
@@ -158,7 +158,7 @@ describe("Discovery.ownAddress", () => {
     assert.equal(await machine.discover("a,b").ownAddress(null), "b:7238");
   });
 
-  it("is null until DNS lists the node, unless it is a member or listens on one IP", async () => {
+  it("is null until DNS lists the node, unless the node is already a member or listens on a specific IP address", async () => {
     const machine = new Machine();
     machine.names["all"] = ["10.0.0.1"];
     const discovery = machine.discover("all");

@@ -165,7 +165,7 @@ describe("/readyz", () => {
 
 describe("leaveOnStop", () => {
   for (const count of sliceOf([3, 2, 1], { oneIn: 3 })) {
-    it(`moves the votes to spares if all voters stop together (spares: ${count})`, async () => {
+    it(`promotes the spares to voters if all voters stop at the same time (spares: ${count})`, async () => {
       const world = await FleetWorld.create(3, NO_REPLACE);
       const voters = world.machines;
       const spares = await addSpares(world, count);
@@ -174,7 +174,7 @@ describe("leaveOnStop", () => {
     });
   }
 
-  it("gives no vote to a spare that is stopping too", async () => {
+  it("does not promote a spare that is also stopping", async () => {
     const world = await FleetWorld.create(3, NO_REPLACE);
     const voters = world.machines;
     const [stopping, ...spares] = await addSpares(world, 4);
@@ -198,7 +198,7 @@ describe("leaveOnStop", () => {
     assert.deepEqual(world.voterIds, [1, 2, 3]);
   });
 
-  it("moves the votes of two servers to spares in a cluster with a witness", async () => {
+  it("replaces both stopping servers with spares in a cluster with a witness", async () => {
     const pair = { ...NO_REPLACE, expect: 2, voters: 2 };
     const world = await FleetWorld.create(2, pair);
     const servers = world.machines;

@@ -58,7 +58,7 @@ describe("forecastReplacements", () => {
     assert.deepEqual(forecast({ 2: 0, 3: 0 }), [[2, true], [3, false]]);
   });
 
-  it("does not count a spare that is unreachable or unfit", () => {
+  it("does not count a spare that is unreachable, lagging or unhealthy", () => {
     assert.deepEqual(forecast({ 2: 0, 6: 0 }), [[2, false]]);
     assert.deepEqual(forecast({ 2: 0 }, false), [[2, false]]);
   });
@@ -69,7 +69,7 @@ describe("forecastReplacements", () => {
 });
 
 describe("planReplacement", () => {
-  it("neither promotes nor removes a drained spare, and reserves no vote for it", () => {
+  it("neither promotes nor removes a drained spare, and reserves no voter slot for it", () => {
     assert.match(planOf({ 3: 1_000 }, { drained: [4] }), /^node 3 .* no spare is available/);
     assert.equal(planOf({ 4: 1_000 }, { drained: [4] }), "");
     assert.equal(planOf({}, { ...TWO, spares: [3, 4], drained: [3] }), "promote 4");
@@ -88,7 +88,7 @@ describe("planReplacement", () => {
     );
   });
 
-  it("promotes only a spare that is reachable and fit", () => {
+  it("promotes only a spare that is reachable, caught up and healthy", () => {
     assert.match(planOf({ 2: 1_000, 4: 0 }), /^node 2 .*: no spare is available/);
     assert.match(planOf({ 2: 1_000 }, { spares: [] }), /^node 2 .*: no spare is available/);
     assert.match(planOf({ 2: 1_000 }, {}, { isFit: () => false }), /until spare 4 can be promoted/);
@@ -96,7 +96,7 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 2: 1_000 }, both, { isFit: (id) => id === 5 }), "promote 5, remove 2");
   });
 
-  it("promotes a spare to fill a missing vote only if all voters are up", () => {
+  it("promotes a spare to fill a vacant voter slot only if all voters are up", () => {
     assert.equal(planOf({}, TWO), "promote 4");
     assert.equal(planOf({ 2: 0 }, TWO), "");
     assert.match(
@@ -105,7 +105,7 @@ describe("planReplacement", () => {
     );
   });
 
-  it("reserves a vote for a drained or catching-up node, but not for an empty slot", () => {
+  it("reserves a voter slot for a node that is drained or catching up, but not for a member that has never joined", () => {
     assert.equal(planOf({ 3: 9_000 }, { ...TWO, drained: [3] }), "");
     assert.equal(planOf({}, { ...TWO, promotions: [3] }), "");
     const learners = [{ id: 3, address: "node-3:7238", instanceId: "" }, ...membersOf(4)];
@@ -119,7 +119,7 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 4: 9_000 }, { spares: [] }), "");
   });
 
-  it("keeps a dead member as a spare if it may be holding an upgrade", () => {
+  it("keeps a dead member as a spare if removing it could unblock an upgrade that it postpones", () => {
     const mayHold = () => true;
     assert.equal(planOf({ 2: 1_000 }, {}, { mayHold }), "promote 4, demote 2, addSpare 2");
     assert.equal(planOf({ 4: 9_000 }, {}, { mayHold }), "");
@@ -130,7 +130,7 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 4: 1_000, 5: 1_000 }, both, { mayHold: (id) => id === 4 }), "remove 5");
   });
 
-  it("removes an unreachable witness only for a new one, and only with a quorum", () => {
+  it("removes an unreachable witness only if a new witness is waiting to join and there is a quorum", () => {
     const elsewhere = { voters: 2, newWitnessAddress: "node-9:7238" };
     const same = { voters: 2, newWitnessAddress: "node-3:7238" };
     assert.equal(planOf({ 3: 999 }, { witness: 3 }, elsewhere), "");
@@ -145,7 +145,7 @@ describe("planReplacement", () => {
     assert.equal(planOf({}, {}, { voters: 1 }), "");
   });
 
-  it("replaces nothing without a timeout, and never replaces a witness by a spare", () => {
+  it("replaces no member if no replacement timeout is set, and never replaces a witness with a spare", () => {
     assert.equal(planOf({ 2: 9_000, 4: 9_000 }, {}, { replaceAfterMs: null }), "");
     assert.equal(planOf({ 2: 9_000 }, { witness: 3 }), "promote 4, remove 2");
     assert.equal(planOf({ 3: 9_000 }, { witness: 3 }, { voters: 2 }), "");

@@ -30,13 +30,13 @@ async function probesBack(dial: Partial<Hello>): Promise<boolean> {
 }
 
 describe("StartupProbes", () => {
-  it("keeps probing a node that probes this node's name or an IP address", async () => {
+  it("probes a remote node in return if that node dialed this node's own name or an IP address", async () => {
     assert.equal(await probesBack({ dialedAddress: "own:7238" }), true);
     assert.equal(await probesBack({ dialedAddress: "10.0.0.1:7238" }), true);
     assert.equal(await probesBack({}), true);
   });
 
-  it("ignores probes for another name and repeated peer connections", async () => {
+  it("ignores incoming probes that dialed another name, and repeated peer connections", async () => {
     assert.equal(await probesBack({ dialedAddress: "other:7238" }), false);
     assert.equal(await probesBack({ role: "peer" }), false);
   });

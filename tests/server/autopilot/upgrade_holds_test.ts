@@ -51,8 +51,8 @@ async function ignoredHoldCount(world: FleetWorld, machine: FleetMachine): Promi
   return (await world.eventsOf(machine)).split('"hold_ignored"').length - 1;
 }
 
-describe("an upgrade hold", () => {
-  it("survives the replacement of its node until an operator removes that node", async () => {
+describe("an upgrade that a node blocks with holdVersion or holdFormat", () => {
+  it("stays blocked after that node is replaced automatically, until an operator removes the node", async () => {
     const { world, holder } = await heldCluster();
     assert.equal(await ignoredHoldCount(world, holder), 0);
     holder.crash("kill");
@@ -63,7 +63,7 @@ describe("an upgrade hold", () => {
     await world.until(() => machineVersionOf(world.configuration!) === 2, "version 2 is in use");
   });
 
-  it("is respected by a leader that never had a connection to its node", async () => {
+  it("stays blocked under a leader that never had a connection to that node", async () => {
     const { world, holder } = await heldCluster();
     for (const machine of world.machines) machine.crash("kill");
     for (const machine of world.machines) if (machine !== holder) restart(machine);
@@ -72,7 +72,7 @@ describe("an upgrade hold", () => {
     await world.until(() => machineVersionOf(world.configuration!) === 2, "version 2 is in use");
   });
 
-  it("is kept if its node fails before any other node is upgraded", async () => {
+  it("stays blocked if that node fails before any other node runs the new release", async () => {
     const world = await FleetWorld.create(4);
     const [holder] = world.followers;
     await deploy(world, holder, true);
@@ -81,7 +81,7 @@ describe("an upgrade hold", () => {
     await assertHeldBySpare(world, holder);
   });
 
-  it("survives --leave-on-stop, which still transfers the vote", async () => {
+  it("stays blocked if that node stops with --leave-on-stop, although the node gives up its vote", async () => {
     const { world, holder } = await heldCluster();
     const { clock } = holder.machine.runtime!;
     void leaveOnStop(holder.node!, { clock, logger: silentLogger, timeoutMs: 4_500 });
@@ -90,7 +90,7 @@ describe("an upgrade hold", () => {
     await assertHeldBySpare(world, holder);
   });
 
-  it("does not keep a dead member while a reachable member holds the upgrade", async () => {
+  it("does not prevent the removal of a dead member if a reachable member also blocks the upgrade", async () => {
     const { world, holder } = await heldCluster();
     const dead = world.followers.find((machine) => machine !== holder)!;
     await deploy(world, dead, true);
@@ -100,7 +100,7 @@ describe("an upgrade hold", () => {
     assert.equal(machineVersionOf(world.configuration!), 1);
   });
 
-  it("is also kept for a format upgrade, even if a witness holds it", () => {
+  it("prevents the removal of an unreachable witness that may be the only node that sets holdFormat", () => {
     const configuration = configurationOf([], 7);
     const declared = { formatMax: 8, holdsFormat: false };
     const reachable = [{ isWitness: false, declared }];
@@ -110,7 +110,7 @@ describe("an upgrade hold", () => {
     assert.deepEqual(kept, [true, true, false]);
   });
 
-  it("is reported once if it has no effect, and the node starts", async () => {
+  it("causes one log message if the option has no effect, and the node still starts", async () => {
     const world = await FleetWorld.create(2, { expect: 2, voters: 2 });
     const machines = [
       await world.join(withOptions(commandWith(), { holdFormat: true })),

@@ -12,9 +12,9 @@ const machine: StateMachine = {
   restoreSnapshot: async () => {},
 };
 
-describe("a restored custom state machine", () => {
+describe("restoring the data of a custom state machine", () => {
   for (const [seed, kind] of ["backup", "snapshot"].entries()) {
-    it(`mentions --state-machine after ${kind} restore and if a start omits it`, async () => {
+    it(`prints a hint about --state-machine after ${kind} restore, and again if the node is started without that flag`, async () => {
       const world = await BackupWorld.create(seed);
       const { host } = world.startNode(1, "--bootstrap --state-machine m.ts");
       host.files.contents.set("m.ts", new Uint8Array());

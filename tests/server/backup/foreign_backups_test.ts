@@ -80,8 +80,8 @@ async function assertAccepted(world: BackupWorld): Promise<void> {
   await world.document("wait healthy --timeout 20s");
 }
 
-describe("an empty cluster with the id of a lost one", () => {
-  it("leaves the destination unchanged, so the real data can be restored", async () => {
+describe("an empty cluster that has the same id as a lost cluster", () => {
+  it("leaves the backup destination unchanged, so the lost cluster's data can still be restored", async () => {
     const world = await BackupWorld.create(1);
     await assertProtected(world, await loseCluster(world, () => putMany(world)));
     world.stopAll();
@@ -90,7 +90,7 @@ describe("an empty cluster with the id of a lost one", () => {
     await assertAccepted(world);
   });
 
-  it("is detected without membership records, after a member removal and restart", async () => {
+  it("detects the id conflict without membership records, even after a member removal and a restart", async () => {
     const world = await BackupWorld.create(2);
     await loseCluster(world, async () => {
       await putMany(world);
@@ -105,7 +105,7 @@ describe("an empty cluster with the id of a lost one", () => {
     assert.ok(await hasConflict(world));
   });
 
-  describe("deletes nothing after a backup that failed", () => {
+  describe("retention after a failed backup", () => {
     const run = `backup run ${SHARE} --keep 3s --timeout 5s`;
 
     /** The lost cluster has backups that the retention rule would delete. */
@@ -119,14 +119,14 @@ describe("an empty cluster with the id of a lost one", () => {
       return [world, names];
     }
 
-    it("for lack of a quorum", async () => {
+    it("deletes nothing if the backup failed because there was no quorum", async () => {
       const [world, names] = await withOldBackups(7);
       for (const id of [2, 3]) world.stopNode(id);
       assert.equal((await world.run(run)).exit, 6);
       assert.deepEqual(world.names, names);
     });
 
-    it("because its file could not be created", async () => {
+    it("deletes nothing if the backup failed because its file could not be created", async () => {
       const [world, names] = await withOldBackups(8);
       refuseNewFiles(world);
       assert.notEqual((await world.run(run)).exit, 0);
@@ -144,7 +144,7 @@ describe("an empty cluster with the id of a lost one", () => {
   });
 });
 
-describe("a cluster with an id from a peer list accepts its own backups", () => {
+describe("a cluster whose id is derived from its peer list", () => {
   async function running(seed: number): Promise<BackupWorld> {
     const world = await BackupWorld.create(seed);
     await world.startAll(`${BACKUP} --new --data real`);
@@ -152,7 +152,7 @@ describe("a cluster with an id from a peer list accepts its own backups", () => 
     return world;
   }
 
-  it("after a restart, even without membership records", async () => {
+  it("recognizes its own backups after a restart, even without membership records", async () => {
     const world = await running(4);
     world.stopAll();
     await remove(world, world.names.filter((name) => name.endsWith(".members")));
@@ -160,7 +160,7 @@ describe("a cluster with an id from a peer list accepts its own backups", () => 
     await assertAccepted(world);
   });
 
-  it("after all members were replaced while the share was not mounted", async () => {
+  it("recognizes its own backups after all members were replaced while the backup share was not mounted", async () => {
     const world = await running(5);
     const mount = await world.unmount();
     for (const id of IDS) {
@@ -173,7 +173,7 @@ describe("a cluster with an id from a peer list accepts its own backups", () => 
     await assertAccepted(world);
   });
 
-  it("for retention, even if the new backup file cannot be created", async () => {
+  it("recognizes its own backups and deletes the expired ones, even if the new backup file cannot be created", async () => {
     const world = await BackupWorld.create(9);
     await world.startAll(TIMING);
     await takeFiveBackups(world);
@@ -182,7 +182,7 @@ describe("a cluster with an id from a peer list accepts its own backups", () => 
     assert.ok(world.backups.length < 5);
   });
 
-  it("after a recovery", async () => {
+  it("recognizes its own backups after `raft recover apply`", async () => {
     const world = await running(6);
     world.stopAll();
     const line = world.start("recover apply --data real --id 1 --confirm raft", world.machineOf(1));

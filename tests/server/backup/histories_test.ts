@@ -67,7 +67,7 @@ async function loseCluster(seed: number): Promise<[BackupWorld, real: string, em
   return [world, real, empty];
 }
 
-describe("membership records", () => {
+describe("the membership records at a backup destination", () => {
   it("are updated after a membership change, without waiting for a backup", async () => {
     const world = await BackupWorld.create(1);
     await begin(world, 1);
@@ -93,8 +93,8 @@ describe("membership records", () => {
   });
 });
 
-describe("histories at a backup destination", () => {
-  it("treat a chain of restores as one history, without an alarm", async () => {
+describe("backups of several clusters with the same name at one destination", () => {
+  it("count as one history and raise no alarm if each cluster was restored from the previous one", async () => {
     const world = await BackupWorld.create(3);
     for (const id of [1, 2, 3]) {
       assert.equal(await begin(world, id), await latestId(world));
@@ -104,7 +104,7 @@ describe("histories at a backup destination", () => {
     }
   });
 
-  it("hold back the backups of a cluster that started on an unmounted share", async () => {
+  it("are not chosen as the latest if their cluster started empty on an unmounted share, until the original is retired", async () => {
     const [world, real, empty] = await loseCluster(4);
     await world.pass(11_000);
     assert.equal(await isHealthy(world, 2), false);
@@ -118,7 +118,7 @@ describe("histories at a backup destination", () => {
     assert.deepEqual([await latestId(world), world.backups.length], [empty, 2]);
   });
 
-  it("raise the alarm even if the share is mounted read-only", async () => {
+  it("raise the alarm for conflicting histories even if the share is mounted read-only", async () => {
     const [world] = await loseCluster(12);
     world.store.disk.faults.onCall = ({ kind, path }) =>
       kind === "open" && path.endsWith(".partial")
@@ -128,7 +128,7 @@ describe("histories at a backup destination", () => {
     assert.equal(await isHealthy(world, 2), false);
   });
 
-  it("stay held after a restart or record damage, so the real data is restored", async () => {
+  it("still restore the original data after the empty cluster restarts or the membership records are damaged", async () => {
     const [world, real] = await loseCluster(5);
     world.stopAll();
     await backUpAndStop(world, 2);
@@ -139,7 +139,7 @@ describe("histories at a backup destination", () => {
     assert.ok(await isHealthy(world, 3));
   });
 
-  it("raise an alarm on both sides of a fork, and stay ambiguous until one is retired", async () => {
+  it("raise an alarm on both sides of a fork, and have no latest backup until one side is retired", async () => {
     const world = await BackupWorld.create(6);
     const old = await backUpAndStop(world, 1);
     const restored = await begin(world, 2);
@@ -163,7 +163,7 @@ describe("histories at a backup destination", () => {
     assert.deepEqual(world.names, []);
   });
 
-  it("follow a restore by a release that writes no membership records", async () => {
+  it("have the restored cluster's backup as the latest, even if its release writes no membership records", async () => {
     const world = await BackupWorld.create(21);
     await backUpAndStop(world, 1);
     const second = await backUpAndStop(world, 2);
@@ -173,7 +173,7 @@ describe("histories at a backup destination", () => {
     assert.equal(await latestId(world), second);
   });
 
-  it("follow an operator's rollback to the backup of an earlier cluster", async () => {
+  it("have the restored cluster's backup as the latest after an operator rolls back to an earlier cluster's backup", async () => {
     const world = await BackupWorld.create(22);
     await begin(world, 1);
     const file = `${SHARE}/${world.backups[0]!.file}`;
@@ -184,7 +184,7 @@ describe("histories at a backup destination", () => {
     assert.equal(await latestId(world), third);
   });
 
-  it("continue after an upgrade from a release without membership records", async () => {
+  it("keep the same latest cluster after an upgrade from a release that wrote no membership records", async () => {
     const world = await BackupWorld.create(8);
     await backUpAndStop(world, 1);
     const second = await backUpAndStop(world, 2, `--bootstrap ${BACKUP} --new`);
@@ -222,7 +222,7 @@ describe("snapshots without a .verified file", () => {
   });
 });
 
-describe("a retention span that is shorter than the backup interval", () => {
+describe("a retention period that is shorter than the backup interval", () => {
   it("deletes nothing and is reported", async () => {
     const world = await BackupWorld.create(11);
     await backUpAndStop(world, 1);

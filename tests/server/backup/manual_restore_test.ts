@@ -85,7 +85,7 @@ describe("raft backup restore", () => {
     "--new": [`--bootstrap ${BACKUP} --new`],
   };
   for (const [name, starts] of Object.entries(successors)) {
-    it(`rolls back across ${name}, and the next automatic restore keeps the rollback`, async () => {
+    it(`rolls back to a backup taken before ${name}, and the next automatic restore keeps the rolled-back data`, async () => {
       const { world, good } = await twoBackups(3);
       for (const [at, flags] of starts.entries()) {
         world.startNode(2, `${flags} --data d${at}`);
@@ -98,7 +98,7 @@ describe("raft backup restore", () => {
     });
   }
 
-  it("names the cluster to retire if the restored one will not replace it", async () => {
+  it("names the cluster to retire if automatic restores would still prefer that cluster to the restored one", async () => {
     const { world, good } = await twoBackups(4);
     await world.document(`backup retire ${SHARE} ${world.backups[0]!.clusterId}`);
     assert.equal((await restore(world)).exit, 3);
@@ -111,7 +111,7 @@ describe("raft backup restore", () => {
     assert.equal(await priceAfterNextLoss(world), "good");
   });
 
-  it("starts above the revisions of any newer backup, and above --above", async () => {
+  it("starts at a revision higher than those of all newer backups, and higher than --above", async () => {
     const world = await BackupWorld.create(5);
     world.startNode(1, `--bootstrap ${SHOP}`);
     await world.document("wait leader");
@@ -134,7 +134,7 @@ describe("raft backup restore", () => {
     assert.equal((await restored(world, "--cluster shop")).file, bad);
   });
 
-  it("raises the fork alarm if the old cluster still runs, and then needs --file", async () => {
+  it("raises the fork alarm if the old cluster is still running, after which another restore requires --file", async () => {
     const world = await BackupWorld.create(7);
     world.startNode(1, `--bootstrap ${BACKUP}`);
     await world.nextBackup();
@@ -177,7 +177,7 @@ describe("raft backup restore", () => {
     assert.equal(await price(world), "good");
   });
 
-  it("can be rerun after an interruption, which --restore latest does not resume", async () => {
+  it("can be run again after an interruption, but a start with --restore latest refuses the half-restored directory", async () => {
     const { world, good } = await twoBackups(10);
     const { faults } = world.store.disk;
     faults.onCall = ({ kind, path }) =>
@@ -194,7 +194,7 @@ describe("raft backup restore", () => {
     assert.equal(await price(world), "good");
   });
 
-  it("restores the chosen state to a --find cluster, and stops its old witness", async () => {
+  it("restores the chosen backup to a cluster that uses --find, and the old cluster's witness stops", async () => {
     const world = await BackupWorld.create(11);
     const addresses = [1, 2, 3].map((id) => `found-${id}:7238`);
     const machines = [1, 2, 3].map((id) => world.world.addMachine(`found-${id}`));
@@ -223,7 +223,7 @@ describe("raft backup restore", () => {
 });
 
 describe("raft snapshot restore", () => {
-  it("keeps the default name, and warns that the backup has another one", async () => {
+  it("uses the default cluster name, and warns if the backup has a different name", async () => {
     const { world, good } = await twoBackups(12);
     const line = `snapshot restore ${SHARE}/${good} --data new --id 1 -q --field cluster`;
     const { output, errors } = await world.run(line);

@@ -60,14 +60,14 @@ const listings = fc.array(
 ).map((all) => all.map((fields, at) => backupAt(at + 1, fields)));
 
 describe("expiredBackups", () => {
-  it("keeps all backups for a day, one per day for a week, and one per week for four", () => {
+  it("keeps all backups for a day, one per day for a week, and one per week for four weeks", () => {
     const ages = keptTimes(hours(42 * 24), "24h,7d,4w")
       .map((timeMs) => (START_MS + 42 * DAY_MS - timeMs) / HOUR_MS - 1).reverse();
     const days = [2, 3, 4, 5, 6, 7, 14, 21, 28].map((day) => day * 24);
     assert.deepEqual(ages, [...Array.from({ length: 25 }, (_, hour) => hour), ...days]);
   });
 
-  it("keeps every backup within the first span, however frequent", () => {
+  it("keeps every backup within the first retention period, however frequent the backups are", () => {
     const minutes = Array.from({ length: 100 }, (_, at) => START_MS + at * 60_000);
     assert.deepEqual(keptTimes(minutes, "1h"), minutes.slice(-61));
   });
@@ -82,7 +82,7 @@ describe("expiredBackups", () => {
     });
   }
 
-  it("expires only its own verified backups, never the newest or the highest index", () => {
+  it("expires only this cluster's verified backups, and never the newest one or the one with the highest index", () => {
     fc.assert(
       fc.property(listings, rules, (backups, rule) => {
         const own = backups.filter(({ clusterId, isVerified }) => clusterId === OWN && isVerified);
@@ -95,7 +95,7 @@ describe("expiredBackups", () => {
     );
   });
 
-  it("keeps the latest backup if runners have different rules and partial listings", () => {
+  it("keeps the latest backup even if several backup jobs use different rules and see incomplete listings", () => {
     const runner = fc.tuple(rules, fc.array(fc.boolean(), { minLength: 40, maxLength: 40 }));
     fc.assert(
       fc.property(listings, fc.array(runner, { maxLength: 4 }), (backups, runners) => {
@@ -139,7 +139,7 @@ describe("backup file names", () => {
     for (const name of others) assert.equal(parseBackupName(name), null, name);
   });
 
-  it("select the latest backup from the last cluster to write, despite index and time", () => {
+  it("identify the latest backup as that of the last cluster to write, even if its index and time are lower", () => {
     const fresh = backupAt(3, { clusterId: OTHER, index: 1, timeMs: 0 });
     const unverified = backupAt(4, { isVerified: false });
     assert.equal(latestOf([backupAt(1), backupAt(2), fresh, unverified]), fresh);

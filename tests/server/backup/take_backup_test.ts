@@ -23,7 +23,7 @@ async function backUpListed(world: BackupWorld, data: string, count: number): Pr
 }
 
 describe("takeBackup", () => {
-  it("skips retention and logs it, if foreign backups appear during the write", async () => {
+  it("skips retention and logs a warning if backups of another cluster appear during the write", async () => {
     const world = await BackupWorld.create(1);
     await backUpListed(world, "real", 4);
     world.stopAll();
@@ -75,7 +75,7 @@ describe("takeBackup", () => {
     assert.ok(String(warnings[0]["reason"]).includes(clusterId));
   });
 
-  it("makes raft backup run warn, if the destination cannot be listed after the write", async () => {
+  it("lets `raft backup run` succeed with a warning if the destination cannot be listed after the write", async () => {
     const world = await BackupWorld.create(2);
     await backUpListed(world, "real", 4);
     let isWritten = false;

@@ -154,7 +154,7 @@ describe("RaftPort", () => {
     await world.result(port!.stop());
   });
 
-  it("also stops a node that is still starting", async () => {
+  it("stops a node that is still starting when the port is stopped", async () => {
     const world = await new GroupsWorld("stop").open([1]);
     const [port] = world.ports;
     const starting = world.start(port!, "late", BOOTSTRAP);
@@ -176,7 +176,7 @@ describe("RaftPort", () => {
     await world.result(port!.stop());
   });
 
-  it("finds a group by its id, then by a former id, then by its name", async () => {
+  it("routes a handshake to a Raft group by cluster id, then by former cluster id, then by cluster name", async () => {
     const world = await new GroupsWorld("hellos").open([1]);
     const shared = sharedPortOf(world.ports[0]!);
     const [blue, green, former] = ["b", "c", "d"].map((digit) => digit.repeat(32));

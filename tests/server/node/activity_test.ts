@@ -86,7 +86,7 @@ describe("ActivityRecorder", () => {
     assert.equal(world.activity(voter).votedFor, elected.id);
   });
 
-  it("samples similar messages, but counts all of them", async () => {
+  it("records only a sample of similar messages, but counts all of them", async () => {
     const { consensus, clock, driver: { timers } } = await new DriverWorld({ voters: 3 }).start();
     const recorder = new ActivityRecorder({ consensus, clock, timers, transport: silentTransport });
     recorder.read();

@@ -125,25 +125,29 @@ describe("writes resume within 1.3 s after the leader's machine dies", () => {
     return world.resumes(world.writer());
   });
 
-  itWith("with five voters if only the last to campaign can win", FIVE, async (world) => {
-    const { leader, followers: [first, second, third, last] } = world;
-    const write = world.writer();
-    await world.result(write());
-    world.cluster.crash(first!, "power_loss");
-    await world.result(write());
-    // Only the last follower receives the leader's final entry.
-    for (const follower of [second!, third!]) {
-      world.world.network.cut({ from: [leader.machine.name], to: [follower.machine.name] });
-    }
-    const { lastIndex } = leader.watch;
-    const written = write();
-    await world.until(() => last!.watch.lastIndex > lastIndex, "the last has the entry");
-    const diedMs = world.nowMs;
-    world.cluster.crash(leader, "power_loss");
-    await world.result(written);
-    assert.equal(world.leader, last);
-    assert.ok(world.nowMs - diedMs <= BOUND_MS, `it took ${world.nowMs - diedMs} ms`);
-  });
+  itWith(
+    "with five voters, if only the last follower to campaign has a log that can win the election",
+    FIVE,
+    async (world) => {
+      const { leader, followers: [first, second, third, last] } = world;
+      const write = world.writer();
+      await world.result(write());
+      world.cluster.crash(first!, "power_loss");
+      await world.result(write());
+      // Only the last follower receives the leader's final entry.
+      for (const follower of [second!, third!]) {
+        world.world.network.cut({ from: [leader.machine.name], to: [follower.machine.name] });
+      }
+      const { lastIndex } = leader.watch;
+      const written = write();
+      await world.until(() => last!.watch.lastIndex > lastIndex, "the last has the entry");
+      const diedMs = world.nowMs;
+      world.cluster.crash(leader, "power_loss");
+      await world.result(written);
+      assert.equal(world.leader, last);
+      assert.ok(world.nowMs - diedMs <= BOUND_MS, `it took ${world.nowMs - diedMs} ms`);
+    },
+  );
 
   itWith(
     "if follower leases expire at different times",

@@ -91,7 +91,7 @@ function readAll(snapshot: Iterator<Uint8Array, void>): number[] {
 }
 
 describe("a node that restores a snapshot from the leader", () => {
-  it("drops the state of its built-in store, but not of a caller's store", async () => {
+  it("first discards the state of its built-in store, but not that of a store supplied by the application", async () => {
     const { prototype } = KeyValueStore;
     const { dropState } = prototype;
     let count = 0;
@@ -113,7 +113,7 @@ describe("a node that restores a snapshot from the leader", () => {
     }
   });
 
-  it("reports its previous metrics, and blocks reads and watches until it is done", async () => {
+  it("reports its previous metrics, and blocks reads and watches, until the restore is complete", async () => {
     const { world, store, client, watch, figures, before } = await restoring();
     const asked = [client.get("first", { consistency: "stale" }), watch.next()] as const;
     let isAnswered = false;

@@ -44,7 +44,7 @@ function waits(world: MembershipWorld): [NodeId, string][] {
   return world.leader!.raft!.status().formatWaits.map(({ id, reason }) => [id, reason]);
 }
 
-describe("the format of a cluster", () => {
+describe("the data format version of a cluster", () => {
   it("is the newest from the first election if all initial members support it", async () => {
     const world = await formed("new");
     assert.deepEqual(formatsOf(world), [FORMAT_MAX, FORMAT_MAX, FORMAT_MAX]);
@@ -142,7 +142,7 @@ describe("the format of a cluster", () => {
     await restart(world, 3);
   });
 
-  it("is not replicated to a node that rolled back during the upgrade", async () => {
+  it("is not upgraded on a node that rolled back to an older release during the upgrade, and that node keeps running", async () => {
     const world = await formed("went back", {}, {}, { holdFormat: true });
     if (world.leader!.id !== 1) await world.result(world.leader!.raft!.transferLeadership(1));
     await world.until(() => world.leader?.id === 1);
@@ -186,7 +186,7 @@ describe("the format of a cluster", () => {
     await world.works([1, 2, 3]);
   });
 
-  it("reaches the state machine at the same entry on all nodes, also by snapshot", async () => {
+  it("is passed to the state machine at the same log entry on all nodes, and also after a restart from a snapshot", async () => {
     const world = await formed("machine", {}, {}, OLDER);
     const told = new Map<NodeId, string[]>();
     const listen = (id: NodeId) => {

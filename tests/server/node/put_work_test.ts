@@ -114,8 +114,8 @@ function assertWithin(work: Work, limits: Partial<Work>): void {
   }
 }
 
-describe("the work of a put", () => {
-  it("stays within its limits with one put in flight", async () => {
+describe("the number of writes, syncs, timers and copies per put", () => {
+  it("stays within its budget with one put in flight", async () => {
     assertWithin(await measure({ puts: 100, inFlight: 1, clients: 1 }), {
       socketWrites: 6.15,
       socketBytes: 1_135,
@@ -128,7 +128,7 @@ describe("the work of a put", () => {
     });
   });
 
-  it("stays within its limits with 64 puts in flight", async () => {
+  it("stays within its budget with 64 puts in flight", async () => {
     assertWithin(await measure({ puts: 2048, inFlight: 64, clients: 1 }), {
       socketWrites: 0.103,
       socketBytes: 785,
@@ -141,7 +141,7 @@ describe("the work of a put", () => {
     });
   });
 
-  it("stays within its limits if 8 clients with 8 puts each share batches", async () => {
+  it("stays within its budget if 8 clients, each with 8 puts in flight, share batches", async () => {
     assertWithin(await measureMean({ puts: 2048, inFlight: 64, clients: 8 }), {
       socketWrites: 0.517,
       fileWrites: 0.163,

@@ -30,7 +30,7 @@ class StoreWorld extends MembershipWorld {
   }
 }
 
-describe("raised revisions", () => {
+describe("revisions that an import has raised", () => {
   it("are the same on nodes that catch up from the log or from a snapshot", async () => {
     const world = new StoreWorld("raised");
     for (const id of IDS) world.begin(id);

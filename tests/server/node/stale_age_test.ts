@@ -64,12 +64,12 @@ for (const [nodeCount, downCount] of [[3, 0], [2, 0], [4, 0], [5, 1]] as const) 
   });
 }
 
-it("a single voter reports an age of 0", async () => {
+it("a stale read on a single voter reports a data age of 0", async () => {
   const ages = new AgeWorld(1);
   assert.equal((await ages.read(await ages.settled()))?.ageMs, 0);
 });
 
-it("a resumed follower does not treat queued messages as fresh", async () => {
+it("a follower that resumes after a pause does not treat queued messages as proof that its data is fresh", async () => {
   const ages = new AgeWorld(3);
   const leader = await ages.settled();
   const [follower] = ages.others(leader) as [SimulatedNode];
@@ -107,7 +107,7 @@ it("a resumed follower does not treat queued messages as fresh", async () => {
   assert.ok(read !== null && read.ageMs <= 4 * HEARTBEAT_MS + 30, `${read?.ageMs} ms`);
 });
 
-it("a partitioned leader and its follower never underreport their age", async () => {
+it("stale reads on a partitioned leader and its follower never underreport the age of the data", async () => {
   const ages = new AgeWorld(5);
   const leader = await ages.settled();
   const [follower] = ages.others(leader) as [SimulatedNode];

@@ -27,7 +27,7 @@ async function allStuck(seed: string): Promise<ReleaseWorld> {
 }
 
 describe("a node that cannot apply an entry", () => {
-  it("reports the entry's index, kind and sender, and that no node applied it", async () => {
+  it("reports the entry's index, kind and sender, and that no node has applied the entry", async () => {
     const world = await allStuck("says");
     const { commitIndex } = world.node(1).raft!.status();
     assert.match(
@@ -77,7 +77,7 @@ describe("a node that cannot apply an entry", () => {
   });
 
   for (const first of IDS) {
-    it(`still votes and stores entries for node ${first}, which is fixed first`, async () => {
+    it(`still votes and stores entries, so node ${first} can serve writes if it is the first to get the fixed code`, async () => {
       const world = await allStuck(`mend ${first}`);
       await world.deploy(first, unversioned(2));
       assert.equal(await world.send(1, first), 11);
@@ -94,7 +94,7 @@ describe("a node that cannot apply an entry", () => {
     });
   }
 
-  it("wins with the longest log, then transfers leadership to a healthy node", async () => {
+  it("wins the election if it has the longest log, and then transfers leadership to a healthy node", async () => {
     const world = await allStuck("longest");
     world.kill(3);
     await world.change(change("addLearner", 4));
@@ -126,14 +126,14 @@ describe("a node that cannot apply an entry", () => {
     assert.deepEqual(await world.read(3), { total: 2_011, upgrades: [], version: 2 });
   });
 
-  it("warns that a client may have the result if an earlier release applied it", async () => {
+  it("warns that a client may already have received the entry's result if an earlier release applied the entry", async () => {
     const world = await ReleaseWorld.formed("forgets", () => unversioned(2));
     await world.send("double");
     for (const id of [...IDS, ...IDS]) await world.deploy(id, unversioned(1));
     for (const id of IDS) assert.match(ownAlarm(world, id), /may have been returned to a client/);
   });
 
-  it("gets stuck at a version upgrade whose hook throws", async () => {
+  it("reports a version upgrade as the failing entry if the upgrade hook throws", async () => {
     const world = await ReleaseWorld.formed("upgrade", () => release(1, 1));
     const upgrade = () => assert.fail("no such field");
     for (const id of IDS) await world.deploy(id, Object.assign(release(1, 2), { upgrade }));
@@ -145,7 +145,7 @@ describe("a node that cannot apply an entry", () => {
     assert.deepEqual(await world.read(2), { total: 0, upgrades: [2], version: 2 });
   });
 
-  it("is not advised to rejoin if the nodes that applied the entry are now stuck", async () => {
+  it("is not advised to rejoin if the nodes that once applied the entry now fail on it too", async () => {
     const world = await ReleaseWorld.formed("all replay", () => unversioned(2));
     await world.send("double");
     await world.pass(5_000);
@@ -155,7 +155,7 @@ describe("a node that cannot apply an entry", () => {
     assert.match(ownAlarm(world, 1), /have got past that entry.*in the same way$/);
   });
 
-  it("warns that a fix must give the same result if all nodes restarted at once", async () => {
+  it("warns that the fixed code must return the entry's original result if all nodes restarted at once", async () => {
     const world = await ReleaseWorld.formed("forgotten", () => unversioned(2));
     await world.send("double");
     for (const id of IDS) world.kill(id);

@@ -76,7 +76,7 @@ describe("state machine versioning", () => {
     ]);
   });
 
-  it("holds a new command until the upgrade, because a member may still roll back", async () => {
+  it("delays a command of the new version until the upgrade, because a member may still roll back", async () => {
     const world = await ReleaseWorld.formed("ready", () => release(1, 1));
     for (const id of [1, 3]) await world.deploy(id, release(1, 2));
     await world.lead(1);
@@ -133,7 +133,7 @@ describe("state machine versioning", () => {
     await world.until(() => machineAt(world, 1)?.version === 2);
   });
 
-  it("waits while a member runs an older raft or holds the format", async () => {
+  it("delays the upgrade while a member runs an older raft release or sets holdFormat", async () => {
     const world = new ReleaseWorld("format");
     const formation = { kind: "bootstrap" } as const;
     await world.deploy(1, release(1, 2), { formation, formatMax: 5 });
@@ -144,7 +144,7 @@ describe("state machine versioning", () => {
     assert.equal(machineAt(world, 1)?.version, 2);
   });
 
-  it("does not upgrade while one node holds the version, which allows a rollback", async () => {
+  it("does not upgrade while one node pins the version with holdVersion, so the nodes can still roll back", async () => {
     const world = await ReleaseWorld.formed("held", () => unversioned(1));
     for (const id of IDS) await world.deploy(id, release(1, 2), { holdVersion: id === 1 });
     await world.send(50);
@@ -185,7 +185,7 @@ describe("state machine versioning", () => {
 
   for (const isRestarted of [false, true]) {
     const when = isRestarted ? "that were restarted" : "that run";
-    it(`lets a release without version 1 join nodes ${when} after a snapshot`, async () => {
+    it(`lets a release without support for version 1 join nodes ${when}, once they have taken a snapshot`, async () => {
       const world = await upgraded("delete");
       await world.deploy(2, release(2, 2));
       assert.match(
@@ -204,7 +204,7 @@ describe("state machine versioning", () => {
     });
   }
 
-  it("starts a new cluster at the newest version, even without version 1", async () => {
+  it("starts a new cluster at the newest version, even if the release does not support version 1", async () => {
     const world = await ReleaseWorld.formed("new", () => release(3, 4));
     assert.equal(await world.send(50), 10);
     await world.deploy(2, release(3, 4));
@@ -215,7 +215,7 @@ describe("state machine versioning", () => {
     }
   });
 
-  it("still requires the version that a new cluster was first upgraded from", async () => {
+  it("rejects a release that lacks the oldest version supported when the cluster was created", async () => {
     const world = await ReleaseWorld.formed("began", () => release(1, 2));
     await world.send(50);
     assert.equal(machineAt(world, 2)?.needed, 1);
@@ -225,7 +225,7 @@ describe("state machine versioning", () => {
     }
   });
 
-  it("rejects commands while a new cluster is held at an unsupported version", async () => {
+  it("rejects commands while holdFormat keeps a new cluster at a version that the state machine does not support", async () => {
     const world = new ReleaseWorld("lacks");
     await world.deploy(1, release(2, 2), { formation: { kind: "bootstrap" }, holdFormat: true });
     await assert.rejects(world.send(1), /needs version 2.*--hold-format/);

@@ -188,7 +188,7 @@ describe("a witness", () => {
     assert.deepEqual(calls, []);
   });
 
-  it("restarts with only its base, and becomes active if the leader fails", async () => {
+  it("restarts with only its base position and no log entries, and becomes active if the leader fails", async () => {
     const { world, leader } = await WitnessWorld.settled();
     await world.pass(ELECTION_TIMEOUT_MS);
     const { base } = world.witness.watch;
@@ -201,7 +201,7 @@ describe("a witness", () => {
   });
 
   for (const [what, options] of [["room", { witnessStoreBytes: 20_000 }], ["disk", {}]] as const) {
-    it(`leaves one voter if its ${what} is full, until the other server returns`, async () => {
+    it(`leaves the leader as the only voter if the witness's ${what} is full, until the other server returns`, async () => {
       const { world, leader, other } = await WitnessWorld.settled(options);
       const { disk } = world.witness.machine;
       if (what === "disk") disk.faults.capacityBytes = disk.usedBytes + 300_000;
@@ -383,7 +383,7 @@ describe("a witness during upgrades", () => {
     await untilAllVote(world);
   });
 
-  it("does not count as a node that may have applied a stuck entry or serve reads", async () => {
+  it("is not counted as a node that may have applied an entry on which the servers fail, and serves no reads", async () => {
     const world = await joining("stuck");
     await untilAllVote(world);
     await assert.rejects(world.send("double"));

@@ -92,8 +92,8 @@ async function refuseNull(target: Anything, methods: readonly string[]): Promise
   }
 }
 
-describe("wrong options", () => {
-  it("of a node are reported with the expected value", async () => {
+describe("invalid options", () => {
+  it("are rejected by Raft.start with an error that states the expected value", async () => {
     assert.match(
       await errorOf(() => Raft.start(undefined as Anything)),
       /the options undefined: expected/,
@@ -103,7 +103,7 @@ describe("wrong options", () => {
     }
   });
 
-  it("inside tls, formation and listen cause a warning", async () => {
+  it("cause a warning if they are unknown keys inside tls, formation or listen", async () => {
     const peers = [{ id: 1, address: "a:1", voter: false }];
     const cases: readonly (readonly [Anything, RegExp])[] = [
       [{ listen: { ...good.listen, hots: "a" } }, /"hots" of listen .* did you mean host/],
@@ -122,7 +122,7 @@ describe("wrong options", () => {
     assert.match(`${warnings}`, /"cafile" of tls .* did you mean caFile/);
   });
 
-  it("that are not objects are ignored where compatibility requires it", async () => {
+  it("are ignored if they are not an object and backward compatibility requires accepting them", async () => {
     const raft: Anything = await Raft.start({ ...good, dataPath: join(parent, "3") } as Anything);
     const warnings = await warningsOf(async () => {
       try {
@@ -140,7 +140,7 @@ describe("wrong options", () => {
     assert.match(warnings[0]!, /options of keepLease are ignored because they are not an object/);
   });
 
-  it("are explained if they conflict with a running node or are passed to one", async () => {
+  it("get an explanatory error if they conflict with a running node or are passed to its methods", async () => {
     const raft = await Raft.start(good as Anything);
     try {
       assert.match(
@@ -179,7 +179,7 @@ describe("wrong options", () => {
     }
   });
 
-  it("of a client are rejected before anything is sent", async () => {
+  it("are rejected by a client before it sends anything", async () => {
     const client = new RaftClient({ endpoints: ["127.0.0.1:1"], timeoutMs: 1 });
     const calls: readonly (readonly [() => unknown, RegExp])[] = [
       [() => new RaftClient(undefined as Anything), /the options undefined: expected an object/],

@@ -8,7 +8,7 @@ const TOKEN = "a-token-of-many-characters";
 const readToken = () => Promise.resolve(new TextEncoder().encode(TOKEN));
 
 describe("BrowserPages", () => {
-  it("serializes a view once per access level", async () => {
+  it("serializes each /live response only once per access level", async () => {
     let written = 0;
     const notes = { toJSON: () => [`written ${written += 1} times`] };
     let view = { look: 1, notes, events: [], changes: [] } as unknown as LiveView;
@@ -33,7 +33,7 @@ describe("BrowserPages", () => {
 });
 
 describe("cacheFor", () => {
-  it("reads the token again after the cached value expires", async () => {
+  it("returns the cached value until it expires, and then reads the value again", async () => {
     const clock = { atMs: 5, nowMs: () => clock.atMs };
     let reads = 0;
     const read = cacheFor(1_000, { clock, read: () => Promise.resolve(Uint8Array.of(++reads)) });

@@ -61,7 +61,7 @@ describe("NodePages", () => {
     assert.equal((await pagesOf(readings).respond("/readyz")).status, 200);
   });
 
-  it("explains the impact of an unreachable witness on a server", async () => {
+  it("explains in a server's /health what an unreachable witness means for availability", async () => {
     const unreachable = "witness 3 at 127.0.0.1:7258 is unreachable";
     const reasons = [
       "the witness is unreachable: if a server fails, writes become unavailable",
@@ -75,7 +75,7 @@ describe("NodePages", () => {
     assert.deepEqual(ofFive[2], ["the witness is unreachable", unreachable]);
   });
 
-  it("reports no lag for an idle witness, and its state as unknown on a follower", async () => {
+  it("reports no lag for an idle witness on the leader, and reports the witness's state as unknown on a follower", async () => {
     const members = [1, 2, 3].map((id) => memberOf(id, { matchIndex: 90 }));
     const reported = async (role: "leader" | "follower"): Promise<unknown[]> => {
       const pages = pagesOf(nodeReadings({ status: { role, members, witness } }));
@@ -86,7 +86,7 @@ describe("NodePages", () => {
     assert.deepEqual(await reported("follower"), ["unknown", null, null]);
   });
 
-  it("is ready without a leader, and alive from its start to its stop", async () => {
+  it("passes /readyz even without a leader, and passes /livez from the node's start until it stops", async () => {
     const probe = (pages: NodePages): Promise<number[]> =>
       Promise.all(["/readyz", "/livez"].map(async (path) => (await pages.respond(path)).status));
     const forming = nodeReadings({ status: { leaderId: 0 }, raft: null });

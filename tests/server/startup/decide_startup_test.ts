@@ -144,7 +144,7 @@ function actualFor(row: Row): string {
 
 describe("decideStartup", () => {
   for (const formation of AXES.formation) {
-    it(`follows the rules in every combination with --${formation}`, () => {
+    it(`makes the documented decision for every combination of startup conditions with --${formation}`, () => {
       const rows = ROWS.filter((row) => row.formation === formation);
       assert.equal(rows.length, 840);
       const wrong = rows.filter((row) => actualFor(row) !== expectedFor(row))

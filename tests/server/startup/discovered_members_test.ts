@@ -60,20 +60,20 @@ const backups: BackupFacts = {
 };
 
 describe("decideStartup with discovery", () => {
-  it("joins the cluster at a configured address, regardless of earlier commitments", () => {
+  it("joins the cluster at a configured address, even if the node had committed to another member list or cluster", () => {
     const probes = [...two, probe(9, UNREACHABLE), member(4, "ab")];
     for (const own of [{}, written, { knownClusterId: "cd" }]) {
       assert.deepEqual(decide(probes, { own }), { action: "join", clusterId: "ab" });
     }
   });
 
-  it("neither joins nor duplicates a cluster seen only on inbound connections", () => {
+  it("neither joins a cluster that is seen only on inbound connections nor creates a second one", () => {
     const dialer = inbound(member(4, "ab"));
     assert.equal(codeOf([...two, dialer]), "foreign_cluster");
     assert.deepEqual(decide([dialer, member(5, "cd")]), { action: "join", clusterId: "cd" });
   });
 
-  it("joins an inbound cluster if the node or the backup destination knows its id", () => {
+  it("joins a cluster seen on an inbound connection if the node or the backup destination knows its id", () => {
     const dialer = inbound(member(4, "ab"));
     assert.equal(codeOf([dialer], { own: { knownClusterId: "ab" } }), "join");
     assert.equal(codeOf([dialer], { backups }), "join");
@@ -84,7 +84,7 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([inbound(member(1, "ab")), member(3, "cd")], { backups }), "two_clusters");
   });
 
-  it("replaces a remembered cluster only with a backup of that cluster", () => {
+  it("creates a replacement for a cluster that the node remembers only if there is a backup of that cluster", () => {
     const own = { knownClusterId: "ab" };
     assert.equal(codeOf(two, { own }), "cluster_lost");
     assert.equal(codeOf([...two, peer(4, own)]), "cluster_lost");
@@ -129,18 +129,18 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([peer(1)], { expect: 1 }), "others_create");
   });
 
-  it("counts inbound-only nodes only if too few nodes are configured", () => {
+  it("includes nodes seen only on inbound connections as initial members only if too few nodes are configured", () => {
     const membersWith = (probes: Probe[]) => Reflect.get(decide(probes), "members");
     assert.deepEqual(membersWith([inbound(peer(1)), peer(3), peer(4)]), membersOf(2, 3, 4));
     assert.deepEqual(membersWith(two.map(inbound)), initial);
   });
 
-  it("yields to an inbound node that proposes other members", () => {
+  it("leaves the bootstrap to a node that dialed in and proposes other initial members", () => {
     const rival = inbound(peer(4, { founders: membersOf(4, 5, 6) }));
     assert.equal(codeOf([...two, rival]), "others_create");
   });
 
-  it("adopts a committed member list that can be completed, unless its size differs", () => {
+  it("adopts a member list that peers have committed to if it can still be completed and has the expected size", () => {
     const open = { founders: membersOf(2, 3, 4), isWritten: true };
     const expected = { action: "propose", members: open.founders, lacking: [], restores: false };
     assert.deepEqual(decide([peer(1), peer(3, open), peer(4, open)]), expected);
@@ -148,7 +148,7 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([peer(3, open)], { expect: 2 }), "expect_differs");
   });
 
-  it("bootstraps after all have committed, or after one of them has bootstrapped", () => {
+  it("bootstraps after all initial members have committed to the member list, or after one of them has bootstrapped", () => {
     const own = written;
     assert.equal(codeOf([peer(1, written), peer(3, written)], { own }), "bootstrap");
     assert.equal(

@@ -30,7 +30,7 @@ function shows(page: Page, state: string): Promise<void> {
 }
 
 describeInBrowser("the page of an incident", (test) => {
-  test("opens at the fault, steps to the election, and links to it", async (browser) => {
+  test("the incident page opens at the fault, steps forward to the election, and creates a link to that moment", async (browser) => {
     const { page, close } = await open(browser, killed);
     await page.locator(".summary", { hasText: "node 1, the leader, ended without a" }).waitFor();
     await shows(page, "There is no leader. Node 1: down.");
@@ -47,7 +47,7 @@ describeInBrowser("the page of an incident", (test) => {
     await close();
   });
 
-  test("fits the summary, the timeline and the cluster on the first screen", async (browser) => {
+  test("the incident page shows the summary, the timeline and the cluster without scrolling", async (browser) => {
     const world = await ReportWorld.open({ nodeCount: 7 });
     for (let count = 0; count < 4; count += 1) {
       world.cluster.crash(world.cluster.leader!, "kill");
@@ -68,7 +68,7 @@ describeInBrowser("the page of an incident", (test) => {
     }
   });
 
-  test("plays forwards and backwards across a gap of hours", async (browser) => {
+  test("the incident page plays forwards and backwards across a recording gap of hours", async (browser) => {
     const durationMs = 1e7;
     const recorded = [...killed.recorded, [durationMs - 100, durationMs] as const];
     const options = { isMoving: true, fragment: `t=${killed.durationMs - 50}` };
@@ -83,7 +83,7 @@ describeInBrowser("the page of an incident", (test) => {
     await close();
   });
 
-  test("escapes special characters in node names", async (browser) => {
+  test("the incident page escapes special characters in node names", async (browser) => {
     const name = "</script><b>$&é<!--";
     const nodes = killed.nodes.map((node) => ({ ...node, name }));
     const { page, close } = await open(browser, { ...killed, nodes });

@@ -20,9 +20,9 @@ function leads(session: LearnSession, isOne: (id: number) => boolean = () => tru
   return () => isOne(leaderOf(session.facts.picture)?.id ?? 0);
 }
 
-describe("lessons", () => {
+describe("the interactive Raft lessons", () => {
   for (const { id, goal } of lessons) {
-    it(`${id} is not solved by waiting`, () => {
+    it(`the ${id} lesson is not solved by waiting`, () => {
       const session = open(id);
       session.advance(20_000);
       assert.equal(session.isSolved, false);
@@ -31,7 +31,7 @@ describe("lessons", () => {
     });
   }
 
-  it("elect is solved when node 3 leads", () => {
+  it("the `elect` lesson is solved when node 3 becomes leader", () => {
     const session = open("elect");
     passUntil(session, leads(session, (id) => id > 0));
     session.act({ type: "kill", node: session.node });
@@ -40,7 +40,7 @@ describe("lessons", () => {
     passUntil(session, () => session.isSolved);
   });
 
-  it("minority is solved by committing a command while two nodes are down", () => {
+  it("the `minority` lesson is solved by committing a command while two nodes are down", () => {
     const session = open("minority");
     for (const node of [2, 3]) session.act({ type: "kill", node });
     session.act({ type: "propose", node: 1, text: "x" });
@@ -48,7 +48,7 @@ describe("lessons", () => {
     passUntil(session, () => session.isSolved);
   });
 
-  it("minority is also solved with a partition and a new leader", () => {
+  it("the `minority` lesson is also solved with a partition and a new leader", () => {
     const session = open("minority");
     session.act({ type: "split", nodes: [1, 2] });
     passUntil(session, leads(session, (id) => id > 2));
@@ -56,7 +56,7 @@ describe("lessons", () => {
     passUntil(session, () => session.isSolved);
   });
 
-  it("heal is solved by a command and five equal logs", () => {
+  it("the `heal` lesson is solved once a new command is committed and all five logs are equal", () => {
     const session = open("heal");
     passUntil(session, leads(session, (id) => id > 2));
     session.act({ type: "propose", node: session.node, text: "c" });
@@ -67,14 +67,14 @@ describe("lessons", () => {
     assert.deepEqual(session.facts.committed, ["blue", "c"]);
   });
 
-  it("heal is not solved without a new command", () => {
+  it("the `heal` lesson is not solved without a new command", () => {
     const session = open("heal");
     session.act({ type: "heal" });
     session.advance(5_000);
     assert.deepEqual([session.facts.committed, session.isSolved], [["blue", "red"], false]);
   });
 
-  it("old-term is solved when node 5 overwrites the entry, even after a delay", () => {
+  it("the `old-term` lesson is solved when node 5 overwrites the old-term entry, even after a delay", () => {
     for (const hesitationMs of [0, 30, 1_000]) {
       const session = open("old-term");
       assert.deepEqual(session.facts.committed, []);
@@ -88,13 +88,13 @@ describe("lessons", () => {
     }
   });
 
-  it("old-term commits the old entry once an entry of the new term follows it", () => {
+  it("in the `old-term` lesson, the old entry is committed once an entry of the new term follows it", () => {
     const session = open("old-term");
     session.advance(3_000);
     assert.deepEqual(session.facts.committed, ["blue"]);
   });
 
-  it("members is solved by adding first, and by removing first", () => {
+  it("the `members` lesson is solved by adding one node and removing another, in either order", () => {
     for (const types of [["add", "remove"], ["remove", "add"]] as const) {
       const session = open("members");
       for (const type of types) {
@@ -108,7 +108,7 @@ describe("lessons", () => {
 });
 
 describe("LearnSession", () => {
-  it("keeps the actions that come after a shared moment", () => {
+  it("keeps the later actions if a link is shared from an earlier point in time", () => {
     const session = open("minority");
     session.advance(1_000);
     session.act({ type: "kill", node: 1 });
@@ -146,7 +146,7 @@ describe("LearnSession", () => {
     assert.match(session.facts.events.at(-1)!.text, /Node 1 appends "blue"/);
   });
 
-  it("accumulates fractions of a millisecond, and sends no empty command", () => {
+  it("accumulates time steps shorter than a millisecond, and does not send an empty command", () => {
     const session = open("minority");
     const { nowMs } = session.facts;
     for (let frame = 0; frame < 100; frame++) session.advance(0.25);

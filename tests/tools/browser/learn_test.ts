@@ -158,7 +158,7 @@ describeInBrowser("learn", (test) => {
     });
   }
 
-  test("sends one command for a held key, and scrolls logs by keyboard", async (browser) => {
+  test("sends only one command while a key is held down, and scrolls the logs by keyboard", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
     await page.keyboard.down("c");
     await page.keyboard.down("c");
@@ -175,7 +175,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("keeps the ring in place when the text above it grows", async (browser) => {
+  test("keeps the diagram of the nodes in place when the text above it grows", async (browser) => {
     const viewport = { width: 360, height: 640 };
     const { page, close } = await openPage(browser, "learn", { fragment: "minority", viewport });
     const ring = page.getByRole("group", { name: "Nodes" });
@@ -228,7 +228,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("plays from a local file, and shares a moment by URL", async (browser) => {
+  test("runs from a local file, and creates a link that opens at the same point in time", async (browser) => {
     const folder = await mkdtemp(join(tmpdir(), "learn-"));
     const path = join(folder, "learn.html");
     await writeFile(path, await textOfPage("learn"));

@@ -91,7 +91,7 @@ describe("the status headline", () => {
     "a lost majority": [["restart 1", "restart 2"], (cluster) => cluster.setDown([1, 2])],
   };
   for (const [fault, [wanted, setUp]] of Object.entries(faults)) {
-    it(`suggests commands of the demo prompt for ${fault}`, () => {
+    it(`suggests commands that can be typed at the demo prompt for ${fault}`, () => {
       const cluster = new MockCluster();
       setUp(cluster);
       cluster.extra = { servedBy: null };
@@ -116,7 +116,7 @@ describe("the status headline", () => {
     assert.doesNotMatch(remedies([before[0]!, ...members.slice(1)]), /member replace/);
   });
 
-  it("explains why each missing log is not shown", () => {
+  it("explains for each node without a displayed log why the log is missing", () => {
     const cluster = new MockCluster({ members: 5 });
     cluster.setDown([5]);
     const { members } = cluster.view();

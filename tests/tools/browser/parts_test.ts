@@ -6,14 +6,14 @@ import { describeInBrowser, openPage } from "./kit/browser.ts";
 describeInBrowser("the drawings", (test) => {
   // Checking all samples takes half a minute. These two cover most of the elements.
   for (const fragment of ["election", "split"]) {
-    test(`pass the accessibility checks: ${fragment}`, async (browser) => {
+    test(`the page components pass the accessibility checks: ${fragment}`, async (browser) => {
       const { page, close } = await openPage(browser, "samples", { fragment });
       await assertAccessible(page);
       await close();
     });
   }
 
-  test("let the keyboard move between nodes and select one", async (browser) => {
+  test("the page components let the user move between nodes and select one by keyboard", async (browser) => {
     const { page, close } = await openPage(browser, "samples", { fragment: "election" });
     await page.keyboard.press("Tab");
     await page.keyboard.press("ArrowRight");
@@ -26,7 +26,7 @@ describeInBrowser("the drawings", (test) => {
     await close();
   });
 
-  test("animate unless the user prefers reduced motion", async (browser) => {
+  test("the page components are animated unless the user prefers reduced motion", async (browser) => {
     for (const isMoving of [true, false]) {
       const options = { fragment: "healthy~", isMoving };
       const { page, close } = await openPage(browser, "samples", options);
@@ -46,7 +46,7 @@ describeInBrowser("the drawings", (test) => {
     }
   });
 
-  test("show the end of long logs, and scroll back by keyboard", async (browser) => {
+  test("the page components show the end of long logs, and let the user scroll back by keyboard", async (browser) => {
     const { page, close } = await openPage(browser, "samples", {
       fragment: "nine with",
       viewport: { width: 360, height: 900 },

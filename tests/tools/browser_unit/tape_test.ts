@@ -39,7 +39,7 @@ function act(tape: Tape, action: Action): void {
   tape.act({ ...action, node: leader?.id ?? 1 });
 }
 
-describe("tape", () => {
+describe("Tape (the replayable simulation behind the lessons)", () => {
   it("elects a leader, replicates, and survives the leader's crash", () => {
     const tape = new Tape(five);
     tape.seek(5_000);

@@ -204,7 +204,7 @@ describe("a cluster with spares", () => {
     assert.match(events, /Z +removed a learner, because node 4 has been silent for more than 10s/);
   });
 
-  slowIt("makes an undrained node a spare again", async () => {
+  slowIt("makes a drained spare available again after `raft undrain`", async () => {
     const fleet = await Fleet.of(4);
     await fleet.exec("drain 4");
     assert.match(await fleet.exec("status"), /node 4 is drained/);
@@ -214,7 +214,7 @@ describe("a cluster with spares", () => {
     assert.match(await fleet.exec("events"), /node 4 is no longer drained: it is a spare again/);
   });
 
-  slowIt("reports a missing spare only once, even after a leader change", async () => {
+  slowIt("reports only once that no spare is available, even after a leader change", async () => {
     const fleet = await Fleet.of(3);
     const waits = /node 3 has been silent for more than 10s: no spare is available/g;
     fleet.kill(3);

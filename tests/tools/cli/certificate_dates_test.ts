@@ -126,7 +126,7 @@ describe("awaitValidCertificate", () => {
 });
 
 describe("the clock check", () => {
-  it("shows the local time if a client fails with an out-of-date certificate", async () => {
+  it("shows the local time if a client fails because its certificate is expired or not yet valid", async () => {
     for (const line of ["get key", "status", "wait leader", "health"]) {
       for (const own of [EARLY, LATE, VALID]) {
         const { world, started } = await running(line, { own });

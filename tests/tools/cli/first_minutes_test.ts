@@ -21,7 +21,7 @@ async function formed(): Promise<LineWorld> {
   return world;
 }
 
-describe("-q", () => {
+describe("the -q (quiet) flag", () => {
   it("suppresses confirmations but prints requested data", async () => {
     const world = await formed();
     const printed: readonly (readonly [string, RegExp])[] = [
@@ -130,7 +130,7 @@ describe("raft snapshot save DIR", () => {
     assert.match(output, /raft-[\d-]+T\d{6}Z\.snapshot/);
   });
 
-  it("does not suggest --overwrite if raft learn is given a directory", async () => {
+  it("`raft learn` does not suggest --overwrite if it is given a directory", async () => {
     const { exit, errors } = await runLine(["learn", tmpdir()]);
     assert.deepEqual([exit, /is a directory/.test(errors), /--overwrite/.test(errors)], [
       10,

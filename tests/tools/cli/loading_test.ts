@@ -71,7 +71,7 @@ function matching(paths: Iterable<string>, pattern: RegExp): string[] {
 }
 
 describe("the modules that a command loads", () => {
-  it("include no other command file", () => {
+  it("do not include the module of any other command", () => {
     const commands = /^src\/tools\/cli\/commands\/.*_command\.ts$/;
     assert.deepEqual(matching(closureOf(always), commands), []);
     for (const own of files.map(pathOf)) {

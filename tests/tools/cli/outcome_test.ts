@@ -29,7 +29,7 @@ function errorOf({ output, errors }: RanLine) {
   return JSON.parse(errors).error;
 }
 
-describe("a deadline", () => {
+describe("the --timeout deadline of a command", () => {
   it("is met if all nodes accept requests but never respond", async () => {
     const { world } = await serving(1);
     pause(world.cluster.nodes);
@@ -39,7 +39,7 @@ describe("a deadline", () => {
     }
   });
 
-  it("is met if the followers hang, and the leader still serves status", async () => {
+  it("is met if the followers hang, and `raft status` still gets a response from the leader", async () => {
     const { world, leader, followers } = await serving(2);
     pause(followers);
     for (const [line, exit] of [["put key value", 7], ["get before", 6], ["status", 0]] as const) {

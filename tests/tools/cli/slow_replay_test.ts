@@ -26,7 +26,7 @@ class ReplayLines extends NodeLines {
 }
 
 describe("a node that replays its log", () => {
-  it("is reported, is waited for, and does not become the leader", async () => {
+  it("is reported as lagging, keeps `raft wait member` waiting, and is not chosen for a leadership transfer", async () => {
     const world = new ReplayLines(1);
     world.startNode(1, "--bootstrap");
     for (const id of [2, 3]) world.startNode(id, `--join ${nodeAddress(1)}`);

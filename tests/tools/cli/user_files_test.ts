@@ -57,7 +57,7 @@ describe("a duplicate key in the configuration file", () => {
 });
 
 describe("~ at the start of a path", () => {
-  it("is expanded in find, and in the path of the configuration file", async () => {
+  it("is expanded in the `find` setting and in the path of the configuration file", async () => {
     for (const flags of [["--config=~/c.json"], []]) {
       const host = hostWith({ "/users/ann/c.json": '{"find":"~/nodes","voters":1}' });
       if (flags.length === 0) host.environment["RAFT_CONFIG"] = "~/c.json";
@@ -86,7 +86,7 @@ describe("a number that raft import cannot use", () => {
     return errors;
   }
 
-  it("is suggested in quotes exactly as it is written", async () => {
+  it("gets an error that suggests quoting the number exactly as it was written", async () => {
     for (const number of [LONG, "1.10", "1e999", "-0", "0.1234567890123456789"]) {
       const errors = await errorsOf(`{"key":"value", "value" : ${number} }`);
       assert.ok(errors.includes(`"${number}"`), errors);

@@ -73,7 +73,7 @@ describe("a cluster with a witness", () => {
     );
   });
 
-  slowIt("reports a down server, a full witness, a single copy, and recovery", async () => {
+  slowIt("reports a server outage, a full witness, lost redundancy, and recovery", async () => {
     const world = await Pair.formed();
     await world.pass(3_000);
     world.stopNode(2);
@@ -84,7 +84,10 @@ describe("a cluster with a witness", () => {
       /^degraded\n +- node 2 is unreachable and the witness is active: one more failure stops writes\n/,
     );
     await world.fill();
-    assert.match(await world.exec("status"), /witness, stores 40\S+ of 64KiB for node 2, full in/);
+    assert.match(
+      await world.exec("status"),
+      /witness, stores 40\S+ of 64KiB for node 2, full in/,
+    );
     const filling = await world.document("status");
     assert.deepEqual([filling.alarms, filling.witness.alarms[0].name], [[], "witness_filling"]);
     await world.fill();
@@ -106,7 +109,7 @@ describe("a cluster with a witness", () => {
     );
   });
 
-  slowIt("reports the start of one-copy mode as approximate after a restart", async () => {
+  slowIt("estimates since when the data has had one copy, after a server restarts", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
     await world.fill();
@@ -174,7 +177,7 @@ describe("a cluster with a witness", () => {
     await world.exec("put a 2");
   });
 
-  slowIt("has one copy while a server that lost its disk is replaced", async () => {
+  slowIt("reports a single copy of the data while a wiped server is replaced", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
     assert.match(await world.exec(`member replace 2 4 ${nodeAddress(4)}`), /one copy/);
@@ -258,14 +261,18 @@ describe("the data directory of a witness", () => {
     assert.match((await world.result(checkSync(runtime, "data", true))).message, /too fast for/);
   });
 
-  slowIt("does not form a quorum with a server that has lost its vote", async () => {
+  slowIt("does not form a quorum with a server that is no longer a voter", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
     await world.fill();
     await world.fill();
     world.stopNode(3);
     const plan = planRecovery([await world.survivor(2), await world.survivor(3)]);
-    assert.deepEqual([plan.keep?.identity.nodeId, plan.hasQuorum, plan.mayLose], [2, false, true]);
+    assert.deepEqual([plan.keep?.identity.nodeId, plan.hasQuorum, plan.mayLose], [
+      2,
+      false,
+      true,
+    ]);
   });
 });
 

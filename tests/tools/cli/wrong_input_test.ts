@@ -67,7 +67,7 @@ describe("invalid input", () => {
     }
   });
 
-  it("is ignored for a timeout of 0 if the command contacts no cluster", async () => {
+  it("such as RAFT_TIMEOUT=0s is ignored if the command contacts no cluster", async () => {
     const host = new FakeHost();
     host.environment = { RAFT_TIMEOUT: "0s" };
     assert.equal((await runLine("config show", { host })).exit, 0);

@@ -135,7 +135,7 @@ describe("openIncident", () => {
     }
   });
 
-  it("reads a version 1 file, which replays without a crash", async () => {
+  it("reads a file of format version 1, and the file replays without a crash", async () => {
     const file = readFileSync(new URL("killed_leader.incident", import.meta.url));
     assert.deepEqual((await openIncident(file)).header.tracks, [1, 2, 3]);
     const { counts, inputsCount } = await replayIncident(file);

@@ -47,7 +47,7 @@ describe("rehearse", () => {
     assert.deepEqual([report.commands, report.snapshotIndex, report.sentBy], [200, 0, null]);
   });
 
-  it("reports a bug under one check only", async () => {
+  it("reports each bug once, under a single check", async () => {
     const world = await tradedShop();
     const checksOf = async (name: string) =>
       (await world.rehearse(of(PLANTED[name]!.faulty))).faults.map(({ check }) => check);
@@ -70,7 +70,7 @@ describe("rehearse", () => {
     assert.match(fault.command!, /^stock item\d+ 3$/);
   });
 
-  it("counts changed results of the next version, and skips rejected commands", async () => {
+  it("counts the results that would change in the next state machine version, and skips commands that it rejects", async () => {
     const world = await tradedShop();
     const { ok, next } = await world.rehearse({
       createMachine: () => ({
@@ -82,7 +82,7 @@ describe("rehearse", () => {
     assert.equal(next?.firstChange?.found, "(refused: No more)");
   });
 
-  it("only warns about a changed order or a clock read that has no effect", async () => {
+  it("warns but does not fail if only the order of a snapshot's content changes or a clock read has no effect", async () => {
     const world = await tradedShop();
     const { fixed } = PLANTED["a key order that changes after a restore"]!;
     const { warnings } = await world.rehearse(of({ ...fixed, isOver: () => Date.now() > 0 }));
@@ -127,7 +127,7 @@ describe("rehearse", () => {
     }
   });
 
-  it("works with one shared machine, and restores Date and Math.random", async () => {
+  it("works if createMachine always returns the same instance, and restores Date and Math.random afterwards", async () => {
     const before = [Date, Date.now, Math.random, performance.now, new Date().constructor];
     const machine = shop();
     const world = await tradedShop();
@@ -280,7 +280,7 @@ describe("rehearsalBytes", () => {
     assert.deepEqual([snapshotsOf(world).length, (await world.rehearse()).commands], [1, 0]);
   });
 
-  it("lets a node join from a snapshot, without support for older versions", async () => {
+  it("lets a node join from a snapshot, and does not force a later release to support older state machine versions", async () => {
     const way = { rehearsalBytes: 2 ** 30 };
     const world = await ShopWorld.opened(way);
     await rounds(world, 3);

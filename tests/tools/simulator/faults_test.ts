@@ -90,7 +90,7 @@ const traces: Readonly<Record<FaultKind, readonly RegExp[]>> = {
 /** The number of seeds to try until one shows the expected events. */
 const SEEDS_MAX = 12;
 
-describe("faults", () => {
+describe("injected faults", () => {
   for (const kind of sliceOf(allFaultKinds, { oneIn: 5 })) {
     it(`${kind} has the expected effect`, async () => {
       for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
@@ -104,7 +104,7 @@ describe("faults", () => {
     });
   }
 
-  it("are unchanged if other faults are omitted", async () => {
+  it("stay the same in a replay that omits the other faults", async () => {
     const options = { seed: 10, durationMs: 6_000, nodeCount: 3, clientCount: 2 };
     const all = (await simulate(options, { drain })).faults;
     const kept = all.filter(({ number }) => number % 3 === 0);

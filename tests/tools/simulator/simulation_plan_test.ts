@@ -10,7 +10,7 @@ describe("drawPlan", () => {
     for (const seed of SEEDS.slice(0, 20)) assert.deepEqual(drawPlan(seed), drawPlan(seed));
   });
 
-  it("enables every kind and every feature in some seeds and not in others", () => {
+  it("enables each fault kind and each workload feature in some seeds and not in others", () => {
     const plans = SEEDS.map((seed) => drawPlan(seed));
     for (const kind of faultKinds) {
       const enabled = plans.filter(({ faults }) => faults.kinds.includes(kind)).length;

@@ -27,7 +27,7 @@ describe("createBunLookUp", () => {
   const skip = (runningRuntime !== "bun" || process.platform !== "linux") &&
     "only for Bun on Linux";
 
-  it("runs one lookup at a time if lookups share threads with the log", async () => {
+  it("runs one DNS lookup at a time on Bun versions where lookups share a thread pool with log I/O", async () => {
     assert.deepEqual(await lookUpTogether("1.4.5"), [1, ["a", "b", "c"]]);
   });
 
@@ -46,7 +46,7 @@ describe("createBunLookUp", () => {
     assert.ok((await createBunLookUp("1.5.0", hang)("localhost")).includes("127.0.0.1"));
   });
 
-  it("can rely on separate lookup threads in this Bun release", { skip }, () => {
+  it("the installed Bun release runs DNS lookups on dedicated threads", { skip }, () => {
     const program = `require("node:dns").lookup("localhost", () => {
       const fs = require("node:fs");
       for (const id of fs.readdirSync("/proc/self/task")) {

@@ -70,21 +70,25 @@ describe("BunStream", () => {
   const skip = (runningRuntime !== "bun" || process.platform !== "linux") &&
     "only for Bun on Linux";
 
-  it("takes over only its own outgoing sockets from node:net", { skip }, async () => {
-    const server = net.createServer((socket) => socket.end("early"));
-    await once(server.listen(0, HOST), "listening");
-    const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
-    const stream = await (await detectRuntime()).network.connect({ ...to, timeoutMs: 60_000 });
-    assert.ok(stream instanceof BunStream, "is this Bun version one of the tested versions?");
-    const other = net.connect(to);
-    assert.equal(String(await once(other, "data")), "early");
-    other.destroy();
-    let text = "";
-    const data = (chunk: Uint8Array): void => void (text += new TextDecoder().decode(chunk));
-    assert.equal(await new Promise((closed) => stream.start({ data, closed })), null);
-    assert.equal(text, "early");
-    await once(server.close(), "close");
-  });
+  it(
+    "handles the connections that the runtime dials, and does not affect other node:net sockets in the process",
+    { skip },
+    async () => {
+      const server = net.createServer((socket) => socket.end("early"));
+      await once(server.listen(0, HOST), "listening");
+      const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
+      const stream = await (await detectRuntime()).network.connect({ ...to, timeoutMs: 60_000 });
+      assert.ok(stream instanceof BunStream, "is this Bun version one of the tested versions?");
+      const other = net.connect(to);
+      assert.equal(String(await once(other, "data")), "early");
+      other.destroy();
+      let text = "";
+      const data = (chunk: Uint8Array): void => void (text += new TextDecoder().decode(chunk));
+      assert.equal(await new Promise((closed) => stream.start({ data, closed })), null);
+      assert.equal(text, "early");
+      await once(server.close(), "close");
+    },
+  );
 
   it("sends no reset if destroyed right after connecting", { skip }, async () => {
     const server = net.createServer();

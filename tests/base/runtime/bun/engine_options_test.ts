@@ -14,7 +14,7 @@ describe("ENGINE_SETTINGS", () => {
   const skip = (runningRuntime !== "bun" || process.platform !== "linux") &&
     "the settings apply only to Bun on Linux";
 
-  it("are all in effect in this Bun release, with the heap settings", { skip }, () => {
+  it("are all applied by the installed Bun release, and so are the heap settings", { skip }, () => {
     const settings = { ...ENGINE_SETTINGS, ...heapSettings(0) };
     const env = { ...settings, "MIMALLOC_VERBOSE": "1", "BUN_JSC_dumpOptions": "2" };
     const { status, stderr } = spawnSync(process.execPath, ["-e", "1"], { env, encoding: "utf8" });

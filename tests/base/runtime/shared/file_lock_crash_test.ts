@@ -341,7 +341,7 @@ test("lock is free after a crash at any point of acquiring or releasing it", () 
   assert.ok(instants > 150, `${instants} instants`);
 });
 
-test("lock has at most one holder if others act at any point of acquiring it", () => {
+test("lock has at most one holder if other processes interleave with any step of an acquisition", () => {
   let instants = 0;
   forEachSetup((start, name) => {
     for (const [what, act] of Object.entries(others)) {

@@ -136,7 +136,7 @@ test("lock takes over from a process of an earlier boot", noProc, async () => {
   });
 });
 
-test("lock takes over from a dead process whose pid this process has reused", noProc, async () => {
+test("lock takes over from a dead holder that had this process's pid", noProc, async () => {
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.3`, record({ startTime: "12345" }));
     await (await files.lock(path)).release();
@@ -175,7 +175,7 @@ test("lock takes over an empty or invalid lock file", async () => {
   });
 });
 
-test("lock uses only the numerically highest generation", async () => {
+test("lock reads only the lock file with the highest generation number, comparing the numbers numerically", async () => {
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.9`, record({}));
     await writeFile(`${path}.10`, record({ released: true }));
@@ -204,7 +204,7 @@ test("lock removes temporary files only if their owner is dead", noProc, async (
   });
 });
 
-test("lock abandons its generation if a newer one appears meanwhile", async () => {
+test("lock fails and removes its own lock file if another process creates a higher-numbered one during the acquisition", async () => {
   await withLockPath(async (_files, path) => {
     // After this process has read generation 4 and before it links 5, others create 5 and 6 and
     // delete 5. The kernel lock is the hook that lets the test act at that point.

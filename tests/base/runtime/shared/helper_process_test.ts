@@ -10,7 +10,7 @@ import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 const EXIT_SCRIPT = 'printf "last words" >&3; exec 3>&- 4>&-; touch "$0"';
 
 describe("startSystemHelper", () => {
-  it("receives the partner's output even if a write to the partner fails", async () => {
+  it("still receives the helper process's output after a write to that process has failed", async () => {
     using directory = temporaryFolder();
     const gone = join(directory.path, "gone");
     const { line, ended } = startSystemHelper(["sh", "-c"], [EXIT_SCRIPT, gone]);

@@ -25,14 +25,14 @@ async function sumOf({ name = "main.ts", main = MAIN, rules = RULES } = {}): Pro
 }
 
 describe("sumModule", () => {
-  it("covers imported code but ignores the folder, file name and line endings", async () => {
+  it("computes a checksum that covers imported code but does not depend on the folder, file name or line endings", async () => {
     const first = await sumOf();
     const main = `\ufeff${MAIN.replaceAll("\n", "\r\n")}`;
     assert.equal(await sumOf({ name: "my-copy.ts", main }), first);
     assert.notEqual(await sumOf({ rules: RULES.replace("10", "11") }), first);
   });
 
-  it("ignores comments and white space only if it hashes a bundle", async () => {
+  it("ignores comments and white space if it hashes the bundled module, but not if it hashes the source files", async () => {
     const first = await sumOf();
     const other = await sumOf({ rules: `/*! licence */\n//! too\n// why\n\n   ${RULES}` });
     assert.equal(other === first, first.startsWith("bundle"));

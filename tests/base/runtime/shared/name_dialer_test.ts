@@ -46,7 +46,7 @@ describe("NameDialer", () => {
     await assert.rejects(dialer.dial(OPTIONS), { code: "ECONNREFUSED" });
   });
 
-  it("tries the next address in parallel if one drops packets", async () => {
+  it("dials the next address in parallel if an earlier address does not respond", async () => {
     const addresses = new Addresses();
     addresses.accepting = ["::3"];
     const dialer = new NameDialer(async () => ["::1", "::2", "::3", "::4"], addresses.dial);

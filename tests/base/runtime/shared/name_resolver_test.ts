@@ -44,7 +44,7 @@ describe("NameResolver", () => {
     await assert.rejects(world.lookUp(), { code: "ENOTFOUND" });
   });
 
-  it("uses the fallback while the system hangs, and starts no second lookup", async () => {
+  it("uses the fallback resolver while a system lookup hangs, and does not start a second system lookup", async () => {
     const world = new ResolverWorld();
     world.delayMs = 30_000;
     assert.deepEqual([await world.lookUp(), await world.lookUp()], ["cached", "cached"]);

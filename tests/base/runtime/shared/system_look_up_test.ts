@@ -34,7 +34,7 @@ describe("lookUpBySystem", () => {
     await assert.rejects(lookUpBySystem("unlisted.", SOURCES), { code: "ENOTFOUND" });
   });
 
-  it("finds a name whose IP version exists only on loopback", async () => {
+  it("resolves a name to an IPv6 address even if only the loopback interface has IPv6", async () => {
     assert.deepEqual(await lookUpBySystem("six", SOURCES), ["::1"]);
   });
 });

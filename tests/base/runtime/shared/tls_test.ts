@@ -226,7 +226,7 @@ test("tls trusts an intermediate CA without its root", async () => {
   assert.deepEqual([isTrusted, ...names], [true, "servers", "servers"]);
 });
 
-test("tls rejects siblings, parents and forgeries of a trusted intermediate CA", async () => {
+test("tls that trusts an intermediate CA rejects certificates issued by a sibling CA, the parent CA or a forged CA", async () => {
   const { root, servers, node, meet: dialBoth } = await setUpCa();
   const sibling = await root.intermediate(30, { name: "sibling" });
   const falseRoot = await TestAuthority.create({ name: "root" });
@@ -389,33 +389,37 @@ test("tls rejects a client without a certificate", skip, async () => {
   await listener.close();
 });
 
-test("tls delivers data from refused clients if the listener opts in", skip, async () => {
-  const { network } = await detectRuntime();
-  const onConnection = (stream: ByteStream): void => {
-    const data = (chunk: Uint8Array): void => {
-      stream.write(
-        new TextEncoder().encode(`${new TextDecoder().decode(chunk)}: ${stream.refusal}`),
-      );
-      stream.close();
+test(
+  "tls passes data from a client with a rejected certificate to the listener, with the reason, if hearsRefused is set",
+  skip,
+  async () => {
+    const { network } = await detectRuntime();
+    const onConnection = (stream: ByteStream): void => {
+      const data = (chunk: Uint8Array): void => {
+        stream.write(
+          new TextEncoder().encode(`${new TextDecoder().decode(chunk)}: ${stream.refusal}`),
+        );
+        stream.close();
+      };
+      stream.start({ data, closed: () => {} });
     };
-    stream.start({ data, closed: () => {} });
-  };
-  const hearing = { tls: server, hearsRefused: true, onConnection };
-  const listener = await network.listen({ host, port: 0, ...hearing });
-  const received = async (
-    own: { readonly key?: string; readonly cert?: string },
-  ): Promise<string> => {
-    const socket = connect({ host, port: listener.port, ca: server.ca, ...own }, () => {
-      socket.write("hello");
-    });
-    const answer = await new Promise((resolve) => socket.once("data", resolve));
-    socket.destroy();
-    return String(answer);
-  };
-  assert.equal(await received({}), "hello: the client presented no certificate");
-  assert.equal(await received({ key: client.key, cert: client.certificate }), "hello: null");
-  await listener.close();
-});
+    const hearing = { tls: server, hearsRefused: true, onConnection };
+    const listener = await network.listen({ host, port: 0, ...hearing });
+    const received = async (
+      own: { readonly key?: string; readonly cert?: string },
+    ): Promise<string> => {
+      const socket = connect({ host, port: listener.port, ca: server.ca, ...own }, () => {
+        socket.write("hello");
+      });
+      const answer = await new Promise((resolve) => socket.once("data", resolve));
+      socket.destroy();
+      return String(answer);
+    };
+    assert.equal(await received({}), "hello: the client presented no certificate");
+    assert.equal(await received({ key: client.key, cert: client.certificate }), "hello: null");
+    await listener.close();
+  },
+);
 
 test("tls uses a new certificate for new connections and keeps old ones open", skip, async () => {
   const { network } = await detectRuntime();

@@ -68,7 +68,7 @@ describe("ApplyLag", () => {
     assert.deepEqual(node.reports, [true, false]);
   });
 
-  it("does not wait for entries that a leader has truncated", () => {
+  it("stops reporting a lag without waiting for log entries that a new leader has truncated", () => {
     const node = new Follower(50);
     node.receive(30);
     node.apply(30);
@@ -77,7 +77,7 @@ describe("ApplyLag", () => {
     assert.deepEqual(node.reports, [true, false]);
   });
 
-  it("stays behind between the batches of a catch-up after a gap in contact", () => {
+  it("keeps reporting a lag between batches while the follower catches up after losing contact with the leader", () => {
     const node = new Follower(0);
     node.receive(0);
     node.nowMs += ELECTION_TIMEOUT_MS;

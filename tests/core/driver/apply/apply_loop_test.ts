@@ -147,7 +147,7 @@ describe("ApplyLoop", () => {
 
   for (const isCached of [true, false]) {
     const source = isCached ? "from memory" : "in a replay";
-    it(`yields after each slow command that follows many fast ones, ${source}`, async () => {
+    it(`yields to the event loop after each slow command, even if many fast commands came first, ${source}`, async () => {
       const { longestMs, last } = await applyAll(slowCounter, { isCached });
       assert.equal(longestMs, SLOW_MS);
       assert.equal(last.applyMs, (COUNT - FAST_COUNT) * SLOW_MS);
@@ -195,7 +195,7 @@ describe("Prefetcher", () => {
     assert.deepEqual(gate.prepared, []);
   });
 
-  it("does not change the outcomes or the state for any mix of commands", () => {
+  it("does not change any command's outcome or the resulting state, for a random mix of commands", () => {
     const nonce = makeOpenSessionId(new Uint8Array(8));
     const openSession = encodeCommandPayload(nonce, encodeOpenSession(60_000));
     const payloads = Array.from({ length: 1_000 }, () => {

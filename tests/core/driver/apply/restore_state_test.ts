@@ -78,7 +78,7 @@ async function start(runtime: Runtime): Promise<{ last: number; keys: number }> 
 
 describe("restoreState", () => {
   for (const kind of ["crash-after", "kill"] as const) {
-    it(`trap 49: renumbers the log exactly once despite a ${kind} at any call`, async () => {
+    it(`trap 49: renumbers the log of a recovered cluster exactly once despite a ${kind} at any disk call`, async () => {
       let calls = 0;
       for (const call of numbersOf({ oneIn: 13 })) {
         calls = call;

@@ -48,7 +48,7 @@ describe("ClientShares", () => {
     assert.ok(!(ask("a") instanceof RaftError));
   });
 
-  it("forgets only clients that hold no resources", () => {
+  it("keeps enforcing the limit for a client that holds leases while thousands of other clients come and go", () => {
     const { grant, shares } = start();
     assert.deepEqual([grant("a"), grant("a")], [1, 2]);
     for (let i = 0; i < 3_000; i += 1) {

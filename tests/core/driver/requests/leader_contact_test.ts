@@ -30,8 +30,8 @@ class FreshnessWorld {
   }
 }
 
-describe("Freshness", () => {
-  it("is unknown after startup until a proven commit index is applied", () => {
+describe("Freshness (the age of a node's state, for stale reads)", () => {
+  it("is unknown after startup until the node has applied a commit index that the leader confirmed as current", () => {
     const world = new FreshnessWorld();
     assert.equal(world.ageMs, Infinity);
     world.proven(2, 100);
@@ -42,7 +42,7 @@ describe("Freshness", () => {
     assert.equal(world.ageMs, 40, "measured from the proof, not the apply");
   });
 
-  it("is measured from the proven time, not from the arrival of the proof", () => {
+  it("is measured from the time at which the commit index was current, not from when the confirmation arrived", () => {
     const world = new FreshnessWorld();
     world.proven(1, 7, 250);
     world.freshness.applied(7, 1);
@@ -62,7 +62,7 @@ describe("Freshness", () => {
     assert.equal(world.ageMs, 0);
   });
 
-  it("uses the latest proof whose entries are applied", () => {
+  it("is measured from the latest confirmed commit index that the node has applied", () => {
     const world = new FreshnessWorld();
     world.proven(1, 10);
     world.freshness.applied(10, 1);
@@ -130,7 +130,7 @@ describe("AgeTokens", () => {
 });
 
 describe("LeaderContact", () => {
-  it("counts each leader once, even if contact is lost in between", () => {
+  it("counts one leader change per new leader or term, and none if contact with the same leader is lost and regained", () => {
     const consensus = {} as Consensus;
     const random = { uint32: () => 0, fill: (target: Uint8Array) => target };
     const options = { clock: new DriverClock(), random, consensus, logger: silentLogger };

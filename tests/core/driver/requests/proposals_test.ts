@@ -119,7 +119,7 @@ describe("Proposals", () => {
     assert.deepEqual(proposals.takeWaiting(1), [more]);
   });
 
-  it("finds the proposal of each entry, and none for other entries", () => {
+  it("finds the pending proposal for a log index, and returns null for an entry that has no proposal", () => {
     const { proposer, proposals } = emptyQueue();
     assert.equal(proposals.takeLogged(1), null);
     proposals.logged(proposer.batch(2), 5);
@@ -158,7 +158,7 @@ describe("Proposals", () => {
     proposals.failWaiting(() => assert.fail("nothing waits"));
   });
 
-  it("ancestor A10: fails logged proposals as unknown when leadership ends", () => {
+  it("trap A10: fails logged proposals as unknown when leadership ends", () => {
     const { proposer, proposals } = emptyQueue();
     proposals.logged(proposer.batch(3), 5);
     proposals.logged(proposer.batch(2), 8);

@@ -131,7 +131,7 @@ describe("Reads with slow queries", () => {
     }
   }
 
-  it("serves the rest of a batch while a later batch waits for its entries", async () => {
+  it("serves the remaining queries of a batch while a later batch waits for its read index to be applied", async () => {
     const world = new ReadsWorld();
     world.queryMs = 10;
     world.add(3);
@@ -154,7 +154,7 @@ describe("Reads with slow queries", () => {
     assert.ok(world.failures.get(1) instanceof StaleReadError);
   });
 
-  it("notifies the sink before a query that can block, and skips it if the client is gone", () => {
+  it("notifies the client before it runs a query that can block, and skips the query if the client has disconnected", () => {
     for (const answersInParts of [false, true]) {
       const world = new ReadsWorld({ answersInParts });
       for (const isConnected of [true, false]) {
@@ -180,7 +180,7 @@ describe("Reads", () => {
     assert.deepEqual([said, world.served], [[true, true, false], [0]]);
   });
 
-  it("serves clients round-robin if more reads are confirmed than fit in a turn", async () => {
+  it("serves clients round-robin if more reads are confirmed than one driver turn may serve", async () => {
     const world = new ReadsWorld();
     const client = {};
     const flood = Array.from({ length: 2 * READS_SERVED_MAX }, () => world.makeQuery());
@@ -265,7 +265,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [0]);
   });
 
-  it("retries queries before newer ones if leadership was lost meanwhile", () => {
+  it("retries queries whose read index request failed because leadership was lost, and serves them before newer queries", () => {
     const world = new ReadsWorld();
     world.add(2);
     world.deny(world.reads.startBatch(), "lost");
@@ -341,7 +341,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [0, 1]);
   });
 
-  it("pauses applying after a long query so that a follow-up sees the same state", async () => {
+  it("pauses applying entries after a long query, so that an immediate follow-up query sees the same state", async () => {
     const world = new ReadsWorld();
     world.isLong = true;
     const first = world.makeQuery();

@@ -235,7 +235,7 @@ describe("sending and receiving a snapshot", () => {
     assert.deepEqual([exchange.receiver, exchange.responses], [null, []]);
   });
 
-  it("trap 45: resumes with the old file; a new transfer uses the newer file", async () => {
+  it("trap 45: resumes an interrupted transfer with the old snapshot even if a newer one exists, and uses the newer one next time", async () => {
     const exchange = new Exchange();
     const first = exchange.bytes;
     exchange.sender.send(EFFECT);

@@ -143,21 +143,21 @@ function positionAt(index: Index): AppliedPosition {
 }
 
 describe("SnapshotTaker with a slow state machine", () => {
-  it("takes a snapshot whenever the replay time reaches its limit", async () => {
+  it("takes a snapshot whenever the time needed to replay the entries since the last snapshot reaches the limit", async () => {
     const world = new TakerWorld();
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
     await world.complete();
     world.assertDueAt(20, 2 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("waits for ten times the duration of a slow snapshot", async () => {
+  it("after a slow snapshot, delays the next one until the replay time is ten times that snapshot's duration", async () => {
     const world = new TakerWorld();
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
     await world.complete(3_000);
     world.assertDueAt(20, SNAPSHOT_REPLAY_MS + 30_000);
   });
 
-  it("does not count entries applied during a snapshot as its cost", async () => {
+  it("does not count the time spent applying entries during a snapshot as part of the snapshot's duration", async () => {
     const world = new TakerWorld();
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
     world.applied(12, SNAPSHOT_REPLAY_MS + 2_900);
@@ -165,7 +165,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, 2 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("estimates the cost of a large state from its size, and ignores the byte rule", async () => {
+  it("estimates the duration of a large snapshot from its size, and takes the next one by replay time, not by bytes applied", async () => {
     const world = new TakerWorld();
     world.store.totalBytes = 1e9;
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
@@ -173,7 +173,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, SNAPSHOT_REPLAY_MS + 100_000);
   });
 
-  it("adds a random delay, so that nodes drift apart", async () => {
+  it("adds a random delay to the next snapshot, so that nodes do not take snapshots at the same time", async () => {
     const world = new TakerWorld();
     world.chance = 2 ** 31;
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
@@ -181,7 +181,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, 2.125 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("raises the limit together with the entry count", () => {
+  it("raises the replay time limit in proportion to snapshotEvery", () => {
     const world = new TakerWorld({ snapshotEvery: 3 * SNAPSHOT_EVERY_DEFAULT });
     world.assertDueAt(10, 3 * SNAPSHOT_REPLAY_MS);
   });
@@ -201,7 +201,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [12, 22]);
   });
 
-  it("snapshots a large state only after its size in bytes was applied", async () => {
+  it("takes the next snapshot of a large state only after as many log bytes were applied as the last snapshot has", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
     await world.snapshotAt(10);

@@ -82,7 +82,7 @@ const COMMANDS: readonly KvCommand[] = [
 ];
 
 describe("command digests", () => {
-  it("match between apply and retry, and differ between commands", () => {
+  it("are the same when a command is applied and when its retry is checked, and differ between commands", () => {
     const store = new KeyValueStore();
     const seen = new Set<number>();
     for (const [at, command] of COMMANDS.entries()) {

@@ -37,7 +37,7 @@ describe("command_gate", () => {
     assert.deepEqual([...bytes.subarray(16)], [7, 8]);
   });
 
-  it("ancestor A16: a retried command applies once", async () => {
+  it("trap A16: a retried command applies once", async () => {
     const machine = new CounterMachine();
     let gate = new CommandGate(machine);
     const put = payload(idOf(1), 10);
@@ -58,7 +58,7 @@ describe("command_gate", () => {
     assert.equal(restored.contexts.length, 0);
   });
 
-  it("ancestor A8: an empty command is applied", () => {
+  it("trap A8: an empty command is applied", () => {
     const machine = new CounterMachine();
     const gate = new CommandGate(machine);
     const outcome = gate.applyEntry(payload(idOf(1)), at(1));
@@ -90,7 +90,7 @@ describe("command_gate", () => {
     assert.equal(outcome(nowMs + windowMs, 4), "applied");
   });
 
-  it("reports that the response to a duplicate was too large to cache", () => {
+  it("reports answerForgotten for a duplicate command whose original response was too large to cache", () => {
     const limits = { ...DEDUPLICATION_LIMITS, answerKeptBytesMax: 7 };
     const gate = new CommandGate(new CounterMachine(), { limits });
     assert.equal(gate.applyEntry(payload(idOf(1), 1), at(1)).type, "applied");
@@ -142,7 +142,7 @@ describe("command_gate", () => {
     assert.equal(returned, 2);
   });
 
-  it("restoreSnapshot rejects a machine-only snapshot and closes the iterator", async () => {
+  it("restoreSnapshot rejects a snapshot that has only the state machine's data and no deduplication cache, and closes the iterator", async () => {
     const gate = new CommandGate(new CounterMachine());
     let closed = false;
     const chunks = async function* (): AsyncGenerator<Uint8Array, void> {

@@ -268,7 +268,7 @@ describe("deduplication", () => {
     assert.equal(table.resultBytes, 0);
   });
 
-  it("still admits other ids after an id with a future timestamp", () => {
+  it("keeps accepting new ids after an id with a future timestamp, and still detects a duplicate of that id", () => {
     const table = new Deduplication(SMALL);
     const ahead = idOf(1090, 999);
     const step = { id: ahead, logTimeMs: 1000, answerBytes: 8 };
@@ -298,7 +298,7 @@ describe("deduplication", () => {
     }
   });
 
-  it("hides later responses from a view", () => {
+  it("a snapshot view of the cache is not affected by responses that are added or evicted later", () => {
     const table = new Deduplication({ ...SMALL, idsMax: 9000, answerBytesMax: 2 ** 20 });
     let logTimeMs = 1000;
     for (let i = 0; i < 4; i += 1) {
@@ -313,7 +313,7 @@ describe("deduplication", () => {
     }
   });
 
-  it("writes frames that format 1 clients can skip, with or without digests", async () => {
+  it("writes snapshot frames that a client which knows only format 1 can skip", async () => {
     const table = new Deduplication(SMALL);
     feedNew(table, 3, 1000);
     const source = new ByteSource(asyncChunks(snapshotOf(table)));

@@ -91,7 +91,7 @@ describe("result queue", () => {
     assert.deepEqual([queue.count, queue.span, queue.resultBytes, queue.contentHash], [0, 0, 0, 0]);
   });
 
-  it("keeps a view unchanged while pages are added and removed", () => {
+  it("keeps a snapshot view unchanged while pages are added to and removed from the queue", () => {
     const queue = new ResultQueue();
     for (let number = 0; number < 100; number += 1) push(queue, number, false);
     const view = queue.view();
@@ -203,7 +203,7 @@ describe("RequestIdIndex", () => {
     assert.deepEqual(positionsOf(index, 4), []);
   });
 
-  it("holds its capacity plus one id while ids pass through the queue", () => {
+  it("has room for one id more than its capacity, so a new id can be added before the oldest is removed", () => {
     const positions = new Positions();
     const index = new RequestIdIndex(positions, 10_000);
     for (let id = 1; id <= 50_000; id += 1) {

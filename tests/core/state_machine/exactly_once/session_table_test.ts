@@ -129,7 +129,7 @@ describe("session_table", () => {
     );
   });
 
-  it("returns the first response to a retry even if lowestUnanswered differs", () => {
+  it("returns the cached response to a retry, even if the retry carries a different lowestUnanswered sequence number", () => {
     const table = new SessionTable();
     table.open("nonce001", { timeoutMs: 1000, index: 7, term: 2, logTimeMs: 0 });
     const id = { session: 7, sequence: 3, lowestUnanswered: 1 };
@@ -190,7 +190,7 @@ describe("session_table", () => {
     assert.equal(table.resultBytes, 50_000);
   });
 
-  it("view does not include later changes", async () => {
+  it("a snapshot view of the table does not include changes made after it was created", async () => {
     const table = new SessionTable(SMALL);
     table.open("nonce001", { timeoutMs: 100, index: 1, term: 1, logTimeMs: 0 });
     table.admit({ session: 1, sequence: 1, lowestUnanswered: 1 }, 1);

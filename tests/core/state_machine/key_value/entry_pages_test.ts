@@ -71,7 +71,7 @@ function write(pages: EntryPages, byte: number, valueBytes: number): number {
   return id;
 }
 
-test("copies released while the pages are held do not leak memory", () => {
+test("entry copies that are released while a snapshot holds the pages do not leak memory", () => {
   const pages = new EntryPages();
   const id = write(pages, 1, 1_000);
   // The history of one key, which is overwritten during and after each snapshot.

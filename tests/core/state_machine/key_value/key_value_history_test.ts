@@ -314,7 +314,7 @@ describe("the history of the key-value store", () => {
     assert.equal(replica.state(before + 1).size, keys - first);
   });
 
-  it("keeps a revision that exceeds the bounds until the next revision", async () => {
+  it("keeps a revision that alone exceeds the history size limit until the next revision is written", async () => {
     for (const prefix of ["", "k"]) {
       const replica = started({ changesMax: 100 });
       for (let i = 0; i < 101; i += 1) replica.put(`k${i}`, "");
@@ -362,7 +362,7 @@ describe("the history of the key-value store", () => {
     assert.deepEqual(restored.state(), replica.state());
   });
 
-  it("retains only the changes that an open snapshot has not yet read", async () => {
+  it("keeps evicted changes in memory for an open snapshot only if that snapshot still has to read them", async () => {
     const fresh = started({ changesMax: 200 });
     let written = 0;
     const write = (replica: Replica, count: number) => {

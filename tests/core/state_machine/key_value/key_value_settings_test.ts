@@ -41,7 +41,7 @@ describe("the settings of the key-value store", () => {
     assert.deepEqual(replica.query({ type: "quota" }), quotaBefore);
   });
 
-  it("reject too many access rules with a message, before the log append", () => {
+  it("are rejected with an error message before the log append if they contain too many access rules", () => {
     const replica = replicaOfFormat3();
     const { store } = replica;
     const rules = new Array<KvAccessRule>(ACCESS_RULES_MAX + 1).fill(RULES[0]!);

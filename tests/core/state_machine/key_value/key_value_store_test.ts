@@ -171,11 +171,11 @@ describe("key_value_store", () => {
     );
   });
 
-  it("ancestor A8: returns invalid for an empty command", () => {
+  it("trap A8: returns invalid for an empty command", () => {
     assert.equal(new Replica().applyBytes(new Uint8Array(0)).type, "invalid");
   });
 
-  it("ancestor A14: compare-and-set on a missing key fails cleanly on all replicas", () => {
+  it("trap A14: compare-and-set on a missing key fails cleanly on all replicas", () => {
     const conditions: KvCondition[] = [
       { type: "value", value: bytes("old") },
       { type: "revision", revision: 3 },

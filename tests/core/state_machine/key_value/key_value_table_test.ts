@@ -221,7 +221,7 @@ describe("the table of keys", () => {
     pair.check();
   });
 
-  it("a view returns the deadlines that entries had when it was created", () => {
+  it("a snapshot view returns the expiry deadlines that entries had when the view was created", () => {
     const table = new KeyValueTable();
     const put = (name: string, revision: number, deadlineMs: number) => {
       const found = table.find(bytesOf(name));
@@ -247,7 +247,7 @@ describe("the table of keys", () => {
     assert.equal(table.attachmentOf(table.find(bytesOf("b")))?.deadlineMs, 60);
   });
 
-  it("copies only entries that a view has not read, and frees them afterwards", () => {
+  it("uses copy-on-write only for entries that a snapshot view has not read yet, and frees the copies afterwards", () => {
     const pair = new Pair();
     const putAll = () => {
       for (let i = 0; i < 9_000; i += 1) pair.put(`key ${i}`, new Uint8Array(100));

@@ -134,7 +134,7 @@ describe("transactions", () => {
     assert.equal(world.content(), "a=2 b=saw the old");
   });
 
-  it("abort without changes if a step fails in the chosen branch only", () => {
+  it("abort without changes if a step of the chosen branch fails, and ignore such a step in the other branch", () => {
     const world = new World();
     world.put("a=1");
     const lifetime = { type: "lease", leaseId: 99 } as const;
@@ -210,7 +210,7 @@ describe("transactions", () => {
     assert.equal(world.query(transaction([], { otherwise: [del("a")] })).type, "invalid");
   });
 
-  it("are rejected if previous values are too large, but truncate large reads", () => {
+  it("are rejected if the previous values to return are too large, whereas oversized range reads are truncated", () => {
     const world = new World();
     const large = "x".repeat(4 * 1024 * 1024);
     world.put(`a=${large}`, `b=${large}`, `c=${large}`, "d=1");

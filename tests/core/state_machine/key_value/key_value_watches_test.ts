@@ -56,7 +56,7 @@ describe("KeyValueWatches", () => {
     assert.deepEqual(reader.received.get(2), ["14 put a=4"]);
   });
 
-  it("ends with the first retained revision if it falls behind the history", () => {
+  it("ends a watch that falls behind the retained history, and reports the first revision that is still available", () => {
     const replica = new Replica();
     const reader = new TestReader();
     replica.store.history.keep({ changesMax: 2, bytesMax: 2 ** 20 });
@@ -109,7 +109,7 @@ describe("KeyValueWatches", () => {
     assert.equal(reader.progress.get(1), 14);
   });
 
-  it("reports progress once per reader if all its watches are up to date", () => {
+  it("sends a reader one progress notification for all its watches if all of them are up to date", () => {
     const replica = new Replica();
     const told: string[] = [];
     const readers = ["even", "behind", "ahead", "gone"].map((name) =>
@@ -132,7 +132,7 @@ describe("KeyValueWatches", () => {
     ]);
   });
 
-  it("sends no duplicates if backpressure ends immediately", () => {
+  it("sends no duplicate changes if the reader applies backpressure and releases it immediately", () => {
     const replica = new Replica();
     const value = "v".repeat(WATCH_RESPONSE_BYTES);
     replica.apply(put("a", value), put("b", value));
@@ -153,7 +153,7 @@ describe("KeyValueWatches", () => {
     assert.deepEqual(reader.received.get(1), ["11 put a=vvvvvvvvv", "12 put b=vvvvvvvvv"]);
   });
 
-  it("ends if it starts at a revision that a backup restore has undone", () => {
+  it("ends a watch that starts at a revision which was rolled back by a restore from backup", () => {
     const replica = new Replica();
     replica.apply(put("a"), put("b"));
     // The backup is from revision 12. The restored cluster jumps far past the old one.

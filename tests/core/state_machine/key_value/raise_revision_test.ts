@@ -19,7 +19,7 @@ function lastAfter(...commands: KvCommand[]): number {
 }
 
 describe("the command raiseRevision", () => {
-  it("raises an empty store, needs despiteKeys otherwise, and is idempotent", () => {
+  it("raises the revision of an empty store, requires despiteKeys if the store has keys, and is idempotent", () => {
     assert.equal(lastAfter(raise(500)), RAISED);
     assert.equal(lastAfter(put("a"), deletePrefix(""), raise(500), put("a")), RAISED + 1);
     assert.equal(lastAfter(put("a"), raise(500)), 11);
@@ -29,7 +29,7 @@ describe("the command raiseRevision", () => {
     assert.equal(lastAfter(raise(REVISION_ABOVE_MAX + 1), put("a")), 12);
   });
 
-  it("ends watches on skipped revisions, but not up-to-date watches", () => {
+  it("ends watches that start at a revision which the command skipped, and keeps up-to-date watches running", () => {
     const replica = new Replica();
     const reader = new TestReader();
     const open = (id: number, from: number) =>

@@ -30,7 +30,7 @@ function encode(queue: ResultQueueView): ReturnType<typeof encodeDeduplication> 
   return encodeDeduplication({ nowMs: 1, floorMs: 0, carriesSaved: 0, queue });
 }
 
-describe("pages of the response queue", () => {
+describe("memory pages of the deduplication cache's response queue", () => {
   it("reuses a page after it was emptied", () => {
     const queue = new ResultQueue();
     const first = pushPage(queue);
@@ -39,7 +39,7 @@ describe("pages of the response queue", () => {
     assert.equal(pushPage(queue), first);
   });
 
-  it("reuses a page only after all views of it are released", () => {
+  it("reuses a page only after all snapshot views that refer to it are released", () => {
     const queue = new ResultQueue();
     const [one, two, three] = [pushPage(queue), pushPage(queue), pushPage(queue)];
     const views = [queue.view(), queue.view()];
@@ -53,7 +53,7 @@ describe("pages of the response queue", () => {
     assert.throws(() => views[1]!.release(), AssertionError);
   });
 
-  it("releases the view when a snapshot is completed or abandoned", () => {
+  it("releases a snapshot's view of the pages when the snapshot is completed or abandoned", () => {
     const queue = new ResultQueue();
     const first = pushPage(queue);
     for (let i = 0; i < 3; i += 1) pushPage(queue);

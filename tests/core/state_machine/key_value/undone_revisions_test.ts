@@ -14,8 +14,8 @@ import { bytes, deletePrefix, EVERYTHING, put, Replica, TestReader } from "./wat
 const ALL = prefixRange(bytes(""));
 const CHANGES_NOTHING = deletePrefix("nothing");
 
-describe("revisionAfterRollback", () => {
-  it("lets a watch resume after a list even if the last command changed nothing", () => {
+describe("revisions after a restore from backup (revisionAfterRollback)", () => {
+  it("lets a watch start from the revision that a list returned, even if the last commands before the backup changed nothing", () => {
     const replica = new Replica();
     const { store } = replica;
     replica.apply(put("a"), CHANGES_NOTHING, CHANGES_NOTHING);
@@ -33,7 +33,7 @@ describe("revisionAfterRollback", () => {
     assert.deepEqual([12, 13, 14, 15].map(isServed), [true, true, true, false]);
   });
 
-  it("points watches to the restore revision if that is the newest revision", () => {
+  it("tells a watch on a rolled-back revision to resume at the revision of the restore if nothing was written since", () => {
     const replica = new Replica();
     replica.apply(put("a"), put("b"));
     const restore = replica.index += INDEX_LEAP;
@@ -47,7 +47,7 @@ describe("revisionAfterRollback", () => {
     assert.deepEqual([14, 5_000].map(keptFrom), [restore, restore]);
   });
 
-  it("keeps the pre-restore lastRevision for older nodes until format 5", () => {
+  it("keeps lastRevision at its value from before the restore until the cluster uses format 5, for compatibility with older nodes", () => {
     const replica = new Replica();
     const { store } = replica;
     store.useFormat(4);

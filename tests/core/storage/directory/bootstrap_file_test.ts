@@ -32,7 +32,7 @@ async function written(): Promise<{ disk: CrashDisk; runtime: Runtime }> {
   return { disk, runtime };
 }
 
-describe("the newcomer file", () => {
+describe("the `newcomer` file of an uninitialized node", () => {
   it("round-trips, and is rejected with a fix if any byte is damaged", async () => {
     const { disk, runtime } = await written();
     assert.deepEqual(await readNewcomer(runtime, PATH), newcomer);
@@ -66,7 +66,7 @@ describe("the newcomer file", () => {
     assert.equal(await readNewcomer(runtime, PATH), null);
   });
 
-  it("does not count as an unrelated file, but similar names do", () => {
+  it("is not reported as an unexpected file in the data directory, but files with similar names are", () => {
     assert.deepEqual(unexpectedNames(["newcomer", "newcomer.new", "lock.1", "lost+found"]), []);
     const others = ["newcomers", "newcomer.txt", "a newcomer", "lost+found2"];
     assert.deepEqual(unexpectedNames(others), others);

@@ -4,7 +4,7 @@ import { RefusedError } from "../../../../src/base/errors.ts";
 import { leapFrom } from "../../../../src/core/storage/directory/directory_steps.ts";
 
 describe("leapFrom", () => {
-  it("adds 10^12 until the result is above the given minimum", () => {
+  it("adds 10^12 to a revision, repeatedly if needed, until the result is above the given minimum", () => {
     assert.equal(leapFrom(1_524), 1_000_000_001_524);
     assert.equal(leapFrom(1_000_000_001_600), 2_000_000_001_600);
     assert.equal(leapFrom(1_524, 1_523), 1_000_000_001_524);

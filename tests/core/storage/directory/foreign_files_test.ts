@@ -74,7 +74,7 @@ describe("checkUsable", () => {
     await assert.rejects(checkUsable(filesWith([rootEntry("hard_state", { mayRead: true })]), "d"));
   });
 
-  it("lets root start, although findUnusable reports the files", async () => {
+  it("lets a node start as root even if findUnusable reports files that the directory's owner cannot access", async () => {
     const files = filesWith([rootEntry("lock.1")], { isRoot: true });
     await checkUsable(files, "d");
     assert.match((await findUnusable(files, "d"))!.message, /as user 7: .*: lock\.1$/);
@@ -117,7 +117,7 @@ describe("checkLinks", () => {
     rootEntry("rejoining", { userId: null }),
   ];
 
-  it("rejects root if a user's directory has links to files of other users", async () => {
+  it("refuses to run as root in a user's directory that contains links to files of other users", async () => {
     await assert.rejects(
       checkLinks(
         filesWith([...links, rootEntry("identity", { userId: 7 })], { isRoot: true }),
@@ -127,7 +127,7 @@ describe("checkLinks", () => {
     );
   });
 
-  it("accepts root if it owns the identity file and that is not a symlink", async () => {
+  it("allows running as root despite links if root owns the identity file and that file is not a symlink", async () => {
     const check = (identity: OwnedEntry) =>
       checkLinks(filesWith([...links, identity], { isRoot: true }), "d");
     await check(rootEntry("identity", { hasOtherNames: true }));
@@ -137,7 +137,7 @@ describe("checkLinks", () => {
     );
   });
 
-  it("accepts a user's own links, non-root users and root's own directory", async () => {
+  it("allows links that point to the directory owner's files, and any links if the process is not root or root owns the directory", async () => {
     const own = rootEntry("log/", { userId: 7, leadsTo: "/ssd" });
     await checkLinks(filesWith([own], { isRoot: true }), "d");
     await checkLinks(filesWith(links), "d");

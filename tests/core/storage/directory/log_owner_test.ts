@@ -14,13 +14,13 @@ const another = bindingTo({ nodeId: 1, instanceId: ANOTHER });
 const INITIAL_MEMBER: Identity = { ...SAMPLE_IDENTITY, instanceId: OWN, members: own.voters };
 
 describe("foreignInstance", () => {
-  it("returns the other instance if all configurations bind the node to it", () => {
+  it("returns the other instance id if every configuration that records a data directory for this node records another one", () => {
     assert.equal(foreignInstance(INITIAL_MEMBER, [another]), ANOTHER);
     const stranger = bindingTo({ nodeId: 2, instanceId: OWN });
     assert.equal(foreignInstance(INITIAL_MEMBER, [another, stranger]), ANOTHER);
   });
 
-  it("returns null if a configuration has the node's instance, or none binds it", () => {
+  it("returns null if any configuration records this node's own instance id, or none records an instance id for the node", () => {
     const unbound = bindingTo({ nodeId: 1, instanceId: "" });
     const others = bindingTo({ nodeId: 2, instanceId: ANOTHER });
     for (const found of [[], [own], [another, own], [own, another], [unbound], [others]]) {
@@ -28,7 +28,7 @@ describe("foreignInstance", () => {
     }
   });
 
-  it("returns null if the node's log may end before it became a member", () => {
+  it("returns null if the log may end before the entry that made this data directory a member", () => {
     const cases: Partial<Identity>[] = [
       { born: false },
       { replaces: ["dd".repeat(16)], born: false },

@@ -48,7 +48,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("compares instance ids if isInPlace is false from the start", async () => {
+  it("falls back to comparing instance ids if the inode check (isInPlace) fails from the start", async () => {
     const { runtime } = await twoDirectories();
     // Simulates a system where stat and fstat return different inode numbers.
     const files = wrapFiles(
@@ -62,7 +62,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("reports a removal that happens between the check and the file operation", async () => {
+  it("reports the data directory as lost if it is removed between the check and the file operation", async () => {
     const files = await twoDirectories();
     let isInPlace = true;
     const { runtime } = files;
@@ -99,7 +99,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("rereads the identity only if its stamp changed or the held file moved", async () => {
+  it("rereads the identity file only if its metadata stamp has changed or the file that it holds open was moved", async () => {
     const files = await twoDirectories();
     const { instanceId } = await readIdentity(files.runtime, "/data");
     let [stamp, isInPlace, reads] = ["first", true, 0];

@@ -139,7 +139,7 @@ describe("an offline reader", () => {
     }
   });
 
-  it("reports each damaged record of a unit by its index", async () => {
+  it("reports the log index and offset of each damaged record within one write unit", async () => {
     const files = await createLog([2, 6, 2]);
     const bytes = files.contents.get(pathOf(1))!;
     const records = 512 + 64 * Math.ceil((64 + 2 * 144 + 8) / 64) + 64;

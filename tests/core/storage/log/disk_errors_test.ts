@@ -307,7 +307,7 @@ describe("a log without free disk space", () => {
     });
   });
 
-  it("respects space reserved by keepFree, unless that much was never free", async () => {
+  it("does not use the disk space reserved with keepFree, but ignores a reservation larger than the space that was free", async () => {
     await onFullDisk("kept", async (machine, log) => {
       log.watchShortage(() => {});
       const append = (firstIndex: number) =>
@@ -372,7 +372,7 @@ describe("a log without free disk space", () => {
     });
   });
 
-  it("aborts waiting work on close, and does not wait without watchShortage", async () => {
+  it("fails an operation that waits for space when the log is closed, and fails it at once if watchShortage was not called", async () => {
     await onFullDisk("closed", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = 0;

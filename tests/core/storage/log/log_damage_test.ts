@@ -204,7 +204,7 @@ describe("recovery of a torn tail", () => {
     }
   });
 
-  it("fails on data too far past the end to come from a torn write", async () => {
+  it("fails if it finds data so far past the end of the log that a torn write cannot explain it", async () => {
     const files = new MemoryFiles();
     const options = { ...OPTIONS, segmentBytes: 16 * 1024 * 1024 / SEGMENT_FIRST_PART };
     await (await SegmentedLog.open(files.runtime, options)).close();
@@ -260,7 +260,7 @@ describe("recovery of missing and foreign segments", () => {
     await assert.rejects(open, BadDataError);
   });
 
-  it("rejects a valid unit that does not chain to the previous unit", async () => {
+  it("rejects a write unit with a valid checksum if its sequence number or previous checksum does not match the unit before it", async () => {
     for (const fault of ["sequence", "previousChecksum"] as const) {
       const { files, ends } = await createLog([1, 1]);
       const options = { directory: "/data/log", mode: "read" } as const;

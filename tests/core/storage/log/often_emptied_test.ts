@@ -19,7 +19,7 @@ function restart(log: SegmentedLog, lastIncludedIndex: number): Promise<void> {
   return restartLogAfter(log, { lastIncludedIndex, isBase: true } as SnapshotMeta);
 }
 
-test("segments restart small and grow again only if isOftenEmptied is set", async () => {
+test("after the log is emptied, segments start at the minimum size again only if isOftenEmptied is set", async () => {
   for (const isOftenEmptied of [true, false]) {
     const log = await SegmentedLog.open(new MemoryFiles().runtime, { ...OPTIONS, isOftenEmptied });
     await fill(log);
@@ -33,7 +33,7 @@ test("segments restart small and grow again only if isOftenEmptied is set", asyn
   }
 });
 
-test("a base past the log creates one segment; a base inside it empties the log", async () => {
+test("restarting the log at an index past its end creates only one segment, and restarting at an index inside it also empties it", async () => {
   const files = new MemoryFiles();
   const log = await SegmentedLog.open(files.runtime, OPTIONS);
   await fill(log);

@@ -22,7 +22,7 @@ async function appendUnits(
   return log;
 }
 
-test("evicts durable data before a large unit from the cache, and can still read it", async () => {
+test("with large writes, the log evicts only already synced data from the page cache, and can still read that data", async () => {
   const files = new MemoryFiles();
   const unsynced = new Map<string, number>();
   const { open } = files;

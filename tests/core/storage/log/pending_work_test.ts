@@ -69,7 +69,7 @@ describe("PendingRecords", () => {
 });
 
 describe("splitBatch", () => {
-  it("returns null for an empty head or rest", () => {
+  it("returns null for the head or the rest if that part of the split batch is empty", () => {
     const batch = createBatch({ firstIndex: 1, count: 2, term: 1 });
     assert.deepEqual(splitBatch(batch, { lastIndex: 2 }), { head: batch, rest: null });
     assert.deepEqual(splitBatch(batch, { lastIndex: 0 }), { head: null, rest: batch });

@@ -47,7 +47,7 @@ async function append(log: SegmentedLog, count: number, payloadBytes: number): P
   }
 }
 
-test("a spare is filled with zeros while units are small", async () => {
+test("a spare segment file is filled with zeros in advance while the log's writes are small", async () => {
   await onLog(async (log, spares) => {
     await append(log, 500, 500);
     assert.ok(log.usage.segments >= 4, `${log.usage.segments} segments`);
@@ -56,7 +56,7 @@ test("a spare is filled with zeros while units are small", async () => {
   });
 });
 
-test("a spare is only reserved for large units, and zero-filled again for small ones", async () => {
+test("a spare segment file is preallocated without zero-filling while writes are large, and zero-filled again once they are small", async () => {
   await onLog(async (log, spares) => {
     await append(log, 30, 20_000);
     const large = { ...spares };
@@ -74,7 +74,7 @@ test("a spare is only reserved for large units, and zero-filled again for small 
   });
 });
 
-test("trap 49: a failed spare reservation reports a shortage and is retried", async () => {
+test("trap 49: a failed preallocation of a spare segment file is reported as a space shortage and is retried", async () => {
   await onLog(async (log, spares, machine) => {
     await append(log, 30, 20_000);
     let shortages = 0;
@@ -138,7 +138,7 @@ test("a reopened log continues with the size of its last segment", async () => {
   assert.ok(isDone);
 });
 
-test("trap 49: an entry larger than the spare waits for space for a larger spare", async () => {
+test("trap 49: an entry larger than the spare segment file waits until there is disk space for a larger file", async () => {
   await onLog(async (log, _, machine) => {
     log.watchShortage(() => {});
     await append(log, 1, 10_000);

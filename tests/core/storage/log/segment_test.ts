@@ -62,7 +62,7 @@ function pointAt(index: number) {
 }
 
 describe("PositionIndex", () => {
-  it("finds the nearest unit start or read end at or before an index", () => {
+  it("finds the nearest known file position at or before a log index: the start of a write unit or the end of an earlier read", () => {
     const points = new PositionIndex();
     const spaced = POINT_BYTES / 512;
     for (let index = 1; index <= 3 * spaced; index += 1) points.add(pointAt(index));
@@ -75,7 +75,7 @@ describe("PositionIndex", () => {
     assert.equal(points.find(2 * spaced + 2).index, 2 * spaced + 1);
   });
 
-  it("keeps only the most recent read ends, without duplicates", () => {
+  it("remembers the end positions of only the most recent reads, without duplicates", () => {
     const points = new PositionIndex();
     points.add(pointAt(1));
     points.addReadEnd(pointAt(2));

@@ -54,7 +54,7 @@ describe("encodeUnit", () => {
     assert.equal(unitBodyFault(whole, header), null);
   });
 
-  it("encodes a seal if there are no records", () => {
+  it("encodes a seal (the marker that ends a segment) if there are no records", () => {
     const whole = joinBytes(encodeUnit(optionsOf([])).parts);
     assert.equal(whole.length, SEAL_BYTES);
     const header = decodeUnitHeader(whole, 0, { seed: SEED, position: 512 }) as UnitHeader;
@@ -90,7 +90,7 @@ describe("encodeUnit", () => {
 });
 
 describe("recordBytesFor", () => {
-  it("returns a size that always fits and agrees with unitBytesFor", () => {
+  it("returns how many record bytes fit in a write unit of a given size, consistently with unitBytesFor", () => {
     const prng = new Prng(1);
     for (let round = 0; round < 2000; round += 1) {
       const size = prng.range(0, round < 1000 ? 5000 : 9 * 1024 * 1024) & ~7;
@@ -128,7 +128,7 @@ function split(bytes: Uint8Array, prng: Prng): Uint8Array[] {
 }
 
 describe("mapWeakSectors", () => {
-  it("returns an empty map if no sector is weak", () => {
+  it("returns an empty map if no sector is weak (has fewer than two nonzero bytes)", () => {
     const parts = [new Uint8Array(10_000).fill(1)];
     assert.equal(mapWeakSectors(parts, 576).length, 0);
     assert.equal(mapWeakSectors([], 576).length, 0);

@@ -44,7 +44,7 @@ async function folders({ files }: Runtime): Promise<string[]> {
 }
 
 describe("resetToJoiner", () => {
-  it("quarantines all files, marks them removed and remembers the cluster id", async () => {
+  it("moves all files to a quarantine folder, marks the old identity as removed, and remembers the cluster id", async () => {
     const runtime = boot();
     const instanceId = await becomeMember(runtime);
     const aside = await quarantine(runtime, 5, "removed");
@@ -66,7 +66,7 @@ describe("resetToJoiner", () => {
     assert.notEqual(await retire(runtime, 1, true), await retire(runtime, 2, true));
   });
 
-  it("supersedes an interrupted rejoin", async () => {
+  it("lets the node become a member again even if an earlier rejoin was interrupted", async () => {
     const runtime = boot();
     await becomeMember(runtime);
     await setMark(runtime.files, path, "rejoining");
@@ -131,7 +131,7 @@ describe("retention of quarantined files", () => {
     assert.deepEqual(left.filter(({ length }) => length > 0), [ALL_FILES, ALL_FILES]);
   });
 
-  it("keeps the reason damaged when an interrupted quarantine is resumed", async () => {
+  it("keeps `damaged` as the recorded reason if an interrupted quarantine is resumed with another reason", async () => {
     const runtime = boot();
     await runtime.files.makeDirectory(path);
     const name = "replaced-1";

@@ -235,7 +235,7 @@ describe("rejoining with a damaged directory", () => {
     assert.match(await directory.found(), /^term 5, vote 0, snapshot 0, from 1: .* 10\/5$/);
   });
 
-  it("drops a log whose last configuration does not list this directory", async () => {
+  it("discards the log if its last configuration does not record this data directory for the node", async () => {
     const nobody = bindingTo({ ...ANOTHER, nodeId: 2 });
     const cases: [RegExp, NonNullable<Stored["configurations"]>][] = [
       [/index 1 in its log records another data directory for node 1$/, () => ({

@@ -91,7 +91,7 @@ describe("planRecovery", () => {
     }
   });
 
-  it("reports quorum and possible loss for 1 of 3, 2 of 3 and 2 of 4 voters", () => {
+  it("reports whether a quorum survives and whether writes may be lost if 1 of 3, 2 of 3 or 2 of 4 voters survive", () => {
     assert.deepEqual(outcome(planRecovery([survivor(2)])), {
       keep: 2,
       hasQuorum: false,

@@ -105,7 +105,7 @@ describe("openSnapshotObjects", () => {
     }
   });
 
-  it("keeps its latest snapshot and stays usable if any one change fails", async () => {
+  it("keeps its latest snapshot and stays usable if any single write or delete in the object store fails", async () => {
     const sent = await sentFile(30, "c");
     for (let number = 1; number <= 12; number += 1) {
       const objects = new FailingObjects(new Map());

@@ -128,7 +128,7 @@ describe("SnapshotDirectory", () => {
     assert.deepEqual(names(files), []);
   });
 
-  it("pauses between time slices for twice the length of a slice", async () => {
+  it("throttles a snapshot write by pausing for twice as long as each time slice of work", async () => {
     const files = new MemoryFiles();
     const restsMs: number[] = [];
     let nowMs = 0;

@@ -49,7 +49,7 @@ describe("A byte builder that sends to a stream", () => {
     assert.deepEqual(builder.take(), new Uint8Array([1, 2, 3]));
   });
 
-  it("drops memory larger than a slab", () => {
+  it("releases its buffer after sending if the buffer has grown beyond the normal slab size", () => {
     const builder = new ByteBuilder(16);
     const stream = sink(true);
     builder.append(new Uint8Array(100));

@@ -79,7 +79,7 @@ test("FrameDecoder assembles a frame that comes byte by byte", () => {
   assert.deepEqual(decoder.next(), frame);
 });
 
-test("FrameDecoder names the protocol of foreign bytes (trap 55)", () => {
+test("FrameDecoder names the protocol in its error if it receives HTTP, TLS or SSH data (trap 55)", () => {
   assert.match(refusal(...bytesOf("GET / HTTP/1.1\r\n")), /looks like an HTTP request/);
   assert.match(refusal(...bytesOf("POST /")), /looks like an HTTP request/);
   assert.match(refusal(...bytesOf("HTTP/1.1 400 Bad Request")), /HTTP response/);
@@ -161,7 +161,7 @@ test("ByteBuilder never modifies bytes that it has returned", () => {
   for (const { bytes, copy } of taken) assert.deepEqual(bytes, copy);
 });
 
-test("ByteBuilder reserves zeros and grows beyond its slab", () => {
+test("ByteBuilder.reserve returns zero-filled space and grows the buffer beyond its initial size", () => {
   const builder = new ByteBuilder(16);
   builder.append(countingBytes(10));
   const offset = builder.reserve(100);

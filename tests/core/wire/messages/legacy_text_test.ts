@@ -76,7 +76,7 @@ describe("reason codes on the wire", () => {
     assert.deepEqual(errorReason({ message: 'key "with another data directory"' }), NO_REASON);
   });
 
-  it("ignore a code of a newer version, and a code that only a dialer can determine", () => {
+  it("are ignored if they come from a newer version, or if only the dialing side could know them (connection_refused)", () => {
     for (const code of ["from_the_future", "connection_refused"]) {
       assert.equal(replyCode({ reason: "expired at" }, code), undefined);
       assert.deepEqual(errorReason({ message: "with another data directory" }, code), NO_REASON);
@@ -102,7 +102,7 @@ describe("reason codes on the wire", () => {
     for (const [reason, code] of cases) assert.equal(replyCode({ reason }, ""), code, reason);
   });
 
-  it("are derived from an older version's reason for delaying an upgrade", () => {
+  it("are derived from the text in which an older version explains why a format upgrade is delayed", () => {
     const status = clientMessages.find((message) => message.type === "statusAnswer")!;
     const formatWaits = [
       { id: 1, reason: "it is not connected: start it; remove it only if it is gone for good" },
@@ -135,7 +135,7 @@ describe("reason codes on the wire", () => {
 });
 
 describe("the messages of this version", () => {
-  it("contain the fragments that older versions match", () => {
+  it("still contain the text fragments by which older versions recognize them", () => {
     assert.ok(TLS_ONLY.includes(RELEASED_TLS_ONLY));
     assert.equal(legacyHandshakeCode(withUninitializedPrefix("waiting")), "uninitialized");
     assert.equal(legacyWaitCode(UNREACHABLE), "unreachable");

@@ -47,7 +47,7 @@ const RELEASED: readonly (readonly [NoteCode, string])[] = [
 ];
 
 describe("notesOf", () => {
-  it("uses the codes, and leaves out warnings, in both forms of a status", () => {
+  it("returns the notes with their codes, without the warnings, from both a wire status and a NodeStatus", () => {
     const notes: Note[] = [
       { code: "disk_full", message: "a" },
       { code: "other", message: "one copy: b" },
@@ -62,8 +62,8 @@ describe("notesOf", () => {
   });
 });
 
-describe("the prefixes that older clients match", () => {
-  it("start the notes about another cluster, and are not part of their detail", () => {
+describe("the message prefixes by which older clients recognize status notes", () => {
+  it("are at the start of the notes about another cluster, and noteDetail strips them", () => {
     const notes = (["other_cluster", "other_cluster_fix", "other_cluster_suspected"] as const)
       .map((code) => prefixedNote(code, "a"));
     assert.deepEqual(
@@ -74,7 +74,7 @@ describe("the prefixes that older clients match", () => {
     assert.equal(noteDetail({ code: "one_copy", message: "one copy: a" }), "one copy: a");
   });
 
-  it("start the notes about a witness", () => {
+  it("are at the start of the notes about a witness", () => {
     const witness = { ...UNKNOWN_WITNESS, id: 2, storedBytes: 3, storeBytesMax: 4 };
     const { alarms } = viewWitness([{ ...sample, nodeId: 2, witness }])!;
     assert.deepEqual(

@@ -29,7 +29,7 @@ describe("protobuf json", () => {
     }
   });
 
-  it("accepts camelCase names and numbers for strings, and ignores unknown fields", () => {
+  it("accepts camelCase and snake_case names, accepts integers and enums as numbers or strings, and ignores unknown fields", () => {
     const range = fromJson(RangeRequest, {
       rangeEnd: "_-8",
       sort_order: 2,

@@ -67,7 +67,7 @@ class Watch {
 }
 
 describe("a node whose disk is full", () => {
-  it("turns etcd clients away until it has free space again", async () => {
+  it("rejects etcd clients until it has free space again", async () => {
     const world = new ClusterWorld(3, {
       nodeCount: 3,
       answersEtcd: true,

@@ -181,7 +181,7 @@ describe("FlowControl", () => {
     assert.equal(windows.filter((line) => line === "0 window 8388608").length, 1);
   });
 
-  it("opens the next stream's window once a request is fully received", async () => {
+  it("extends the flow-control window of the next waiting stream once another request is fully received", async () => {
     const peer = Http2Peer.opened();
     const first = messageOf(new Uint8Array(40_000));
     for (let id = 1; id < 100; id += 2) {

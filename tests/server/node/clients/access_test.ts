@@ -117,7 +117,7 @@ function randomRequest(random: Prng): AccessCase {
 }
 
 describe("access rules", () => {
-  it("allow recording log entries only to clients that may save a backup", async () => {
+  it("let a client download log entries for a rehearsal only if it may also save a backup", async () => {
     const world = await AccessWorld.withLeader(1, 1);
     const operator = new KeyValueClient(world.client("root", "operator"));
     await world.setRules(operator, { name: "ann", may: "read", prefix: "a" });
@@ -273,7 +273,7 @@ describe("access rules", () => {
   });
 });
 
-describe("a caller", () => {
+describe("the identity of a caller", () => {
   const clock = { nowMs: () => 0 } as Clock;
   const access = new AccessControl({
     clock,
@@ -289,7 +289,7 @@ describe("a caller", () => {
   };
   const caller = { name: "ann", role: "operator" as const };
 
-  it("is taken from a forwarding handshake only if a node sent it", () => {
+  it("is taken from the handshake of a forwarded connection only if a node sent that handshake", () => {
     assert.deepEqual(access.callerOf(certificate("node-1"), { ...hello, caller }), caller);
     assert.equal(access.callerOf(certificate("node-1"), hello), null);
     const eve = access.callerOf(certificate("eve"), { ...hello, caller });
@@ -305,7 +305,7 @@ describe("a caller", () => {
     assert.equal(access.callerOf(reader, { ...hello, caller })?.role, "reader");
   });
 
-  it("with a node certificate may add itself to the cluster, but no other node", () => {
+  it("lets the holder of a node certificate add its own node to the cluster, but no other node", () => {
     const host = { isForServers: true, hosts: ["db2.example"] };
     const mayChange = (change: Partial<MemberChange>, shown: Partial<PeerCertificate> = host) => {
       const address = "db2.example:7238";
@@ -324,7 +324,7 @@ describe("a caller", () => {
     assert.ok(!mayChange({ action: "remove" }), "operators only");
   });
 
-  it("has the role in its certificate, for any state machine", () => {
+  it("has the role from the caller's certificate, and that role is enforced for any state machine", () => {
     const commands = [null, "reader", "writer", "operator"].map((role) => {
       const caller = access.callerOf(certificate("ann", role as Role | null), hello);
       const judge = access.authorizerOf(caller);

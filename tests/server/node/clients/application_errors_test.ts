@@ -135,7 +135,7 @@ describe("an application's state machine", () => {
     world.client.close();
   });
 
-  it("keeps its leader if refusal() throws or a command is oversized or invalid", async () => {
+  it("does not cost the leader its leadership if refusal() throws or a command is oversized or invalid", async () => {
     const world = await new World().start();
     const { raft } = world.leader;
     const proposed = raft.propose(bytes("refusal throws"));

@@ -103,7 +103,7 @@ describe("BackupSession", () => {
     await assert.rejects(session.read(read(0)), NotFoundError);
   });
 
-  it("limits concurrent reads, including those of a replaced snapshot", async () => {
+  it("limits concurrent reads, and counts the pending reads of a previously opened snapshot", async () => {
     const readers = [new HeldReader(10), new HeldReader(20)];
     const { session } = sessionOf(readers);
     await session.open(open);

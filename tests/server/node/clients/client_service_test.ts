@@ -112,7 +112,7 @@ describe("ClientService", () => {
     assert.equal(writes(), 1);
   });
 
-  it("includes the leader and the applied status in error responses", async () => {
+  it("includes the leader, and whether the command was applied, in error responses", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.propose(1, 2, 3);
     await world.run(10);
@@ -135,7 +135,7 @@ describe("ClientService", () => {
     assert.deepEqual(answers, wanted);
   });
 
-  it("writes one query notice before queries that can block, and again after a response", async () => {
+  it("notifies the client once before it runs queries that can block, and again only after it has sent a response", async () => {
     const world = await ServiceWorld.start();
     world.backend.protocol = KEEPALIVE_PROTOCOL;
     const client = await world.connect();
@@ -159,7 +159,7 @@ describe("ClientService", () => {
     assert.equal(sink.beforeBlockingQuery!(), false);
   });
 
-  it("sends keepalives during a slow upload if the client's protocol has them", async () => {
+  it("sends keepalives during a slow upload if the client's protocol version supports them", async () => {
     for (const [protocol, shown] of [[2, 0], [KEEPALIVE_PROTOCOL, 8]] as const) {
       const world = await ServiceWorld.start();
       world.backend.protocol = protocol;
@@ -191,7 +191,7 @@ describe("ClientService", () => {
     }
   });
 
-  it("drops responses for a disconnected client (the reverse of ancestor A10)", async () => {
+  it("discards the responses for a client that has disconnected, without logging a warning (trap A10)", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.propose(1);
     await world.run(10);
@@ -220,7 +220,7 @@ describe("ClientService", () => {
 });
 
 describe("ClientService: limits", () => {
-  it("closes only the connection that sends garbage (trap 55, ancestor A9)", async () => {
+  it("closes only the connection that sends garbage (trap 55, trap A9)", async () => {
     const world = await ServiceWorld.start();
     const good = await world.connect();
     const oversize = new Uint8Array(8);

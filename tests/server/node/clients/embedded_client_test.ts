@@ -94,7 +94,7 @@ describe("KeyValueClient embedded in a node", () => {
     }
   });
 
-  it("gets a new client if the previous one was closed", async () => {
+  it("still works after the node's embedded RaftClient was closed, because the node creates a new one", async () => {
     const world = await readyWorld(15);
     const { raft } = world.cluster.nodes[0]!.running!;
     const client = raft.client;

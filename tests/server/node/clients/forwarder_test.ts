@@ -102,7 +102,7 @@ describe("a follower with forwarding enabled", () => {
     assert.match(message, /node 1 at n1:1: connection refused/);
   });
 
-  it("redirects to a leader that is too old, and backs off before dialing again", async () => {
+  it("redirects the client if the leader's release is too old for forwarding, and backs off before dialing the leader again", async () => {
     const { leader, follower, client } = await followerWorld();
     leader.backend.refusal = "noCommonVersion";
     for (const requestId of [5, 6]) {
@@ -135,7 +135,7 @@ describe("a follower with forwarding enabled", () => {
     assert.equal(leader.service.connectionCount, 0, "the old connection is closed");
   });
 
-  it("fails only commands at an unresponsive leader after a leader change", async () => {
+  it("fails the commands, but not the membership changes, that are pending at an unresponsive leader after a leader change", async () => {
     const { leader, follower, client } = await followerWorld();
     leader.backend.adminGate = new Promise(() => {});
     client.propose(5);
@@ -187,7 +187,7 @@ describe("a follower with forwarding enabled", () => {
 });
 
 describe("a forwarder whose clients have disconnected", () => {
-  it("stays connected only until its cleanup commands complete", async () => {
+  it("stays connected to the leader only until its cleanup commands complete", async () => {
     const { leader, follower } = await followerWorld();
     const { node, release } = new Forwarders(follower.node, follower.backend).take(null);
     release();
@@ -203,7 +203,7 @@ describe("a forwarder whose clients have disconnected", () => {
 
 describe("a follower with forwarding disabled", () => {
   for (const forwarding of ["none", "done"] as const) {
-    it(`handles commands locally (${forwarding})`, async () => {
+    it(`passes commands to its own node instead of the leader (forwarding: ${forwarding})`, async () => {
       const { leader, follower, client } = await followerWorld(forwarding);
       client.propose(5);
       await follower.run(20);

@@ -21,7 +21,7 @@ function checkStopped(world: MembershipWorld): void {
 }
 
 describe("a node that bootstraps while it is a member of another cluster", () => {
-  it("stops when that cluster dials it, until it is started with its real data", async () => {
+  it("stops when its original cluster dials it, and runs again only with its original data directory", async () => {
     const world = await MembershipWorld.grown("three", 3);
     world.start(1, UNMOUNTED);
     await world.until(() => world.node(1).ended !== null, 5_000);
@@ -76,7 +76,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
     assert.equal(world.node(1).ended, null);
   });
 
-  it("keeps running at an address that is only an alternative for that member", async () => {
+  it("keeps running if its address is listed for that member only in otherAddresses", async () => {
     const world = await MembershipWorld.grown("elsewhere", 3);
     const otherAddresses = [{ id: 1, address: "node-1:7000" }];
     for (const id of [2, 3]) {

@@ -22,7 +22,7 @@ async function firstRelease(seed: string, make: () => StateMachine): Promise<Rel
 }
 
 describe("a node whose state machine code changed", () => {
-  it("warns before it applies a command, and for as long as the code differs", async () => {
+  it("warns before it applies any command, and keeps warning for as long as the code differs", async () => {
     const world = await firstRelease("warns", () => unversioned(1));
     await world.send(5);
     assert.equal(notesAt(world, 3), "");
@@ -56,7 +56,7 @@ describe("a node whose state machine code changed", () => {
     assert.equal(notesAt(world, 3), "");
   });
 
-  it("does not warn about a release rolled back before its first command", async () => {
+  it("does not warn about a release that was rolled back before it applied any new command", async () => {
     const world = await firstRelease("back", () => unversioned(1));
     await world.send(5);
     await world.deploy(3, unversioned(1), { version: "B" });

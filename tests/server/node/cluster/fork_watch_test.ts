@@ -39,8 +39,8 @@ async function forkedByRestore(
   return world;
 }
 
-describe("the original nodes after a restore or recovery", () => {
-  it("keep running with the alarm after an automatic restore", async () => {
+describe("nodes of the original cluster that still run after a restore or recovery", () => {
+  it("keep running and raise the fork alarm after an automatic restore", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.pass(30_000);
     assert.equal(world.node(3).ended, null);
@@ -74,7 +74,7 @@ describe("the original nodes after a restore or recovery", () => {
 });
 
 describe("retireSide", () => {
-  it("permanently retires a side without a quorum and leaves the other running", async () => {
+  it("permanently stops one side of a fork, even if that side has no quorum, and leaves the other side running", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     const runtime = world.world.addMachine("operator").boot();
@@ -92,7 +92,7 @@ describe("retireSide", () => {
 });
 
 describe("ForkWatch", () => {
-  it("keeps the alarm through one failed probe", async () => {
+  it("keeps the fork alarm raised if a single probe fails", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     world.kill(3);
@@ -101,7 +101,7 @@ describe("ForkWatch", () => {
     await world.until(() => forksOf(world, 1).length === 0);
   });
 
-  it("reports the last write of each side, and whether its time is exact", async () => {
+  it("reports the last write on each side of a fork, and whether the time of that write is exact", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.works([1, 2]);
     const { lastWrite, commitIndex } = world.node(1).raft!.status();
@@ -115,7 +115,7 @@ describe("ForkWatch", () => {
     assert.equal(world.node(2).raft!.status().lastWrite?.isReplayed, true);
   });
 
-  it("raises the alarm on both sides, and clears it when one side is gone", async () => {
+  it("raises the alarm on both sides of a fork, and clears it when one side is gone", async () => {
     const world = await MembershipWorld.grown("fork", 3, { clusterName: "shop" });
     for (const id of [1, 2]) world.kill(id);
     const formation = { kind: "bootstrap" } as const;

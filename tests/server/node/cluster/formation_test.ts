@@ -25,7 +25,7 @@ function cannotDial(runtime: Runtime): Runtime {
   );
 }
 
-describe("formation", () => {
+describe("cluster formation", () => {
   it("completes after all nodes connect, with the same first entry on each", async () => {
     const { nodes } = await formedWorld("three");
     for (const { raft, lines } of nodes) {
@@ -127,7 +127,7 @@ describe("formation", () => {
     assert.match(node.failure, /node 4 because it is not in the list of peers: 1, 2, 3/);
   });
 
-  it("an uninitialized node does not start with the formation kind existing", async () => {
+  it("an uninitialized node refuses to start if formation.kind is `existing`", async () => {
     const world = new FormationWorld("existing");
     const node = await world.startUntilEnded(1, { formation: { kind: "existing" } });
     assert.match(
@@ -185,7 +185,7 @@ describe("a wiped node", () => {
     assert.ok(two.ended!.error instanceof DeniedError);
   });
 
-  it("trap 14: is rejected before bootstrap by a node that saw it earlier", async () => {
+  it("trap 14: is rejected even before the cluster has formed, by a node that saw its previous data directory", async () => {
     const world = new FormationWorld("wiped early");
     const one = world.start(1, three);
     const two = world.start(2, three);
@@ -288,7 +288,7 @@ describe("a power loss during bootstrap", () => {
   ];
   for (const verdict of ["crash-before", "crash-after"] as const) {
     for (const { name, ids, callsAbove } of clusters) {
-      it(`at any disk call (${verdict}) is survived by ${name}`, async () => {
+      it(`is survived by ${name}, at whichever disk call it happens (${verdict})`, async () => {
         let last = 0;
         for (const number of numbersOf({ oneIn: 5 })) {
           last = number;

@@ -182,7 +182,7 @@ describe("checkHello", () => {
     assert.equal(check(30, forming), "unknownMember", "only the list counts");
   });
 
-  it("trap 14: accepts a known id with a new directory only from a newer configuration", () => {
+  it("trap 14: accepts a known node id with a new data directory only if the peer has a newer configuration", () => {
     const other = { ...peer, instanceId: OTHER_INSTANCE };
     const check = (configurationIndex: number, by = policy) =>
       checkHello({ ...other, configurationIndex }, by).refusal;
@@ -190,7 +190,7 @@ describe("checkHello", () => {
     assert.equal(check(21, forming), "wrongInstance");
   });
 
-  it("trap 14: a handshake cannot claim a free slot, even by its former member", () => {
+  it("trap 14: does not let a handshake claim an unclaimed member slot, even if the slot's former member sends it", () => {
     const free: HelloPolicy = { ...policy, instanceOf: () => "" };
     const check = (configurationIndex: number) =>
       checkHello({ ...peer, configurationIndex }, free).refusal;
@@ -198,7 +198,7 @@ describe("checkHello", () => {
     assert.equal(check(21), "none", "a newer configuration may have given it the slot");
   });
 
-  it("trap 14: a joiner rejects peers that may mistake it for its predecessor", () => {
+  it("trap 14: a joining node rejects peers that may mistake it for the previous node with its id", () => {
     const check = (configurationIndex: number, by = joining) =>
       checkHello({ ...peer, configurationIndex }, by).refusal;
     assert.deepEqual([check(0), check(24), check(25)], ["notReady", "notReady", "none"]);

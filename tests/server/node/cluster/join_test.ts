@@ -37,8 +37,8 @@ function joinerOf(endpoints: readonly string[]) {
 
 const isText = (answer: unknown): boolean => typeof answer === "string";
 
-describe("ForeignReplies", () => {
-  it("skips another cluster, and gives up if no other endpoint responds in time", () => {
+describe("ForeignReplies (responses from other clusters to a joining node)", () => {
+  it("skips an endpoint of another cluster, and gives up if no other endpoint responds in time", () => {
     const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     assert.match(String(ask("n1:1", FOREIGN)), /Cannot join cluster "raft" \(other\) at n1:1/);
     after(FOREIGN_TIMEOUT_MS);
@@ -67,7 +67,7 @@ describe("ForeignReplies", () => {
     assert.throws(() => twice("untrusted_authority"), DeniedError);
   });
 
-  it("never gives up because of another cluster after it has reached its own", () => {
+  it("never gives up because of another cluster's responses once the node has reached its own cluster", () => {
     const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     assert.equal(ask("n2:1", OWN), null);
     for (let round = 0; round < 5; round += 1) {
@@ -77,7 +77,7 @@ describe("ForeignReplies", () => {
     }
   });
 
-  it("resets the timeout after any other response", () => {
+  it("resets the timeout after any response that is not from another cluster", () => {
     const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     for (let round = 0; round < 5; round += 1) {
       assert.ok(isText(ask("n1:1", FOREIGN)));
@@ -86,7 +86,7 @@ describe("ForeignReplies", () => {
     }
   });
 
-  it("reports the cluster that replaced its own, regardless of other responses", () => {
+  it("reports that the node's cluster was replaced by another one, regardless of other responses", () => {
     const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     assert.equal(ask("n2:1", OWN), null);
     assert.ok(isText(ask("n1:1", FORMER)));

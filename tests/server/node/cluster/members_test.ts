@@ -90,7 +90,7 @@ describe("members", () => {
     assert.throws(() => members.checkInstance(2, instanceId), /another data directory/);
   });
 
-  it("a running node only warns if a peer knows it with another data directory", () => {
+  it("a running node logs a warning and keeps running if a peer expects it to have a different data directory", () => {
     const lines: [string, unknown][] = [];
     const warn = (message: string, fields?: object) =>
       void lines.push([message, (fields as { readonly peer?: number }).peer]);
@@ -122,7 +122,7 @@ describe("members", () => {
     assert.equal(lines.length, 2, "it is logged again");
   });
 
-  it("a bootstrapping node stops at the first wrongInstance rejection", async () => {
+  it("a bootstrapping node stops as soon as a peer rejects its data directory (wrongInstance)", async () => {
     const error = await new Promise<Error>((fail) => {
       const { members } = membersOf({ owner: { fail } });
       const reply = { refusal: "wrongInstance", reason: "forgotten", address: "" };

@@ -161,7 +161,7 @@ describe("membership changes in a simulated cluster", () => {
     assert.equal(world.leader!.raft!.status().term, term, "it caused no election");
   });
 
-  it("trap 14: an empty directory can claim a re-added id, but a removed one cannot", async () => {
+  it("trap 14: an empty data directory can claim a re-added id, but the removed node's directory cannot", async () => {
     const world = await MembershipWorld.grown("place", 3);
     world.kill(3);
     await world.change(change("remove", 3));
@@ -243,7 +243,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.settled([1, 2]);
   });
 
-  it("a voter that crashed before it was initialized returns without a leader", async () => {
+  it("a voter that crashed before it was initialized can rejoin even though the cluster has no leader", async () => {
     const world = await MembershipWorld.grown("unborn-voter", 1);
     const { disk } = world.start(2).machine;
     const calm = disk.faults.metadataLatency;
@@ -296,7 +296,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.works([1, 2, 3, 4]);
   });
 
-  it("trap 14: a rejoining node does not mistake its predecessor's slot for its own", async () => {
+  it("trap 14: a node that reuses an id does not mistake the previous node's membership entries for its own", async () => {
     const world = await startSlowLeader("slot-again");
     await world.change(change("addLearner", 2));
     await writeSlowEntries(world, 10);

@@ -40,8 +40,8 @@ async function checkWarned(world: MembershipWorld, node: MemberNode, otherId = 1
   assert.match(node.text, both);
 }
 
-describe("a node whose start options point to another cluster", () => {
-  it("stops if it is alone and unused, and does not affect the other cluster", async () => {
+describe("a node whose join endpoints or peer list point to a cluster other than its own", () => {
+  it("stops if its own cluster has one member and was never used, and does not affect the other cluster", async () => {
     const world = await MembershipWorld.grown("blank", 2);
     await start(world, { formation: ALONE });
     const before = [world.node(1).text, world.node(1).raft!.status().lastIndex];
@@ -64,7 +64,7 @@ describe("a node whose start options point to another cluster", () => {
 
   for (const hasSnapshot of [false, true]) {
     const where = hasSnapshot ? "a snapshot" : "its log";
-    it(`keeps running with a command in ${where}`, async () => {
+    it(`keeps running with a warning if ${where} contains a command`, async () => {
       const world = await MembershipWorld.grown("command", 1);
       const { raft } = await start(world, { formation: ALONE });
       await world.result(raft!.propose(Uint8Array.of(1)));
@@ -88,7 +88,7 @@ describe("a node whose start options point to another cluster", () => {
     }
   }
 
-  it("keeps running if the response arrives before its log is applied", async () => {
+  it("keeps running with a warning if the other cluster responds before the node has applied its own log", async () => {
     const world = await MembershipWorld.grown("early", 1);
     const { raft } = await start(world, { formation: ALONE });
     await world.result(raft!.propose(Uint8Array.of(1)));
@@ -118,7 +118,7 @@ describe("a node whose start options point to another cluster", () => {
     await checkWarned(world, node);
   });
 
-  it("starts without waiting, and warns only while that cluster is reachable", async () => {
+  it("starts without waiting for the other cluster, and warns only while that cluster is reachable", async () => {
     const world = await MembershipWorld.grown("later", 1);
     await start(world, { formation: ALONE });
     world.start(8, { formation: joining(7), isForeign: true });
@@ -142,7 +142,7 @@ describe("a node whose start options point to another cluster", () => {
     assert.equal(notesOf(node), "");
   });
 
-  it("keeps running if given its own address, an unused one or its former one", async () => {
+  it("keeps running if those options name its own address, an unused address or its former address", async () => {
     const world = await MembershipWorld.grown("itself", 1);
     await start(world, { formation: ALONE });
     const node = await start(world, { formation: joining(7, 9) });
@@ -152,7 +152,7 @@ describe("a node whose start options point to another cluster", () => {
     await checkWarned(world, await start(world, { formation: { kind: "peers", peers } }));
   });
 
-  it("is not advised to join a member that was started on the wrong directory", async () => {
+  it("is not advised to join the other cluster if that is just a fellow member started on the wrong data directory", async () => {
     const world = await MembershipWorld.grown("stray", 3);
     world.start(2);
     world.kill(1);

@@ -60,7 +60,7 @@ function newestAtBoth(run: CountingWorld, store: KeyValueClient): Promise<number
 
 describe("a restored cluster", () => {
   for (const formatMax of [4, 5]) {
-    it(`immediately reports the restore as its newest revision (format ${formatMax})`, async () => {
+    it(`immediately reports the revision assigned by the restore as its newest revision (format ${formatMax})`, async () => {
       const run = new CountingWorld(22);
       const [machine, second] = run.machines as [SimulatedMachine, SimulatedMachine];
       const old = simulatedOptions(1, { dataPath: "/old", formatMax });
@@ -85,7 +85,7 @@ describe("a restored cluster", () => {
 });
 
 describe("a recovered cluster", () => {
-  it("numbers revisions, leases and sessions 10^12 higher, also on joiners", async () => {
+  it("raises new revisions, lease ids and session ids by 10^12, also on nodes that join later", async () => {
     const { run, machine, revision, newest, lease } = await loseAndRecover(21);
     assert.ok(newest !== null && newest >= revision + LEAP && newest < revision + LEAP + 10);
     await run.settle(begin(machine, 1));

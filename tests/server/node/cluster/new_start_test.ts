@@ -26,7 +26,7 @@ const OFFER = "raft start --id 4 --data /raft4-2 --join node-1:7238 --listen new
 describe("a new machine with an id that is in use", () => {
   const peers = [{ id: 1, address: addressOf(1) }, { id: 3, address: "new:7238" }];
   for (const formation of [JOIN, { kind: "peers", peers } as const]) {
-    it(`is shown where that node runs, and a free id: ${formation.kind}`, async () => {
+    it(`is rejected with the address of the running node that has the id, and is offered a free id: ${formation.kind}`, async () => {
       const text = await refusalOf(await MembershipWorld.grown("up", 3), formation);
       assert.match(text, /^[^:]*: Node 3 is running at node-3:7238/);
       assert.ok(text.endsWith(OFFER), text);

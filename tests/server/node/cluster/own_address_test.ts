@@ -76,7 +76,7 @@ class Fixture {
 }
 
 describe("OwnAddress", () => {
-  it("is set by a sole member that was restored or has moved", async () => {
+  it("updates the registered address of a sole member that was restored or has moved", async () => {
     for (const before of ["", "elsewhere:9"]) {
       const world = new Fixture(configurationOf(memberAt(1, before)));
       world.own.check();
@@ -89,7 +89,7 @@ describe("OwnAddress", () => {
     }
   });
 
-  it("is unchanged if correct, on a follower, or if the operator must set it", () => {
+  it("changes nothing if the address is correct, the node is a follower, or the operator must set the address", () => {
     const right = new Fixture(configurationOf(memberAt(1, "n1:1")));
     const other = new Fixture(configurationOf(memberAt(2, "")));
     const follower = new Fixture(configurationOf(memberAt(1, "")));
@@ -101,7 +101,7 @@ describe("OwnAddress", () => {
     }
   });
 
-  it("is set in a larger cluster if no address is registered", () => {
+  it("registers the leader's address in a multi-node cluster if none is registered", () => {
     const world = new Fixture(configurationOf(memberAt(1, ""), memberAt(2, "n2:1")));
     world.own.check();
     assert.equal(world.asked.length, 1);

@@ -71,7 +71,7 @@ describe("a joiner that was added and removed before the leader reached it", () 
 
   for (const isDown of [false, true]) {
     const how = isDown ? "started again" : "as it runs";
-    it(`takes a new slot created for its id, ${how}`, async () => {
+    it(`joins if its id is added to the cluster again, ${how}`, async () => {
       const world = await OrphanWorld.unreached();
       if (isDown) world.kill(2);
       await world.write(2);

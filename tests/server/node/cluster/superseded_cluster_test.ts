@@ -43,7 +43,7 @@ function setUp(hasLeader: () => boolean) {
 }
 
 describe("SupersededCluster", () => {
-  it("stops the node after a timeout without a leader, and suggests a fix", () => {
+  it("stops the node if peers report that its cluster was replaced and it has no leader for a timeout, and suggests a fix", () => {
     const { clock, tell: report } = setUp(() => false);
     assert.equal(report(), null);
     clock.atMs += TIMEOUT_MS - 1;
@@ -58,13 +58,13 @@ describe("SupersededCluster", () => {
     assert.match(commandFixOf(error!).join("\n"), /raft start --id 3 --data NEW --join n1:7238/);
   });
 
-  it("starts the timeout at the first report, not at startup", () => {
+  it("starts the timeout when a peer first reports that the cluster was replaced, not at startup", () => {
     const { clock, tell: report } = setUp(() => false);
     clock.atMs += 10 * TIMEOUT_MS;
     assert.equal(report(), null);
   });
 
-  it("keeps running while there is a leader, and then restarts the timeout", () => {
+  it("keeps the node running while there is a leader, and restarts the timeout after the leader is lost", () => {
     let hasLeader = false;
     const { clock, tell: report } = setUp(() => hasLeader);
     report();
@@ -151,7 +151,7 @@ describe("SupersededCluster", () => {
     );
   });
 
-  it("does not add up rejections of different kinds", () => {
+  it("does not combine rejections of different kinds when it decides whether a quorum remains", () => {
     const { clock, tell: report } = setUp(() => false);
     for (let round = 0; round < 3; round += 1) {
       assert.equal(report(1, REPLACED), null);
@@ -168,7 +168,7 @@ describe("SupersededCluster", () => {
     }
   });
 
-  it("discards old reports", () => {
+  it("discards peer rejections that are too old", () => {
     const { clock, tell: report } = setUp(() => false);
     report(1, FOREIGN);
     clock.atMs += 60_000;

@@ -52,7 +52,7 @@ describe("PeerProcesses", () => {
     }
   }
 
-  it("keeps exactly one of two copies that start together", async () => {
+  it("stops exactly one of two nodes that start at the same time from copies of one data directory", async () => {
     for (let seed = 1; seed <= 12; seed += 1) {
       const world = await CloneWorld.form(3, seed);
       const original = world.follower;
@@ -120,7 +120,7 @@ describe("PeerProcesses", () => {
 });
 
 describe("OwnProcess", () => {
-  it("finds the original of a single node without any peer", async () => {
+  it("stops the clone of a single-node cluster, although there is no peer to detect it", async () => {
     const world = await CloneWorld.form(1);
     const original = world.leader;
     const clone = await world.copy(original, { formation: { kind: "existing" } });
@@ -160,7 +160,7 @@ describe("selfRepair", () => {
 });
 
 describe("confirmPair", () => {
-  it("gives every observer the same order, and none before both processes respond", () => {
+  it("picks the same process as the clone for every observer, and picks none until both processes have responded", () => {
     const seen = (id: string, startedAtMs: number) => ({ id, address: "host:1", startedAtMs });
     const ofA = ["a", proposePair(seen("a", 1), seen("b", 0))] as const;
     const ofB = ["b", proposePair(seen("a", 0), seen("b", 1))] as const;

@@ -148,7 +148,7 @@ describe("a port with many connections", () => {
   });
 });
 
-describe("a port that a peer rejects", () => {
+describe("a node whose connection is rejected by a peer", () => {
   it("logs a warning, unless the peer is still joining", () =>
     inWorld("joining", (world) => {
       const reply = { reason: "it is joining", refusal: "notReady" } as HelloReply;
@@ -159,7 +159,7 @@ describe("a port that a peer rejects", () => {
     }));
 });
 
-describe("a port that rejects a peer", () => {
+describe("a node that rejects a peer's connection", () => {
   const replaced = { instanceId: instanceOf(7) };
 
   it("logs the rejection once, however often the peer dials", () =>

@@ -10,7 +10,7 @@ import { DriverClock } from "../../../core/driver/driver_world.ts";
 const TENTH = CLIENTS_HELD_BYTES_MAX / 10;
 
 describe("MemoryLimit", () => {
-  it("closes the biggest client's largest connections until memory fits", async () => {
+  it("closes the largest connections of the client that uses the most memory, until the total is within the limit", async () => {
     const clock = new DriverClock();
     const reports = new LimitReports(clock, silentLogger);
     const names: string[] = [];

@@ -68,7 +68,7 @@ describe("NamedListener", () => {
     assert.deepEqual(world.listening, []);
   });
 
-  it("stays on loopback if that is intended or all peers are local", async () => {
+  it("listens only on loopback if the configuration asks for that or all peers are local", async () => {
     const far = { nodes: ["n2:7"] };
     for (
       const [host, options] of [
@@ -84,7 +84,7 @@ describe("NamedListener", () => {
     }
   });
 
-  it("binds no other address of its name than the one that routes to peers", async () => {
+  it("binds only the address that routes to its peers, even if its host name has other external addresses", async () => {
     for (const nodes of [[], ["n2:7"]]) {
       const world = new NameWorld();
       world.machine.names["n1"] = ["127.0.1.1", "10.9.0.1"];
@@ -116,7 +116,7 @@ describe("NamedListener", () => {
     assert.deepEqual(world.exposed, ["10.0.0.1:7"]);
   });
 
-  it("ignores an address that only the resolver for dialing returns", async () => {
+  it("does not listen on an address that is returned only by the resolver used for outgoing connections", async () => {
     const world = new NameWorld();
     world.machine.routes.lookUp = () => Promise.resolve(["::1", "10.0.0.1"]);
     await world.listen("ip6-localhost", {});

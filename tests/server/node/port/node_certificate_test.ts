@@ -111,7 +111,7 @@ describe("NodeCertificate", () => {
     (await opened([0, DAY_MS], [-2 * DAY_MS, -DAY_MS])).close();
   });
 
-  it("keeps the previous CAs if its own CA is not among the new ones", async () => {
+  it("keeps the previous CAs on a reload if the new CAs do not include the issuer of the node's certificate", async () => {
     const directory = mkdtempSync(join(tmpdir(), "raft-certificate-"));
     const write = (name: string, text: string): void => {
       const label = name.endsWith(".key") ? "PRIVATE KEY" : "CERTIFICATE";

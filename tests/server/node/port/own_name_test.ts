@@ -30,7 +30,7 @@ describe("a node whose name resolves to loopback", () => {
   const node = { nodeId: 1, dataPath: "/data" };
   const both = ["127.0.1.1:7", "10.0.0.1:7"];
 
-  it("listens on the route to its peers", async () => {
+  it("also listens on the interface that routes to its peers", async () => {
     const formation = { kind: "peers", peers } as const;
     assert.deepEqual(
       await listening((runtime) => Raft.start({ ...node, runtime, formation })),
@@ -38,13 +38,13 @@ describe("a node whose name resolves to loopback", () => {
     );
   });
 
-  it("listens on the route to its join endpoints", async () => {
+  it("also listens on the interface that routes to its join endpoints", async () => {
     const formation = { kind: "join", endpoints: ["n2:7"], learner: false } as const;
     const start = (runtime: Runtime) => Raft.start({ ...node, runtime, listen: "n1:7", formation });
     assert.deepEqual(await listening(start), both);
   });
 
-  it("listens on the route to the peers of its groups", async () => {
+  it("also listens on the interface that routes to the peers of its Raft groups", async () => {
     const start = async (runtime: Runtime): Promise<RaftPort> => {
       const port = await RaftPort.open({ runtime, nodeId: 1, listen: "n1:7" });
       const formation = { kind: "peers", peers } as const;

@@ -36,7 +36,7 @@ describe("CatchUp", () => {
     assert.equal(catchUp.lacksData, true);
   });
 
-  it("waits three election timeouts for a leader after it applied the known commits", () => {
+  it("becomes ready without a leader only after three election timeouts, once it has applied all known commits", () => {
     const { catchUp, driver, time } = restartedVoter();
     driver.appliedIndex = 100;
     time.nowMs = 2_999;

@@ -29,7 +29,7 @@ function leader() {
 }
 
 describe("QuotaWatch", () => {
-  it("has one note code for a nearly full store, and one for a full store", () => {
+  it("reports different status note codes for a nearly full store and a full store", () => {
     const { room, store, apply } = leader();
     const codesAt = (share: number): string[] => {
       apply({ type: "setQuota", quotaBytes: Math.round(store.quota.usedBytes / share) });

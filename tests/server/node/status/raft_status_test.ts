@@ -9,7 +9,7 @@ import { nodeAddress } from "../../../tools/cli/node_lines.ts";
 import { ClusterWorld } from "../cluster_world.ts";
 
 describe("RaftNode.status", () => {
-  it("predicts a replacement after a disconnect, then lists the outgoing voters", async () => {
+  it("reports when a disconnected voter will be replaced, and lists the outgoing voters during the replacement", async () => {
     const world = await FleetWorld.create(4);
     const node = world.leader.node!;
     const [dead] = world.followers;
@@ -46,7 +46,7 @@ describe("RaftNode.status", () => {
     assert.equal(other.node!.status().replacements, undefined);
   });
 
-  it("lists no outgoing voters on any node after a witness has settled", async () => {
+  it("lists no outgoing voters on any node after the change that adds a witness is committed", async () => {
     const world = new ClusterWorld("outgoing", { nodeCount: 3, witness: true });
     const statuses = () => world.cluster.nodes.map(({ running }) => running?.status());
     await world.until(

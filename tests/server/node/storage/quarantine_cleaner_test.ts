@@ -41,7 +41,7 @@ function isKept({ machine: { disk } }: Host): boolean {
 }
 
 describe("cleanQuarantine", () => {
-  it("keeps the data while there is space, and deletes it when space runs short", async () => {
+  it("keeps quarantined data while there is free space, and deletes it when space runs short", async () => {
     const world = await CloneWorld.form(3);
     const host = await quarantine(world);
     leaveFree(host, 10 * MIB);
@@ -82,7 +82,7 @@ describe("cleanQuarantine", () => {
 });
 
 describe("beginQuarantine", () => {
-  it("does not count the data of another cluster towards the limit", async () => {
+  it("does not count the data of another cluster towards the limit on quarantined directories", async () => {
     const world = await CloneWorld.form(3);
     const host = await quarantine(world, OTHER_CLUSTER);
     const runtime = host.machine.boot(host.name);

@@ -44,8 +44,8 @@ async function leaseRead(world: MembershipWorld, { raft }: MemberNode): Promise<
   }
 }
 
-describe("promises", () => {
-  it("a longer promise is persisted before the node participates", async () => {
+describe("a node's promise not to vote during a leader lease", () => {
+  it("is persisted before the node participates if its duration is longer than the saved one", async () => {
     for (
       const [before, timed, saves, warnings] of [
         [0, timing(true), [1_000], 0],
@@ -66,14 +66,14 @@ describe("promises", () => {
     }
   });
 
-  it("a saved promise delays a node by its duration, at least an election timeout", () => {
+  it("delays a restarted node by the saved duration, and by at least one election timeout", () => {
     const waits = [0, null, 1_000, 300, 20_000].map((promiseMs) =>
       owedMsOf({ promiseMs }, { electionTimeoutMs: 1_000 })
     );
     assert.deepEqual(waits, [0, 1_000, 1_000, 1_000, 20_000]);
   });
 
-  it("the saved duration shrinks after the promise expires, unless the node stopped", async () => {
+  it("has its saved duration reduced after the old promise expires, unless the node has stopped", async () => {
     for (
       const [before, leaseReads, stops, owedMs, wanted] of [
         [null, false, false, 1_000, [0]],
@@ -103,7 +103,7 @@ describe("promises", () => {
 
   for (const leaseReads of [true, false]) {
     const [how, waits] = leaseReads ? ["with", "waits"] : ["without", "need not wait"];
-    it(`a node killed soon after its start ${waits} ${how} lease reads`, async () => {
+    it(`means that a node killed soon after its start ${waits} before the next election, ${how} lease reads`, async () => {
       const timing = { leaseReads, electionTimeoutMs: 60_000 };
       const world = await MembershipWorld.grown("early", 3, timing);
       for (const id of [1, 2, 3]) world.kill(id);
@@ -120,7 +120,7 @@ describe("promises", () => {
 
   for (const leaseReads of [true, false]) {
     const how = leaseReads ? "with" : "without";
-    it(`a promise survives a restart with a shorter timeout, ${how} lease reads`, async () => {
+    it(`is still honored after a restart with a shorter election timeout, ${how} lease reads`, async () => {
       const promised = { leaseReads: true, electionTimeoutMs: 8_000 };
       const world = await MembershipWorld.grown("shorter", 3, promised);
       const old = world.leader!;

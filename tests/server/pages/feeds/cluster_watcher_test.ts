@@ -39,7 +39,7 @@ function rolesOf({ members }: LiveView): Record<string, number> {
 }
 
 describe("ClusterWatcher", () => {
-  it("shows all members in the first view, even on a follower", async () => {
+  it("shows all members in its first report, even if it runs on a follower", async () => {
     const world = await WatchedWorld.open(1);
     const follower = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
     const view = await world.look(world.watcherAt(follower));

@@ -48,7 +48,7 @@ async function openCluster(serverVersion: string) {
 }
 
 describe("ClusterWatcher at a witness", () => {
-  it("reports key changes, and the witness as idle, then active, then full", async () => {
+  it("reports key changes, and reports the witness as idle, then active, then full", async () => {
     const { lookUntil: pollUntil, put, stop } = await openCluster("1.2.3");
     await put("color");
     const idle = await pollUntil(({ changes }) => changes?.[0]?.key === "color");

@@ -9,14 +9,14 @@ import { runLine } from "../run_line.ts";
 import { allHealthy, clusterOf } from "../sample_cluster.ts";
 
 describe("raft health", () => {
-  it("prints one word for a healthy cluster, and keeps the first JSON fields", async () => {
+  it("prints only `healthy` for a healthy cluster, and starts its JSON output with status and reasons", async () => {
     const cluster = clusterOf(allHealthy);
     assert.equal((await runLine("health", { cluster })).output, "healthy\n");
     const { output } = await runLine("health --json", { cluster });
     assert.deepEqual(Object.keys(JSON.parse(output)).slice(0, 2), ["status", "reasons"]);
   });
 
-  it("confirms an unreachable leader with a read through a follower", async () => {
+  it("checks for a quorum with a read through a follower if it cannot reach the leader", async () => {
     const cluster = clusterOf(survey({ hidden: [1, 3] }));
     assert.equal((await runLine("health", { cluster })).exit, 4);
     cluster.query = () => Promise.reject(new NoQuorumError("No quorum"));
@@ -59,7 +59,7 @@ describe("raft wait safe-to-stop", () => {
     assert.equal(await exitOf(survey({ fields: { 1: note("backup_late") } }), ["2"]), 0);
   });
 
-  it("allows only the node that is already out of service to stop", async () => {
+  it("allows a node that is already out of service to stop, but no other node", async () => {
     const statuses = survey({ fields: { 3: note("disk_full") } });
     const { address } = memberOf(3);
     assert.equal(await exitOf(statuses, ["3"]), 0);

@@ -194,7 +194,7 @@ describe("the health verdict", () => {
     });
 
     // A node probes no other node, so its codes are less specific, and it may miss a fault.
-    it(`is the same in the worst /health of all nodes for ${title}`, async () => {
+    it(`is the same on the node whose /health reports the most findings, for ${title}`, async () => {
       const pages = probes.filter(({ status }) => status !== null).map(pagesOf);
       const reports: HealthVerdict[] = await Promise.all(
         pages.map(async (page) => JSON.parse((await page.respond("/health")).body)),

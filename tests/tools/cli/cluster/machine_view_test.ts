@@ -54,7 +54,7 @@ describe("the versions of a state machine", () => {
 });
 
 describe("differing state machine code", () => {
-  it("is reported with a single fix, and leaves the cluster healthy", async () => {
+  it("is reported with one suggested fix for all nodes, and the cluster still counts as healthy", async () => {
     const statuses = [1, 2, 3].map((id) =>
       node(id, {
         version: `1.2.3+bank.0000000${id}`,
@@ -67,7 +67,7 @@ describe("differing state machine code", () => {
   });
 });
 
-describe("stuck nodes", () => {
+describe("nodes whose state machine fails to apply an entry", () => {
   const stuck = (nodeId: number, reason: string): MemberStatus =>
     node(nodeId, stuckFields(nodeId, reason));
   const stuckFields = (nodeId: number, reason: string, passed: number[] = []) => ({
@@ -90,7 +90,7 @@ describe("stuck nodes", () => {
     assert.match(reasons[0]!, /^Node 3 is stuck. Why. Nodes 1, 2 have got past/);
   });
 
-  it("fail a request with the exit code for a lost quorum", () => {
+  it("cause a request to fail with the same exit code as a lost quorum", () => {
     for (const [passed, unknown] of [[[], []], [[], [2, 3]], [[2], []]]) {
       const message = stuckMessage([1], {
         reason: "No. Never",

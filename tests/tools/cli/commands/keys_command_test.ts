@@ -77,7 +77,7 @@ describe("raft del --prefix ''", () => {
   });
 });
 
-describe("VALUE", () => {
+describe("the VALUE argument", () => {
   it("is stored verbatim with --literal", async () => {
     for (const value of ["-", "@", "@no-such-file", "--previous", ""]) {
       const { cluster } = await runLine(["put", "--literal", "--", "k", value]);

@@ -55,7 +55,7 @@ describe("raft lease", () => {
     }
   });
 
-  it("put accepts --ttl or --lease, but not both", async () => {
+  it("`raft put` accepts --ttl or --lease, but not both", async () => {
     const cluster = new FakeCluster();
     assert.equal((await runLine("put a b --ttl 90s", { cluster })).exit, 0);
     const [put] = cluster.asked;

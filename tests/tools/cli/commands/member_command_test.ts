@@ -163,7 +163,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     }
   });
 
-  it("promote and undrain report if the node is already a voter", async () => {
+  it("`promote` and `undrain` report that the node is already a voter if it is one", async () => {
     for (const line of ["member promote 2", "undrain 2"]) {
       const voter = await runVirtualLine(line);
       assert.match(voter.output, /^node 2 is already a voter/, line);
@@ -177,7 +177,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     }
   });
 
-  it("replace prints a start command that does not join through the old node", async () => {
+  it("`replace` prints a start command that does not join through the old node", async () => {
     const { document } = await json("member replace 2 4 127.0.0.1:7268".split(" "));
     const expected = "raft start --id 4 --listen 127.0.0.1:7268 --join " +
       "127.0.0.1:7238,127.0.0.1:7258";
@@ -195,7 +195,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     }
   });
 
-  it("replace rejects an id that is in use", async () => {
+  it("`replace` rejects a new id that is already in use", async () => {
     assert.equal((await runVirtualLine("member replace 2 2 127.0.0.1:7268")).exit, 2);
     assert.equal((await runVirtualLine("member replace 2 3 127.0.0.1:7268")).exit, 10);
   });
@@ -219,7 +219,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.match(errors, /remove 3 --force -e prod:7238 --cluster 'my prod'\n/);
   });
 
-  it("remove exits with code 10 and suggests --force if it would lose the quorum", async () => {
+  it("`remove` exits with code 10 and suggests --force if the removal would lose the quorum", async () => {
     const cluster = withoutNode2();
     const why = "of the 2 voters afterwards 1 would be up, and 2 are needed; down: node 2";
     cluster.adminError = new RefusedError(`Cannot change the voters: ${why}`, ["start it"]);
@@ -236,7 +236,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.equal((lastCall(forced) as { force: boolean }).force, true);
   });
 
-  it("set exits with code 10, the reason and a --force hint if it is refused", async () => {
+  it("`set` exits with code 10, prints the reason and suggests --force if the change is refused", async () => {
     const cluster = new FakeCluster();
     cluster.adminError = new RefusedError("Node 2 does not answer at a:1", ["connection refused"]);
     const { exit, errors } = await runVirtualLine("member set 2 --address 127.0.0.1:1", {
@@ -276,7 +276,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
 });
 
 describe("raft transfer, drain and snapshot trigger", () => {
-  it("transfer reports the new leader", async () => {
+  it("`transfer` reports the new leader", async () => {
     const { ran, document } = await json(["transfer", "2"]);
     assert.equal((lastCall(ran, "transferLeadership") as { target: number }).target, 2);
     const leader = { id: 2, address: "127.0.0.1:7248" };
@@ -286,7 +286,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.notEqual(anybody.document.leader.id, 1);
   });
 
-  it("transfer rejects a learner and explains a refusal by the leader", async () => {
+  it("`transfer` rejects a learner as the target, and explains a refusal by the leader", async () => {
     const cluster = new FakeCluster();
     const [first, second] = membershipOf(1, 2).members;
     const members = [first!, { ...second!, voter: false }];
@@ -309,7 +309,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.equal((await runVirtualLine("transfer 2", { cluster: silent })).exit, 7);
   });
 
-  it("drain transfers leadership before it demotes the leader", async () => {
+  it("`drain` transfers leadership before it demotes the leader", async () => {
     const { ran } = await json(["drain", "1"]);
     const names = ran.cluster.asked.map(({ name }) => name);
     assert.ok(names.indexOf("transferLeadership") < names.indexOf("changeMembership"));
@@ -318,7 +318,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.equal(lastCall(other.ran, "transferLeadership"), undefined);
   });
 
-  it("drain does not transfer leadership if the quorum would be lost", async () => {
+  it("`drain` does not transfer leadership if the quorum would be lost", async () => {
     const cluster = withoutNode2();
     const ran = await runVirtualLine("drain 1", { cluster });
     assert.equal(ran.exit, 10);
@@ -328,7 +328,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.deepEqual([lastCall(ran, "transferLeadership"), lastCall(ran)], [undefined, undefined]);
   });
 
-  it("snapshot trigger targets the given member, or the leader by default", async () => {
+  it("`snapshot trigger` targets the given member, or the leader by default", async () => {
     const { ran, document } = await json(["snapshot", "trigger"]);
     const endpointOf = (one: Ran) =>
       (lastCall(one, "triggerSnapshot") as { endpoint: string }).endpoint;

@@ -5,7 +5,7 @@ import { retireCommand } from "../../../../src/client/administration/fork_advice
 import { LineWorld } from "../line_world.ts";
 
 describe("raft recover retire", () => {
-  it("needs the id and a confirmation, and reports a member that is down", async () => {
+  it("requires the cluster id and a confirmation, and reports a member that is down", async () => {
     const world = await LineWorld.withLeader(1);
     const { clusterId } = world.cluster.leader!.running!.raft;
     const other = "0".repeat(32);

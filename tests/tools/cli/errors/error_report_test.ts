@@ -47,7 +47,7 @@ const report = new RequestReport({
 });
 
 describe("reportError", () => {
-  it("does not count voters that await admission, unless all are bootstrapping", () => {
+  it("does not count voters that a leader has yet to admit as responding, unless all voters are bootstrapping", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const [first, ...others] = report.observations;
     const waiting = others.map((other) => ({ ...other, reached: true, waits: true }));
@@ -142,7 +142,7 @@ describe("reportError", () => {
     }
   });
 
-  it("shows the failure and the advice of a stuck node separately", () => {
+  it("shows the cause and the suggested fix separately for a node that cannot apply an entry", () => {
     const coded = { reasonCode: "node_stuck", reasonArgs: ["failure", "advice"] } as const;
     const errors = [new RefusedError("x", [], coded), new UnknownOutcomeError("x", coded)];
     assert.deepEqual(
@@ -164,7 +164,7 @@ describe("reportError", () => {
     assert.doesNotMatch(fixOf("untrusted_authority"), clock);
   });
 
-  it("lists the nodes for an overload only if some are unreachable", () => {
+  it("lists the nodes in an overload error only if some of them are unreachable", () => {
     const healthy = new RequestReport({
       ...report,
       observations: report.observations.map((one) => ({
@@ -329,7 +329,7 @@ describe("reportError for a command that returns a program's exit code", () => {
     assert.deepEqual([exit, code], [125, "no_quorum"]);
   });
 
-  it("preserves exit codes reserved for such commands", () => {
+  it("preserves exit codes that are reserved for such commands, such as 124 for a lock that was not acquired", () => {
     const { exit, code } = reportError(new CommandFailure("held", { exit: 124 }), command);
     assert.deepEqual([exit, code], [124, "not_acquired"]);
   });

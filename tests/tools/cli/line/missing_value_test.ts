@@ -41,7 +41,7 @@ describe("a flag without its value", () => {
     for (const line of lines) await assert.rejects(parse(line), UsageError, line);
   });
 
-  it("deletes nothing in raft shell", async () => {
+  it("does not consume a following --dry-run in `raft shell`, so no key is deleted", async () => {
     const host = new FakeHost();
     const script = "put p/1 x\ndel --prefix p/ --request-id --dry-run\n";
     host.standardInput.bytes = new TextEncoder().encode(script);

@@ -19,7 +19,7 @@ async function formedWorld(seed: number): Promise<LineWorld> {
 }
 
 describe("a suggested command", () => {
-  it("lists the next page and undoes a deletion if the keys look like flags", async () => {
+  it("works as printed for listing the next page and undoing a deletion, even if the keys look like flags", async () => {
     const world = await formedWorld(1);
     for (const key of ["-q", "-q 2"]) await world.run(["put", "--", key, "x"]);
     const page = await world.run("ls --limit 1 -- -q");

@@ -236,7 +236,7 @@ describe("buildReport", () => {
 });
 
 describe("Downsampler", () => {
-  it("keeps items near a mark or without a category, and samples the rest", () => {
+  it("keeps all items that are near a marked time or have no category, and keeps only a sample of the rest", () => {
     const thinned = new Downsampler<number>(1_000);
     for (let atMs = 0; atMs < 30_000; atMs += 1) {
       if (atMs === 7_000) thinned.mark();

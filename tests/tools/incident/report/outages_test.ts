@@ -238,7 +238,7 @@ describe("the report of an incident", () => {
     });
   }
 
-  it("dates a failure by the last contact if the observer restarted", async () => {
+  it("uses the time of the last contact as the time of a failure if the observing node restarted", async () => {
     const world = await ReportWorld.open();
     await downFor5s(world, [2, 1, 3]);
     const { moments } = await reportOf(await world.save());
@@ -247,7 +247,7 @@ describe("the report of an incident", () => {
     assert.ok(Math.max(...times) - Math.min(...times) < 500, `${times}`);
   });
 
-  it("dates an outage only by the time that the recordings cover", async () => {
+  it("limits the start and end of an outage to the time that the recordings cover", async () => {
     // With this seed, the power loss takes the last two seconds of the leader's recording.
     const size = { nodeCount: 3, witness: true, segmentBytes: 65_536, blackBoxBytes: 4 << 20 };
     const world = new ReportWorld(4, size);

@@ -67,7 +67,7 @@ test("linearizability rejects a read that is older than an earlier read", () => 
   assert.ok(!isLinearizable(operations));
 });
 
-test("linearizability lets an unknown write apply late or never, but not twice", () => {
+test("linearizability lets a write with an unknown outcome apply late or never, but not twice", () => {
   const unknown = [0, null, put("a"), null] as const;
   const overwritten = [1, 2, put("b"), written(5)] as const;
   assert.ok(isLinearizable(historyOf([unknown, overwritten, [3, 4, get, found("b")]])));
@@ -130,7 +130,7 @@ test("linearizability checks the previous state that a response reports", () => 
   assert.ok(!isLinearizable(refused(null)));
 });
 
-test("linearizability can delay a write of the value that is already stored", () => {
+test("linearizability accepts a history in which a write of the already stored value takes effect after another write", () => {
   assert.ok(isLinearizable(historyOf([
     [0, 1.5, put("2"), { kind: "written" }],
     [0.1, 2.5, put("2"), { kind: "written" }],
@@ -177,7 +177,7 @@ test("linearizability reports a key as undecided at the step limit", () => {
   assert.ok(report.steps <= 10_000);
 });
 
-test("history omits unapplied operations and keeps unknown ones", () => {
+test("history omits operations that were not applied, and keeps those with an unknown outcome", () => {
   let nowMs = 0;
   const history = new History<KeyValueInput, KeyValueOutput>(() => nowMs++);
   const call = { client: "c", key: "k" };

@@ -66,7 +66,7 @@ describe("Persistence", () => {
 });
 
 describe("CommitRule", () => {
-  it("accepts the inherited commit index, or one in the leader's own term", () => {
+  it("accepts a commit index that the leader inherited, or one that points to an entry of the leader's own term", () => {
     const check = new CommitRule(1);
     check.onSaid(heartbeat(3, 1), logOf(1, 2, 3));
     check.onSaid(heartbeat(3, 3), logOf(1, 2, 3));
@@ -124,14 +124,14 @@ describe("PromiseRule", () => {
     return rule;
   }
 
-  it("trap 42: detects a vote during a promise, timed from the leader's send", () => {
+  it("trap 42: detects a vote cast while a node's promise not to vote is in force, timed from when the leader sent its message", () => {
     const sent = { nodeId: 2, instanceId: "b", message: vote, to: 3 };
     assert.throws(() => promised().onSaid({ ...sent, nowMs: 1_140 }), /for another 10 ms/);
     promised().onSaid({ ...sent, nowMs: 1_200 });
     promised().onSaid({ ...sent, nowMs: 1_140, instanceId: "its successor" });
   });
 
-  it("detects a campaign during a promise, except in a leadership transfer", () => {
+  it("detects a node that campaigns while its promise not to vote is in force, except in a leadership transfer", () => {
     const sent = { nodeId: 2, instanceId: "b", to: 3, nowMs: 1_140 };
     assert.throws(
       () => promised().onSaid({ ...sent, message: candidacy }),
@@ -196,7 +196,7 @@ function commitOf(index: number, term: number, ...all: ConfigurationAt[]): Leade
 }
 
 describe("DurableCopy", () => {
-  it("holds the entries present at the start of a sync after it completes", () => {
+  it("counts an entry as durable only after a sync that started with that entry has completed", () => {
     const copy = new DurableCopy();
     copy.syncBegins(0, entriesOf(1, 1, 1, 2));
     copy.syncBegins(0, entriesOf(1, 1, 1, 2, 2));
@@ -207,7 +207,7 @@ describe("DurableCopy", () => {
     assert.equal(copy.holds(4, 2), true);
   });
 
-  it("trap 25: does not hold entries that replace others during a sync", () => {
+  it("trap 25: does not count entries as durable if they replaced other entries during a sync", () => {
     const copy = new DurableCopy();
     copy.syncBegins(0, entriesOf(1, 1, 2, 2));
     copy.truncated(1);
@@ -218,7 +218,7 @@ describe("DurableCopy", () => {
     assert.equal(copy.holds(3, 3), true);
   });
 
-  it("holds what a snapshot covers, and only what is on disk after a restart", () => {
+  it("counts entries that a snapshot covers as durable, and after a restart only the entries found on disk", () => {
     const copy = new DurableCopy();
     copy.syncBegins(0, entriesOf(1, 1, 1));
     copy.installed(7);
@@ -258,7 +258,7 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onCommit(commitOf(3, 2, three)), /entry 3, which is not durable/);
   });
 
-  it("detects a quorum whose server's log ends before the witness's base", () => {
+  it("detects a quorum of a server and a witness with a gap between the server's log and the witness's first entry", () => {
     const pair = { ...three, configuration: { ...three.configuration, witness: 3 } };
     const rule = ruleOf({ 1: [1, 2, 2, 2], 2: [1, 2] });
     const witness = rule.copyOf(3, "instance 3");
@@ -292,7 +292,7 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onCommit({ ...commit, configurations }), /not durable/);
   });
 
-  it("accepts a commit counted just before a change in the same event", () => {
+  it("accepts a commit that was counted under the previous configuration if the configuration changed in the same event", () => {
     const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
     const next = configurationAt(3, members(1, 2, 3, 4), members(1, 2, 3));
     const commit = commitOf(2, 2, three, next);

@@ -6,7 +6,7 @@ import {
   StaleAge,
 } from "../../../../src/tools/simulator/checkers/read_rules.ts";
 
-test("stale age rejects a read that is older than its reported age", () => {
+test("the stale age checker rejects a read whose data is older than the age that the read reported", () => {
   const checker = new StaleAge();
   checker.onCommitted(5, 1_000);
   checker.onCommitted(4, 1_100);

@@ -74,7 +74,7 @@ describe("NodeRules", () => {
     node.rules.sentEntries({ ...message, term: 4 });
   });
 
-  it("checks an acknowledgement against the leader's log only while it runs", () => {
+  it("checks an acknowledgement against the leader's log only while the leader is running", () => {
     const leader = new Node(formation());
     leader.becomes("leader", 2);
     const response = { nodeId: 2, leaderId: 1, term: 2, index: 7, entryTerm: 2 };
@@ -86,7 +86,7 @@ describe("NodeRules", () => {
 });
 
 describe("NodeWatch", () => {
-  it("uses the term given with a commit, even before the role change", () => {
+  it("attributes a commit to the term reported with it, even if the node's role change has not been reported yet", () => {
     const node = new Node(createBatch({ firstIndex: 1, count: 1, term: 1 }));
     node.becomes("follower", 1);
     // The leader of term 2 may lack an entry that was committed in term 3.

@@ -33,7 +33,7 @@ it("readmits a removed node even if its old data has a flipped bit", async () =>
   assert.equal(cluster.spareCount, 1);
 });
 
-it("reports a stuck node as a defect, with the state machine's error", async () => {
+it("reports a node that cannot apply an entry as a defect, with the state machine's error", async () => {
   const world = new SimulatedWorld({ seed: 1 });
   const upgrade = () => assert.fail("no such field");
   const createMachine = () => ({ ...till(1, 2), upgrade });

@@ -22,7 +22,7 @@ describe("runDeployment", () => {
   }
 
   for (const seed of seedsOf(HASTY_SEEDS)) {
-    it(`halts safely if replaced too fast in seed ${seed}`, () => passes(seed, true));
+    it(`halts safely if machines are replaced too fast in seed ${seed}`, () => passes(seed, true));
   }
 
   for (const seed of seedsOf({ whole: 2, slice: 0 })) {

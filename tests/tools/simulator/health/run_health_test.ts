@@ -7,7 +7,7 @@ import { HEALTH_SEEDS, seedsOf } from "../../../kit/slice.ts";
 
 describe("runHealth", () => {
   for (const seed of seedsOf(HEALTH_SEEDS)) {
-    it(`confirms the verdict in seed ${seed}`, async () => {
+    it(`confirms that the health verdict is accurate in seed ${seed}`, async () => {
       const { result, lines } = await runHealth(seed, { drain });
       const replay = `replay: bun scripts/simulate.ts ${result.replay?.join(" ")}`;
       assert.ok(result.isOk, [replay, ...lines].join("\n"));

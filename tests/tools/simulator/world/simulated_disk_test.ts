@@ -124,7 +124,7 @@ test("a power loss tears unsynced writes only at sector boundaries", async () =>
   assert.ok(torn > 30, `${torn} torn writes`);
 });
 
-test("inode agrees with a plain array under writes, truncates and syncs", () => {
+test("a simulated inode has the same contents as a plain byte array under random writes, truncations and syncs", () => {
   for (let seed = 0; seed < 200; seed++) {
     const prng = new Prng(seed);
     const inode = new SimulatedInode(prng.fork("inode"));
@@ -216,7 +216,7 @@ test("a removed file may reappear if its directory was not synced", async () => 
   assert.deepEqual(seen, new Set(["x", null]));
 });
 
-test("a removed file stays readable while open, and leaks into no new file", async () => {
+test("a removed file stays readable while it is open, and its data never appears in a new file", async () => {
   const rig = new Rig(1);
   await rig.do(async (files) => {
     const open = await writeFile(files, "open", "still there");

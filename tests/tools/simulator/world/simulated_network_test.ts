@@ -179,7 +179,7 @@ test("killing a process closes its peer's connection immediately", async () => {
   assert.notEqual(accepted.end, null);
 });
 
-test("a power loss leaves the peer half-open until a write reaches the new boot", async () => {
+test("a power loss leaves the peer's connection half-open until one of its writes reaches the rebooted machine", async () => {
   const { world, accepted, dialed } = await connectPair(7);
   const client = world.machines[1];
   client?.crash("power_loss");
@@ -194,7 +194,7 @@ test("a power loss leaves the peer half-open until a write reaches the new boot"
   assert.equal(dialed.end, null, "crashed: no event");
 });
 
-test("a half-open reset is detected by the next write", async () => {
+test("a connection reset that only one side sees is detected by the other side's next write", async () => {
   const { world, accepted, dialed } = await connectPair(8);
   assert.equal(world.network.reset({ hosts: ["client"], halfOpen: true }), 1);
   await world.scheduler.run({ untilMs: 60_000 });

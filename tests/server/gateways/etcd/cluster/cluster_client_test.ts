@@ -136,7 +136,7 @@ describe("ClusterClient", () => {
     assert.deepEqual(asked, ["linearizable", "stale"]);
   });
 
-  it("reads a page locally if its revision is already applied", async () => {
+  it("reads a page of a range from the local node if that node has already applied the requested revision", async () => {
     const { client, requests, ask, run, answer } = clientWorld();
     const keys = { key: PUT.key, end: new Uint8Array(0) };
     const page = { ...PLAIN_RANGE, keys } as const;

@@ -73,7 +73,7 @@ class Readers {
   }
 }
 
-describe("large ranges", () => {
+describe("large range reads", () => {
   it("are assembled a few at a time, and all complete", async () => {
     const readers = await Readers.filled();
     // Each client requests a different range.
@@ -85,7 +85,7 @@ describe("large ranges", () => {
     assert.ok(readers.mostHeld <= mostWanted, `${readers.mostHeld} values, max ${mostWanted}`);
   });
 
-  it("are read only once for identical requests", async () => {
+  it("are executed only once for identical requests", async () => {
     const readers = await Readers.filled();
     const all = Promise.all(Array.from({ length: CLIENTS }, () => readers.read()));
     while (readers.answered < CLIENTS) await readers.store.clock.settle();
@@ -94,7 +94,7 @@ describe("large ranges", () => {
     assert.ok(readers.mostHeld <= CLIENTS * 11 + KEYS, `${readers.mostHeld} values`);
   });
 
-  it("are not shared between different sort orders", async () => {
+  it("do not share a result between requests with different sort orders", async () => {
     const readers = await Readers.filled();
     const requests: readonly Partial<RangeRequest>[] = [
       {},
@@ -151,7 +151,7 @@ describe("large ranges", () => {
     assert.equal(backwards, 1);
   });
 
-  it("are cached only until the next range is read", async () => {
+  it("have their result cached only until the next range is read", async () => {
     const { store: { node, clock } } = new Readers();
     const turns = RangeLimiter.at(node);
     const range = { ...PLAIN_RANGE, keys: { key: bytes("a"), end: bytes("b") } };

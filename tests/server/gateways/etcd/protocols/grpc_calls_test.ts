@@ -108,7 +108,7 @@ describe("handleGrpc", () => {
     assert.equal(call.end, "14 etcdserver: no leader");
   });
 
-  it("ends a stream that requires a leader after a long time without one", async () => {
+  it("ends a stream that requires a leader only after the node has had no leader for several seconds", async () => {
     const { call, answer, client } = begin("/test.Echo/Echo", { hasleader: "true" });
     answer();
     // A client can fail over to this node before the election ends, and it does not retry.

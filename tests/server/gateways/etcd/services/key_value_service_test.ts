@@ -56,7 +56,7 @@ describe("KV", () => {
     }
   });
 
-  it("applies an added check to a plain Put and to a single-key Range", async () => {
+  it("runs checkPut and checkRange even for a plain Put and a single-key Range", async () => {
     const service = await serviceWithRule();
     const client = new JsonClient();
     const denied = { code: 7, message: "etcdserver: permission denied" };
@@ -111,7 +111,7 @@ describe("KV", () => {
     for (const [at, request] of others.entries()) assert.equal(putOf(request), null, `${at}`);
   });
 
-  it("sends no follow-up to a failed compare if the client has disconnected", async () => {
+  it("sends no further command after a failed transaction compare if the client has disconnected", async () => {
     const client = new JsonClient();
     const key = Uint8Array.of(1);
     await client.command({ ...PUT, key, value: key });

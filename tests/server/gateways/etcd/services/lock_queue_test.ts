@@ -95,7 +95,7 @@ describe("Lock", () => {
     ]);
   });
 
-  it("grants a lease if the request has none, and rejects an unknown lease", async () => {
+  it("creates a lease for a lock request that has none, and rejects a request with an unknown lease", async () => {
     const world = new LockWorld();
     world.lock("one", 0);
     world.lock("other", 77);

@@ -392,7 +392,7 @@ describe("Watch", () => {
     assert.equal(world.client.clock.waiting, 0);
   });
 
-  it("reports no progress below an event that was sent while the request waited", async () => {
+  it("never reports a progress revision lower than that of an event sent while the progress request was pending", async () => {
     const world = await worldWith(put("x"));
     await world.create(A_TO_C);
     // The first watch stays at revision 11 until it retries.
@@ -405,7 +405,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.pass(200), ["-1 12"]);
   });
 
-  it("delays progress until the node has applied the client's own writes", async () => {
+  it("delays a progress response until the node has applied the client's own writes", async () => {
     const world = new WatchStreamWorld();
     await world.create(A_TO_C);
     world.client.knownIndex = world.client.replica.index + 2;
@@ -417,7 +417,7 @@ describe("Watch", () => {
     assert.equal(world.client.clock.waiting, 0);
   });
 
-  it("reports no progress to a watch below its start revision", async () => {
+  it("sends a watch no progress notification until the node reaches the watch's start revision", async () => {
     const world = await worldWith(put("x"));
     await world.create(A_TO_C);
     // The client has seen revision 12 on a node that is ahead of this one.

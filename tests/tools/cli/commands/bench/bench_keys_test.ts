@@ -11,7 +11,7 @@ import { FakeCluster } from "../../fake_cluster.ts";
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
 describe("benchKey", () => {
-  it("is k and the number in 15 digits", () => {
+  it("is the letter k followed by the number, padded to 15 digits", () => {
     assert.equal(text(benchKey(0)), "k000000000000000");
     assert.equal(text(benchKey(9_070)), "k000000000009070");
     assert.equal(text(benchKey(999_999_999_999_999)), "k999999999999999");

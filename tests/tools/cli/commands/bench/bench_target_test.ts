@@ -36,7 +36,7 @@ describe("keyedGets", () => {
 });
 
 describe("KeyedRequests", () => {
-  it("does not overwrite the request of another slot", () => {
+  it("uses a separate buffer for each slot, so one request does not overwrite another", () => {
     const requests = new KeyedRequests(new Uint8Array(BENCH_KEY_BYTES), 0);
     const first = requests.forSlot(0, 1);
     requests.forSlot(1, 2);

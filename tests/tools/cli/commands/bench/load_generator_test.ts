@@ -60,7 +60,7 @@ describe("generateLoad", () => {
     assert.ok(median >= 10_000 && median <= 10_100, `${median}`);
   });
 
-  it("starts at a fixed rate in an open loop", async () => {
+  it("starts operations at a fixed rate in an open loop", async () => {
     const report = await measure({ inFlight: 50, rate: 200, respond: after(1) });
     assert.ok(Math.abs(report.operations - 200) <= 2, `${report.operations}`);
   });
@@ -96,7 +96,7 @@ describe("generateLoad", () => {
     assert.deepEqual([report.operations, report.errors], [0, 0]);
   });
 
-  it("records every scheduled operation of an open loop, even if unstarted", async () => {
+  it("records a latency for every scheduled operation of an open loop, even for those that never started", async () => {
     const report = await measure({ inFlight: 10, rate: 100, respond: after(5000) });
     assert.equal(report.operations, 10);
     assert.equal(report.unstarted, 90);

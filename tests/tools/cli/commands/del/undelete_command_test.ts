@@ -59,7 +59,7 @@ class UndoWorld extends LineWorld {
 
 for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as const) {
   describe(`raft undelete, from ${source}`, () => {
-    it("restores a deletion of all keys, and keeps later writes", async () => {
+    it("undoes the deletion of all keys, and keeps later writes", async () => {
       const world = await new UndoWorld(1).fill({ keys: 30, changesMax });
       const { store } = world;
       const { k1: _1, k2: _2, ...before } = await world.content();
@@ -147,7 +147,7 @@ describe("raft del --prefix, with more keys than the history holds", () => {
     assert.equal(world.files.length, 1);
   });
 
-  it("refuses an empty prefix, but no other, if the keys cannot be saved", async () => {
+  it("refuses to delete with an empty prefix if the undo file cannot be saved, but only warns for other prefixes", async () => {
     const world = await new UndoWorld(5).fill({ keys: 30, changesMax: 20 });
     world.admin.disk.faults.capacityBytes = 100;
     const refused = await world.type(ALL);
@@ -219,7 +219,7 @@ describe("raft undelete", () => {
     assert.deepEqual(await world.content(), { k4: "v4" });
   });
 
-  it("restores the last value and lifetime, not those at --revision", async () => {
+  it("restores the value and lifetime that a key had when it was deleted, not those at --revision", async () => {
     const world = await new UndoWorld(14).fill({ keys: 3 });
     const { store } = world;
     const { revision } = await world.result(store.put("k3", "v3"));
@@ -232,7 +232,7 @@ describe("raft undelete", () => {
     assert.deepEqual(await world.content(), { k0: "newer", k1: "newer", k3: "v3" });
   });
 
-  it("restores the last value if a key changed after its file was saved", async () => {
+  it("restores the last value if a key changed after the undo file was saved", async () => {
     const world = await new UndoWorld(15).fill({ keys: 0 });
     const { store } = world;
     const { revision } = await world.result(store.put("k", "old"));
@@ -252,7 +252,7 @@ describe("raft undelete", () => {
     assert.deepEqual(await world.content(), { k: "newer" });
   });
 
-  it("reports omitted deletions, with the largest and a command that lists all", async () => {
+  it("reports that its list of deletions is truncated, names the largest omitted one, and prints a command that lists all", async () => {
     const world = await new UndoWorld(16).fill({ keys: 22 });
     const { store } = world;
     await world.result(store.transaction({ then: [{ delete: "k0" }, { delete: "k1" }] }));
@@ -265,7 +265,7 @@ describe("raft undelete", () => {
     assert.deepEqual([all.deletions.length, all.more], [21, false]);
   });
 
-  it("offers a saved file only for the selected keys", async () => {
+  it("suggests an undo file only if it has keys with the requested prefix, and restores only those keys", async () => {
     const world = await new UndoWorld(17).fill({ keys: 30, changesMax: 20 });
     await world.type("del --prefix k");
     const filesOf = async (prefix: string): Promise<{ undo: string }[]> =>

@@ -76,7 +76,7 @@ describe("raft doctor", () => {
     }
   });
 
-  it("reports a stuck node once, as a problem", async () => {
+  it("reports a node that cannot apply an entry exactly once, with the status `problem`", async () => {
     const stuck = [{ nodeId: 1, index: 101, reason: "Rust", passed: [] }];
     const cluster = clusterOf(statusOf({ nodeId: 1, role: "leader", stuck }));
     const { exit, statuses, text } = await examine([], { cluster });

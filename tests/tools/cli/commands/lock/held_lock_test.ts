@@ -248,7 +248,7 @@ describe("raft lease keep ID -- CMD", () => {
   });
 });
 
-describe("a holder whose cluster was replaced", () => {
+describe("a lock or lease holder whose cluster was replaced by another one", () => {
   for (const line of ["lock a", "elect a", "once a --within 1h"]) {
     it(`stops the command of raft ${line} long before the lease expires`, async () => {
       const world = new LineWorld(9, { heartbeatMs: 400 });

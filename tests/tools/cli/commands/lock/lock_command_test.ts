@@ -15,7 +15,7 @@ describe("raft lock and raft elect", () => {
     }
   });
 
-  it("elect observe passes --timeout and --consistency to the watch", async () => {
+  it("`raft elect observe` passes --timeout and --consistency to the watch", async () => {
     const cluster = new FakeCluster();
     const flags = ["--timeout", "1s", "--consistency", "stale"];
     await runLine(["elect", "observe", "primary", ...flags], { cluster });

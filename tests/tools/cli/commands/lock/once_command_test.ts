@@ -105,7 +105,7 @@ describe("raft once", () => {
     assert.equal(world.programs.length, 1);
   });
 
-  it("warns despite --quiet if it skips a run because the cluster's clock stopped", async () => {
+  it("warns even with --quiet if it skips a run because the cluster's clock did not advance during an outage", async () => {
     const { world, second, work } = await startJob(7);
     work.end(0);
     await world.outcome(second);

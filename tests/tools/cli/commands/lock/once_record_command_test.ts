@@ -50,7 +50,7 @@ describe("raft once ls, show and reset", () => {
     assert.equal((await world.document("once reset job")).reset, true);
   });
 
-  it("do not list finished runs in raft undelete", async () => {
+  it("finished runs do not appear as deletions in `raft undelete`", async () => {
     const world = await JobWorld.started(5);
     await world.runJob("good", 0);
     await world.runJob("bad", 3);

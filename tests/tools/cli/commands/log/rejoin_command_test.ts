@@ -204,7 +204,7 @@ describe("raft recover rejoin", () => {
     );
   });
 
-  it("prints its suggestion under fix, not under why", async () => {
+  it("prints its suggestion in the `fix` section of the error, not in the `why` section", async () => {
     await using world = await fresh(3);
     const errors = await assertRefused(world, 10);
     assert.match(lines(errors, "fix"), /start the node without a repair/);

@@ -45,7 +45,7 @@ describe("raft rehearse", () => {
     assert.match(output, /1 fault: do not deploy changed.ts\n$/);
   });
 
-  it("accepts the same change if it is declared as a new version", async () => {
+  it("accepts a change in command results if it is declared as a new state machine version", async () => {
     const { exit, output } = await run("rehearse next.ts --data /data --query a --query b -o json");
     const { ok, commands, oldFile, next } = JSON.parse(output);
     assert.deepEqual([exit, ok, commands, oldFile, next.version], [0, true, 20, "old.ts", 2]);

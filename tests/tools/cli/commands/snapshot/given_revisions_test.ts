@@ -16,9 +16,9 @@ function chunksOf({ store }: Replica): Uint8Array[] {
   return Array.from({ [Symbol.iterator]: () => snapshot }, (chunk) => chunk.slice());
 }
 
-describe("the reported revision after an import raised revisions by a large amount", () => {
+describe("the revision that a restore or recovery reports after an import raised revisions by a large amount", () => {
   for (const way of ["restore", "recovery from a snapshot", "recovery from the log"]) {
-    it(`matches the new cluster after a ${way}`, async () => {
+    it(`matches the revision of the new cluster after a ${way}`, async () => {
       const id = putEntry("k", "v").payload.subarray(0, COMMAND_ID_BYTES);
       const payload = Uint8Array.of(...id, ...encodeKvCommand(RAISE));
       await using world = await DataWorld.create([[{ kind: EntryKind.command, payload }]], 3);

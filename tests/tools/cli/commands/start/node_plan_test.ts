@@ -34,7 +34,7 @@ describe("planNode", () => {
     });
   });
 
-  it("takes both addresses from its own entry in --peers", () => {
+  it("takes the listen and advertise addresses from the node's own entry in --peers", () => {
     const { listen, advertise, formation } = plan({ id: "2", peers });
     assert.deepEqual([listen, advertise], ["10.0.0.2:7238", "10.0.0.2:7238"]);
     assert.equal(formation.kind, "peers");

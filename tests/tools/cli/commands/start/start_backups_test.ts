@@ -111,7 +111,7 @@ describe("raft start --backup", () => {
 });
 
 describe("raft start --restore", () => {
-  it("is required, or --new, if backups exist for the new cluster's name", async () => {
+  it("is required if backups exist for the new cluster's name, unless --new is given", async () => {
     const world = await lostCluster(4);
     for (const forms of ["--bootstrap", PEERS]) {
       const { exit, errors } = await world.outcome(world.startNode(1, `${forms} ${BACKUP}`));
@@ -155,7 +155,7 @@ describe("raft start --restore", () => {
     assert.equal(await valueIn(world), "saved");
   });
 
-  it("prints the command that skips the wait for a recorded member, then restores", async () => {
+  it("waits for a former member that may still be running, logs the command that skips the wait, and then restores", async () => {
     const world = await lostCluster(14);
     const flags = `--bootstrap ${BACKUP} --restore latest`;
     const { host } = world.startNode(2, `${flags} --restore-after 10s --log-level warn`);
@@ -166,7 +166,7 @@ describe("raft start --restore", () => {
     assert.equal(await valueIn(world), "saved");
   });
 
-  it("gives an empty cluster of --peers a new id if the destination may be unmounted", async () => {
+  it("gives an empty cluster formed with --peers a new id if the backup destination may be unmounted", async () => {
     const ids = new Set();
     for (const [at, flags] of ["", "", " --restore latest --new"].entries()) {
       const world = await BackupWorld.create(15 + at);

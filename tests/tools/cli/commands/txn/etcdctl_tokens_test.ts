@@ -46,7 +46,7 @@ describe("a transaction in etcdctl syntax", () => {
     assert.deepEqual(compareOf(`value('a) "b') = {"é":1} # it's JSON`), expected);
   });
 
-  it("keeps comments, single quotes and shell escapes", () => {
+  it("still supports comments, single quotes and shell escapes", () => {
     assert.deepEqual(stepOf("put k 1 # don't"), put("1"));
     assert.deepEqual(stepOf(`put k '{"a": "\\n"}'`), put('{"a": "\\n"}'));
     assert.deepEqual(stepOf('put k "\\$a\\0"'), put("$a\0"));

@@ -87,7 +87,7 @@ describe("ChangeRunner", () => {
     assert.equal((await end).exit, 0);
   });
 
-  it("stops the program on a change without reporting its exit in restart mode", async () => {
+  it("in restart mode, stops the program when a change arrives and does not report that exit", async () => {
     const { host, said: exits } = await run("restart");
     assert.deepEqual([host.keys, host.signals, exits], [["a", "c"], ["SIGTERM"], []]);
   });

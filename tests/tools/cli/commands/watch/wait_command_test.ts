@@ -6,7 +6,7 @@ import { FakeHost } from "../../fake_host.ts";
 import { runVirtualLine } from "../../virtual_line.ts";
 
 describe("raft wait", () => {
-  it("leader retries if no node is reachable at first", async () => {
+  it("`wait leader` retries if no node is reachable at first", async () => {
     const cluster = new FakeCluster({ error: new UnreachableError("Nobody is there") });
     cluster.onAsk = (count) => cluster.error = count < 2 ? cluster.error : null;
     const { exit, output } = await runVirtualLine("wait leader --json", { cluster });
@@ -55,7 +55,7 @@ describe("raft wait", () => {
     assert.equal((await runVirtualLine("wait leader", { cluster })).exit, 8);
   });
 
-  it("key waits for the key, and for the value after the first =", async () => {
+  it("`wait key` waits until the key exists, or until it has the value given after the first =", async () => {
     const cluster = new FakeCluster();
     cluster.onAsk = (count) => count === 1 && void cluster.keyValue.put("k", "a=b");
     const found = await runVirtualLine("wait key k=a=b --json", { cluster });
@@ -66,20 +66,20 @@ describe("raft wait", () => {
     assert.match(other.errors, /current value is a=b/);
   });
 
-  it("absent waits until the key is gone", async () => {
+  it("`wait absent` waits until the key is deleted", async () => {
     const cluster = new FakeCluster();
     await cluster.keyValue.put("k", "v");
     cluster.onAsk = (count) => count === 2 && void cluster.keyValue.delete("k");
     assert.equal((await runVirtualLine("wait absent k", { cluster })).exit, 0);
   });
 
-  it("index waits for the commit index", async () => {
+  it("`wait index` waits until the commit index reaches the given index", async () => {
     assert.equal((await runVirtualLine("wait index 100")).exit, 0);
     const late = await runVirtualLine("wait index 101 -t 100ms");
     assert.match(late.errors, /the commit index is 100/);
   });
 
-  it("healthy waits for the exact number of voters in --voters", async () => {
+  it("`wait healthy` waits for exactly the number of voters given in --voters", async () => {
     assert.equal((await runVirtualLine("wait healthy --voters 1")).exit, 0);
     const { exit, errors } = await runVirtualLine("wait healthy --voters 3 -t 100ms");
     assert.equal(exit, 4);
