@@ -124,7 +124,6 @@ export interface MembershipView {
 
 export class Consensus {
   readonly nodeId: NodeId;
-  readonly isWitness: boolean;
   readonly #state: ConsensusState;
   /** The highest data format that the driver knows of (`Effects.format`). */
   #formatReported: Format;
@@ -132,7 +131,6 @@ export class Consensus {
   constructor(options: ConsensusOptions) {
     this.#state = new ConsensusState(options);
     this.nodeId = this.#state.nodeId;
-    this.isWitness = this.#state.isWitness;
     this.#formatReported = this.#state.membership.formatSeen;
     this.#state.tracing?.note("InitState");
     this.#state.outbox.arm("election");
@@ -148,6 +146,10 @@ export class Consensus {
     loadState(core.#state, checkpoint);
     core.#formatReported = checkpoint.membership.formatSeen;
     return core;
+  }
+
+  get isWitness(): boolean {
+    return this.#state.isWitness;
   }
 
   get isLeader(): boolean {

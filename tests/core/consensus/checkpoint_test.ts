@@ -75,11 +75,13 @@ describe("Consensus.checkpoint", () => {
 });
 
 describe("Consensus.resume", () => {
-  it("restores the same state and status", () => {
+  it("restores the state, the status and the witness flag", () => {
     const { core } = loneLeader({ terms: [1, 1, 2] });
     const resumed = Consensus.resume(copyOf(core.checkpoint()));
     assert.deepEqual(copyOf(resumed.checkpoint()), copyOf(core.checkpoint()));
     assert.deepEqual(resumed.status(), core.status());
+    const fields = { ...core.checkpoint().fields, isWitness: true };
+    assert.equal(Consensus.resume({ ...core.checkpoint(), fields }).isWitness, true);
   });
 
   it("accepts a checkpoint with missing or unknown fields", () => {
