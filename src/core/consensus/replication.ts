@@ -31,6 +31,7 @@ export function replicate(state: ConsensusState): void {
   if (state.transfer !== null) advanceTransfer(state, state.transfer);
   const responders = requiredResponders(state);
   for (const [to, progress] of state.leader.progress) {
+    // Only a witness is ever idle. For any other follower, this call does nothing.
     const isIdleHeartbeatDue = prepareWitnessSend(state, to, progress);
     // A witness that is leader has no snapshot to send. The next leader sends one.
     if (progress.snapshotReady && state.hasStateMachine) sendSnapshot(state, to, progress);
@@ -167,7 +168,7 @@ function receiveRejection(
 ): void {
   // Rejections are expected while the follower is paused or waiting for a snapshot.
   if (!progress.takesEntries) return;
-  // Handling this response may have just made the witness idle.
+  // Witness only: this response may have just made it idle.
   if (progress.isIdle) return;
   const refused = response.prevLogIndex;
   // Ignore a stale rejection that a later acknowledgement or probe has superseded.
@@ -180,6 +181,7 @@ function receiveRejection(
     ? hint
     : state.log.lastIndexOfTermAtMost(hint, response.hintTerm);
   const agreed = Math.max(candidate, progress.matchIndex);
+  // Witness only: it does not need committed entries.
   if (agreed < state.commitIndex && isOfWitness(progress)) return skipCommitted(state, progress);
   if (agreed < state.log.baseIndex) return progress.needSnapshot();
   // If index and term match, the logs are identical up to that entry (Log Matching, §5.3).
@@ -215,8 +217,9 @@ function request(
   isNotice: boolean,
 ): AppendEntriesRequest {
   // A follower that needs a snapshot rejects these heartbeats, which still proves that it is
-  // reachable. A paused witness may lack compacted entries, so its heartbeat uses index 0, which
-  // always matches.
+  // reachable.
+  // Witness only: while paused, it may lack compacted entries. Its heartbeat therefore uses
+  // index 0, which always matches.
   const isBlank = progress.mode === "paused" && progress.nextIndex <= state.log.baseIndex;
   const prevLogIndex = isBlank ? 0 : Math.max(progress.nextIndex - 1, state.log.baseIndex);
   return {

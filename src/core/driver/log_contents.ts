@@ -92,8 +92,8 @@ export function knowsMember(
 
 /**
  * Returns the index up to which entries must not be sent to followers, or 0. A follower that lacks
- * those entries receives the snapshot instead. No follower then needs a state machine version older
- * than the snapshot's, even if the log is never compacted.
+ * those entries receives the snapshot instead. The entries may need an older state machine version,
+ * which the follower's code may no longer support.
  */
 export function lastUnsentIndex({ configuration, configurationIndex }: SnapshotMeta): Index {
   return machineVersionOf(configuration) > MACHINE_VERSION_MIN ? configurationIndex : 0;

@@ -66,7 +66,8 @@ export class WitnessStore {
     const freeBytes = await snapshots.freeBytes();
     if (this.#isClosed) return;
     const wasShort = this.isDiskShort;
-    // While entries are stored, keep the earlier measurement, because `#bytes` accounts for them.
+    // Update the free disk space only at the first poll, or while no entries are stored. `#bytes`
+    // already accounts for the space that stored entries use.
     const isDue = this.#bytes === 0 || this.#timer === null;
     if (isDue && freeBytes !== null) this.#freeBytes = freeBytes + 2 * this.#bytes;
     if (this.isDiskShort && !wasShort) {

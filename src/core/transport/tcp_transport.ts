@@ -36,10 +36,11 @@ import type {
 } from "./transport.ts";
 
 /**
- * Fractions of the liveness timeout. After the first, keepalives are sent with the next heartbeat,
- * which wakes both sides anyway. After the second, a timer sends them.
+ * After this fraction of the liveness timeout, a keepalive is sent with the next heartbeat, which
+ * wakes both sides anyway.
  */
 const KEEPALIVE_DUE_SHARE = 1 / 8;
+/** After this fraction of the liveness timeout, a timer sends the keepalive. */
 const KEEPALIVE_LATEST_SHARE = 1 / 6;
 
 interface Inbound {

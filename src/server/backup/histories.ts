@@ -159,8 +159,8 @@ export function nextLineage(own: History, lineage: Lineage, all: readonly Histor
 }
 
 /**
- * Returns the other clusters that are not retired, and whose records neither supersede nor yield to
- * the given cluster.
+ * Returns the other clusters that are not retired and whose lineage does not mention the given
+ * cluster, either as a predecessor (`supersedes`) or as having priority (`yieldsTo`).
  */
 function unrelatedTo(clusterId: ClusterId, all: readonly History[]): History[] {
   return all.filter((one) => {

@@ -3,12 +3,15 @@
  * format 3 on. A header is followed by one record per change, oldest first:
  *
  * ```
- * number of the next change | keptFrom | lastRevision | changesMax | bytesMax | number of changes
+ * header: number of the next change, keptFrom, lastRevision, changesMax, bytesMax, change count
  *
- * revision − revision of the previous change | 0 put, 1 delete, 2 expiry, 3 put after expiry
- * | key length | value length | createRevision | revision − createRevision
- * | version, or 0 if the key did not exist | lease id or 0 | deadlineMs of the key's TTL or 0
- * key, value
+ * record: the change's revision, as the difference from the previous change
+ *         the kind: 0 put, 1 delete, 2 expiry, 3 put after expiry
+ *         key length, value length, createRevision
+ *         the key's revision, as the difference from createRevision
+ *         version, or 0 if the key did not exist
+ *         lease id or 0, deadlineMs of the key's TTL or 0
+ *         the bytes of the key and of the value
  * ```
  *
  * Each record holds the state of the key *before* the change. The state after the change is in the

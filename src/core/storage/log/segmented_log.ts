@@ -590,7 +590,8 @@ class SpaceWatch {
     this.#timer = null;
     const isFull = await this.#poll();
     if (this.#isClosed || this.#shortage === null || this.#timer !== null) return;
-    // No backoff is needed without inodes, because such an attempt fails before it writes.
+    // If the file system is out of inodes, a retry fails before it writes anything. Such retries are
+    // cheap, so their delay does not grow.
     if (isFull || this.#shortage.lacksInodes === true) this.#pauseMs = SPACE_RETRY_MS;
     else this.#pauseMs = Math.min(2 * this.#pauseMs, SPACE_RETRY_MS_MAX);
     if (isFull) this.#arm();

@@ -16,8 +16,8 @@ import type { RaftStorage } from "../../../core/storage/stores.ts";
 import type { Index, MachineVersion } from "../../../base/types.ts";
 
 /**
- * `version` is the oldest one that the replaying state machines support. The caller must close the
- * returned snapshot reader.
+ * Opens the node's history for replay. It starts at the earliest snapshot or entry that a state
+ * machine of `version` can read. The caller must close the returned snapshot reader.
  */
 export async function openKeptRecording(
   { log, snapshots }: RaftStorage,

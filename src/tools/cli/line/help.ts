@@ -17,7 +17,7 @@ import { namedExitCodes } from "../errors/exit_codes.ts";
 import { type Style, wrapCommand, wrapMessage, wrapText } from "../format/style.ts";
 import { COMPARISON_HEADING, comparisonFor } from "./command_comparisons.ts";
 import { flagSections } from "./flag_sections.ts";
-import { adviceFor } from "./typo_advice.ts";
+import { adviceFor } from "./common_mistakes.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
 const WIDTH_MAX = 96;

@@ -22,7 +22,7 @@ import { seeHelp, UsageError } from "../../../core/config/usage_error.ts";
 import type { Catalogue, Command } from "../command.ts";
 import { applyDataFlag, dataFlagOf } from "./data_flag.ts";
 import { rejectFlagAsValue } from "./missing_value.ts";
-import { adviceFor, pasteAdvice } from "./typo_advice.ts";
+import { adviceFor, pasteAdvice } from "./common_mistakes.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
 /** Unvalidated values from the command line, keyed by the property name of the setting. */

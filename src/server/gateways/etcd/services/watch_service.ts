@@ -339,7 +339,7 @@ function isReached({ request }: NumberedWatch, revision: Index): boolean {
   return request.startRevision <= Math.max(1, revision);
 }
 
-/** In etcd, the lowest possible key is a single zero byte. */
+/** Converts a watch's range. As in etcd, an empty key or a zero byte means the lowest key. */
 function keysOf({ key, rangeEnd: end }: WatchCreateRequest): KvKeys {
   const isFirst = key.length === 0 || (key.length === 1 && key[0] === 0);
   if (!isFirst) return { key, end };

@@ -55,7 +55,10 @@ function folderOf({ key, leaseId }: KvCopiedEntry): string {
   return `${leaseId} ${toByteString(key).replace(/[^/]*$/, "")}`;
 }
 
-/** If a lease has keys that this user may not read, the lease does not belong only to a lock. */
+/**
+ * Turns a denied read into false. A lease with keys that this user may not read is not treated as
+ * the lease of a lock.
+ */
 function unlessDenied(error: unknown): false {
   if (error instanceof DeniedError) return false;
   throw error;
