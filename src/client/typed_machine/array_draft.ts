@@ -10,6 +10,7 @@
  * @module
  */
 import type { Draft, DraftOwner } from "./draft.ts";
+import { ARRAY_GAP_MAX, ARRAY_GAP_PROBLEM } from "./values.ts";
 
 /** Distinguishes a value from the handler, which is not validated yet, from a stored value. */
 class Written {
@@ -49,6 +50,11 @@ export class ArrayDraft implements Draft {
 
   set length(length: number) {
     this.#owner.beforeChange(this);
+    if (length - this.#length > ARRAY_GAP_MAX) {
+      throw new Error(
+        `Cannot extend an array to length ${length}: the result ${ARRAY_GAP_PROBLEM}`,
+      );
+    }
     if (this.#copy !== null) resize(this.#copy, length);
     else for (let index = length; index < this.#length; index += 1) this.#changes.delete(index);
     this.#keptLength = Math.min(this.#keptLength, length);

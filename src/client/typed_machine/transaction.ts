@@ -9,6 +9,8 @@
  */
 import type { Draft, DraftOwner } from "./draft.ts";
 import {
+  ARRAY_GAP_MAX,
+  ARRAY_GAP_PROBLEM,
   checkedKindOf,
   checkKey,
   type Container,
@@ -34,8 +36,13 @@ export function copyValue(value: unknown, path: Path, copies: Map<unknown, Conta
   if (kind === "date") return new Date((value as Date).getTime());
   const copy = createContainer(kind);
   copies.set(value, copy);
+  let missingCount = 0;
   for (const [key, item] of entriesOf(value as Container, kind)) {
     checkKey(key, path);
+    const isMissing = item === undefined && kind === "array" && !(key as number in (value as []));
+    if (isMissing && ++missingCount > ARRAY_GAP_MAX) {
+      throw new UnsupportedValueError(path, ARRAY_GAP_PROBLEM);
+    }
     putEntry(copy, kind, [key, copyValue(item, [...path, key], copies)]);
   }
   return copy;

@@ -19,7 +19,7 @@ import { decodeRequest, encodeError, encodeInvalid, encodeResult } from "./messa
 import { type StandardSchema, validate } from "./standard_schema.ts";
 import { decodeState, encodeState } from "./state_snapshot.ts";
 import { runTransaction } from "./transaction.ts";
-import type { Container } from "./values.ts";
+import { type Container, copyContainers } from "./values.ts";
 
 /** One definition of a command or query. A name can have one for each version. */
 export interface Operation {
@@ -66,6 +66,10 @@ function encodeFailure({ kind, name }: Operation, thrown: unknown): Uint8Array {
   );
 }
 
+function messageOf(thrown: unknown): string {
+  return String(Object(thrown).message ?? thrown);
+}
+
 function checkSynchronous(subject: string, result: unknown): void {
   if (!(result instanceof Promise)) return;
   result.catch(() => {});
@@ -102,7 +106,7 @@ export class TypedMachine implements StateMachine {
       this.#parse(command, { kind: "command", version: versionIn(context), triesOlder: false });
       return null;
     } catch (error) {
-      return (error as Error).message;
+      return messageOf(error);
     }
   }
 
@@ -123,7 +127,7 @@ export class TypedMachine implements StateMachine {
     try {
       call = this.#parse(query, { kind: "query", version, triesOlder: false });
     } catch (error) {
-      return encodeInvalid((error as Error).message);
+      return encodeInvalid(messageOf(error));
     }
     return this.#run(call, { logTimeMs: context.logTimeMs, version });
   }
@@ -136,6 +140,11 @@ export class TypedMachine implements StateMachine {
 
   *takeSnapshot(): Generator<Uint8Array, void> {
     yield encodeState(this.#state);
+  }
+
+  /** Handlers can observe the order of keys and elements, so only equal bytes are equal states. */
+  canonicalState(): Iterable<Uint8Array> {
+    return this.takeSnapshot();
   }
 
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -154,7 +163,9 @@ export class TypedMachine implements StateMachine {
     for (const operation of active) {
       if (operation.name !== name) continue;
       const result = validate(operation.schema ?? NO_INPUT, input);
-      if ("value" in result) return { operation, value: result.value };
+      // A schema may return the same default object for every command. If a handler modified that
+      // object, a restarted node would see a different default than the other nodes.
+      if ("value" in result) return { operation, value: copyContainers(result.value) };
       problem ??= result.problem;
       if (!triesOlder) break;
     }
@@ -165,14 +176,21 @@ export class TypedMachine implements StateMachine {
 
   #run({ operation, value }: Call, context: object): Uint8Array {
     const { kind, schema, handler } = operation;
+    let failure: Uint8Array | undefined;
     try {
       return runTransaction(this.#state, { isReadOnly: kind === "query" }, (state) => {
-        const result = schema === null ? handler(state, context) : handler(state, value, context);
-        checkSynchronous(`The handler of the ${kind} "${operation.name}"`, result);
-        return encodeResult(result);
+        try {
+          const result = schema === null ? handler(state, context) : handler(state, value, context);
+          checkSynchronous(`The handler of the ${kind} "${operation.name}"`, result);
+          return encodeResult(result);
+        } catch (thrown) {
+          // The thrown value may be part of the state, which is readable only in the transaction.
+          failure = encodeFailure(operation, thrown);
+          throw thrown;
+        }
       });
     } catch (thrown) {
-      return encodeFailure(operation, thrown);
+      return failure ?? encodeFailure(operation, thrown);
     }
   }
 }

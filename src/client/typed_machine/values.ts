@@ -24,6 +24,13 @@ export type Path = unknown[];
 /** The limit is fixed because the stack depth that overflows differs between runtimes. */
 const DEPTH_MAX = 200;
 
+/**
+ * Missing array elements are stored as undefined. Without a limit, one command that writes to a
+ * large index would exhaust the memory of every node, and again after each restart.
+ */
+export const ARRAY_GAP_MAX = 100_000;
+export const ARRAY_GAP_PROBLEM = `has more than ${ARRAY_GAP_MAX} missing elements: use a Map`;
+
 /** Thrown for a value that would not survive encoding. */
 export class UnsupportedValueError extends Error {
   override readonly name = "UnsupportedValueError";
@@ -53,13 +60,17 @@ export function formatPath([root, ...keys]: Path): string {
 export function kindOf(value: unknown): ContainerKind | "date" | "primitive" | null {
   if (typeof value === "function" || typeof value === "symbol") return null;
   if (typeof value !== "object" || value === null) return "primitive";
-  if (Array.isArray(value)) return "array";
   const prototype = Object.getPrototypeOf(value);
-  if (prototype === null || Object.getPrototypeOf(prototype) === null) return "object";
+  const base = prototype && Object.getPrototypeOf(prototype);
+  if (base === null) return Array.isArray(value) ? "array" : "object";
+  // A subclass of a container would lose its methods and fields.
+  const isSubclass = Object.getPrototypeOf(base) !== null;
+  if (Array.isArray(value)) return isSubclass ? null : "array";
   const tag = Object.prototype.toString.call(value);
+  if (tag === "[object Date]") return "date";
+  if (isSubclass) return null;
   if (tag === "[object Map]") return "map";
-  if (tag === "[object Set]") return "set";
-  return tag === "[object Date]" ? "date" : null;
+  return tag === "[object Set]" ? "set" : null;
 }
 
 /** Like `kindOf`, but throws an `UnsupportedValueError` in place of returning null. */
@@ -70,8 +81,9 @@ export function checkedKindOf(value: unknown, path: Path): ContainerKind | "date
   const kind = kindOf(value);
   if (kind !== null) return kind;
   // The message omits the class name, which a minifier may change between builds.
+  const tag = (value as Map<0, 0>)[Symbol.toStringTag] ?? "a class";
   const found = typeof value === "object"
-    ? `an instance of ${(value as Map<0, 0>)[Symbol.toStringTag] ?? "a class"}`
+    ? `an instance of ${tag === "Map" || tag === "Set" ? `a subclass of ${tag}` : tag}`
     : `a ${typeof value}`;
   throw new UnsupportedValueError(
     path,
@@ -111,6 +123,20 @@ export function putEntry(
     const descriptor = { value, writable: true, enumerable: true, configurable: true };
     Object.defineProperty(container, key, descriptor);
   } else (container as Record<string, unknown>)[key as string] = value;
+}
+
+/** Returns a deep copy, except that unsupported values stay the same objects. */
+export function copyContainers(value: unknown, copies = new Map<unknown, Container>()): unknown {
+  const kind = kindOf(value);
+  if (kind === null || kind === "primitive" || kind === "date") return value;
+  const known = copies.get(value);
+  if (known !== undefined) return known;
+  const copy = createContainer(kind);
+  copies.set(value, copy);
+  for (const [key, item] of entriesOf(value as Container, kind)) {
+    putEntry(copy, kind, [key, copyContainers(item, copies)]);
+  }
+  return copy;
 }
 
 function encodePrimitive(value: unknown): unknown {

@@ -114,6 +114,18 @@ describe("a definition", () => {
     const undeclared = defineStateMachine({ count: 0 }).command("take", amount, takeChecked);
     assert.deepEqual([await faultCount(second), await faultCount(undeclared)], [0, 1]);
   });
+
+  it("fails a rehearsal if a release changes only the order of an array", async () => {
+    const queueBy = (method: "push" | "unshift") =>
+      defineStateMachine({ jobs: [] as number[] })
+        .command("add", amount, ({ jobs }, job) => jobs[method](job));
+    const [createOldMachine, createMachine] = [queueBy("push"), queueBy("unshift")];
+    const world = await ShopWorld.opened({}, createOldMachine());
+    const client = createOldMachine.client(world.node(1).raft!);
+    for (const job of [1, 2]) await world.result(client.add(job));
+    const { faults } = await world.rehearse({ createMachine, createOldMachine });
+    assert.deepEqual(faults.map(({ check }) => check), ["same_rules"]);
+  });
 });
 
 // The type check verifies this function. It never runs.

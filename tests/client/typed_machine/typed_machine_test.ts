@@ -88,6 +88,8 @@ describe("a typed state machine", () => {
       [[new (class User {})()], 'state.users["a b"][1][0]'],
       [new Uint8Array(1), 'state.users["a b"][1]'],
       [new Map([[{}, 1]]), 'state.users["a b"][1]'],
+      [new (class Counts extends Map {})(), 'state.users["a b"][1]'],
+      [new (class Stack extends Array {})(), 'state.users["a b"][1]'],
       [Symbol("name"), 'state.users["a b"][1]'],
     ] as const
   ) {
@@ -119,6 +121,44 @@ describe("a typed state machine", () => {
       "a",
       "b",
     ]]);
+  });
+
+  it("gives each command its own copy of a schema's default value", () => {
+    const order = z.object({
+      meta: z.object({ tags: z.array(z.string()) }).default({ tags: [] }),
+      url: z.string().transform((text) => new URL(text)),
+    });
+    const shop = defineStateMachine({}).command("order", order, (_, { meta, url }) => {
+      return meta.tags.push(url.host);
+    });
+    const command = shop.encode.order({ url: "http://shop" });
+    const apply = () => decodeResponse(shop.create().apply(command, CONTEXT));
+    assert.deepEqual([apply(), apply()], [1, 1]);
+  });
+
+  it("rejects an array index that would exhaust the memory of every node", () => {
+    const world = scripted({ byId: [] });
+    thrownBy(() => world.change((state) => state.byId[2e5] = 1), HandlerError);
+    thrownBy(() => world.change((state) => state.byId.length = 2e5), HandlerError);
+    thrownBy(() => world.change((state) => (state.other = [] as Loose)[2e5] = 1), HandlerError);
+    assert.deepEqual(world.machine.state, { byId: [] });
+  });
+
+  it("reports an error that a handler throws from the state", () => {
+    const world = scripted({ closed: { message: "Closed", code: "closed" } });
+    const fail = (state: Loose) => {
+      throw state.closed;
+    };
+    assert.equal(thrownBy(() => world.change(fail), HandlerError).handlerCode, "closed");
+  });
+
+  it("refuses a command whose schema throws something other than an error", () => {
+    const validate = () => {
+      // deno-lint-ignore no-throw-literal
+      throw "no";
+    };
+    const strict = defineStateMachine({}).command("run", { "~standard": { validate } }, () => 0);
+    assert.equal(typeof strict.create().refusal!(strict.encode.run(1)), "string");
   });
 
   it("treats `constructor` and `__proto__` as ordinary keys", () => {
