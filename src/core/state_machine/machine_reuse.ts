@@ -67,6 +67,18 @@ export async function acquireMachine(
   }
 }
 
+/**
+ * Makes `acquireMachine` reset `machine` to the initial state of `previous`. Two instances of one
+ * class need this if they keep their state in module variables.
+ */
+export function inheritInitialState(
+  machine: HookedStateMachine,
+  previous: HookedStateMachine,
+): void {
+  const initialState = usages.get(previous)?.initialState;
+  if (initialState && !usages.has(machine)) usages.set(machine, { isInUse: false, initialState });
+}
+
 /** Returns null if the state is too large to keep a copy. Such a state machine is not reset. */
 function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
   const chunks: Uint8Array[] = [];

@@ -8,6 +8,7 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { StateMachineError, topFrames } from "../../../../base/errors.ts";
 import { CODE_NAME_LENGTH_MAX } from "../../../../base/limits.ts";
 import { KeyValueStore } from "../../../../core/state_machine/key_value/key_value_store.ts";
+import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
 import type { Code } from "../../../../base/types.ts";
 import { decodeKvCommand } from "../../../../core/wire/messages/kv_request_decoder.ts";
@@ -194,6 +195,12 @@ export async function openMachine(
   );
 }
 
+/**
+ * The last state machine that each default export created. A module is evaluated only once, so its
+ * variables keep their values if the node restarts in this process, as it does after self-repair.
+ */
+const lastMachines = new WeakMap<object, StateMachine>();
+
 /** Imports and creates the state machine in `path`, and computes the checksum of its code. */
 export async function loadUserMachine(context: CommandContext, path: string): Promise<UserMachine> {
   const { host, program } = context;
@@ -204,6 +211,9 @@ export async function loadUserMachine(context: CommandContext, path: string): Pr
     throw explainImport(path, thrown);
   });
   const stateMachine = await makeMachine(path, module["default"]);
+  const previous = lastMachines.get(module["default"] as object);
+  if (previous !== undefined) inheritInitialState(stateMachine, previous);
+  lastMachines.set(module["default"] as object, stateMachine);
   refuseKeyValueCommands(stateMachine, path);
   const name = path.replace(/^.*[/\\]/, "").replace(/\.\w+$/, "").replace(/[^0-9A-Za-z-]+/g, "-");
   const { way, sum } = await host.sumModule(options);

@@ -7,6 +7,7 @@ import {
 } from "../../../../../src/tools/cli/commands/start/user_machine.ts";
 import type { StateMachine } from "../../../../../src/core/state_machine/state_machine.ts";
 import { defineStateMachine, type VersionedStateMachine } from "../../../../../mod.ts";
+import { acquireMachine } from "../../../../../src/core/state_machine/machine_reuse.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { encodePut } from "../../../../kit/plain_put.ts";
 
@@ -54,6 +55,28 @@ describe("a user-defined state machine", () => {
       assert.ok(stateMachine instanceof Echo);
       // The version includes the file's name and checksum, which reveals nodes with other code.
       assert.equal(version, "1.2.3+my-echo.3b8ba7c7");
+    }
+  });
+
+  it("starts empty after a restart in one process, also with state in module variables", async () => {
+    let count = 0;
+    class Counter extends Echo {
+      override apply(): Uint8Array {
+        return Uint8Array.of(++count);
+      }
+      override *takeSnapshot(): Generator<Uint8Array, void> {
+        yield Uint8Array.of(count);
+      }
+      override async restoreSnapshot(chunks?: AsyncIterable<Uint8Array>): Promise<void> {
+        for await (const chunk of chunks!) count = chunk[0]!;
+      }
+    }
+    for (let start = 1; start <= 3; start += 1) {
+      const { stateMachine } = await load(Counter);
+      const release = await acquireMachine(stateMachine);
+      const result = stateMachine.apply(new Uint8Array(0), { index: 1, term: 1, logTimeMs: 0 });
+      assert.deepEqual(result, Uint8Array.of(1));
+      release();
     }
   });
 
