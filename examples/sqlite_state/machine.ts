@@ -19,6 +19,14 @@ import { type Database, prepare } from "./sqlite.ts";
  * must then throw, because that replica would diverge if it skipped the command.
  */
 const SQL_ERRORS = [1, 18, 19, 20, 25];
+/** CORRUPT_VTAB. FTS5 returns it if a command deletes text that is not in the index. */
+const INDEX_MISMATCH = 267;
+
+/**
+ * After the largest rowid, SQLite picks random ones, or reports a full disk with AUTOINCREMENT. The
+ * margin keeps a later INSERT of many rows from reaching it.
+ */
+const ROWID_MAX = 2n ** 63n - 2n ** 32n;
 
 export default class SqliteMachine implements StateMachine {
   #dataPath = "";
@@ -74,13 +82,8 @@ export default class SqliteMachine implements StateMachine {
   /** Equal databases can have different files, so states are compared by their rows. */
   *canonicalState(): Generator<Uint8Array, void> {
     const database = this.#database;
-    const tables = database.prepare(
-      "SELECT name, wr FROM pragma_table_list WHERE schema = 'main' AND " +
-        "type IN ('table', 'shadow') AND name != 'sqlite_schema' ORDER BY name",
-    ).all();
-    const scans = tables.map(({ name, wr: isWithoutRowid }) =>
-      `SELECT ${isWithoutRowid ? "" : "_rowid_ AS _rowid_, "}* ` +
-      `FROM "${String(name).replaceAll('"', '""')}" NOT INDEXED`
+    const scans = this.#tables().map(({ name, hasRowid }) =>
+      `SELECT ${hasRowid ? "_rowid_ AS _rowid_, " : ""}* FROM ${name} NOT INDEXED`
     );
     for (const sql of ["SELECT type, name, sql FROM sqlite_schema ORDER BY 1, 2", ...scans]) {
       yield encode(sql);
@@ -92,6 +95,25 @@ export default class SqliteMachine implements StateMachine {
 
   get #database(): Database {
     return this.#file!.database;
+  }
+
+  /** The names are quoted for use in SQL. */
+  #tables(): { name: string; hasRowid: boolean }[] {
+    return this.#database.prepare(
+      "SELECT name, wr FROM pragma_table_list WHERE schema = 'main' AND " +
+        "type IN ('table', 'shadow') AND name != 'sqlite_schema' ORDER BY name",
+    ).all().map(({ name, wr }) => ({
+      name: `"${String(name).replaceAll('"', '""')}"`,
+      hasRowid: !wr,
+    }));
+  }
+
+  #checkRowids(): void {
+    for (const { name } of this.#tables().filter(({ hasRowid }) => hasRowid)) {
+      const sql = `SELECT 1 FROM ${name} WHERE _rowid_ > ${ROWID_MAX} LIMIT 1`;
+      if (this.#database.prepare(sql).all().length === 0) continue;
+      throw new RequestError(`expected the rowids of ${name} to be at most ${ROWID_MAX}`);
+    }
   }
 
   #newPath(): string {
@@ -111,13 +133,14 @@ export default class SqliteMachine implements StateMachine {
       this.#functions!.begin(seed, nowMs);
       database.exec("BEGIN");
       const results = encode({ results: statements.map((statement) => this.#run(statement)) });
+      if (statements.some(([sql]) => !/^\s*SELECT/i.test(sql))) this.#checkRowids();
       database.exec("COMMIT");
       return results;
     } catch (error) {
       if (database.isTransaction) database.exec("ROLLBACK");
       const { errcode = 0, message } = error as Error & { errcode?: number };
       if (error instanceof RequestError) return encode({ error: message });
-      if (!SQL_ERRORS.includes(errcode & 0xff)) throw error;
+      if (!SQL_ERRORS.includes(errcode & 0xff) && errcode !== INDEX_MISMATCH) throw error;
       // A refused function returns NULL, which may have violated a constraint.
       return encode({ error: this.#functions!.problem ?? message });
     }

@@ -138,6 +138,33 @@ describe("the sqlite_state example", () => {
     assert.deepEqual(state(), before);
   });
 
+  test("returns an error for a wrong deletion from a full-text index", (open) => {
+    const replica = open();
+    // Some builds of SQLite have no FTS5.
+    if ("error" in replica.apply("CREATE VIRTUAL TABLE f USING fts5(a, content='')")) return;
+    replica.apply("INSERT INTO f (rowid, a) VALUES (1, 'x')");
+    assert.ok("error" in replica.apply("INSERT INTO f (f, rowid, a) VALUES ('delete', 5, 'y z')"));
+    assert.deepEqual(replica.row("SELECT rowid FROM f('x')"), [1]);
+  });
+
+  test("rejects the largest rowid, after which SQLite would pick random ones", (open) => {
+    const replica = open();
+    const largest = "9223372036854775807";
+    replica.apply("CREATE TABLE plain (id INTEGER PRIMARY KEY, rowid)");
+    replica.apply("CREATE TABLE counted (id INTEGER PRIMARY KEY AUTOINCREMENT)");
+    for (const table of ["plain", "counted"]) {
+      replica.apply(`INSERT INTO ${table} (id) VALUES (1)`);
+      for (
+        const sql of [
+          `INSERT INTO ${table} (id) VALUES (${largest})`,
+          `INSERT INTO ${table} (id) VALUES (${largest} - 2), (NULL)`,
+          `UPDATE ${table} SET id = ${largest} RETURNING id`,
+        ]
+      ) assert.ok("error" in replica.apply(sql), sql);
+      assert.deepEqual(replica.row(`INSERT INTO ${table} (id) VALUES (NULL) RETURNING id`), [2]);
+    }
+  });
+
   test("keeps overlapping snapshots frozen through large writes and a restore", async (open) => {
     const [replica, copy] = [open(), open()];
     replica.apply(TABLE);
