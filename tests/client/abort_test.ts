@@ -98,7 +98,7 @@ describe("an aborted signal", () => {
     assert.equal(cluster.applied.length, 0);
   });
 
-  it("exposes the command id so that a retry is deduplicated", async () => {
+  it("rejects the proposal with an error that carries the command id, so that a retry with that id is deduplicated", async () => {
     const { cluster, client } = await startSilent();
     const abort = new AbortController();
     const sent = client.propose(COMMAND, { signal: abort.signal });

@@ -39,7 +39,7 @@ describe("a client that cannot reach the leader", () => {
     client.close();
   });
 
-  it("uses forwarding if another node responds at the leader's address", async () => {
+  it("sends commands through a follower if the node that responds at the leader's address is not the leader", async () => {
     const { cluster, follower, client } = await cutOffWorld(4);
     follower.status = { leaderAddress: addressOf(2), members: [] };
     await cluster.settle(client.propose(COMMAND));

@@ -49,7 +49,7 @@ describe("knownOptions", () => {
     ]);
   });
 
-  it("treats ifUnchanged: undefined as no condition, and warns", async () => {
+  it("treats the option `ifUnchanged: undefined` as an unconditional write, and warns about it once", async () => {
     await assertWarnedOnce([
       [() => store.put("a", "b", js({ ifUnchanged: undefined })), /ifUnchanged is undefined/],
     ]);

@@ -90,7 +90,7 @@ describe("RaftClient.status, statusOfAll and leader", () => {
     assert.ok((await cluster.settle(client.status())).nodeId > 0);
   });
 
-  it("requests activity only from nodes whose protocol supports it", async () => {
+  it("with the activity option, returns a node's recent activity if its protocol version supports that, and null for an older node", async () => {
     const cluster = await ScriptedCluster.start(2);
     const [older, newer] = cluster.nodes;
     older!.helloReply = { protocol: 5 };

@@ -138,7 +138,7 @@ describe("RaftClient.propose", () => {
     assert.ok(tookMs > 1_500 && tookMs < 2_500, `took ${tookMs} ms`);
   });
 
-  it("fails over sooner if another node is the leader of a later term", async () => {
+  it("switches from an unresponsive leader within 250 ms if another node reports being the leader of a later term", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ nearest: cluster.endpoints[0]! });
     await cluster.settle(client.propose(COMMAND));
@@ -187,7 +187,7 @@ describe("RaftClient.propose", () => {
     assert.equal(cluster.node(2).received("propose").length, 1000);
   });
 
-  it("does not follow hints to a dead node", async () => {
+  it("sends no command and limits its status requests while the nodes name a dead node as the leader", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(3).kill();
     cluster.leaderId = 3;
@@ -215,7 +215,7 @@ describe("RaftClient.propose", () => {
 });
 
 describe("RaftClient.propose if the command is not applied", () => {
-  it("reports that no endpoint responded", async () => {
+  it("fails with UnreachableError and lists each endpoint's error if no endpoint responds", async () => {
     const cluster = new ScriptedCluster();
     using client = cluster.createClient({ endpoints: ["client:1", "client:2"], timeoutMs: 1_000 });
     const startMs = cluster.nowMs;
@@ -267,7 +267,7 @@ describe("RaftClient.propose if the command is not applied", () => {
     assert.ok(cluster.nowMs - startMs < 50);
   });
 
-  it("skips an endpoint that refuses and waits for one that is not ready", async () => {
+  it("skips an endpoint that belongs to another cluster, and retries an endpoint that is not ready until it is", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(2).helloReply = { refusal: "wrongCluster", reason: "this is cluster other" };
     cluster.node(1).helloReply = { refusal: "notReady", reason: "waiting for node 2" };

@@ -18,7 +18,7 @@ describe("a retry with a command id", () => {
     ["invalidRequest", {}, "invalid_request"],
   ] as const;
   for (const [refusal, fields, code] of refusals) {
-    it(`reports an unknown outcome if it is refused with ${code}, whereas a first attempt reports not applied`, async () => {
+    it(`reports an unknown outcome if the node refuses it with ${code}, although the same refusal of a first attempt means not applied`, async () => {
       const { cluster, client } = await ScriptedCluster.withClient();
       cluster.node(1).on("propose", (exchange) => {
         exchange.refuse(refusal, { applied: "no", logTimeMs: cluster.logTimeMs, ...fields });
@@ -62,7 +62,7 @@ describe("a retry with a command id", () => {
     assert.equal((await world.result(store.increment("n"))).value, 3);
   });
 
-  it("has an unknown outcome if it is never sent", async () => {
+  it("reports an unknown outcome even if the retry is never sent, because the first attempt may have been applied", async () => {
     const world = new RecipeWorld(1);
     const { store, runtime } = world.client("cut off");
     world.cutOff({ name: "cut off", store, runtime });
@@ -82,7 +82,7 @@ describe("a retry with a command id", () => {
     );
   });
 
-  it("is not applied if the id belongs to another command", async () => {
+  it("is refused and reported as not applied if the id was already used for a different command", async () => {
     const world = new RecipeWorld(2);
     const { store } = world.client("user");
     await world.result(store.increment("a", { commandId }));

@@ -131,7 +131,7 @@ describe("session", () => {
     await assert.rejects(session.propose(Uint8Array.of(1), options), InvalidRequestError);
   });
 
-  it("queues commands in order if they would exceed the deduplication limit", async () => {
+  it("queues commands beyond the number of results that the cluster caches per session, and sends them in order as earlier ones complete", async () => {
     const { client, session } = open();
     const propose = (byte: number, options = {}) => session.propose(Uint8Array.of(byte), options);
     for (let i = 0; i < SESSION_RESULTS_MAX; i += 1) void propose(0);

@@ -111,13 +111,13 @@ describe("a query that blocks its node", () => {
 });
 
 describe("a query that a paused node has not started", () => {
-  it("goes to another node", async () => {
+  it("is retried on another node", async () => {
     const { cluster, client } = await start({ sendsNotice: false });
     assert.notEqual((await cluster.settle(client.query(SLOW), FAILOVER_MS)).servedBy, 1);
     client.close();
   });
 
-  it("goes to another node, even if the paused node had reported the start of an earlier blocking query", async () => {
+  it("is retried on another node, even if the paused node had reported the start of an earlier blocking query", async () => {
     const { cluster, client, unblock } = await start();
     const slow = client.query(SLOW);
     await cluster.run(50);

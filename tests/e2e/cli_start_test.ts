@@ -36,7 +36,7 @@ describe("raft start", () => {
     return started;
   }
 
-  it("writes the ready file, keeps its data, and locks out a second node", async () => {
+  it("writes the --ready-file, keeps its data across a restart, and refuses a second node on the same data directory", async () => {
     const file = bench.path("ready");
     const first = await readyNode("--bootstrap", "--ready-file", file, "--ready", "leader");
     await eventually({ what: "the ready file", look: () => existsSync(file) || null });

@@ -228,7 +228,7 @@ describe("the Kubernetes manifests", () => {
     assert.equal(set.spec.template.spec.initContainers, undefined);
   });
 
-  it("allow time to replace a lost voter before the next pod stops", () => {
+  it("set RAFT_REPLACE_AFTER below the preStop hook's timeout, and that timeout below the termination grace period", () => {
     const replaceAfterMs = parseDuration(variablesOf(1, container.env)["RAFT_REPLACE_AFTER"]!);
     const hookMs = parseDuration(container.lifecycle.preStop.exec.command.at(-1));
     assert.ok(replaceAfterMs < hookMs);

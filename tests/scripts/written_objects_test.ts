@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { readNames, violationsOf } from "../../scripts/etcd/written_objects.ts";
 
 describe("readNames", () => {
-  it("accepts only complete lines that name an object", () => {
+  it("returns the Kubernetes object names in the output, and skips error lines and an unterminated last line", () => {
     const output = "configmap/a created\nError from server: unavailable\nconfigmap/b\nconfigmap/c";
     assert.deepEqual([...readNames(output)], ["configmap/a", "configmap/b"]);
   });

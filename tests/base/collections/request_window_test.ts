@@ -50,7 +50,7 @@ describe("RequestWindow", () => {
     assert.deepEqual(window.requestIds(), []);
   });
 
-  it("keeps slow requests while many later requests complete", () => {
+  it("still finds old pending requests by id after thousands of later requests have been added and taken", () => {
     const window = new RequestWindow<ConnectionRequest>();
     const slow = [request(), request()];
     window.add(slow[0]!);

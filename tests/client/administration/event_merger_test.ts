@@ -30,7 +30,7 @@ function members(index: number, ...list: readonly (readonly [id: number, voter: 
 }
 
 describe("EventMerger", () => {
-  it("reports a version upgrade only once, and an alarm's reason only once, if several nodes report them", () => {
+  it("shows a version upgrade reported by several nodes once, and gives the reason for a shared alarm only for the first node", () => {
     const stuck = { index: 9, reason: "Why", stuck: true };
     assert.deepEqual(
       merged([

@@ -198,7 +198,7 @@ describe("RaftClient.changeMembership", () => {
 });
 
 describe("RaftClient.transferLeadership", () => {
-  it("sends the request to the leader, unless the target is already the leader", async () => {
+  it("sends the request to the leader, but sends nothing if the transfer target is already the leader", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("transferLeadership", ({ request, reply }) => {
       assert.ok(request.type === "transferLeadership");

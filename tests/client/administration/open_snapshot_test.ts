@@ -22,7 +22,7 @@ function open(nodeId: number, exchange: Exchange): boolean {
 }
 
 describe("RaftClient.openSnapshot", () => {
-  it("uses the leader if linearizable and a follower if stale", async () => {
+  it("downloads from the leader if the consistency is linearizable, and from a follower if it is stale", async () => {
     const { cluster, client } = await start();
     for (const [consistency, isLeader] of [["linearizable", true], ["stale", false]] as const) {
       const download = await cluster.settle(client.openSnapshot({ consistency }));

@@ -303,7 +303,7 @@ describe("ClientConnection", () => {
     assert.match(events.closed?.kind === "lost" ? events.closed.reason : "", /unresponsive for/);
   });
 
-  it("stays open after its own process was paused", async () => {
+  it("does not time out the connection because the client process itself was paused for a long time", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).script = ({ request }) => request.type === "query";
     const { connection } = connect(cluster);

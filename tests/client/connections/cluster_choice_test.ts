@@ -55,7 +55,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("waits for slow endpoints that are not members of the first cluster", async () => {
+  it("waits for slow endpoints outside the first cluster that responds, and so detects the second cluster before it sends a command", async () => {
     const { cluster, client } = await split();
     for (const id of [2, 3]) cluster.node(id).delayMs = 1_500;
     await checkRefused(cluster, client.propose(COMMAND));
@@ -71,7 +71,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("sends commands again as soon as all reachable endpoints belong to one cluster", async () => {
+  it("stops refusing commands as soon as all reachable endpoints belong to one cluster", async () => {
     const { cluster, client } = await split();
     await checkRefused(cluster, client.propose(COMMAND));
     cluster.node(1).kill();
@@ -81,7 +81,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("uses the only reachable cluster at first, and rejects commands after the second cluster becomes reachable", async () => {
+  it("sends commands while only one of the clusters is reachable, and fails them with DeniedError once it sees both", async () => {
     const { cluster, client } = await split();
     for (const id of [2, 3]) cluster.node(id).kill();
     await cluster.settle(client.propose(COMMAND));
@@ -110,7 +110,7 @@ describe("a client with endpoints in two clusters", () => {
     assert.equal(cluster.node(1).received("propose").length, before);
   });
 
-  it("does not wait for an unreachable member", async () => {
+  it("a client does not delay its first command to check the cluster id of an unreachable endpoint", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.world.network.cut({ from: ["client"], to: ["n3"], bothWays: true });
     using client = cluster.createClient();

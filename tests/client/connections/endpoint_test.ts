@@ -56,7 +56,7 @@ describe("Endpoint.recheckName", () => {
     assert.deepEqual(dialed.filter((host) => host === "node-3"), ["node-3"]);
   });
 
-  it("leaves a node that has no leader and reconnects after the DNS name is changed to point to another member", async () => {
+  it("disconnects from a node that has no leader and connects to another member after the endpoint's DNS name is pointed at that member", async () => {
     const names: Record<string, string> = { "shop": "node-3", "node-1": "none", "node-2": "none" };
     const { world, client } = await clientWith(names, "shop:7238");
     world.cut(3, [1, 2]);

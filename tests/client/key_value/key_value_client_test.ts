@@ -73,7 +73,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("reports the current item if a condition fails", async () => {
+  it("fails a conditional write with ConditionFailedError, which carries the key's current value and revision", async () => {
     const { cluster, client, keyValue } = await startStore();
     await cluster.settle(keyValue.put("a", "one"));
     const put = keyValue.put("a", "two", { condition: { type: "absent" } });
@@ -163,7 +163,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("compares every attribute of a key", async () => {
+  it("supports transaction compares on a key's existence, value, revision, create revision, version and lease", async () => {
     const { cluster, client, keyValue } = await startStore();
     await cluster.settle(keyValue.put("a/1", "x"));
     await cluster.settle(keyValue.put("a/1", "y"));
@@ -204,7 +204,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("fails instead of omitting a key if the response is too large", async () => {
+  it("fails a transaction whose results exceed the response size limit, instead of leaving out a key", async () => {
     const { cluster, client, keyValue } = await startStore();
     const large = "x".repeat(5 * 1024 * 1024);
     for (const key of ["a", "b"]) await cluster.settle(keyValue.put(key, large));

@@ -79,7 +79,7 @@ function notify({ reply }: Exchange, revision: number, changes: readonly KvChang
 }
 
 describe("KeyValueClient.watch", () => {
-  it("stays queued past the client's timeout while other watches start", async () => {
+  it("does not time out a watch that is queued to start, as long as the watches ahead of it keep starting", async () => {
     const { cluster, client, store } = await WatchedWorld.start(1);
     const others = { timeoutMs: Infinity };
     for (let i = 0; i <= CLIENT_WATCHES_STARTING_MAX; i++) {
@@ -286,7 +286,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal((await world.cluster.settle(nothing, 0)).done, true);
   });
 
-  it("delivers queued changes before it fails, and fails on abort or close", async () => {
+  it("delivers already received changes before it fails with a compaction error, and fails if it is aborted or the client is closed", async () => {
     const world = await WatchedWorld.start(1);
     const watch = world.store.watch("key", { from: 2 });
     const first = watch.next();

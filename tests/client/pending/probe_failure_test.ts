@@ -42,7 +42,7 @@ describe("MemberStatus.failure", () => {
     assert.equal(hanging?.code, "no_response");
   });
 
-  it("reports an unknown host name, and an address reused by another member", async () => {
+  it("is name_not_resolved for an unknown host name, and address_reused if another member responds at the address", async () => {
     const movedTo = (address: string): Promise<ProbeFailure | null> =>
       failureAfter((cluster) => {
         const members = cluster.node(1).statusAnswer.members.map((member) =>
@@ -54,7 +54,7 @@ describe("MemberStatus.failure", () => {
     assert.equal((await movedTo(addressOf(2)))?.code, "address_reused");
   });
 
-  it("classifies a refusal by its code", async () => {
+  it("derives the failure code of a rejected handshake from the reason code in the reply, not from its message text", async () => {
     const reason = withUninitializedPrefix("no leader");
     assert.deepEqual(
       await failureOfReply({ refusal: "notReady", reason, reasonCode: "uninitialized" }),

@@ -168,7 +168,7 @@ describe("a cluster outage longer than the lease TTL", () => {
   });
 
   for (const again of [acquireLock, tryLock]) {
-    it(`does not make a holder that lost the lock wait for its own old lease when it calls ${again.name}`, async () => {
+    it(`does not make a client that lost its lock wait for its old lease to expire when it calls ${again.name} afterwards`, async () => {
       const world = new RecipeWorld(12);
       const machine = world.client("holder");
       const { store, runtime } = machine;
@@ -181,7 +181,7 @@ describe("a cluster outage longer than the lease TTL", () => {
     });
   }
 
-  it("does not return a lock whose lease is about to expire", async () => {
+  it("does not make acquireLock return a lock with an almost expired lease: the waiter renews its lease first", async () => {
     const world = new RecipeWorld(14);
     const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const machine = world.client("waiting");
@@ -208,7 +208,7 @@ describe("a cluster outage longer than the lease TTL", () => {
 describe("breakLock", () => {
   const timeout = { graceMs: 5_000 };
 
-  it("lets the holder finish before the next waiter gets the lock", async () => {
+  it("notifies a live holder and waits for it to release the lock before the next waiter gets it", async () => {
     const world = new RecipeWorld(6);
     const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const waiting = waitFor(world.client("waiting"));

@@ -172,7 +172,7 @@ describe("runOnce", () => {
     await world.run(1);
   });
 
-  it("does not overwrite an unrelated key, and rejects an invalid withinMs", async () => {
+  it("refuses to run if the job's record key already holds other data, and rejects a withinMs that is 0, NaN or missing", async () => {
     const world = await formed(8);
     const { store, runtime } = world.client("user");
     await world.settle(store.put("job.once", "mine"));
@@ -193,7 +193,7 @@ describe("runOnce for a caller that reaches the cluster late", () => {
     { what: "the leader has changed", skewMs: 0, changesLeader: true },
   ];
   for (const { what, skewMs, changesLeader } of cases) {
-    it(`does not repeat the run if ${what}`, async () => {
+    it(`does not run the job again, although withinMs has passed since another caller ran it, if ${what}`, async () => {
       const world = await formed(10);
       const callers = [world.call({ withinMs: SHORT_MS }), world.callCutOff({ skewMs })];
       (await world.run(1)).end("here");
@@ -204,7 +204,7 @@ describe("runOnce for a caller that reaches the cluster late", () => {
     });
   }
 
-  it("starts a new run if the call was made after withinMs had passed, even if the caller's clock is behind", async () => {
+  it("runs the job again if the call was made more than withinMs after the previous run, even if the caller's clock is behind", async () => {
     const world = await formed(11);
     void world.call({ withinMs: SHORT_MS });
     (await world.run(1)).end("here");
@@ -226,7 +226,7 @@ describe("runOnce for a caller that reaches the cluster late", () => {
     assert.equal((await world.run(2)).attempt, 1);
   });
 
-  it("does not repeat a run that an older version has recorded", async () => {
+  it("does not repeat a completed run whose record was written in the format of an older release", async () => {
     const world = await formed(13);
     const late = world.callCutOff();
     const by = JSON.stringify({ since: new Date(wallMsOf(world)).toISOString() });
@@ -267,7 +267,7 @@ describe("runOnce if the cluster refuses to store the job's result", () => {
     assert.deepEqual(await world.ended([runner, world.call()]), ["done", "here"]);
   });
 
-  it("ignores the marker keys of an earlier run after a client of an older version has started another attempt", async () => {
+  it("does not treat the job as done because of an earlier run's leftover keys if an older client has since started another attempt", async () => {
     const world = await formed(16);
     const first = world.call();
     (await world.run(1)).end("here");

@@ -34,7 +34,7 @@ const savedIndex = (node: SimulatedNode) =>
   savedBy(node).findLast((one) => one.type === "effects")?.commitIndex;
 
 describe("BlackBox", () => {
-  it("keeps the last command after a kill, and appends after a restart", async () => {
+  it("has the last committed command on disk after the process is killed, and appends to the same recording after a restart", async () => {
     const { world, node } = await loneWorld();
     await world.propose(COMMAND);
     await world.pass(400);

@@ -53,7 +53,7 @@ describe("BoxFile", () => {
 });
 
 describe("readSavedFile", () => {
-  it("keeps the newest sections if the size limit was reduced", async () => {
+  it("shrinks the black box file to its newest sections if the file is larger than the current size limit", async () => {
     const { disk, file, add } = await openBox();
     for (let i = 0; i < 10; i += 1) await add(10);
     const { previous } = await readSavedFile(file, 35 * PAGE_BYTES);

@@ -28,7 +28,7 @@ function packed(all: readonly { atMs: number; stored: readonly object[] }[]): Ui
 }
 
 describe("unpack", () => {
-  it("restores all packed data, and restores only the complete driver turns if the data is truncated", () => {
+  it("decodes all packed driver turns, and only the complete ones if the data is truncated", () => {
     fc.assert(
       fc.property(turns, fc.nat(), (all, cut) => {
         const bytes = packed(all);
@@ -47,7 +47,7 @@ describe("unpack", () => {
 });
 
 describe("Packer", () => {
-  it("uses three bytes for a row that differs slightly in one field", () => {
+  it("needs only three bytes for a row that differs from the previous row by a small increment in one field", () => {
     const sent = (index: number) => [15, 2, 5_000_000_000 + index, 184, 7];
     const sizeOf = (count: number) =>
       packed([{ atMs: 0, stored: Array.from({ length: count }, (_, i) => sent(i)) }]).length;

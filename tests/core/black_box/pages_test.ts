@@ -26,7 +26,7 @@ function readAll(pages: Pages): Uint8Array {
 const numbersIn = (bytes: Uint8Array) => findSections(bytes).sections.map(({ number }) => number);
 
 describe("Pages", () => {
-  it("keeps the newest sections that fit and returns them in parts", () => {
+  it("keeps the newest sections that fit in its capacity, and returns the recorded bytes over several read calls", () => {
     const pages = new Pages(200 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 50; number += 1) add(pages, number, { count: 10 });
     assert.notEqual(pages.read(0).nextStretch, 0);
@@ -40,7 +40,7 @@ describe("Pages", () => {
     assert.ok(Math.max(...pages.dirty) < 200);
   });
 
-  it("retains sections that contain a fault and the sections next to them, but other sections only if they are recent", () => {
+  it("retains the recording sections that contain or adjoin a fault, and retains fault-free sections only if they are recent", () => {
     const pages = new Pages(100 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 200; number += 1) {
       add(pages, number, { atMs: number * BLACK_BOX_CALM_MS / 2, hasFault: number === 7 });
@@ -48,13 +48,13 @@ describe("Pages", () => {
     assert.deepEqual(numbersIn(readAll(pages)), [6, 7, 8, 198, 199, 200]);
   });
 
-  it("reserves half of the pages for the most recent sections, even if many older sections contain a fault", () => {
+  it("keeps half of its pages for the newest recorded sections, even if older sections that recorded a fault could fill them all", () => {
     const pages = new Pages(12 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 60; number += 1) add(pages, number, { hasFault: number < 30 });
     assert.deepEqual(numbersIn(readAll(pages)), [25, 26, 27, 28, 29, 30, 55, 56, 57, 58, 59, 60]);
   });
 
-  it("truncates a section larger than all pages and marks the gap after it", () => {
+  it("truncates a section that exceeds the buffer's capacity, and marks it as not contiguous with the next section", () => {
     const pages = new Pages(4 * PAGE_BYTES, NOTHING);
     add(pages, 1, { count: 9 });
     const { sections: [cut] } = findSections(readAll(pages));
@@ -63,7 +63,7 @@ describe("Pages", () => {
     assert.deepEqual(numbersIn(readAll(pages)), [2]);
   });
 
-  it("appends to existing data and never reuses a damaged section's number", () => {
+  it("appends to previously recorded pages, and reads back the sections around corrupted pages without mixing them with new ones", () => {
     const before = new Pages(20 * PAGE_BYTES, NOTHING);
     for (const number of [1, 2, 3]) add(before, number, { count: 3 });
     const left = readAll(before);
@@ -80,7 +80,7 @@ describe("Pages", () => {
 });
 
 describe("findSections", () => {
-  it("truncates a section at a page whose copy on disk is older than the pages after it", () => {
+  it("ends a section at a partly filled page if a later rewrite of that page was lost but the following pages were written", () => {
     const pages = new Pages(20 * PAGE_BYTES, NOTHING);
     add(pages, 1);
     const older = pages.copy([0]);

@@ -47,7 +47,7 @@ describe("parseSize", () => {
     assert.match(errorOf(() => parseSize("5000")).fix.join("\n"), /^write 5000B, which is 4.9KiB;/);
   });
 
-  it("does not suggest a size that is not a multiple of the step", () => {
+  it("suggests adding the unit B to a bare number only if the resulting size would be a multiple of the required step", () => {
     const range = { min: 4096, step: 512 };
     assert.match(
       errorOf(() => parseSize("5000", range)).fix.join("\n"),

@@ -118,7 +118,7 @@ describe("append_entries", () => {
     assert.equal(node.core.commitIndex, 1);
   });
 
-  it("trap 16: does not carry the match index over to a new leader", () => {
+  it("trap 16: a follower does not report to a new leader the match index that it reached with the previous leader", () => {
     const node = loneNode({ terms: [1, 1, 1], currentTerm: 1 });
     assert.equal(matchOf(node, { prevLogIndex: 3, prevLogTerm: 1 }), 3);
     node.receive(3, appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 }));

@@ -129,7 +129,7 @@ describe("the promotion of a learner whose state machine lags behind the commit 
     assert.deepEqual(voters(cluster), [1, 2, 3]);
   });
 
-  it("happens after a limited wait", () => {
+  it("happens anyway after a fixed number of election timeouts, even if the learner still lags", () => {
     const cluster = waitingLearner();
     for (let count = 2; count < PROMOTION_WAIT_ELECTION_TIMEOUTS; count += 1) {
       passElectionTimeout(cluster);
@@ -146,7 +146,7 @@ describe("the promotion of a learner whose state machine lags behind the commit 
     assert.deepEqual(voters(cluster), [1, 2, 3]);
   });
 
-  it("does not wait if a voter is down", () => {
+  it("does not wait for the learner to apply its backlog if a voter is down", () => {
     const { core } = waitingLearner().node(1);
     assert.equal(core.isCaughtUp(3), false);
     core.step({ type: "connectionLost", peer: 2 });

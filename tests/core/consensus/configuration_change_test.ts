@@ -164,7 +164,7 @@ describe("planChange", () => {
     assert.match(plan(five, ["remove 1"], facts({ down: [4, 5] })), /2 of 4 voters/);
   });
 
-  it("asks the caller to retry if a pending response from a member could make the change acceptable", () => {
+  it("rejects a change as in_progress (retry later) if a member whose response is still pending could make the change safe", () => {
     const asked = (...ids: NodeId[]) => ({ isAwaited: (id: NodeId) => ids.includes(id) });
     assert.equal(
       plan(voters123, ["demote 1"], { ...facts({ down: [3] }), ...asked(3) }),
@@ -205,7 +205,7 @@ describe("planChange", () => {
       assert.equal(show(target!), "1 2 3 |");
     });
 
-    it("lets a removed node rejoin into a learner slot that was reserved for its id", () => {
+    it("lets a removed node rejoin as a learner if its id was added again without a data directory", () => {
       const members = configurationOf([1, 2], { learners: [3] });
       const free = { ...member!, instanceId: "" };
       const reserved = { ...members, learners: [free], promotions: [3] };
@@ -216,7 +216,7 @@ describe("planChange", () => {
       assert.match(ask(voting, {}).refusal!.message, /another data directory \(none, /);
     });
 
-    it("is rejected if it replaces a data directory other than the registered one", () => {
+    it("rejects a rejoin request that names as its previous data directory one that the configuration does not record for the member", () => {
       const { refusal } = ask(voters123, { replaces: ["older"] });
       assert.match(refusal!.message, /with another data directory .* replaces older/);
     });
@@ -234,7 +234,7 @@ describe("planChange", () => {
     });
   });
 
-  it("counts a member as down until it is reachable at its new address", () => {
+  it("counts a member whose address is being changed as unreachable when it checks that a quorum remains", () => {
     const set = (current: Configuration, id: NodeId, given: ChangeFacts) => {
       const change = memberChange({ action: "setAddress", id, address: "other:1" });
       return planChange(current, [change], given).refusal;
@@ -258,20 +258,20 @@ describe("planChange", () => {
     assert.equal(planChange(voters123, [same], facts({ down: [2] })).refusal, null, "no change");
   });
 
-  it("--force skips only the quorum check", () => {
+  it("--force allows a change that loses the quorum, but not the removal of an unknown node or of the last voter", () => {
     const forced = { ...facts({ down: [2, 3], behind: [4] }), force: true };
     assert.equal(plan(voters123, ["remove 1"], forced), "2 3 |");
     assert.match(plan(voters123, ["remove 9"], forced), /^not_found/);
     assert.match(plan(configurationOf([1]), ["remove 1"], forced), /^refused: .*last voter/);
   });
 
-  it("skips the quorum check if the voters do not change", () => {
+  it("allows adding or removing a learner even if a majority of the voters is down", () => {
     const down = facts({ down: [2, 3] });
     assert.equal(plan(voters123, ["add 4"], down), "1 2 3 | 4+");
     assert.equal(plan(learners45, ["remove 4"], down), "1 2 3 | 5");
   });
 
-  it("defers promoting a lagging learner, and rejects it as a voter's replacement", () => {
+  it("defers the promotion of a lagging learner, and rejects a change that promotes it and removes a voter at once", () => {
     const behind = facts({ behind: [4] });
     assert.equal(plan(learners45, ["promote 4"], behind), "1 2 3 | 4+ 5");
     assert.match(plan(learners45, ["promote 4", "remove 1"], behind), /4 has not caught up$/);
@@ -286,7 +286,7 @@ describe("planChange", () => {
     assert.match(refusal!.fix!.map(cliText).join("\n"), /^[^\n]*raft start --id 4 [^\n]*$/);
   });
 
-  it("a join into a reserved slot records the data directory and address, and keeps the role", () => {
+  it("records the data directory and address of a node that joins under an id added in advance, and keeps it a learner", () => {
     const pending = { ...membersOf([4])[0]!, instanceId: "" };
     const current: Configuration = { ...voters123, learners: [pending] };
     const change = memberChange({ action: "add", id: 4, address: "other:1" });
@@ -295,7 +295,7 @@ describe("planChange", () => {
     assert.deepEqual(target?.promotions, [], "a learner must stay a learner");
   });
 
-  it("rejects a repeated join of a removed node unless a slot is reserved for it", () => {
+  it("rejects a retried join request from a node that has since been removed, unless an operator has added its id again", () => {
     const again = { ...allUp, joinIndex: 7 };
     assert.match(
       plan(voters123, ["add 4"], again),
@@ -348,7 +348,7 @@ describe("planChange", () => {
     const listed = (texts: readonly string[], given = allUp) =>
       planChange(drained, changes(...texts), given).target!.drained;
 
-    it("are listed from format 2 on, and are plain learners in older formats", () => {
+    it("are recorded as drained in the configuration from data format 2 on, and as plain learners in older formats", () => {
       assert.deepEqual(drained.drained, [2]);
       const earlier = planChange(voters123, changes("demote 2"), drain).target!;
       assert.deepEqual([earlier.drained, show(earlier)], [[], "1 3 | 2"]);
@@ -369,7 +369,7 @@ describe("planChange", () => {
     });
   });
 
-  it("rejects a joining node that does not support the log format", () => {
+  it("a joining node is rejected if its release does not support the cluster's data format version", () => {
     const later = { ...voters123, format: 2 };
     const join = (joinerFormatMax: number) => plan(later, ["add 4"], { ...allUp, joinerFormatMax });
     assert.match(
@@ -426,7 +426,7 @@ describe("planChange with a witness", () => {
     assert.equal(outcome(four, changes("demote 4"), { isDrain: true }), "1 2 3 | 4 9");
   });
 
-  it("a rejoin demotes the member, and a server's rejoin also demotes the witness", () => {
+  it("demotes a member that rejoins with a new data directory, and also demotes the witness if that member is a server", () => {
     assert.equal(rejoin(9, true), "1 2 | 9");
     assert.equal(rejoin(2, false), "1 | 2+ 9");
   });
@@ -508,7 +508,7 @@ describe("planChange with automatic id assignment", () => {
     assert.equal(as("addWitness").witness, 4);
   });
 
-  it("assigns the same id on a retry, even from another address", () => {
+  it("assigns the same id if a node retries its join request, even from another address", () => {
     assert.deepEqual(after(four, [anyIdJoin(1)], facts({ down: [4] })), four);
     const moved = after(four, [anyIdJoin(1, { address: "other:1" })], facts({ down: [4] }));
     assert.deepEqual(moved.learners, [{ ...four.learners[0]!, address: "other:1" }]);
@@ -530,7 +530,7 @@ describe("planChange with automatic id assignment", () => {
     assert.equal(show(after(after(left, changes("add 9")), [anyIdJoin(2)])), "1 2 3 | 9+ 10");
   });
 
-  it("keeps the highest id through joint consensus, demotion and promotion", () => {
+  it("preserves the record of the highest node id ever assigned through joint consensus, demotion and promotion", () => {
     const { target } = planChange(latest, changes("remove 3"), allUp);
     assert.equal(jointOf(latest, target!).lastId, 3);
     const left = withoutVotes(withoutJoint(jointOf(latest, target!)), [2]);
@@ -558,7 +558,7 @@ describe("planChange with automatic id assignment", () => {
     );
   });
 
-  it("is invalid without a data directory, for other actions, or with a second change", () => {
+  it("rejects a request that has no data directory id, is a removal or rejoin, or is combined with another change", () => {
     const wrong = [
       [anyIdJoin(1, { instanceId: "" })],
       [anyIdJoin(1, { action: "remove" })],
@@ -622,7 +622,7 @@ describe("planChange with spares", () => {
     assert.match(outcome(spares, swap, facts({ behind: [4] })), /4 has not caught up$/);
   });
 
-  it("drops a spare from the list if an operator promotes, demotes or removes it", () => {
+  it("no longer lists a member as a spare once an operator promotes, demotes or removes it", () => {
     for (const given of [{}, facts({ behind: [4] })]) {
       for (const action of ["promote", "demote", "remove"]) {
         assert.deepEqual(after(spares, changes(`${action} 4`), given).spares, [5], action);
@@ -643,7 +643,7 @@ describe("planChange with spares", () => {
     assert.deepEqual([show(back), back.spares, back.drained], ["1 2 3 | 4 5 6", [4, 5], []]);
   });
 
-  it("a spare that moves or rejoins stays a spare, and existing members do not become spares", () => {
+  it("a spare stays a spare after an address change or a rejoin, and addSpare does not turn an existing member into a spare", () => {
     const { address, instanceId } = membersOf([4])[0]!;
     const kept: MemberChange[] = [
       { action: "setAddress", id: 4, address: "other:1", instanceId: "" },
@@ -662,7 +662,7 @@ describe("planChange for a member that suspends its vote", () => {
   const five = configurationOf([1, 2, 3, 4, 5]);
   const pair = configurationWithWitness([1, 2], 9);
 
-  it("demotes the member until it has caught up, and is idempotent", () => {
+  it("demotes the voter to a learner that is promoted again once it has caught up, and a repeated request changes nothing", () => {
     const target = after(voters123, suspend(3), facts({ down: [3] }));
     assert.equal(show(target), "1 2 | 3+");
     assert.deepEqual(after(target, suspend(3), facts({ down: [3] })), target);
@@ -697,7 +697,7 @@ describe("planChange for a member that suspends its vote", () => {
     assert.match(outcome(pair, suspend(9), { isUp: (id) => id !== 9 }), waits);
   });
 
-  it("suspends one member at a time, but does not wait for a reserved slot", () => {
+  it("defers a second suspension until the first member votes again, but is not blocked by an added member that has not joined", () => {
     const down = facts({ down: [4, 5] });
     assert.equal(
       outcome(after(five, suspend(5), down), suspend(4), down),
@@ -707,7 +707,7 @@ describe("planChange for a member that suspends its vote", () => {
     assert.equal(outcome(reserved, suspend(4), down), "1 2 3 5 | 4+ 6+");
   });
 
-  it("waits for a quorum of the other voters, and rejects if none is possible", () => {
+  it("asks for a retry while the other voters have no quorum, and refuses if they are too few to ever form one", () => {
     assert.match(
       outcome(voters123, suspend(3), facts({ down: [2, 3] })),
       /^in_progress: Cannot let node 3 rejoin because the other voters have no quorum/,
@@ -718,7 +718,7 @@ describe("planChange for a member that suspends its vote", () => {
     );
   });
 
-  it("adjusts the witness's vote in the same way as a rejoin", () => {
+  it("gives the witness a vote if an even number of voting servers remains after the suspension, and removes its vote otherwise", () => {
     assert.equal(outcome(pair, suspend(9), facts({ down: [9] })), "1 2 | 9");
     assert.equal(outcome(pair, suspend(2), facts({ down: [2] })), "1 | 2+ 9");
     const three = configurationWithWitness([1, 2, 3], 9);
@@ -745,7 +745,7 @@ describe("planChange with an address that another member uses", () => {
     );
   });
 
-  it("lets a node with an automatic id take the address once the other member is down", () => {
+  it("lets a joining node with an automatically assigned id use that address only if the member that has it is down", () => {
     const joiner = [anyIdJoin(1, { address })];
     assert.match(
       outcome(latest, joiner),

@@ -36,7 +36,7 @@ describe("confirmation of age tokens, which nodes use to bound the staleness of 
     assert.deepEqual(tokensTo(node, 2), [71]);
   });
 
-  it("does not confirm a token with the heartbeat round in whose response the token arrived", () => {
+  it("does not confirm a token with the heartbeat round whose response carried it, only with a later round", () => {
     const node = leader();
     assert.deepEqual(tokensTo(node, 2), [0]);
     respond(node, 2, 1, 71);

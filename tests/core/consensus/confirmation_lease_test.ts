@@ -64,7 +64,7 @@ describe("the leader lease", () => {
     assert.equal(node.roundPromised, null);
   });
 
-  it("needs both majorities of a joint configuration", () => {
+  it("is acquired in a joint configuration only after majorities of both the old and the new voters have promised not to vote", () => {
     const configuration = configurationOf([1, 2, 3], { votersOld: [1, 4, 5] });
     const node = readyLeader({ configuration });
     node.fire("heartbeat");
@@ -165,7 +165,7 @@ describe("a follower's lease promise (not to vote for a limited time)", () => {
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
   });
 
-  it("trap 42: is assumed to be active after a restart, so the node does not vote or campaign until it expires", () => {
+  it("trap 42: is assumed to be still in force after a restart, so the node does not vote or campaign until the promise expires", () => {
     const node = promised();
     node.crash();
     node.restart();
@@ -190,7 +190,7 @@ describe("a follower's lease promise (not to vote for a limited time)", () => {
     assert.equal(target.core.isLeader, true);
   });
 
-  it("does not prevent transfers and later elections in a cluster", () => {
+  it("does not block a leadership transfer, or a normal election after that transfer", () => {
     const cluster = electedCluster({ nodes: 3, promiseMs: PROMISE_MS });
     cluster.heartbeat(1);
     assert.equal(cluster.node(1).core.mayUseLease, true);

@@ -309,7 +309,7 @@ function filledQueue(): ReadQueue {
 }
 
 describe("ReadQueue", () => {
-  it("forget removes the reads of one peer and keeps the round", () => {
+  it("forget(peer) removes that peer's reads, and keeps the other reads and the confirmation round in progress", () => {
     const queue = filledQueue();
     queue.forget(2);
     assert.deepEqual(queue.round?.reads, [{ from: 0, readId: 2 }]);

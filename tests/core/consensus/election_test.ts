@@ -217,7 +217,7 @@ describe("election", () => {
     assert.equal(node.core.status().role, "preCandidate");
   });
 
-  it("starts one early pre-vote if the leader is unreachable, without resetting its timer", () => {
+  it("starts one pre-vote before the election timeout if the leader is unreachable, and does not reset the election timer", () => {
     const node = nodeOfSilentLeader();
     const arming = node.timers.get("election");
     node.run({ type: "leaderSilent" });
@@ -229,7 +229,7 @@ describe("election", () => {
     assert.equal(node.timers.has("election"), true);
   });
 
-  it("skips the early pre-vote if it is unnecessary, not allowed, or the node is unfit to lead", () => {
+  it("starts no pre-vote on leader silence after new leader contact, a rival's campaign, a lease promise, or a storage or state fault", () => {
     const cases: Record<string, (node: CoreNode) => void> = {
       "heard again": (node) => node.receive(4, appendEntries({ term: 2 })),
       "a later term": (node) => node.receive(3, requestVote({ term: 3 })),
@@ -248,7 +248,7 @@ describe("election", () => {
     }
   });
 
-  it("abandons its early pre-vote if a concurrent pre-candidate has a lower id, but not if it has a higher id", () => {
+  it("abandons a pre-vote started before its election timeout if another pre-candidate has a lower id, but not if it has a higher id", () => {
     for (const [from, role] of [[1, "follower"], [3, "preCandidate"]] as const) {
       const node = nodeOfSilentLeader();
       node.run({ type: "leaderSilent" });
@@ -257,7 +257,7 @@ describe("election", () => {
     }
   });
 
-  it("does not campaign early if the leader returns or it voted for another node", () => {
+  it("does not campaign before its election timeout after losing the leader if the leader returns or it has voted for another node", () => {
     for (const what of ["leader", "candidate"] as const) {
       const node = loneNode({ voters: [1, 2, 3], currentTerm: 1 });
       node.receive(2, appendEntries({ term: 2 }));
@@ -304,7 +304,7 @@ describe("election", () => {
     }
   });
 
-  it("retries an early election after a split vote, until it votes for another node", () => {
+  it("after a split vote, campaigns again without waiting for the election timeout, until it votes for another candidate", () => {
     const node = loneNode({ voters: [1, 2, 3], currentTerm: 1 });
     node.run({ type: "peerReached", peer: 2 });
     for (const term of [2, 3]) {
@@ -323,7 +323,7 @@ describe("election", () => {
     assert.equal(node.timers.has("succession"), false, "node 3 does the retrying");
   });
 
-  it("a candidate restarts its election early only after a rejection", () => {
+  it("a candidate starts a new election before its election timeout only if a voter has rejected its vote request", () => {
     const node = loneNode({ voters: [1, 2, 3], currentTerm: 1 });
     node.run({ type: "peerReached", peer: 2 });
     node.fire("succession");
@@ -343,7 +343,7 @@ describe("election", () => {
     assert.equal(node.timers.has("succession"), false);
   });
 
-  it("a leader deposed by a higher term campaigns early if no leader is known", () => {
+  it("a leader deposed by a higher term starts a pre-vote before the election timeout if it knows no new leader", () => {
     const node = loneLeader();
     acknowledgeAll(node, [2]);
     node.receive(3, rejected({ term: 5 }));
@@ -352,7 +352,7 @@ describe("election", () => {
     assert.equal(node.core.status().role, "preCandidate");
   });
 
-  it("grants pre-votes after the leader's process exits, unless it has a lease promise", () => {
+  it("a follower grants pre-votes once the leader's process has exited, unless it promised not to vote during the leader's lease", () => {
     for (const promiseMs of [0, 1000]) {
       const node = loneNode({ voters: [1, 2, 3], currentTerm: 1, promiseMs });
       node.receive(2, appendEntries({ term: 2 }));

@@ -93,7 +93,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.core.commitIndex, node.core.lastIndex], [3, 3]);
   });
 
-  it("replaces a log that lacks the last entry, then matches appends against the snapshot", () => {
+  it("discards a log that lacks the snapshot's last entry, then checks prevLogTerm of later appends against the snapshot", () => {
     for (const terms of [[], [1], [1, 1, 1], [1, 1, 1, 1, 1]]) {
       const node = loneNode({ terms, currentTerm: 2 });
       receive(node, installSnapshot(snapshotOf([1, 2, 2])));
@@ -244,7 +244,7 @@ describe("install_snapshot at a leader", () => {
     assert.equal(node.snapshotSends.length, 1);
   });
 
-  it("probes the follower again after a lost connection", () => {
+  it("probes the follower with an empty AppendEntries if the connection is lost during a snapshot transfer", () => {
     const node = compactedLeader();
     needSnapshot(node);
     node.takeOutgoing();

@@ -60,7 +60,7 @@ describe("Consensus.outgoingVoters", () => {
     assert.deepEqual(core.outgoingVoters, []);
   });
 
-  it("lists the previous voters after a change without a joint step", () => {
+  it("lists the previous voters until a change that skips joint consensus is committed", () => {
     const membership = new Membership([{ index: 1, configuration: configurationOf(OLD) }], 1);
     membership.append({ index: 2, configuration: configurationOf([1, 2]) });
     assert.deepEqual(membership.outgoingVoters, OLD);

@@ -67,7 +67,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(alone.transfers, [{ source: "asked", failure: "target_down" }]);
   });
 
-  it("waits until the leader has applied its log, so that its clients get responses", () => {
+  it("sends TimeoutNow only after the leader's own entries are durable and applied, so that its clients get their responses", () => {
     const node = readyLeader({ syncsAtOnce: false });
     node.sync();
     node.run(proposalOf(["a"]));
@@ -148,7 +148,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(node.takeOutgoing(), []);
   });
 
-  it("a later election by the target does not bypass leader stickiness", () => {
+  it("if the target's transfer election times out, its next vote requests no longer carry the leadershipTransfer flag", () => {
     const node = loneNode({ currentTerm: 1 });
     node.receive(2, appendEntries());
     node.receive(2, { type: "timeoutNow", term: 1 });
@@ -235,7 +235,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(node.transfers, [{ source: "asked", failure: "leader_unknown" }]);
   });
 
-  it("fails if this node is elected again", () => {
+  it("reports the transfer as failed if the old leader steps down and is then elected again", () => {
     const node = readyLeader();
     transfer(node);
     node.receive(3, vote({ term: 2, voteGranted: false }));

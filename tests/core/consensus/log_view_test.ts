@@ -124,7 +124,7 @@ describe("log_view", () => {
     assert.ok(!view.matches(9, 4));
   });
 
-  it("append rejects a lower term or zero entries", () => {
+  it("append throws if the term is lower than that of the last entry, or if the entry count is zero", () => {
     assert.throws(() => viewOf([2]).append(1, 1, 1), /below the last term/);
     assert.throws(() => viewOf([2]).append(2, 0, 1), /cannot append 0/);
   });
@@ -143,11 +143,11 @@ describe("log_view", () => {
 });
 
 describe("durability", () => {
-  it("starts with everything durable", () => {
+  it("treats all entries that are in the log at startup as durable", () => {
     assert.equal(new Durability(7).durableIndex, 7);
   });
 
-  it("completed covers the appends of all records up to the sequence", () => {
+  it("completed(n) advances the durable index over all entries appended by write batches with sequence numbers up to n", () => {
     const durability = new Durability(0);
     durability.appended(1, 2);
     durability.appended(2, 5);
@@ -158,7 +158,7 @@ describe("durability", () => {
     assert.equal(durability.durableIndex, 6);
   });
 
-  it("completed changes nothing when it is late or repeated", () => {
+  it("completed() leaves the durable index unchanged if it is called with an old or repeated sequence number", () => {
     const durability = new Durability(3);
     durability.appended(5, 4);
     durability.completed(5);
@@ -167,7 +167,7 @@ describe("durability", () => {
     assert.equal(durability.durableIndex, 4);
   });
 
-  it("appended merges appends with the same sequence number", () => {
+  it("completing a write sequence number makes all appends that were recorded with that number durable", () => {
     const durability = new Durability(0);
     durability.appended(1, 2);
     durability.appended(1, 4);

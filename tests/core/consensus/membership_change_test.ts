@@ -271,7 +271,7 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 1), "1 2 3 4");
   });
 
-  it("a learner is not promoted before it has the entry that made it a member", () => {
+  it("a learner is not promoted until its log contains the configuration entry that added it", () => {
     const cluster = newCluster(3, 4);
     cluster.propose(1, "a", "b", "c");
     cluster.stabilize();
@@ -324,7 +324,7 @@ describe("membership change", () => {
     assert.equal(cluster.change(1, [{ action: "remove", id: 2 }]), undefined);
   });
 
-  it("a new leader waits for a voter's response before it counts the voter as down", () => {
+  it("a new leader defers a change that depends on a silent voter, and refuses it only after that voter's response has timed out", () => {
     const cluster = new CoreCluster({ nodes: 3, configuration: configurationOf([1, 2, 3]) });
     cluster.crash(3);
     cluster.elect(1);

@@ -44,7 +44,7 @@ describe("membership", () => {
     assert.equal(membership.latest, second);
   });
 
-  it("throws if no configuration would remain or the index decreases", () => {
+  it("throws if created without a configuration, if truncation would remove the last one, or if one is appended at a lower index", () => {
     assert.throws(() => new Membership([]), /without a configuration/);
     assert.throws(() => new Membership([second]).append(first), /falls/);
     assert.throws(() => new Membership([second]).truncateSuffix(4), /no configuration is left/);

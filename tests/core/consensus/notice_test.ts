@@ -115,7 +115,7 @@ describe("notices (heartbeats that need no response)", () => {
     assert.ok(refusal?.type === "appendEntriesResponse" && !refusal.accepted);
   });
 
-  it("check-quorum passes with rotating responses and fails without responses", () => {
+  it("the leader passes check-quorum if followers take turns responding to heartbeats, and steps down if none responds", () => {
     const cluster = electedCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
     cluster.stabilize();
     const checkAfterHeartbeats = (): boolean => {

@@ -44,7 +44,7 @@ describe("proposal", () => {
     assert.equal(node.core.lastIndex, 3);
   });
 
-  it("trap 30: accepts one batch of any size if nothing is uncommitted", () => {
+  it("trap 30: accepts a batch larger than the limit on uncommitted bytes if no other proposal is uncommitted", () => {
     const node = loneLeader();
     node.run(bytesOf(2 * UNCOMMITTED_BYTES_MAX));
     assert.equal(node.core.lastIndex, 2);

@@ -44,7 +44,7 @@ describe("progress", () => {
     assert.deepEqual([progress.matchIndex, progress.nextIndex], [9, 10]);
   });
 
-  it("is not ready while a send is in progress, in either mode", () => {
+  it("allows no new send to a follower while one is in progress, in both probe and replicate mode", () => {
     for (const progress of [new Progress(1, 0), replicating(3)]) {
       progress.sending = true;
       assert.equal(progress.ready, false);
@@ -88,7 +88,7 @@ describe("progress", () => {
     ]);
   });
 
-  it("sent() does not count as the probe if the follower switched to probing while the send was in progress", () => {
+  it("still allows a probe after a send that began in replicate mode and finished after the switch to probe mode", () => {
     const progress = replicating(3);
     progress.sending = true;
     progress.probeFrom(4);
@@ -110,7 +110,7 @@ describe("progress", () => {
     assert.equal(progress.nextIndex, 4);
   });
 
-  it("sent() pauses replication until the next heartbeat if the driver sent no entries", () => {
+  it("sent() with no entries puts the follower in probe mode and pauses replication to it until the next heartbeat", () => {
     for (const progress of [new Progress(4, 0), replicating(3)]) {
       progress.sending = true;
       progress.sent(3, 0);
@@ -121,7 +121,7 @@ describe("progress", () => {
     }
   });
 
-  it("sent ignores entries that are already acknowledged", () => {
+  it("sent() neither lowers nextIndex nor counts a message as in flight if its entries were already acknowledged", () => {
     const progress = replicating(3);
     progress.sending = true;
     progress.accept(9, 0);
@@ -168,7 +168,7 @@ describe("inflights", () => {
     assert.equal(inflights.count, 0);
   });
 
-  it("freeTo keeps the count correct over many messages", () => {
+  it("keeps the in-flight count correct while freeTo and add cycle through many times the window's capacity", () => {
     const inflights = windowOf(INFLIGHT_MESSAGES_MAX);
     for (let index = INFLIGHT_MESSAGES_MAX + 1; index < 10 * INFLIGHT_MESSAGES_MAX; index += 1) {
       inflights.freeTo(index - INFLIGHT_MESSAGES_MAX);

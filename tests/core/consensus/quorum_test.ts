@@ -110,7 +110,7 @@ describe("quorum", () => {
     assert.equal(hasQuorum(joint, (id) => id >= 2 && id <= 4), true);
   });
 
-  it("a rejoining member does not count as the old voter that it replaces", () => {
+  it("a member that rejoins with a new data directory does not count towards the old majority of a joint configuration", () => {
     const before = configurationOf([1, 2], { votersOld: [1, 2, 3], learners: [3] });
     const [learner] = before.learners;
     const rejoining = { ...before, learners: [{ ...learner!, instanceId: "another directory" }] };
@@ -122,7 +122,7 @@ describe("quorum", () => {
     assert.deepEqual([isVoter(before, 3), isVoter(rejoining, 3)], [true, false]);
   });
 
-  it("if two of five voters rejoin, a quorum needs all three others", () => {
+  it("if two of five voters rejoin with new data directories, a quorum needs all three remaining voters", () => {
     const ids = [1, 2, 3, 4, 5];
     const joint = configurationOf([1, 2, 3], { votersOld: ids, learners: [4, 5] });
     const learners = joint.learners.map((member) => ({ ...member, instanceId: "another" }));

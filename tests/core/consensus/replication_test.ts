@@ -115,7 +115,7 @@ describe("replication", () => {
     assert.equal(appendsTo2(node).length, 1);
   });
 
-  it("trap A12: an unresponsive follower gets one window, then only heartbeats", () => {
+  it("trap A12: once an unresponsive follower has the maximum number of messages in flight, it gets only empty heartbeats", () => {
     const node = leaderOf2();
     for (let count = 0; count < 2 * INFLIGHT_MESSAGES_MAX; count += 1) node.run(proposalOf(["a"]));
     node.takeOutgoing();
@@ -206,7 +206,7 @@ describe("replication", () => {
     assert.deepEqual(rangesTo2(node), ["101:", "90:"], "it was lost");
   });
 
-  it("resends a rejected window only once", () => {
+  it("resends the in-flight entries only once if the follower rejects several pipelined messages", () => {
     const node = leaderOf2();
     for (let count = 0; count < 3; count += 1) node.run(proposalOf(["a"]));
     assert.deepEqual(rangesTo2(node), ["1:2", "2:3", "3:4"]);
@@ -248,7 +248,7 @@ describe("replication", () => {
     assert.equal(node.fetches.length, 1, "the probe does not wait for a heartbeat");
   });
 
-  it("waits for the next heartbeat if the driver could not reach the peer", () => {
+  it("retries sending entries only at the next heartbeat if the driver could not reach the peer", () => {
     const node = leaderOf2();
     node.fetchesAtOnce = false;
     node.run(proposalOf(["a"]));
@@ -339,7 +339,7 @@ describe("replication", () => {
     assert.ok(node.timers.has("commitNotice"), "every commit arms the timer");
   });
 
-  it("skips the commit notice if entries already carried the commit index", () => {
+  it("sends no separate commit index update to a follower that already got that commit index along with entries", () => {
     const node = leaderOf2();
     node.run(proposalOf(["a"]));
     assert.deepEqual(appendsTo2(node).map((message) => message.leaderCommit), [1]);

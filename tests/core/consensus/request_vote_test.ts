@@ -240,7 +240,7 @@ describe("request_vote", () => {
     assert.equal(node.core.term, 5);
   });
 
-  it("a candidate counts a vote that follows a late rejection from an older term", () => {
+  it("a candidate counts a node's vote even if a delayed rejection from an older term arrived from that node first", () => {
     const node = loneNode({ currentTerm: 4 });
     node.fire("election");
     node.receive(2, vote({ term: 5, preVote: true }));

@@ -29,7 +29,7 @@ describe("a log that starts after a snapshot", () => {
       [3, 1, [], 7],
     ] as const
   ) {
-    it(`trap 21: accepts ${terms.length} entries after compacted index ${prevLogIndex}`, () => {
+    it(`trap 21: accepts an AppendEntries with ${terms.length} entries whose prevLogIndex ${prevLogIndex} is covered by the snapshot`, () => {
       const core = compactedCore();
       const message = appendEntries({ term: 3, prevLogIndex, prevLogTerm, terms });
       core.step({ type: "message", from: 2, message });

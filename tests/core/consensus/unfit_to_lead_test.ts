@@ -24,7 +24,7 @@ describe("a node whose disk is full", () => {
     assert.equal(node.core.lastIndex, lastIndex + 2);
   });
 
-  it("notifies the leader immediately, without waiting for a heartbeat", () => {
+  it("tells the leader at once when its disk fills up or has space again, without waiting for a heartbeat", () => {
     const cluster = electedCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
     cluster.heartbeat(1);
     for (const id of [2, 3]) cluster.node(id).run(FULL);
@@ -75,7 +75,7 @@ describe("a node whose disk is full", () => {
     assert.equal(node.refusals.length, 1);
   });
 
-  it("makes the leader reject commands if the other follower is down", () => {
+  it("makes the leader of three nodes reject commands for lack of space if that node is a follower and the other follower is down", () => {
     const node = loneLeader({});
     for (const id of [2, 3]) node.receive(id, accepted({ matchIndex: 1, storageFull: id === 2 }));
     node.run({ type: "connectionLost", peer: 3 });
@@ -108,7 +108,7 @@ describe("a node whose disk is full", () => {
     assert.equal(onlySent(node, "appendEntriesResponse").storageFull, false);
   });
 
-  it("as a stalled leader, prefers a target with free space to one with a longer log", () => {
+  it("is passed over as the transfer target of a stalled leader in favor of a follower with free space and a shorter log", () => {
     const node = loneLeader({ syncsAtOnce: false });
     node.receive(2, accepted({ matchIndex: 1, storageFull: true }));
     node.receive(3, accepted({ matchIndex: 0 }));

@@ -37,7 +37,7 @@ function textOf(outcome: ChangeOutcome | undefined): string | undefined {
 }
 
 describe("steerWitness (how the leader activates and idles the witness)", () => {
-  it("activates the witness after an election, then makes it idle and empties its log one election timeout later", () => {
+  it("replicates to the witness after an election, and one election timeout later makes it idle and empties its log", () => {
     const configuration = configurationWithWitness([1, 2], 3);
     const cluster = electedCluster({ nodes: 3, configuration });
     write(cluster, "a");
@@ -94,7 +94,7 @@ describe("steerWitness (how the leader activates and idles the witness)", () => 
     assert.equal(cluster.checker.committed.at(-1)?.payload, "a");
   });
 
-  it("does not reactivate the witness for one election timeout if a server is slow to store the no-op that made it idle", () => {
+  it("after the witness goes idle, waits one election timeout before reactivating it if a server has not stored the no-op that idled it", () => {
     const cluster = activeWitness();
     const leader = cluster.node(1);
     cluster.restart(2);
@@ -138,7 +138,7 @@ describe("steerWitness (how the leader activates and idles the witness)", () => 
     assert.deepEqual(heldBy(cluster, 3), []);
   });
 
-  it("demotes the witness and the lost server if the witness's storage is full, and later promotes both in one change", () => {
+  it("demotes both the failed server and the witness if the witness's storage fills up, and promotes both when the server returns", () => {
     const cluster = activeWitness();
     cluster.node(3).run({ type: "storageRoom", isFull: true });
     cluster.stabilize();
@@ -173,7 +173,7 @@ describe("steerWitness (how the leader activates and idles the witness)", () => 
     assert.equal(cluster.node(3).baseIndex, cluster.node(2).core.lastIndex);
   });
 
-  it("makes a witness with full storage idle immediately, without demoting it, if the lost server is back", () => {
+  it("idles an active witness at once, and keeps it a voter, if its storage fills up after the failed server has returned", () => {
     const cluster = activeWitness();
     cluster.restart(2);
     cluster.heartbeat(1);
@@ -211,12 +211,12 @@ describe("stepChangeMembership with a witness", () => {
     assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
   });
 
-  it("rejects another change while one is waiting", () => {
+  it("rejects a membership change as in_progress while an earlier change is still pending", () => {
     const outcome = waiting().change(1, [{ action: "remove", id: 4 }]);
     assert.match(textOf(outcome)!, /^in_progress: Another membership change is in progress/);
   });
 
-  it("stops waiting after one heartbeat and commits the entries that it held back", () => {
+  it("stops waiting for a lagging server after one heartbeat, rejects the change, and commits the entries that it had held back", () => {
     const leader = waiting().node(1);
     leader.fire("heartbeat");
     assert.match(textOf(leader.changes[0])!, /^in_progress: .* node 2 lacks committed entries/);
@@ -232,14 +232,14 @@ describe("stepChangeMembership with a witness", () => {
     return cluster;
   }
 
-  it("waits longer for the lagging server if the change is retried, because its lag may always exceed one heartbeat", () => {
+  it("waits more than one heartbeat for a lagging server on a retried change, because the server may never catch up within one", () => {
     const cluster = waitingAgain();
     cluster.node(1).fire("heartbeat");
     cluster.stabilize();
     assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
   });
 
-  it("rejects a retried change at the next heartbeat if the lagging server that it waits for goes down", () => {
+  it("rejects a retried membership change at the next heartbeat if the change is waiting for a lagging server and that server goes down", () => {
     const cluster = waitingAgain();
     cluster.crash(2);
     cluster.disconnect(1, 2);
@@ -247,7 +247,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.match(textOf(cluster.node(1).changes[1])!, /^refused: .* start it first$/);
   });
 
-  it("fails a waiting change on step-down, and does not hold back later commits", () => {
+  it("fails a pending membership change with not_leader if the leader steps down, and commits writes normally after re-election", () => {
     const cluster = waiting();
     cluster.node(1).fire("quorum");
     cluster.node(1).fire("quorum");
@@ -282,7 +282,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.match(textOf(outcome)!, /^in_progress: The new leader has not committed/);
   });
 
-  it("promotes the witness with a joining server, without waiting for the witness", () => {
+  it("makes the witness a voter together with a second server that joins, even if the witness does not respond", () => {
     const cluster = idleWitness(1, 1);
     write(cluster, "a");
     passTimeout(cluster);
@@ -304,7 +304,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.deepEqual(heldBy(cluster, 3), []);
   });
 
-  it("drains one of two servers without appending an entry", () => {
+  it("completes a drain of one of two servers without a configuration change, and writes continue after that server stops", () => {
     const cluster = idleWitness();
     const leader = cluster.node(1);
     const { lastIndex } = leader.core;

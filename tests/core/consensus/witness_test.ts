@@ -51,7 +51,7 @@ describe("witness", () => {
     }
   });
 
-  it("does not store a new base if it already has the base entry", () => {
+  it("keeps its log if the leader sends a new log base (starting point) whose entry the witness already has", () => {
     const witness = loneWitness([1, 1, 1]);
     sendBase(witness, [1, 1]);
     assert.equal(onlySent(witness, "installSnapshotResponse").status, "installed");
@@ -80,7 +80,7 @@ describe("witness", () => {
     assert.deepEqual(heldBy(cluster, 3), ["a", "b"]);
   });
 
-  it("compares a candidate's log with its base if it has no entries", () => {
+  it("a witness without entries votes only for a candidate whose log is at least as up to date as its own base index and term", () => {
     const granted = ([[2, 2], [9, 1], [3, 2]] as const).map(([lastLogIndex, lastLogTerm]) => {
       const witness = loneWitness([]);
       sendBase(witness, [1, 2, 2]);
@@ -91,7 +91,7 @@ describe("witness", () => {
     assert.deepEqual(granted, [false, false, true]);
   });
 
-  it("campaigns immediately if a candidate's log is behind, unless it has a live leader", () => {
+  it("starts a pre-vote at once if a node with a shorter log asks for its vote, unless the witness is in contact with a leader", () => {
     const witness = loneWitness([1, 1]);
     const older = requestVote({ term: 2, lastLogIndex: 1, lastLogTerm: 1, preVote: true });
     witness.receive(1, appendEntries({ prevLogIndex: 2, prevLogTerm: 1 }));
@@ -148,7 +148,7 @@ describe("witness", () => {
     assert.deepEqual(cluster.inFlight, []);
   });
 
-  it("as leader, transfers leadership without first committing an entry if one of the two remaining servers is behind its log base", () => {
+  it("as leader, hands over to the up-to-date server without committing first if the other surviving server is too far behind to catch up", () => {
     const cluster = idleWitness(4);
     stop(cluster, 4);
     write(cluster, "without 4");

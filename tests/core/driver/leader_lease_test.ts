@@ -53,7 +53,7 @@ describe("LeaderLease", () => {
     assert.equal(lease.isHeldIn(3), false, "it counts from the send, not the response");
   });
 
-  it("is renewed only by later rounds that are acknowledged", () => {
+  it("is renewed when a later heartbeat round is acknowledged, not when that round starts", () => {
     const clock = new TestClock();
     const lease = heldLease(clock);
     clock.trueMs = 500;
@@ -91,7 +91,7 @@ describe("LeaderLease", () => {
     }
   });
 
-  it("trap 42: outlives the promise if clock drift exceeds the assumed margin", () => {
+  it("trap 42: the leader still holds its lease after the followers' promises expire if its clock drifts more than assumed", () => {
     const clock = new TestClock(0.5);
     clock.wallOffsetMs = -10 * PROMISE_MS;
     const lease = heldLease(clock);
@@ -116,7 +116,7 @@ describe("LeaderLease", () => {
     assert.equal(heldLease(new TestClock(), LEASE_DRIFT_MS).isHeldIn(3), false);
   });
 
-  it("keeps a limited number of send times and ignores promises for older rounds", () => {
+  it("remembers the send times of a limited number of heartbeat rounds, and ignores acknowledgements of rounds that it has forgotten", () => {
     const clock = new TestClock();
     const lease = new LeaderLease(clock);
     for (let readSequence = 1; readSequence <= LEASE_ROUNDS_MAX + 1; readSequence += 1) {

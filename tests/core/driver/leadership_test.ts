@@ -100,7 +100,7 @@ describe("leadership transfer by a driver", () => {
     assert.deepEqual([isDrained, "outcome" in world.results.get(taken)!], [true, true]);
   });
 
-  it("drain resolves if the last request is a query waiting for a snapshot", async () => {
+  it("drain() waits for a query that is blocked by a snapshot restore, and resolves once that query is answered", async () => {
     const world = await new DriverWorld({ voters: 3 }).start();
     let restore = () => {};
     const allowed = new Promise<void>((resolve) => restore = resolve);
@@ -147,7 +147,7 @@ describe("lease reads by a driver", () => {
     assert.deepEqual(world.takeEvents(), confirmation);
   });
 
-  it("trap 41: waits until all committed entries are applied", async () => {
+  it("trap 41: a lease read waits until all committed entries are applied", async () => {
     const world = await startLeaderWithLease();
     world.propose();
     await world.clock.settle();

@@ -42,7 +42,7 @@ describe("logContents", () => {
     ]);
   });
 
-  it("uses the only entry as the base if the log has just one", async () => {
+  it("takes baseIndex and baseTerm from the log's only entry if the snapshot ends at that entry", async () => {
     const log = await recoveredLog(8, [3]);
     const { baseIndex, baseTerm, lastIndex, termRuns } = contentsOf(log, snapshotAt(8));
     assert.deepEqual({ baseIndex, baseTerm, lastIndex, termRuns }, {
@@ -63,14 +63,14 @@ describe("logContents", () => {
     });
   });
 
-  it("keeps base index 0 if the log still starts at index 1", async () => {
+  it("reports base index 0 instead of the snapshot's index if a snapshot exists but the log still starts at index 1", async () => {
     const log = await recoveredLog(1, [1, 1, 3, 3], [1]);
     const { baseIndex, baseTerm, termRuns } = contentsOf(log, snapshotAt(3));
     assert.deepEqual({ baseIndex, baseTerm }, { baseIndex: 0, baseTerm: 0 });
     assert.equal(termRuns[0]!.firstIndex, 1);
   });
 
-  it("takes all values from the snapshot if the log was discarded", async () => {
+  it("takes the indexes, term, log time and configuration from the snapshot if the log was discarded", async () => {
     const log = await recoveredLog(1, [1, 1], [1, 2]);
     const snapshot = snapshotAt(8, 6);
     await discardStaleLog(log, snapshot);
@@ -95,7 +95,7 @@ describe("logContents", () => {
     }
   });
 
-  it("trap 35: returns the snapshot's configuration and only later ones of the log", async () => {
+  it("trap 35: returns the snapshot's configuration, followed by only those configurations in the log that come after the snapshot", async () => {
     const log = await recoveredLog(4, [2, 2, 3, 3, 4, 4], [5, 8]);
     const { configurations } = contentsOf(log, snapshotAt(6, 5));
     assert.deepEqual(configurations.map(({ index }) => index), [5, 8]);

@@ -30,7 +30,7 @@ describe("LogTime", () => {
     assert.equal(logTime.now(), 1_200);
   });
 
-  it("advances on a leader from the last entry's time, in whole milliseconds", () => {
+  it("on a new leader, starts at the last entry's timestamp and advances with the clock in whole milliseconds", () => {
     const clock = new ManualClock();
     const logTime = new LogTime(clock, 1_000);
     clock.atMs += 60_000;
@@ -57,7 +57,7 @@ describe("LogTime", () => {
     assert.equal(logTime.now(), 1_503);
   });
 
-  it("returns to the last entry's time after the leader steps down", () => {
+  it("falls back from the leader's running clock to the timestamp of the last log entry when the leader steps down", () => {
     const clock = new ManualClock();
     const logTime = new LogTime(clock, 1_000);
     logTime.elected();
@@ -170,7 +170,7 @@ describe("TickTimer", () => {
     assert.equal(apartMs().at(-1), TIME_LOSS_MS_MAX);
   });
 
-  it("appends no tick if other entries log the time or there is no deadline", async () => {
+  it("appends no tick entry while other entries already record the log time, or while no expiry deadline is pending", async () => {
     const world = new TickWorld();
     world.watch(60_000);
     for (let i = 0; i < 20; i += 1) {

@@ -121,7 +121,7 @@ describe("LogWriter", () => {
     assert.equal(world.stalls, 1);
   });
 
-  it("does not spin if floating-point rounding shortens the elapsed time", async () => {
+  it("reports a stall once, without a busy loop, if floating-point rounding makes the elapsed time just less than the stall timeout", async () => {
     const world = new WriterWorld();
     const startMs = 1_000 + 1 / 7;
     assert.ok(startMs + STALL_MS - startMs < STALL_MS, "the span is not rounded down");

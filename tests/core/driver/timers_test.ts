@@ -219,7 +219,7 @@ describe("Timers", () => {
     assert.equal(world.clock.setCount, 2);
   });
 
-  it("trap 13: an election timer that is late by a full timeout restarts", () => {
+  it("trap 13: an election timer that fires a full timeout late, as after a process pause, restarts instead of starting an election", () => {
     const world = new TimersWorld();
     world.arm("election");
     world.clock.pause(10_000);
@@ -230,7 +230,7 @@ describe("Timers", () => {
     assert.deepEqual(world.names(), ["election"]);
   });
 
-  it("trap 13: an election timer that is slightly late expires", () => {
+  it("trap 13: an election timer still fires, instead of being restarted, if a process pause delayed it only slightly", () => {
     const world = new TimersWorld();
     world.fraction = 0;
     world.arm("election");
@@ -238,7 +238,7 @@ describe("Timers", () => {
     assert.deepEqual(world.expired, [["election", 2_000]]);
   });
 
-  it("trap 13: heartbeat and quorum timers expire at once after a pause", () => {
+  it("trap 13: overdue heartbeat and quorum timers fire immediately when a paused process resumes", () => {
     const world = new TimersWorld();
     world.arm("heartbeat");
     world.arm("quorum");
@@ -260,7 +260,7 @@ describe("Timers", () => {
 describe("Timers of a node whose leader is unreachable", () => {
   const FOLLOWER = { voters: [1, 2, 3], nodeId: 3, leaderId: 2 };
 
-  it("schedule early campaigns in order of node id, after the leader contact timer expires and before the election timeout", () => {
+  it("schedule a campaign between the leader contact timeout and the election timeout, earlier for a lower node id", () => {
     for (const [nodeId, turn] of [[1, "turn 1050"], [3, "turn 1100"]] as const) {
       const world = new TimersWorld(0, factsOf({ ...FOLLOWER, nodeId }));
       world.fraction = 0.1;
@@ -275,7 +275,7 @@ describe("Timers of a node whose leader is unreachable", () => {
     assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", "election 2500"]);
   });
 
-  it("skip the early campaign and use a longer election timeout if a heartbeat recently arrived late", () => {
+  it("skip the early election and use a longer election timeout if one of the leader's heartbeats arrived late in the last 30 s", () => {
     for (const [untilMs, hasTurn] of [[29_000, false], [31_000, true]] as const) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
       world.heartbeatAt(0);
@@ -285,7 +285,7 @@ describe("Timers of a node whose leader is unreachable", () => {
     }
   });
 
-  it("do not treat the first heartbeat of a new leader as late because of the time without a leader", () => {
+  it("do not count the leaderless gap before a new leader's first heartbeat as a late heartbeat", () => {
     const facts = factsOf(FOLLOWER);
     const world = new TimersWorld(0, facts);
     world.heartbeatAt(0);
@@ -294,7 +294,7 @@ describe("Timers of a node whose leader is unreachable", () => {
     assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", "turn 1100", "election 1575"]);
   });
 
-  it("trap 13: start no early campaign if this process was paused", () => {
+  it("trap 13: do not start a campaign before the election timeout if the leader only seemed silent because this process was paused", () => {
     for (const fromMs of [0, 1_050]) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
       world.heartbeatAt(0);
@@ -333,7 +333,7 @@ describe("SuccessionTurns", () => {
 });
 
 describe("succession", () => {
-  it("elects a new leader soon after the leader's process is killed", async () => {
+  it("elects a new leader within 250 ms after the leader's process is killed", async () => {
     for (const [count, seed] of [[3, "a"], [3, "b"], [5, "c"], [5, "d"]] as const) {
       const world = await MembershipWorld.grown(seed, count);
       await world.pass(2_000);
@@ -346,7 +346,7 @@ describe("succession", () => {
     }
   });
 
-  it("waits for the election timeout if the leader is only partitioned", async () => {
+  it("followers elect a new leader only after the election timeout if the leader is partitioned rather than crashed", async () => {
     const world = await MembershipWorld.grown("cut", 3);
     await world.pass(2_000);
     const { id } = world.leader!;
@@ -355,7 +355,7 @@ describe("succession", () => {
     assert.ok(tookMs >= 900, `it took ${tookMs} ms`);
   });
 
-  it("keeps the leader if its connections break while it is still running", async () => {
+  it("the leader and the term stay the same if all connections of a running leader are reset", async () => {
     const world = await MembershipWorld.grown("broken", 3);
     await world.pass(2_000);
     const { id, raft } = world.leader!;

@@ -58,7 +58,7 @@ class GatheringWorld {
 }
 
 describe("BatchDelay", () => {
-  it("collects the next commands of clients into one batch if their previous commands completed together", () => {
+  it("puts the next commands of several clients into one batch if their previous commands completed together", () => {
     const world = new GatheringWorld();
     world.arrive(8);
     world.arrive(56);
@@ -73,7 +73,7 @@ describe("BatchDelay", () => {
     assert.equal(world.timersFired, 0);
   });
 
-  it("waits at most 1 ms, and backs off if waiting did not grow the batch", () => {
+  it("delays a batch by at most 1 ms to gather more proposals, and delays less often if waiting did not make the batch larger", () => {
     const world = new GatheringWorld();
     const seen: number[] = [];
     for (let round = 0; round < 20; round += 1) {
@@ -112,7 +112,7 @@ function createSchedule() {
 }
 
 describe("the driver's turn schedule", () => {
-  it("delays the turn until all ready events were handled", async () => {
+  it("runs one iteration of the driver loop for several wake-ups, and only after the current event loop task has finished", async () => {
     const { clock, turns, schedule } = createSchedule();
     schedule.wake();
     schedule.wake();
@@ -122,7 +122,7 @@ describe("the driver's turn schedule", () => {
     assert.deepEqual(turns, [false]);
   });
 
-  it("runs a single urgent driver turn in a microtask, and still runs the normal turn for batched requests afterwards", async () => {
+  it("merges repeated wakeNow() calls into one turn in a microtask, and still runs the turn scheduled by wake() afterwards", async () => {
     const { clock, turns, schedule } = createSchedule();
     schedule.wake();
     schedule.wakeNow();
@@ -134,7 +134,7 @@ describe("the driver's turn schedule", () => {
     assert.deepEqual(turns, [true, false]);
   });
 
-  it("can be triggered again after each turn", async () => {
+  it("runs one driver turn for each wake() or wakeNow() call made after the previous turn has finished", async () => {
     const { clock, turns, schedule } = createSchedule();
     for (const turnsSoFar of [1, 2]) {
       schedule.wakeNow();

@@ -46,7 +46,7 @@ describe("the event journal", () => {
     assert.deepEqual((await waiting).map(({ name }) => name), ["stopping"]);
   });
 
-  it("returns all events if the cursor is from an earlier run with a later clock", async () => {
+  it("returns all events if the reader's cursor is ahead of the journal, as happens after a restart with the clock set back", async () => {
     const clock = new DriverClock();
     const journal = new Journal(silentLogger, clock);
     journal.note("leader", "Leads");

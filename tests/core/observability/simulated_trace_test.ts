@@ -136,7 +136,7 @@ describe("the trace of a simulated cluster", () => {
     );
   });
 
-  it("shows a joint change in order: proposed, applied, committed, left", async () => {
+  it("shows the steps of a joint consensus change in order: proposed, joint configuration applied, committed, final configuration applied", async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS_MAX; seed += 1) {
       const lines = await linesOfChanges(seed);
       const begins = lines.findIndex(({ name, conf }) =>

@@ -13,7 +13,7 @@ import {
 const BYTES = Uint8Array.from({ length: 133 }, (_, i) => (i * 37) & 0xff);
 
 describe("content_hash", () => {
-  it("changes with every single bit and every length", () => {
+  it("gives a different hash if any single input bit is flipped or the input length changes", () => {
     const seen = new Set([hashBytes(HASH_SEED, BYTES)]);
     for (let bit = 0; bit < 8 * BYTES.length; bit += 1) {
       const flipped = BYTES.slice();
@@ -28,7 +28,7 @@ describe("content_hash", () => {
     assert.equal(seen.size, 1 + 8 * BYTES.length + 2 * BYTES.length - 2);
   });
 
-  it("does not cancel out if the same bit flips in two summed values", () => {
+  it("flipping the same bit in the values of two keys gives a different sum of their hashes for each bit position", () => {
     const sums = new Set<number>();
     for (let bit = 0; bit < 8 * BYTES.length; bit += 1) {
       const flipped = BYTES.slice();

@@ -121,7 +121,7 @@ describe("the formats on disk", () => {
   }
 
   for (let version = SPARE_FORMAT; version <= FORMAT_MAX; version += 1) {
-    it(`reads the initial members from a newcomer file of version ${version}`, async () => {
+    it(`reads the initial members from the \`newcomer\` file (state of an uninitialized node) written in format version ${version}`, async () => {
       const folder = join(fixtures, `v${version}`);
       const expected = JSON.parse(readFileSync(join(folder, "newcomer.json"), "utf8"));
       const found = await readNewcomer(await detectRuntime(), join(folder, "newcomer"));

@@ -63,7 +63,7 @@ describe("Credentials", () => {
     ]);
   });
 
-  it("keep the old pair on reload until both files are replaced", async () => {
+  it("keep the old certificate and key on reload until both files have been replaced and match each other", async () => {
     write("node.crt", "one");
     write("node.key", "one");
     const credentials = open("node");

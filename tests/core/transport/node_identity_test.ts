@@ -49,7 +49,7 @@ describe("a node certificate", () => {
     assert.match(nameProblem(client, 2)!, /is for clients/);
   });
 
-  it("is rejected if both certificates name a cluster and the names differ", () => {
+  it("of a peer is rejected if it and the local node's certificate name different clusters", () => {
     const own = certificate("node-1", { organization: "orders" });
     const accepts = (name: string, organization: string): boolean =>
       clusterProblem(own, certificate(name, { organization })) === null;

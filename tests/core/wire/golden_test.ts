@@ -107,7 +107,7 @@ test("golden: a successful AppendEntriesResponse", () => {
   assert.equal(response.getPromiseMs(), 900);
 });
 
-test("golden: AppendEntries from an older build that has no tokens", () => {
+test("golden: an AppendEntries request and response from an older build without staleness token fields decode with tokens of 0", () => {
   const request = decodePeerFrame(bytesOfWords([
     ...["0000000016000000", "0000000002000100"],
     ...["5720e59804000000", "0700000000000000", "0000000005000100"],

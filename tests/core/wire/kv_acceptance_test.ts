@@ -207,7 +207,7 @@ describe("commands and queries with unusual encodings", () => {
     });
   }
 
-  it("decode as in 0.1.0: commands whose pointer targets do not overlap, which are decoded without capnp-ts", () => {
+  it("commands with non-overlapping pointer targets, which bypass capnp-ts, decode to the same values as in release 0.1.0", () => {
     for (const dataWords of [2, 3]) {
       assert.equal(summaryOf(decodeKvCommand, orderedCommands(dataWords)), "2700 6883fadae345b386");
     }

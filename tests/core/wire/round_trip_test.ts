@@ -355,7 +355,7 @@ test("spares and the last id round-trip, and a spare must be a learner", () => {
   assert.deepEqual(storage.decodeIdentity(storage.encodeIdentity(agreed)), agreed);
 });
 
-test("messages about spares round-trip, and member id 0 requires an instance id", () => {
+test("client messages about spare nodes round-trip, and adding a member with id 0 and no instance id fails to decode", () => {
   for (const one of spareMessages) assert.deepEqual(decodeClientMessage(encodeClient(one)), one);
   const changes = [{ action: "add", id: 0, address: "a:1", instanceId: "" }] as const;
   const frame = encodeClient({ type: "changeMembership", requestId: 1, changes, force: false });
@@ -395,7 +395,7 @@ test("truncated, overlong or unsorted stored state throws a ProtocolError", () =
   assert.throws(() => storage.decodeConfiguration(swapped), /member 1 after 1: expected ascending/);
 });
 
-test("ages are rounded up and never overflow", () => {
+test("a query's maxAgeMs is rounded up and clamped to the range from 0 to MAX_SAFE_INTEGER on the wire", () => {
   const query = clientMessages[3]!;
   assert(query.type === "query");
   const maxAgeMs = (value: number) => {

@@ -38,7 +38,7 @@ describe("a host name with a trailing dot", () => {
     assert.deepEqual(await discover("shop"), [["10.0.0.1:7"], ["shop", "10.0.0.1"]]);
   });
 
-  it("keeps the dot for dialing if it comes from a list or file, but loses it in the member's address", async () => {
+  it("keeps the dot when it is dialed from a discovery list or file, but is stored without the dot as the member's address", async () => {
     const expected = [["a:7", "b:7", "10.0.0.3:7"], ["a.", "b", "10.0.0.3"]];
     assert.deepEqual(await discover("a.,b,10.0.0.3."), expected);
     assert.deepEqual(await discover("./nodes", "a.:7\nb\n10.0.0.3\n"), expected);

@@ -66,7 +66,7 @@ describe("parseEntries", () => {
     });
   }
 
-  it("keeps short host names that follow a semicolon", () => {
+  it("treats a semicolon between short host names as a separator, not as the start of a comment", () => {
     for (const text of ["a ; b ; c\n", "a; b c\n", "a ; b, c\n", "a;\nb;\nc;\n"]) {
       assert.deepEqual(parseEntries(text, 7), ["a:7", "b:7", "c:7"], text);
     }

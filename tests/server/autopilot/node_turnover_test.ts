@@ -190,7 +190,7 @@ describe("leaveOnStop", () => {
     await assertTakenOver(world, spares);
   });
 
-  it("keeps all voters as members if no spare gets the data in time", async () => {
+  it("removes none of the stopping voters from the cluster if no spare catches up in time", async () => {
     const world = await FleetWorld.create(3, NO_REPLACE);
     const voters = world.machines;
     await addSlowSpares(world, 3);

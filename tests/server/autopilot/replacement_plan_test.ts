@@ -69,7 +69,7 @@ describe("forecastReplacements", () => {
 });
 
 describe("planReplacement", () => {
-  it("neither promotes nor removes a drained spare, and reserves no voter slot for it", () => {
+  it("neither promotes nor removes a drained spare, and fills a vacant voter slot with another spare instead", () => {
     assert.match(planOf({ 3: 1_000 }, { drained: [4] }), /^node 3 .* no spare is available/);
     assert.equal(planOf({ 4: 1_000 }, { drained: [4] }), "");
     assert.equal(planOf({}, { ...TWO, spares: [3, 4], drained: [3] }), "promote 4");
@@ -81,7 +81,7 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 2: 1_000 }), "promote 4, remove 2");
   });
 
-  it("replaces no voter without a quorum", () => {
+  it("does not replace an unreachable voter while the cluster has no quorum", () => {
     assert.match(
       planOf({ 2: 1_000, 3: 0 }),
       /^node 2 .* cannot be replaced while node 3 is also unreachable/,
@@ -105,7 +105,7 @@ describe("planReplacement", () => {
     );
   });
 
-  it("reserves a voter slot for a node that is drained or catching up, but not for a member that has never joined", () => {
+  it("does not promote a spare in place of a node that is drained or catching up, but does in place of a member that never joined", () => {
     assert.equal(planOf({ 3: 9_000 }, { ...TWO, drained: [3] }), "");
     assert.equal(planOf({}, { ...TWO, promotions: [3] }), "");
     const learners = [{ id: 3, address: "node-3:7238", instanceId: "" }, ...membersOf(4)];
@@ -119,7 +119,7 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 4: 9_000 }, { spares: [] }), "");
   });
 
-  it("keeps a dead member as a spare if removing it could unblock an upgrade that it postpones", () => {
+  it("keeps a dead member as a spare instead of removing it if that member may be deliberately blocking an upgrade", () => {
     const mayHold = () => true;
     assert.equal(planOf({ 2: 1_000 }, {}, { mayHold }), "promote 4, demote 2, addSpare 2");
     assert.equal(planOf({ 4: 9_000 }, {}, { mayHold }), "");
@@ -141,7 +141,7 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 3: 1_000 }, { witness: 3 }, { ...same, mayHold: () => true }), "");
   });
 
-  it("does not demote voters if there are more than configured", () => {
+  it("plans no demotion if the cluster has more voters than the configured target", () => {
     assert.equal(planOf({}, {}, { voters: 1 }), "");
   });
 

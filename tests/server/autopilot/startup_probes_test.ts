@@ -30,13 +30,13 @@ async function probesBack(dial: Partial<Hello>): Promise<boolean> {
 }
 
 describe("StartupProbes", () => {
-  it("probes a remote node in return if that node dialed this node's own name or an IP address", async () => {
+  it("probes back a node that connected to it, if that node dialed this node's own host name or an IP address", async () => {
     assert.equal(await probesBack({ dialedAddress: "own:7238" }), true);
     assert.equal(await probesBack({ dialedAddress: "10.0.0.1:7238" }), true);
     assert.equal(await probesBack({}), true);
   });
 
-  it("ignores incoming probes that dialed another name, and repeated peer connections", async () => {
+  it("does not probe back a node whose probe was addressed to another host name, or that connects as a regular peer", async () => {
     assert.equal(await probesBack({ dialedAddress: "other:7238" }), false);
     assert.equal(await probesBack({ role: "peer" }), false);
   });

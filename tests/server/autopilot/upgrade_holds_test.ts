@@ -110,7 +110,7 @@ describe("an upgrade that a node blocks with holdVersion or holdFormat", () => {
     assert.deepEqual(kept, [true, true, false]);
   });
 
-  it("causes one log message if the option has no effect, and the node still starts", async () => {
+  it("a node on which holdVersion or holdFormat has no effect logs that once and still starts", async () => {
     const world = await FleetWorld.create(2, { expect: 2, voters: 2 });
     const machines = [
       await world.join(withOptions(commandWith(), { holdFormat: true })),

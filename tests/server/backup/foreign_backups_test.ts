@@ -90,7 +90,7 @@ describe("an empty cluster that has the same id as a lost cluster", () => {
     await assertAccepted(world);
   });
 
-  it("detects the id conflict without membership records, even after a member removal and a restart", async () => {
+  it("detects the id conflict and leaves the backups unchanged without .members files, even if a member had been removed", async () => {
     const world = await BackupWorld.create(2);
     await loseCluster(world, async () => {
       await putMany(world);
@@ -134,7 +134,7 @@ describe("an empty cluster that has the same id as a lost cluster", () => {
     });
   });
 
-  it("takes backups again after the operator has moved the other files away", async () => {
+  it("backups resume after the operator removes the conflicting backup files of a lost cluster from the destination", async () => {
     const world = await BackupWorld.create(3);
     const names = await loseCluster(world);
     await assertProtected(world, names);

@@ -94,7 +94,7 @@ describe("the membership records at a backup destination", () => {
 });
 
 describe("backups of several clusters with the same name at one destination", () => {
-  it("count as one history and raise no alarm if each cluster was restored from the previous one", async () => {
+  it("raise no alarm, and the newest counts as the latest backup, if each cluster was restored from the previous one", async () => {
     const world = await BackupWorld.create(3);
     for (const id of [1, 2, 3]) {
       assert.equal(await begin(world, id), await latestId(world));
@@ -104,7 +104,7 @@ describe("backups of several clusters with the same name at one destination", ()
     }
   });
 
-  it("are not chosen as the latest if their cluster started empty on an unmounted share, until the original is retired", async () => {
+  it("the backups of a cluster that started empty while the backup share was unmounted become latest only after the original is retired", async () => {
     const [world, real, empty] = await loseCluster(4);
     await world.pass(11_000);
     assert.equal(await isHealthy(world, 2), false);
@@ -128,7 +128,7 @@ describe("backups of several clusters with the same name at one destination", ()
     assert.equal(await isHealthy(world, 2), false);
   });
 
-  it("still restore the original data after the empty cluster restarts or the membership records are damaged", async () => {
+  it("a restore picks the cluster with the data over a later empty one, even if the empty one restarts or membership records are damaged", async () => {
     const [world, real] = await loseCluster(5);
     world.stopAll();
     await backUpAndStop(world, 2);
@@ -157,13 +157,13 @@ describe("backups of several clusters with the same name at one destination", ()
     assert.equal(await latestId(world), restored);
   });
 
-  it("refuse to retire an unknown cluster id", async () => {
+  it("`raft backup retire` exits with code 3 and writes nothing if the destination has no backup with the given cluster id", async () => {
     const world = await BackupWorld.create(7);
     assert.equal((await world.run(`backup retire ${SHARE} ${"0".repeat(32)}`)).exit, 3);
     assert.deepEqual(world.names, []);
   });
 
-  it("have the restored cluster's backup as the latest, even if its release writes no membership records", async () => {
+  it("count the newest cluster's backup as the latest, even if that cluster wrote no membership records to the destination", async () => {
     const world = await BackupWorld.create(21);
     await backUpAndStop(world, 1);
     const second = await backUpAndStop(world, 2);
@@ -173,7 +173,7 @@ describe("backups of several clusters with the same name at one destination", ()
     assert.equal(await latestId(world), second);
   });
 
-  it("have the restored cluster's backup as the latest after an operator rolls back to an earlier cluster's backup", async () => {
+  it("count the restored cluster's backup as the latest, even if that cluster was restored from an older cluster's backup", async () => {
     const world = await BackupWorld.create(22);
     await begin(world, 1);
     const file = `${SHARE}/${world.backups[0]!.file}`;
@@ -184,7 +184,7 @@ describe("backups of several clusters with the same name at one destination", ()
     assert.equal(await latestId(world), third);
   });
 
-  it("keep the same latest cluster after an upgrade from a release that wrote no membership records", async () => {
+  it("keep identifying the same cluster as the most recent one after an upgrade from a release that wrote no membership records", async () => {
     const world = await BackupWorld.create(8);
     await backUpAndStop(world, 1);
     const second = await backUpAndStop(world, 2, `--bootstrap ${BACKUP} --new`);
@@ -198,7 +198,7 @@ describe("backups of several clusters with the same name at one destination", ()
 });
 
 describe("snapshots without a .verified file", () => {
-  it("are restored if intact, and never deleted as leftovers", async () => {
+  it("can be restored if they are intact, and are not deleted by later backup runs as if they were incomplete uploads", async () => {
     const world = await BackupWorld.create(9);
     await begin(world, 1);
     await world.document("put key saved");
@@ -213,7 +213,7 @@ describe("snapshots without a .verified file", () => {
     assert.equal((await world.document("get key")).value, "saved");
   });
 
-  it("are unusable if damaged", async () => {
+  it("are reported as unusable, not chosen as the latest backup, if their content is damaged", async () => {
     const world = await BackupWorld.create(10);
     await backUpAndStop(world, 1);
     await removeAll(world, ".verified");
@@ -223,7 +223,7 @@ describe("snapshots without a .verified file", () => {
 });
 
 describe("a retention period that is shorter than the backup interval", () => {
-  it("deletes nothing and is reported", async () => {
+  it("deletes no backups, and causes an event and a warning", async () => {
     const world = await BackupWorld.create(11);
     await backUpAndStop(world, 1);
     const [first] = world.backups;

@@ -98,7 +98,7 @@ describe("raft backup restore", () => {
     });
   }
 
-  it("names the cluster to retire if automatic restores would still prefer that cluster to the restored one", async () => {
+  it("prints a `backup retire` command for another cluster if automatic restores would still prefer that cluster's backups", async () => {
     const { world, good } = await twoBackups(4);
     await world.document(`backup retire ${SHARE} ${world.backups[0]!.clusterId}`);
     assert.equal((await restore(world)).exit, 3);
@@ -223,7 +223,7 @@ describe("raft backup restore", () => {
 });
 
 describe("raft snapshot restore", () => {
-  it("uses the default cluster name, and warns if the backup has a different name", async () => {
+  it("names the restored cluster `raft` if --cluster is not given, and warns if the backup came from a cluster with another name", async () => {
     const { world, good } = await twoBackups(12);
     const line = `snapshot restore ${SHARE}/${good} --data new --id 1 -q --field cluster`;
     const { output, errors } = await world.run(line);

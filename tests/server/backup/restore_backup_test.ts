@@ -9,7 +9,7 @@ import { BackupWorld, SHARE } from "./backup_world.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
 describe("restoreBackup", () => {
-  it("explains how to skip a backup with a damaged header or state", async () => {
+  it("fails on a backup with a damaged header or state, and names the `verified` marker file to remove so that the backup is skipped", async () => {
     const world = await BackupWorld.create(1);
     world.startNode(1, `--bootstrap --backup ${SHARE}`);
     await world.nextBackup();

@@ -95,7 +95,7 @@ describe("expiredBackups", () => {
     );
   });
 
-  it("keeps the latest backup even if several backup jobs use different rules and see incomplete listings", () => {
+  it("never expires the latest backup, even if several backup jobs use different retention rules and see incomplete listings", () => {
     const runner = fc.tuple(rules, fc.array(fc.boolean(), { minLength: 40, maxLength: 40 }));
     fc.assert(
       fc.property(listings, fc.array(runner, { maxLength: 4 }), (backups, runners) => {
@@ -139,7 +139,7 @@ describe("backup file names", () => {
     for (const name of others) assert.equal(parseBackupName(name), null, name);
   });
 
-  it("identify the latest backup as that of the last cluster to write, even if its index and time are lower", () => {
+  it("determine the latest backup by write order, even if it comes from another cluster and has a lower index and an earlier time", () => {
     const fresh = backupAt(3, { clusterId: OTHER, index: 1, timeMs: 0 });
     const unverified = backupAt(4, { isVerified: false });
     assert.equal(latestOf([backupAt(1), backupAt(2), fresh, unverified]), fresh);

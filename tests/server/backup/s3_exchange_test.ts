@@ -68,7 +68,7 @@ describe("exchange", () => {
     assert.equal((await receive(SLOW_MS, 0)).status, 200);
   });
 
-  it("allows time for buffered bytes of an upload, and then times out", async () => {
+  it("extends an upload's timeout by the time needed to send its buffered bytes, and fails with ETIMEDOUT after that", async () => {
     assert.equal((await receive(0, SLOW_MS + bufferedMs)).status, 200);
     await assert.rejects(receive(0, S3_TIMEOUT_MS + bufferedMs), { code: "ETIMEDOUT" });
   });

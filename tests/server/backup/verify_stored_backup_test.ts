@@ -45,7 +45,7 @@ describe("raft backup verify", () => {
     assert.deepEqual(backups, [{ file: files[4], ok: true }]);
   });
 
-  it("skips a concurrently deleted backup, but fails if none is left", async () => {
+  it("skips a backup that is deleted during verification, but fails if no backup matches --file or --cluster", async () => {
     const [world, files] = await withBackups(2, 2);
     failToOpen(world, files[0]!, "ENOENT");
     const { backups } = await world.document(`backup verify ${SHARE}`);

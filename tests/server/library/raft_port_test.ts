@@ -163,7 +163,7 @@ describe("RaftPort", () => {
     assert.deepEqual(await (await starting).stopped, { error: null });
   });
 
-  it("reserves client connections for each cluster", async () => {
+  it("still accepts clients of one cluster while clients of another cluster on the same port exceed the connection limit", async () => {
     const world = await new GroupsWorld("flood").open([1], { connectionsMax: 40 });
     const [port] = world.ports;
     for (const name of ["calm", "flooded"]) await world.result(world.start(port!, name, BOOTSTRAP));

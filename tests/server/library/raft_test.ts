@@ -77,7 +77,7 @@ describe("Raft", () => {
     assert.equal(read.servedBy, follower.nodeId);
   });
 
-  it("reports the outcome of a rejected retry as unknown, and names the leader", async () => {
+  it("reports an unknown outcome and the leader's id if a follower rejects a retried command, since the first attempt may have applied", async () => {
     const world = new ProgramWorld("retry");
     const [leader, follower] = await world.three();
     const { commandId } = await world.result(leader.propose(ONE));
@@ -232,7 +232,7 @@ describe("Raft", () => {
     assert.ok(tookMs < 300, `it took ${tookMs} ms`);
   });
 
-  it("can reuse a state machine after a restart, but not share it between nodes", async () => {
+  it("accepts the same state machine instance again after a restart, but rejects one that another running node uses", async () => {
     const world = new ProgramWorld("machine");
     const stateMachine = new CounterMachine();
     let raft = await world.start(1, 1, { stateMachine });
@@ -302,7 +302,7 @@ describe("Raft events", () => {
     assert.deepEqual(told, [left.map((id) => `${id} true`).join()]);
   });
 
-  it("reach other listeners if one fails, and skip removed listeners", async () => {
+  it("are delivered to the remaining listeners if one listener throws, and are not delivered to removed listeners", async () => {
     const world = new ProgramWorld("listeners");
     const raft = await world.start(1, 1);
     await world.result(raft.ready());

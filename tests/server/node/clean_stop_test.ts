@@ -120,7 +120,7 @@ describe("Raft.stop", () => {
     }
   }
 
-  it("does not wait the full stop timeout for unresponsive clients", async () => {
+  it("finishes well before the stop timeout even if connected clients have stopped reading", async () => {
     const world = new StopWorld();
     const node = await world.nodeThat("follower");
     for (const first of [PREFACE.slice(), new TextEncoder().encode(POST), new Uint8Array(0)]) {

@@ -91,7 +91,7 @@ function readAll(snapshot: Iterator<Uint8Array, void>): number[] {
 }
 
 describe("a node that restores a snapshot from the leader", () => {
-  it("first discards the state of its built-in store, but not that of a store supplied by the application", async () => {
+  it("discards the old state before the restore if it uses the built-in store, but not if the application supplied the store", async () => {
     const { prototype } = KeyValueStore;
     const { dropState } = prototype;
     let count = 0;
@@ -155,7 +155,7 @@ describe("KeyValueStore.dropState", () => {
     for (const read of reads) assert.throws(read, /read while a snapshot replaces it/);
   });
 
-  it("leaves rules, quota and leases in force", () => {
+  it("still enforces the access rules and the quota, and still knows the leases, after the keys are dropped", () => {
     const replica = new Replica();
     const { store } = replica;
     replica.apply({ type: "leaseGrant", ttlMs: 60_000 });

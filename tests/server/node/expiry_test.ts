@@ -54,7 +54,7 @@ describe("expiry", () => {
     run.client.close();
   });
 
-  it("pauses while there is no leader, and resumes under the next leader", async () => {
+  it("of keys and sessions pauses while there is no leader, and resumes under the next leader", async () => {
     const { run, store } = await start(13);
     await run.settle(store.put("timed", "1", { lifetime: { type: "ttl", ttlMs: 8_000 } }));
     const session = await run.settle(run.client.openSession({ sessionTimeoutMs: 8_000 }));

@@ -186,7 +186,7 @@ describe("the data format version of a cluster", () => {
     await world.works([1, 2, 3]);
   });
 
-  it("is passed to the state machine at the same log entry on all nodes, and also after a restart from a snapshot", async () => {
+  it("is passed to useFormat() at the same log position on every node, and again after a restart from a snapshot", async () => {
     const world = await formed("machine", {}, {}, OLDER);
     const told = new Map<NodeId, string[]>();
     const listen = (id: NodeId) => {

@@ -15,7 +15,7 @@ const MIB = 2 ** 20;
 const FIRST_BYTES = SEGMENT_BYTES_DEFAULT * SEGMENT_FIRST_PART;
 
 describe("a new node", () => {
-  it("writes one segment, and prepares the next only after the first is in use", async () => {
+  it("creates only one log segment at startup, and preallocates the next one only after substantial data is written to the first", async () => {
     const world = new SimulatedWorld({ seed: 1, drain });
     const work = noWork();
     const runtime = countedRuntime(world.addMachine("n1").boot(), work);

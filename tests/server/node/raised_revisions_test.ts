@@ -64,7 +64,7 @@ describe("revisions that an import has raised", () => {
     await assert.rejects(before, { keptFrom: ABOVE + REVISION_LEAP });
   });
 
-  it("are rejected while a node runs an older release or sets holdFormat", async () => {
+  it("an import cannot raise the revision while a node runs an older release or blocks data format upgrades with holdFormat", async () => {
     const world = new StoreWorld("held");
     for (const id of IDS) world.begin(id, { formatMax: 4 });
     await world.settled(IDS);

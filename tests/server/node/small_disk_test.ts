@@ -35,7 +35,7 @@ async function write(
   client.close();
 }
 
-it("a node on a small disk compacts in time while large values are overwritten", async () => {
+it("a node compacts its log before its small disk fills up while large values are overwritten repeatedly", async () => {
   await write(CAPACITY_BYTES, async (store) => {
     await store.keepHistory({ changesMax: 1_000, bytesMax: 4 * MIB });
     for (let i = 0; i < PUTS; i += 1) {

@@ -47,7 +47,7 @@ class AgeWorld extends ClusterWorld {
 
 for (const [nodeCount, downCount] of [[3, 0], [2, 0], [4, 0], [5, 1]] as const) {
   const title = "an idle leader is at most one heartbeat stale, and a follower at most four";
-  it(`${title}, with ${downCount} of ${nodeCount} nodes down`, async () => {
+  it(`stale reads: ${title}, with ${downCount} of ${nodeCount} nodes down`, async () => {
     const ages = new AgeWorld(nodeCount);
     const leader = await ages.settled();
     const others = ages.others(leader);

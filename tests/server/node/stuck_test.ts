@@ -145,7 +145,7 @@ describe("a node that cannot apply an entry", () => {
     assert.deepEqual(await world.read(2), { total: 0, upgrades: [2], version: 2 });
   });
 
-  it("is not advised to rejoin if the nodes that once applied the entry now fail on it too", async () => {
+  it("is no longer advised to rejoin once the nodes that had applied the entry also fail on it after a restart", async () => {
     const world = await ReleaseWorld.formed("all replay", () => unversioned(2));
     await world.send("double");
     await world.pass(5_000);
@@ -155,7 +155,7 @@ describe("a node that cannot apply an entry", () => {
     assert.match(ownAlarm(world, 1), /have got past that entry.*in the same way$/);
   });
 
-  it("warns that the fixed code must return the entry's original result if all nodes restarted at once", async () => {
+  it("warns, if all nodes restarted at once, that they may have applied the entry before, so a code fix must give the same result", async () => {
     const world = await ReleaseWorld.formed("forgotten", () => unversioned(2));
     await world.send("double");
     for (const id of IDS) world.kill(id);

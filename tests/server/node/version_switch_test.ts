@@ -50,7 +50,7 @@ describe("state machine versioning", () => {
     assert.deepEqual(await world.read(1), { total: 0, upgrades: [2, 3], version: 3 });
   });
 
-  it("rejects new commands before the upgrade, under a new or an old leader", async () => {
+  it("rejects commands of the new version until all members are upgraded, whether the leader runs the new or the old release", async () => {
     const world = await ReleaseWorld.formed("early", () => unversioned(1));
     await world.deploy(3, release(1, 2));
     const isEarly = (error: Error) =>
@@ -76,7 +76,7 @@ describe("state machine versioning", () => {
     ]);
   });
 
-  it("delays a command of the new version until the upgrade, because a member may still roll back", async () => {
+  it("holds back a command of the new version until the upgrade is committed, and refuses it if members roll back meanwhile", async () => {
     const world = await ReleaseWorld.formed("ready", () => release(1, 1));
     for (const id of [1, 3]) await world.deploy(id, release(1, 2));
     await world.lead(1);
@@ -89,7 +89,7 @@ describe("state machine versioning", () => {
     await assert.rejects(world.result(sent), { name: "RefusedError", applied: "no" });
   });
 
-  it("reports an unknown outcome if a retry times out waiting for an upgrade", async () => {
+  it("reports an unknown outcome if a command with a caller-supplied id times out while waiting for a version upgrade", async () => {
     const world = await ReleaseWorld.formed("retry", () => release(1, 1));
     await world.deploy(3, release(1, 2));
     const commandId = new Uint8Array(16).fill(7, 6);
@@ -108,7 +108,7 @@ describe("state machine versioning", () => {
     await assert.rejects(world.result(sent), { name: "ShutdownError", applied: "no" });
   });
 
-  it("names the members that are not ready if an old leader rejects a new command", async () => {
+  it("names the members that block the upgrade in the error if a leader on the old release rejects a command of the new version", async () => {
     const older = () => ({ ...unversioned(1), refusal: () => "Unknown" });
     const world = await ReleaseWorld.formed("unknown", older);
     await assert.rejects(world.send("double"), { message: "Unknown" });
@@ -168,7 +168,7 @@ describe("state machine versioning", () => {
     assert.deepEqual(await world.read(2), UPGRADED);
   });
 
-  it("does not replicate to a member that rolled back before it saw the upgrade", async () => {
+  it("does not replicate the version upgrade to a member that was rolled back to older code before it received the upgrade entry", async () => {
     const world = await ReleaseWorld.formed("back", () => release(1, 1));
     for (const id of [3, 2]) await world.deploy(id, release(1, 2));
     await world.lead(2);
@@ -185,7 +185,7 @@ describe("state machine versioning", () => {
 
   for (const isRestarted of [false, true]) {
     const when = isRestarted ? "that were restarted" : "that run";
-    it(`lets a release without support for version 1 join nodes ${when}, once they have taken a snapshot`, async () => {
+    it(`lets a node that supports only version 2 join upgraded nodes ${when}, but only after they have taken a snapshot`, async () => {
       const world = await upgraded("delete");
       await world.deploy(2, release(2, 2));
       assert.match(
@@ -215,7 +215,7 @@ describe("state machine versioning", () => {
     }
   });
 
-  it("rejects a release that lacks the oldest version supported when the cluster was created", async () => {
+  it("a node fails to start with a release that no longer supports the state machine version with which the cluster was created", async () => {
     const world = await ReleaseWorld.formed("began", () => release(1, 2));
     await world.send(50);
     assert.equal(machineAt(world, 2)?.needed, 1);
@@ -225,7 +225,7 @@ describe("state machine versioning", () => {
     }
   });
 
-  it("rejects commands while holdFormat keeps a new cluster at a version that the state machine does not support", async () => {
+  it("rejects commands while --hold-format keeps a new cluster at state machine version 1 and the code supports only version 2", async () => {
     const world = new ReleaseWorld("lacks");
     await world.deploy(1, release(2, 2), { formation: { kind: "bootstrap" }, holdFormat: true });
     await assert.rejects(world.send(1), /needs version 2.*--hold-format/);
@@ -254,7 +254,7 @@ describe("state machine versioning", () => {
     for (const id of [1, 2]) assert.deepEqual(await world.read(id), UPGRADED);
   });
 
-  it("passes no version to a state machine that declares none", async () => {
+  it("omits the version from the context of apply() and query() if the state machine declares no version", async () => {
     const world = new ReleaseWorld("silent");
     const contextKeys: unknown[] = [];
     const note = (...given: unknown[]) => {

@@ -201,7 +201,7 @@ describe("a witness", () => {
   });
 
   for (const [what, options] of [["room", { witnessStoreBytes: 20_000 }], ["disk", {}]] as const) {
-    it(`leaves the leader as the only voter if the witness's ${what} is full, until the other server returns`, async () => {
+    it(`makes the leader the only voter if the other server is down and the witness's ${what} is full, until that server returns`, async () => {
       const { world, leader, other } = await WitnessWorld.settled(options);
       const { disk } = world.witness.machine;
       if (what === "disk") disk.faults.capacityBytes = disk.usedBytes + 300_000;
@@ -264,7 +264,7 @@ describe("a witness", () => {
     });
   }
 
-  it("reports a disk that hangs while idle, and starts no second probe", async () => {
+  it("reports a stalled disk if its periodic disk check hangs while it is idle, and starts no second check meanwhile", async () => {
     const { world } = await WitnessWorld.settled();
     const { disk } = world.witness.machine;
     await world.pass(ELECTION_TIMEOUT_MS);
@@ -279,7 +279,7 @@ describe("a witness", () => {
     await world.until(() => statusOf(world.witness).witness?.diskFault === undefined, "recovery");
   });
 
-  it("writes no block between two write intervals while idle", async () => {
+  it("writes nothing to disk while idle, even across several periodic disk checks", async () => {
     const { world } = await WitnessWorld.settled();
     await world.pass(WITNESS_PROBE_MS);
     let writeCount = 0;
@@ -383,7 +383,7 @@ describe("a witness during upgrades", () => {
     await untilAllVote(world);
   });
 
-  it("is not counted as a node that may have applied an entry on which the servers fail, and serves no reads", async () => {
+  it("is not listed as possibly having applied an entry that the servers fail to apply, and refuses reads", async () => {
     const world = await joining("stuck");
     await untilAllVote(world);
     await assert.rejects(world.send("double"));

@@ -122,7 +122,7 @@ describe("invalid options", () => {
     assert.match(`${warnings}`, /"cafile" of tls .* did you mean caFile/);
   });
 
-  it("are ignored if they are not an object and backward compatibility requires accepting them", async () => {
+  it("that are not an object are ignored instead of rejected by acquireLock, keepLease, status and stop, for backward compatibility", async () => {
     const raft: Anything = await Raft.start({ ...good, dataPath: join(parent, "3") } as Anything);
     const warnings = await warningsOf(async () => {
       try {

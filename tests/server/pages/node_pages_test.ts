@@ -53,7 +53,7 @@ describe("NodePages", () => {
 
   const witness = { ...UNKNOWN_WITNESS, id: 3 };
 
-  it("returns 503 from /health on a healthy witness, but 200 from /readyz", async () => {
+  it("on a healthy witness, returns 503 from /health because a witness serves no clients, but 200 from /readyz", async () => {
     const members = [1, 2, 3].map((id) => memberOf(id));
     const readings = nodeReadings({ status: { nodeId: 3, role: "follower", members, witness } });
     const reasons = ["this node is a witness and does not serve clients"];
@@ -61,7 +61,7 @@ describe("NodePages", () => {
     assert.equal((await pagesOf(readings).respond("/readyz")).status, 200);
   });
 
-  it("explains in a server's /health what an unreachable witness means for availability", async () => {
+  it("warns in /health that the witness is unreachable, and adds that one server failure would stop writes only if that is true", async () => {
     const unreachable = "witness 3 at 127.0.0.1:7258 is unreachable";
     const reasons = [
       "the witness is unreachable: if a server fails, writes become unavailable",

@@ -145,7 +145,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.match(await held[0]!.ended, /page \/often /);
   });
 
-  it("evicts a connection that has sent nothing at the connection limit", async () => {
+  it("closes the oldest connection that has sent nothing to make room for a new one when the connection limit is reached", async () => {
     const silent = [];
     for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
       const one = dial(server.port, "", null);

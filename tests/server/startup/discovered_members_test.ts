@@ -60,7 +60,7 @@ const backups: BackupFacts = {
 };
 
 describe("decideStartup with discovery", () => {
-  it("joins the cluster at a configured address, even if the node had committed to another member list or cluster", () => {
+  it("joins the cluster found at a configured address, even if the node had already agreed to another initial member list or cluster id", () => {
     const probes = [...two, probe(9, UNREACHABLE), member(4, "ab")];
     for (const own of [{}, written, { knownClusterId: "cd" }]) {
       assert.deepEqual(decide(probes, { own }), { action: "join", clusterId: "ab" });
@@ -73,7 +73,7 @@ describe("decideStartup with discovery", () => {
     assert.deepEqual(decide([dialer, member(5, "cd")]), { action: "join", clusterId: "cd" });
   });
 
-  it("joins a cluster seen on an inbound connection if the node or the backup destination knows its id", () => {
+  it("joins the cluster of a peer that connected to it if that cluster's id is already known to the node or found in the backups", () => {
     const dialer = inbound(member(4, "ab"));
     assert.equal(codeOf([dialer], { own: { knownClusterId: "ab" } }), "join");
     assert.equal(codeOf([dialer], { backups }), "join");
@@ -84,7 +84,7 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([inbound(member(1, "ab")), member(3, "cd")], { backups }), "two_clusters");
   });
 
-  it("creates a replacement for a cluster that the node remembers only if there is a backup of that cluster", () => {
+  it("recreates a lost cluster whose id a node remembers only if a backup of that same cluster exists", () => {
     const own = { knownClusterId: "ab" };
     assert.equal(codeOf(two, { own }), "cluster_lost");
     assert.equal(codeOf([...two, peer(4, own)]), "cluster_lost");
@@ -106,19 +106,19 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf(two, { discoveryFailure: "timed out" }), "discovery_failed");
   });
 
-  it("creates no cluster as a learner or witness, and ignores such peers", () => {
+  it("never bootstraps a cluster on a learner or witness, and does not count such peers toward the expected number of nodes", () => {
     assert.equal(codeOf(two, { expect: null }), "no_member");
     const learner = probe(4, { kind: "joining", nodeId: 0 });
     assert.equal(codeOf([...two, learner]), "propose");
     assert.equal(codeOf([peer(1), learner]), "too_few_nodes");
   });
 
-  it("counts a data directory once, however many addresses it has", () => {
+  it("counts a node that responds at several addresses only once towards the expected number of nodes", () => {
     const again = { ...peer(1), address: "other:7238" };
     assert.equal(codeOf([peer(1), again, probe(2, { kind: "self" })]), "too_few_nodes");
   });
 
-  it("proposes the lowest instance ids, numbered in the natural order of addresses", () => {
+  it("proposes the nodes with the lowest instance ids as initial members, and assigns node ids in natural sort order of their addresses", () => {
     const members = membersOf(2, 9, 10);
     assert.deepEqual(decide([peer(11), peer(10, { founders: members }), peer(9)]), {
       action: "propose",
@@ -129,18 +129,18 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([peer(1)], { expect: 1 }), "others_create");
   });
 
-  it("includes nodes seen only on inbound connections as initial members only if too few nodes are configured", () => {
+  it("picks peers known only from their inbound connections as initial members only if discovery finds too few other nodes", () => {
     const membersWith = (probes: Probe[]) => Reflect.get(decide(probes), "members");
     assert.deepEqual(membersWith([inbound(peer(1)), peer(3), peer(4)]), membersOf(2, 3, 4));
     assert.deepEqual(membersWith(two.map(inbound)), initial);
   });
 
-  it("leaves the bootstrap to a node that dialed in and proposes other initial members", () => {
+  it("does not bootstrap if a node that connected to this one proposes a different set of initial members", () => {
     const rival = inbound(peer(4, { founders: membersOf(4, 5, 6) }));
     assert.equal(codeOf([...two, rival]), "others_create");
   });
 
-  it("adopts a member list that peers have committed to if it can still be completed and has the expected size", () => {
+  it("adopts the initial member list that peers have already stored, if bootstrap can still complete with it and it has the expected size", () => {
     const open = { founders: membersOf(2, 3, 4), isWritten: true };
     const expected = { action: "propose", members: open.founders, lacking: [], restores: false };
     assert.deepEqual(decide([peer(1), peer(3, open), peer(4, open)]), expected);
@@ -159,14 +159,14 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([member(1, clusterIdOf("c", initial))], { own }), "bootstrap");
   });
 
-  it("leaves the restore to the first member, unless that member's disk was replaced", () => {
+  it("waits for the first initial member to restore the backup, and withdraws from the member list if that member's disk was replaced", () => {
     const own = { ...written, restores: true };
     assert.equal(codeOf([peer(1, own), peer(3, own)], { own, backups }), "others_create");
     assert.equal(codeOf([peer(1, own), peer(3, own)], { own: written }), "members_not_agreed");
     assert.equal(codeOf([peer(1, stateOf(7)), peer(3, own)], { own, backups }), "withdraw");
   });
 
-  it("restores with a majority of the expected nodes after the wait has expired", () => {
+  it("restores from backup with only a majority of the expected nodes once the wait for the unreachable ones has expired", () => {
     const expired = (number: number) =>
       probe(number, UNREACHABLE, { inconclusiveMs: RESTORE_AFTER_MS });
     assert.equal(codeOf([peer(1), probe(3, UNREACHABLE)], { backups }), "may_be_alive");

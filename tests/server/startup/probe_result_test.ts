@@ -16,7 +16,7 @@ describe("classifyReply", () => {
     assert.equal(kindOf(null), "member");
   });
 
-  it("classifies a witness as stateless, even if it still reports a leader", () => {
+  it("classifies a witness as a node that holds no cluster state, even if its status has a configuration and a leader", () => {
     assert.equal(kindOf({ configurationIndex: 5, leaderId: 1, witness: { id: 3 } }), "stateless");
   });
 

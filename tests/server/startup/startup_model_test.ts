@@ -37,7 +37,7 @@ describe("the startup model", () => {
       // A partition and its complement are the same, so the last machine is never cut off.
       for (const cutOff of subsetsOf(machines - 1)) {
         const title = `--${formation}, ${machines} machines, cut off: [${cutOff}]`;
-        it(`creates two clusters only under the documented conditions: ${title}`, () => {
+        it(`forms two separate clusters only in the scenarios that are documented to allow it: ${title}`, () => {
           const scenarios = [...scenariosOf({ formation, machines, cutOff })];
           for (const scenario of sliceOf(scenarios, { oneIn: [1, 13, 127][machines - 3]! })) {
             const { forks, startsEmpty, converges } = explore(scenario);
@@ -51,7 +51,7 @@ describe("the startup model", () => {
     }
   }
 
-  it("finds the known scenarios in which startup can still create two clusters", () => {
+  it("finds the known cases in which startup creates two clusters: a partition that outlasts --restore-after or hides nodes from DNS", () => {
     const split = { machines: 4, survivors: [4], cutOff: [1, 2, 3], faults: 0 };
     const expired = { ...split, hasBackup: true, mayExpire: true, hasPartialDns: false };
     const hidden = { ...split, hasBackup: false, mayExpire: false, hasPartialDns: true };

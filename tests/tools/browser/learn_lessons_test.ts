@@ -67,7 +67,7 @@ describe("the interactive Raft lessons", () => {
     assert.deepEqual(session.facts.committed, ["blue", "c"]);
   });
 
-  it("the `heal` lesson is not solved without a new command", () => {
+  it("the `heal` lesson is not solved by healing the partition alone, without proposing a new command", () => {
     const session = open("heal");
     session.act({ type: "heal" });
     session.advance(5_000);
@@ -108,7 +108,7 @@ describe("the interactive Raft lessons", () => {
 });
 
 describe("LearnSession", () => {
-  it("keeps the later actions if a link is shared from an earlier point in time", () => {
+  it("includes all of the user's actions in a shared link, even if the session was rewound to before them", () => {
     const session = open("minority");
     session.advance(1_000);
     session.act({ type: "kill", node: 1 });
@@ -127,7 +127,7 @@ describe("LearnSession", () => {
     assert(length > 0 && length < 30, `${length} messages`);
   });
 
-  it("keeps the target of the last action selected", () => {
+  it("keeps a node selected after the user kills it, even when another node becomes the leader", () => {
     const session = open("minority");
     session.act({ type: "kill", node: session.node });
     passUntil(session, leads(session, (id) => id > 1));

@@ -151,14 +151,14 @@ describeInBrowser("learn", (test) => {
     { title: "with only the keyboard and reduced motion", user: keyboard, isMoving: false },
   ];
   for (const { title, user, isMoving } of sliceOf(users, { oneIn: 2 })) {
-    test(`every lesson is solved ${title}`, async (browser) => {
+    test(`every lesson on the learn page can be solved ${title}`, async (browser) => {
       const { page, close } = await openPage(browser, "learn", { isMoving });
       await solveAll(page, user(page));
       await close();
     });
   }
 
-  test("sends only one command while a key is held down, and scrolls the logs by keyboard", async (browser) => {
+  test("the learn page sends only one command while a key is held down, and its logs can be scrolled by keyboard", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
     await page.keyboard.down("c");
     await page.keyboard.down("c");
@@ -175,7 +175,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("keeps the diagram of the nodes in place when the text above it grows", async (browser) => {
+  test("the lesson page keeps the node diagram at the same position when the status text above it grows", async (browser) => {
     const viewport = { width: 360, height: 640 };
     const { page, close } = await openPage(browser, "learn", { fragment: "minority", viewport });
     const ring = page.getByRole("group", { name: "Nodes" });
@@ -186,7 +186,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("passes the accessibility checks", async (browser) => {
+  test("the lesson page passes the accessibility checks", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
     await solutions["minority"]!(mouse(page), page);
     for (const summary of await page.locator("summary").all()) await summary.click();
@@ -194,7 +194,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("shares a link from any path on a static web server", async (browser) => {
+  test("the lesson page creates a working share link when a static web server hosts it at any path", async (browser) => {
     const address = "http://raft.test/a%20b/c/raft.html?d=e";
     const contentType = "text/html; charset=iso-8859-1";
     const options = { address, contentType, fragment: "minority" };
@@ -216,7 +216,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("warns that a loopback link works only on this machine", async (browser) => {
+  test("the learn page warns that a shared link with a loopback address works only on this machine", async (browser) => {
     const address = "http://127.0.0.1:29901/learn";
     const { page, close } = await openPage(browser, "learn", { address });
     await page.getByRole("button", { name: "Copy link" }).click();
@@ -228,7 +228,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("runs from a local file, and creates a link that opens at the same point in time", async (browser) => {
+  test("the lesson page runs from a local file, and its copied link reopens the simulation at the same point in time", async (browser) => {
     const folder = await mkdtemp(join(tmpdir(), "learn-"));
     const path = join(folder, "learn.html");
     await writeFile(path, await textOfPage("learn"));

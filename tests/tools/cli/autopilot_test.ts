@@ -231,7 +231,7 @@ describe("a cluster with spares", () => {
     assert.match(events, /Z +replaced node 3 with spare 4, because node 3 has been silent/);
   });
 
-  slowIt("distinguishes a dead voter from a new node at the same address", async () => {
+  slowIt("reports a dead voter as down even if a new node responds at its address", async () => {
     const fleet = await Fleet.of(3);
     fleet.kill(3);
     fleet.up(3, "empty");

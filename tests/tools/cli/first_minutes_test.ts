@@ -55,7 +55,7 @@ describe("the -q (quiet) flag", () => {
 });
 
 describe("a prefix used as a key", () => {
-  it("gets a hint with the matching prefix command", async () => {
+  it("makes del, get and watch print a hint with the command that operates on all keys with that prefix", async () => {
     const world = await formed();
     for (const key of ["app/url", "job10", "both/", "both/x"]) await world.run(`put ${key} 1`);
     const said: readonly (readonly [string, RegExp])[] = [

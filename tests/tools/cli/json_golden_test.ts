@@ -186,7 +186,7 @@ describe("JSON output", () => {
   });
 
   for (const { name, expected } of scripts) {
-    it(`keeps the shapes in ${name}`, async () => {
+    it(`has the fields and types recorded in the golden file ${name}`, async () => {
       const temporary = mkdtempSync(join(tmpdir(), "raft-json-"));
       const script = new Script(await BackupWorld.create(1), temporary);
       const actual: string[] = [];
@@ -203,7 +203,7 @@ describe("JSON output", () => {
     });
   }
 
-  it("has a step for every command", () => {
+  it("is covered by a golden file for every command, apart from the listed exceptions", () => {
     const steps = scripts.flatMap(({ expected }) => expected.match(/raft .*/g) ?? []);
     const names = catalogue.map(({ name }) => name).sort((a, b) => b.length - a.length);
     const covered = steps.map((step) => names.find((name) => `${step} `.includes(`raft ${name} `)));

@@ -21,7 +21,7 @@ describe("LineSession", () => {
     assert.deepEqual({ output, exit }, { output: "v", exit: 0 });
   });
 
-  it("adds a newline on a terminal", async () => {
+  it("appends a newline to the value that `get` prints if standard output is a terminal", async () => {
     const host = new FakeHost();
     host.standardOutput.isTerminal = true;
     const { cluster } = await runLine("put k v");
@@ -48,7 +48,7 @@ describe("LineSession", () => {
     });
   });
 
-  it("warns about an invisible character after a name only on a terminal", async () => {
+  it("warns that RAFT_CLUSTER ends with a carriage return, but only if standard error is a terminal", async () => {
     const { cluster } = await runLine("put k v");
     const errorsOf = async (isTerminal: boolean): Promise<string> => {
       const host = hostWith({ RAFT_CLUSTER: "blue\r" });
@@ -187,14 +187,14 @@ describe("LineSession", () => {
     assert.equal(JSON.parse(byVariable.errors).error.code, "usage");
   });
 
-  it("reports a client error with its exit code", async () => {
+  it("exits with code 6 and reports the write as not applied if the client throws NoQuorumError", async () => {
     const cluster = new FakeCluster({ error: new NoQuorumError("No leader") });
     const { exit, errors } = await runLine("put k v --json", { cluster });
     assert.equal(exit, 6);
     assert.equal(JSON.parse(errors).error.applied, "no");
   });
 
-  it("warns about an unknown variable, except with --quiet", async () => {
+  it("warns about an unknown RAFT_* environment variable and suggests the closest name, except with --quiet", async () => {
     const environment = { RAFT_ENDPIONTS: "x" };
     const warned = await runLine("leader", { host: hostWith(environment) });
     assert.match(warned.errors, /did you mean RAFT_ENDPOINTS/);
@@ -237,7 +237,7 @@ describe("LineSession", () => {
     assert.match(error.fix[0], /free disk space/);
   });
 
-  it("prints a table", async () => {
+  it("prints the cluster status as a table with -o table", async () => {
     const { output } = await runLine("status -o table");
     assert.match(output, /│ 1 +│ 127\.0\.0\.1:7238 │ leader/);
   });

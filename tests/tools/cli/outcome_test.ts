@@ -83,7 +83,7 @@ describe("the only running node of three", () => {
 });
 
 describe("a write in the leader's log", () => {
-  it("has an unknown outcome without a quorum, and is applied once if retried", async () => {
+  it("is reported with an unknown outcome if the quorum is lost, and is applied only once if retried with the same request id", async () => {
     const { world, leader, followers } = await serving(4);
     assert.equal((await world.run("incr counter")).output, "1\n");
     pause(followers);
@@ -107,7 +107,7 @@ describe("a write in the leader's log", () => {
     assert.equal((await world.run("get counter")).output, "2");
   });
 
-  it("keeps its unknown outcome if a retry fails with another exit code", async () => {
+  it("is still reported with an unknown outcome if a retry with the same request id fails for lack of a quorum or of reachable nodes", async () => {
     const { world, leader, followers } = await serving(5);
     pause(followers);
     const { requestId } = errorOf(await world.run("incr counter -o json --timeout 500ms"));

@@ -15,7 +15,7 @@ function hostWith(files: Readonly<Record<string, string>>): FakeHost {
 describe("a duplicate key in the configuration file", () => {
   const files = { "c.json": '{"backup": "/mnt/a",\n"id": 1,\n"backup": "/mnt/b"}' };
 
-  it("is found at any depth and in any spelling", () => {
+  it("is detected at any nesting depth, even if one occurrence is written with Unicode escapes", () => {
     assert.deepEqual(findDuplicateKeys('{"a":[{"b":1,\r\n"\\u0062":{"a":2}}],\n"a":null}'), [
       { key: "b", previousLine: 1, line: 2 },
       { key: "a", previousLine: 1, line: 3 },
@@ -46,7 +46,7 @@ describe("a duplicate key in the configuration file", () => {
     assert.deepEqual([level, setting], ["warn", "backup"]);
   });
 
-  it("is reported by a client command only on a terminal", async () => {
+  it("causes a warning from a client command only if standard error is a terminal", async () => {
     for (const isTerminal of [false, true]) {
       const host = hostWith(files);
       host.standardError.isTerminal = isTerminal;
@@ -93,7 +93,7 @@ describe("a number that raft import cannot use", () => {
     }
   });
 
-  it("is neither shown rounded nor passed through jq, which would round it", async () => {
+  it("is quoted with all its digits in the error message, which does not suggest jq because jq would round it", async () => {
     const documents = [
       `{"key":${LONG},"value":"v"}`,
       `{"key":"k","value":{"id":[${LONG}]}}`,

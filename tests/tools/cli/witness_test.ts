@@ -252,7 +252,7 @@ describe("the data directory of a witness", () => {
     assert.equal((await world.document("status")).witness, undefined);
   });
 
-  it("gets a warning if its disk syncs faster than an SD card can", async () => {
+  it("gets a warning if syncs complete faster than an SD card could really write, whereas a server's directory gets none", async () => {
     const world = new Pair(1);
     const syncLatency = { minMs: 0.03125, typicalMs: 0.0625, tailChance: 0, tailMs: 0 };
     const runtime = world.world.addMachine("pi", { syncLatency }).boot();

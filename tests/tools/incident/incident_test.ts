@@ -90,7 +90,7 @@ describe("makeIncident", () => {
     assert.deepEqual((await replayIncident(bytesOf(text))).findings, []);
   });
 
-  it("includes node names only on request, and only in the header", async () => {
+  it("includes the nodes' addresses only if hasNames is set, and then only in the header line", async () => {
     const [header, ...lines] = (await new RecordedNode().text({ hasNames: true })).split("\n");
     assert.deepEqual(JSON.parse(header!).names, { 1: `${PLANTED}:7238` });
     assert.doesNotMatch(lines.join(), /planted/);

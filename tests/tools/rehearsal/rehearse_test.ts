@@ -47,7 +47,7 @@ describe("rehearse", () => {
     assert.deepEqual([report.commands, report.snapshotIndex, report.sentBy], [200, 0, null]);
   });
 
-  it("reports each bug once, under a single check", async () => {
+  it("reports a state machine bug only under the one check that it violates, not under several checks", async () => {
     const world = await tradedShop();
     const checksOf = async (name: string) =>
       (await world.rehearse(of(PLANTED[name]!.faulty))).faults.map(({ check }) => check);
@@ -70,7 +70,7 @@ describe("rehearse", () => {
     assert.match(fault.command!, /^stock item\d+ 3$/);
   });
 
-  it("counts the results that would change in the next state machine version, and skips commands that it rejects", async () => {
+  it("counts the commands whose results would change in the next state machine version, and does not apply those that version rejects", async () => {
     const world = await tradedShop();
     const { ok, next } = await world.rehearse({
       createMachine: () => ({
@@ -170,7 +170,7 @@ describe("rehearse", () => {
     assert.deepEqual([report.faults, report.commands], [[], 2]);
   });
 
-  it("follows a version upgrade in the log, and starts at a supported version", async () => {
+  it("replays across a state machine version upgrade in the log, and fails code that does not support the version at the replay's start", async () => {
     const world = await ShopWorld.opened({}, release(1, 1));
     await world.send(50);
     await world.deploy(1, release(1, 2));
@@ -205,7 +205,7 @@ describe("rehearse", () => {
     assert.equal((await world.rehearse({ backupPath, ...of(faulty) })).ok, false);
   });
 
-  it("gives the same result for a running cluster, without writing to it", async () => {
+  it("finds the same faults with a running cluster as the source as with a data directory, and does not change the cluster's files", async () => {
     const world = await tradedShop();
     const { disk } = world.node(1).machine;
     const files = () =>
@@ -251,7 +251,7 @@ describe("rehearsalBytes", () => {
     }
   }
 
-  it("retains older snapshots and log up to the limit, and none if unset", async () => {
+  it("makes a node retain older snapshots and log entries for rehearsals up to that many bytes, and none if the option is unset", async () => {
     const rehearsalBytes = 7 * SEGMENT_BYTES;
     const world = await ShopWorld.opened({ rehearsalBytes });
     const { disk } = world.node(1).machine;
@@ -270,7 +270,7 @@ describe("rehearsalBytes", () => {
     assert.deepEqual([snapshotsOf(world).length, (await world.rehearse()).commands], [1, 0]);
   });
 
-  it("releases the retained data if the disk is nearly full", async () => {
+  it("deletes the older snapshot and the log entries that it kept for rehearsals if the disk is nearly full", async () => {
     const world = await ShopWorld.opened({ rehearsalBytes: 2 ** 30 });
     const { disk } = world.node(1).machine;
     await rounds(world, 4);
@@ -280,7 +280,7 @@ describe("rehearsalBytes", () => {
     assert.deepEqual([snapshotsOf(world).length, (await world.rehearse()).commands], [1, 0]);
   });
 
-  it("lets a node join from a snapshot, and does not force a later release to support older state machine versions", async () => {
+  it("the retained history neither stops a new node from joining by snapshot nor forces a release to support old state machine versions", async () => {
     const way = { rehearsalBytes: 2 ** 30 };
     const world = await ShopWorld.opened(way);
     await rounds(world, 3);

@@ -104,7 +104,7 @@ describe("injected faults", () => {
     });
   }
 
-  it("stay the same in a replay that omits the other faults", async () => {
+  it("are unchanged when the same seed is replayed with only a subset of the faults selected", async () => {
     const options = { seed: 10, durationMs: 6_000, nodeCount: 3, clientCount: 2 };
     const all = (await simulate(options, { drain })).faults;
     const kept = all.filter(({ number }) => number % 3 === 0);

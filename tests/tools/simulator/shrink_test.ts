@@ -79,7 +79,7 @@ describe("shrinkFailure", () => {
     assert.deepEqual(failure.fields.options.faults, []);
   });
 
-  it("stops at runsMax and returns the last failure", async () => {
+  it("stops after runsMax simulation runs and returns the smallest failing run found so far", async () => {
     const { run, ran } = artificialRun([5, 17]);
     const found = await firstFailure(run);
     const { failure, runCount } = await shrinkFailure(found, { run, runsMax: 4 });
@@ -102,7 +102,7 @@ describe("fault numbers", () => {
     }
   });
 
-  it("are part of the replay command", () => {
+  it("are passed as --faults, with ranges, in the command line that replays a failed simulation", () => {
     const options = { seed: 7, durationMs: 1_851, clientCount: 3, faults: [5, 17, 18] };
     assert.equal(
       replayArguments(options).join(" "),

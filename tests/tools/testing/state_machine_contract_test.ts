@@ -253,7 +253,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
 stateMachineContract({ ...through(() => till(1, 3)), name: "a till of three versions, the" });
 
 describe("stateMachineChecks", () => {
-  it("detects a bug in one version or in the upgrade to it", async () => {
+  it("detects a bug that affects only one version of the state machine, and a nondeterministic upgrade hook", async () => {
     const failures = async (mistake: (good: VersionedStateMachine) => object) => {
       const createMachine = () => {
         const good = till(1, 2);
@@ -332,7 +332,7 @@ describe("stateMachineChecks", () => {
     }
   });
 
-  it("fails if the commands and queries show no state change", async () => {
+  it("fails if the supplied commands and queries reveal no change in the state machine's state, and asks for ones that do", async () => {
     const nothing = { createCommand: () => encode("up"), queries: [] };
     const machine = { name: "hidden", createMachine: () => new Counter(), ...nothing };
     await assert.rejects(stateMachineChecks(machine)[0]!.run(), /provide commands that change the/);

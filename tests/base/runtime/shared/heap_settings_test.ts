@@ -5,7 +5,7 @@ import { heapSettings } from "../../../../src/base/runtime/shared/heap_settings.
 const MIB = 1024 * 1024;
 
 describe("heapSettings", () => {
-  it("sets a short purge delay only if the machine is known to have little memory", () => {
+  it("makes the allocator return freed memory to the OS quickly only if the machine is known to have at most 512 MiB", () => {
     const delays = [0, 192, 512, 513].map((size) =>
       heapSettings(size * MIB)["MIMALLOC_PURGE_DELAY"]
     );

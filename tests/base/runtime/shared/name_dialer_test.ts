@@ -38,7 +38,7 @@ class Addresses {
 }
 
 describe("NameDialer", () => {
-  it("reports ECONNREFUSED rather than EADDRNOTAVAIL from a later address", async () => {
+  it("reports the first address's ECONNREFUSED, not the second address's EADDRNOTAVAIL, if both dials fail", async () => {
     const dialer = new NameDialer(async () => ["127.0.0.1", "::1"], ({ host }) => {
       const code = host === "::1" ? "EADDRNOTAVAIL" : "ECONNREFUSED";
       return Promise.reject(new NetworkError(code, code));

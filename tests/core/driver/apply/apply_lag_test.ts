@@ -68,7 +68,7 @@ describe("ApplyLag", () => {
     assert.deepEqual(node.reports, [true, false]);
   });
 
-  it("stops reporting a lag without waiting for log entries that a new leader has truncated", () => {
+  it("stops reporting that the state machine is behind if a new leader truncates the log entries that it still had to apply", () => {
     const node = new Follower(50);
     node.receive(30);
     node.apply(30);

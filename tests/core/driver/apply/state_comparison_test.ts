@@ -130,7 +130,7 @@ describe("state_comparison", () => {
     assert.deepEqual(group.deviating, ["2 at 20", "4 at 30"]);
   });
 
-  it("raises an alarm but stops no node if no majority agrees", () => {
+  it("raises an alarm but stops no node if the state hashes differ and no hash has a majority", () => {
     const group = new HashGroup([1, 2]);
     group.nodes.get(1)!.state = 7;
     group.agree(20);
@@ -205,7 +205,7 @@ describe("state_comparison", () => {
     for (const id of [1, 2, 3]) assert.deepEqual(group.alarms(id), []);
   });
 
-  it("discards the hashes of a state that a snapshot has replaced", () => {
+  it("raises no divergence alarm for a hash that was computed before the node's state was replaced by a snapshot", () => {
     const group = new HashGroup([1, 2, 3]);
     group.nodes.get(2)!.state = 7;
     group.agree(20, [2]);

@@ -99,7 +99,7 @@ describe("Freshness (the age of a node's state, for stale reads)", () => {
 });
 
 describe("AgeTokens", () => {
-  it("issues a new token for each time interval and maps it back to its time", () => {
+  it("issues one token per time interval, maps a token back to the time it was issued, and returns null for unknown tokens", () => {
     const clock = new DriverClock();
     const tokens = new AgeTokens(clock, 41);
     const startMs = clock.nowMs();
@@ -121,7 +121,7 @@ describe("AgeTokens", () => {
     assert.equal(tokens.momentOf(0xfffffffe), null);
   });
 
-  it("forgets the oldest tokens", () => {
+  it("forgets the issue time of the oldest token once more than AGE_TOKENS_KEPT tokens have been issued", () => {
     const tokens = new AgeTokens(new DriverClock(), 0);
     for (let count = 0; count <= AGE_TOKENS_KEPT; count += 1) tokens.at(count * AGE_TOKEN_MS);
     assert.equal(tokens.momentOf(1), null, "its slot is reused");

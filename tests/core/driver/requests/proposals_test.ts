@@ -69,7 +69,7 @@ describe("Proposals", () => {
     assert.throws(() => proposals.takeWaiting(100), AssertionError);
   });
 
-  it("takes all empty commands even if the byte limit is tiny", () => {
+  it("takeWaiting returns all queued zero-length commands in one batch, even with a limit of one byte", () => {
     const { proposer, proposals } = emptyQueue();
     for (let i = 0; i < 5; i += 1) proposals.add(proposer.make(0));
     assert.equal(proposals.takeWaiting(1).length, 5);
@@ -132,7 +132,7 @@ describe("Proposals", () => {
     assert.deepEqual(found, [null, 0, 1, 2, null, 3, null]);
   });
 
-  it("throws if an entry was skipped, instead of completing the wrong proposal", () => {
+  it("throws if a later log index is applied while an earlier proposal is still pending, instead of completing the wrong proposal", () => {
     const proposals = new Proposals();
     proposals.logged(new Proposer().batch(2), 5);
     assert.throws(() => proposals.takeLogged(7), AssertionError);

@@ -169,7 +169,7 @@ describe("Reads with slow queries", () => {
 });
 
 describe("Reads", () => {
-  it("reports pending queries while one waits for entries to be applied", () => {
+  it("hasQueries stays true while a confirmed query waits for its read index to be applied", () => {
     const world = new ReadsWorld();
     world.reads.addConfirmed(world.makeQuery(), 12);
     const said = [world.reads.hasQueries];
@@ -211,7 +211,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [0, 1, 2, 3, 4, 5, 6]);
   });
 
-  it("requests one read index for all queries of a turn", () => {
+  it("requests a single read index for all queries that arrive in one iteration of the driver loop", () => {
     const world = new ReadsWorld();
     assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [false, true]);
     world.add(3);
@@ -287,7 +287,7 @@ describe("Reads", () => {
     assert.match(world.failures.get(0)!.message, /this node has no leader/);
   });
 
-  it("retries after one election timeout, and fails after two", () => {
+  it("retries an unconfirmed read index request after one election timeout, and fails the query after two", () => {
     const world = new ReadsWorld();
     world.add();
     const first = world.reads.startBatch();
@@ -310,7 +310,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [1]);
   });
 
-  it("fails a confirmed query if its index is not applied in 5 election timeouts", () => {
+  it("fails a query whose read index was confirmed but is not applied within 5 election timeouts", () => {
     const world = new ReadsWorld();
     world.add();
     world.confirm(world.reads.startBatch(), 11);
@@ -394,7 +394,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, []);
   });
 
-  it("serves no confirmed or stale reads while a snapshot is being restored", () => {
+  it("delays both linearizable and stale reads until a snapshot restore has finished", () => {
     const world = new ReadsWorld();
     const stale: string[] = [];
     const query = (requestId: number): Query => ({

@@ -33,7 +33,7 @@ function heldBytes(lines: readonly FakeConnection[]): number {
 }
 
 describe("UnreadEvents", () => {
-  it("limits the unread bytes of all readers, but keeps sending to active ones", async () => {
+  it("caps the total unread event bytes of stalled watch connections, and still sends events to connections that read", async () => {
     const clock = new DriverClock();
     const news = new UnreadEvents(clock);
     const stalled = Array.from({ length: 400 }, () => new FakeConnection());

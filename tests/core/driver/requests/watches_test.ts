@@ -9,7 +9,7 @@ import { DriverClock, FakeDriver } from "../driver_world.ts";
 const NOTHING = new Uint8Array(0);
 
 describe("Watches", () => {
-  it("limits the number of starting watches separately from waiting reads", () => {
+  it("limits the number of watches that are being opened, and does not count them towards the limit on waiting reads", () => {
     const driver = new FakeDriver();
     // No read is confirmed in this test, so the omitted dependencies are never used.
     const options = {

@@ -165,7 +165,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, 2 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("estimates the duration of a large snapshot from its size, and takes the next one by replay time, not by bytes applied", async () => {
+  it("takes the next snapshot once log replay would take too long, with a limit that is higher after a large snapshot", async () => {
     const world = new TakerWorld();
     world.store.totalBytes = 1e9;
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
@@ -181,7 +181,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, 2.125 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("raises the replay time limit in proportion to snapshotEvery", () => {
+  it("tolerates three times the log replay time before it takes a snapshot if snapshotEvery is three times the default", () => {
     const world = new TakerWorld({ snapshotEvery: 3 * SNAPSHOT_EVERY_DEFAULT });
     world.assertDueAt(10, 3 * SNAPSHOT_REPLAY_MS);
   });
@@ -212,7 +212,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [10, due]);
   });
 
-  it("delays the next snapshot of a large state by a random fraction", async () => {
+  it("adds random jitter to the amount of log that triggers the next snapshot if the state is large", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.chance = 2 ** 31;
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
@@ -280,7 +280,7 @@ describe("SnapshotTaker", () => {
     assert.equal(world.log.firstIndex, 41);
   });
 
-  it("limits trailing entries by bytes, even if fewer entries remain", async () => {
+  it("limits the entries kept in the log after a snapshot by their total size, even if that keeps fewer than trailingEntries", async () => {
     const world = new TakerWorld({ snapshotEvery: 10, trailingEntries: 50 });
     const asked: number[] = [];
     world.log.firstIndexWithin = (lastIndex, bytesMax) => {
@@ -304,7 +304,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [20], "another snapshot does not fit");
   });
 
-  it("keeps unapplied entries even if a just-received snapshot covers them", async () => {
+  it("does not compact unapplied log entries that are covered by a snapshot that was received but not yet restored", async () => {
     const world = new TakerWorld({ snapshotEvery: 50 });
     world.applied(20);
     // The received snapshot is stored but not yet restored.
@@ -317,7 +317,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.compacted, [20]);
   });
 
-  it("trap 49: takes the next snapshot early, while it still fits on disk", async () => {
+  it("trap 49: takes a snapshot before snapshotEvery is reached if free disk space is shrinking, while the snapshot still fits", async () => {
     const world = new TakerWorld({ snapshotEvery: 20 });
     await world.snapshotAt(20);
     world.store.free = 20 * SPACE_CHECK_BYTES;
@@ -394,7 +394,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [7]);
   });
 
-  it("takes a second snapshot if triggered while one is in progress", async () => {
+  it("takes one more snapshot after the current one if it is triggered, once or several times, while a snapshot is in progress", async () => {
     const world = new TakerWorld();
     world.applied(7);
     void world.taker.trigger();

@@ -134,7 +134,7 @@ describe("command digests", () => {
     assert.equal(world.apply(id, bytes("one")), "duplicate");
   });
 
-  it("are not checked for ids that were first used before format 2", async () => {
+  it("are not compared for request ids first used before data format 2, so a different command with such an id counts as a duplicate", async () => {
     const world = new World(new KeyValueStore(), 1);
     const id = await userRequestId("nightly");
     const [first, other] = [put("job1", "first"), put("job2", "second")].map(encodeKvCommand);

@@ -76,7 +76,7 @@ describe("command_gate", () => {
     assert.equal(machine.contexts.length, 0);
   });
 
-  it("rejects ids that are too old or too new without applying the command", () => {
+  it("does not apply a command whose id has a timestamp more than one deduplication window in the past or future", () => {
     const machine = new CounterMachine();
     const gate = new CommandGate(machine);
     const nowMs = 10 * DEDUPLICATION_LIMITS.windowMs;
@@ -111,7 +111,7 @@ describe("command_gate", () => {
     assert.throws(() => gate.applyEntry(payload(idOf(1), 1), at(1)), /defect/);
   });
 
-  it("takeSnapshot captures the cache and the machine at the same moment", async () => {
+  it("takeSnapshot captures the deduplication cache and the state machine at the same log index", async () => {
     const gate = new CommandGate(new CounterMachine());
     gate.applyEntry(payload(idOf(1), 1), at(1));
     const view = gate.takeSnapshot();
@@ -123,7 +123,7 @@ describe("command_gate", () => {
     assert.equal(restored.applyEntry(payload(idOf(2), 2), at(2)).type, "applied");
   });
 
-  it("takeSnapshot forwards return() to the machine, even before the first chunk", () => {
+  it("closing the takeSnapshot iterator with return() also closes the state machine's iterator, even before the first chunk", () => {
     let returned = 0;
     const machine: StateMachine = Object.assign(new CounterMachine(), {
       takeSnapshot: (): Iterator<Uint8Array, void> => ({

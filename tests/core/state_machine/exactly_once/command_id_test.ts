@@ -103,13 +103,13 @@ describe("request_id", () => {
     assert.equal(requestIssueTimeMs(id), 0x0102030405);
   });
 
-  it("makeRequestId keeps every time that fits in 47 bits", () => {
+  it("the issue time can be read back unchanged from a request id for any time that fits in 47 bits", () => {
     fc.assert(fc.property(fc.integer({ min: 1, max: 2 ** 47 - 1 }), (timeMs) => {
       assert.equal(requestIssueTimeMs(makeRequestId(timeMs, random)), timeMs);
     }));
   });
 
-  it("makeRequestId reads random bytes at an offset, but not past the pool's end", () => {
+  it("makeRequestId reads its random bytes from a buffer at the given offset, and throws if too few bytes remain", () => {
     const pool = Uint8Array.from([99, 98, ...random, 97]);
     assert.deepEqual(makeRequestId(7, pool, 2), makeRequestId(7, random));
     assert.throws(() => makeRequestId(7, pool, 4), AssertionError);
@@ -139,7 +139,7 @@ describe("request_id", () => {
     for (const text of texts) assert.equal(parseRequestId(text), null);
   });
 
-  it("userRequestId is six zero bytes and the start of the SHA-256", async () => {
+  it("userRequestId builds an id from six zero bytes followed by the first ten bytes of the text's SHA-256 digest", async () => {
     // The first bytes of the digest of "abc", from FIPS 180-2.
     assert.equal(
       formatRequestId(await userRequestId("abc")),

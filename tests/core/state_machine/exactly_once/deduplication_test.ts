@@ -151,7 +151,7 @@ describe("deduplication", () => {
     );
   });
 
-  it("never applies a timestamped id twice", () => {
+  it("never applies a command twice if its id contains an issue time, for random command sequences and table limits", () => {
     fc.assert(
       fc.property(stepsArbitrary, limitsArbitrary, (steps, limits) => {
         const table = new Deduplication(limits);
@@ -214,7 +214,7 @@ describe("deduplication", () => {
     assert.equal(table.admit(idOf(1001, 2), 1101), "new");
   });
 
-  it("applies a user-chosen id again only after the window", () => {
+  it("treats a repeated user-chosen id as a duplicate within the deduplication window, and as a new command after it", () => {
     const table = new Deduplication(SMALL);
     const id = chosenId(1);
     const remember = (index: number): void =>
@@ -228,7 +228,7 @@ describe("deduplication", () => {
     assert.equal(table.cachedResult().index, 2);
   });
 
-  it("applies a user-chosen id again after the window, despite an eviction backlog", () => {
+  it("treats a user-chosen id as new after the deduplication window, even if its expired record has not been evicted yet", () => {
     const table = new Deduplication({ ...SMALL, idsMax: 100 });
     feedNew(table, 60, 1000);
     const id = chosenId(1);
@@ -282,7 +282,7 @@ describe("deduplication", () => {
     });
   });
 
-  it("does not evict a user-chosen id for space within its window", () => {
+  it("does not evict a user-chosen request id to free space before its deduplication window has ended", () => {
     const table = new Deduplication(SMALL);
     const step = { id: chosenId(1), logTimeMs: 1000, answerBytes: 8 };
     assert.equal(feed(table, 1, step), "new");

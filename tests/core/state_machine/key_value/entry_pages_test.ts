@@ -21,7 +21,7 @@ test("large values do not use the pages reserved for small values", () => {
   assert.deepEqual(pages.value(other), new Uint8Array(1_000).fill(2));
 });
 
-test("a small value gets its own page if no shared page numbers are left", () => {
+test("EntryPages stores a small value in a page of its own if the limit on pages shared by several values is reached", () => {
   const pages = new EntryPages(3);
   const ids = [100, 1_000, 5_000, 5_000, 100].map((size, at) => write(pages, at, size));
   assert.equal(new Set(ids).size, 5);
@@ -71,7 +71,7 @@ function write(pages: EntryPages, byte: number, valueBytes: number): number {
   return id;
 }
 
-test("entry copies that are released while a snapshot holds the pages do not leak memory", () => {
+test("EntryPages does not leak the memory of entry copies that are released while a snapshot is in progress", () => {
   const pages = new EntryPages();
   const id = write(pages, 1, 1_000);
   // The history of one key, which is overwritten during and after each snapshot.

@@ -331,7 +331,7 @@ describe("the history of the key-value store", () => {
     }
   });
 
-  it("is stored in snapshots so that clients that read only keys can skip it", async () => {
+  it("is stored in snapshots in such a way that a reader that wants only the keys can skip it", async () => {
     const [store, other] = [new KeyValueStore(), new KeyValueStore()];
     const gate = new CommandGate(store);
     gate.useFormat(FORMAT_MAX);
@@ -349,7 +349,7 @@ describe("the history of the key-value store", () => {
     assert.deepEqual(other.stateHash(), store.stateHash());
   });
 
-  it("keeps entries intact when it evicts changes restored from a snapshot", async () => {
+  it("stays identical on the original and on a replica restored from a snapshot while new writes evict the restored changes", async () => {
     const replica = started({ changesMax: 100 });
     // The value is large, so that a few copies fill a page.
     const value = "v".repeat(9_000);

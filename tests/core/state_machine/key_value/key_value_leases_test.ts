@@ -222,7 +222,7 @@ describe("key_value_leases", () => {
     assert.deepEqual([0, 400, 1000, 5000].map(remaining), [1000, 600, 0, 0]);
   });
 
-  it("limits expiries per entry and keeps their order after a restore", async () => {
+  it("limits how many keys one log entry expires, and expires them in the same order after a snapshot restore", async () => {
     const replica = new Replica();
     const lease = replica.grant(100);
     const count = EXPIRIES_PER_ENTRY_MAX + 500;

@@ -55,7 +55,7 @@ describe("the quota of the key-value store", () => {
     assert.equal(world.store.quota.usedBytes, 0);
   });
 
-  it("rejects all writes but allows deletes until enough space is free", () => {
+  it("rejects commands that add data to a full store, but allows deletes, until enough space has been freed", () => {
     const world = new QuotaWorld();
     world.fill();
     assert.equal(world.store.quota.fullness, 2);

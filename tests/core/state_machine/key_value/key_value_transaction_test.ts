@@ -152,7 +152,7 @@ describe("transactions", () => {
     }
   });
 
-  it("keep the value or lifetime of a key with keepValue or keepLease", () => {
+  it("keep a key's current value on a put with keepValue, and its current TTL on a put with keepLease", () => {
     const world = new World();
     const lifetime = { type: "ttl", ttlMs: 50 } as const;
     world.apply(transaction([put("a", "1", { lifetime }), put("b", "1", { lifetime })]));
@@ -165,7 +165,7 @@ describe("transactions", () => {
     assert.equal(world.content(), "b=1");
   });
 
-  it("are rejected before the log append if they can never succeed", () => {
+  it("are rejected before they are appended to the log if they write a key twice, have too many steps or are otherwise invalid", () => {
     const { store } = new World();
     const refusal = (command: KvTransaction) => store.refusal(encodeKvCommand(command));
     const puts = (count: number) => Array.from({ length: count }, (_, i) => put(`key ${i}`, ""));

@@ -41,7 +41,7 @@ describe("KeyValueWatches", () => {
     assert.equal(of({}).length, 6);
   });
 
-  it("starts at a past, current or future revision and reports the start", () => {
+  it("starts a watch at a past, the current or a future revision, and first reports the revision after which changes will be sent", () => {
     const replica = new Replica();
     const reader = new TestReader();
     replica.apply(put("a", "1"), put("a", "2"));
@@ -74,7 +74,7 @@ describe("KeyValueWatches", () => {
     assert.equal(replica.watches.count, 0);
   });
 
-  it("continues after a compaction if it has received all changes", () => {
+  it("does not cancel a watch on compaction if the watch has already received all compacted changes to its keys", () => {
     const replica = new Replica();
     const reader = new TestReader();
     replica.watch({ keys: keyRange(bytes("b")) }, reader);

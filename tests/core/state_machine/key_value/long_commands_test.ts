@@ -115,7 +115,7 @@ describe("KeyValueStore.applyPart", () => {
     assert.equal(parted.store.keyCount, store.keyCount + 1);
   });
 
-  it("is bypassed if a subclass overrides applyAt to see each command", () => {
+  it("applies a long command in one call to applyAt, not in parts, if a subclass overrides applyAt", () => {
     const seen: number[] = [];
     class Audited extends KeyValueStore {
       override applyAt(

@@ -19,7 +19,7 @@ function lastAfter(...commands: KvCommand[]): number {
 }
 
 describe("the command raiseRevision", () => {
-  it("raises the revision of an empty store, requires despiteKeys if the store has keys, and is idempotent", () => {
+  it("raises the revision of an empty store, raises that of a non-empty store only with the despiteKeys option, and is idempotent", () => {
     assert.equal(lastAfter(raise(500)), RAISED);
     assert.equal(lastAfter(put("a"), deletePrefix(""), raise(500), put("a")), RAISED + 1);
     assert.equal(lastAfter(put("a"), raise(500)), 11);
@@ -46,14 +46,14 @@ describe("the command raiseRevision", () => {
     assert.deepEqual(reader.received.get(4), [`${RAISED + 1} put b=v`]);
   });
 
-  it("is included in the state hash", () => {
+  it("sets a revision offset that is part of the state hash, so replicas with different offsets have different hashes", () => {
     const [one, other] = [new Replica(), new Replica()];
     for (const replica of [one, other]) replica.apply(raise(500));
     other.store.history.revisionOffset += 1;
     assert.notEqual(one.store.stateHash().value, other.store.stateHash().value);
   });
 
-  it("keeps revisions after a restore far above all earlier revisions", () => {
+  it("keeps revisions assigned after a restore from backup far above all earlier ones, even if they were raised by a large amount", () => {
     const afterRestore = (above: number): number => {
       const replica = new Replica();
       replica.apply(raise(above));

@@ -15,7 +15,7 @@ const ALL = prefixRange(bytes(""));
 const CHANGES_NOTHING = deletePrefix("nothing");
 
 describe("revisions after a restore from backup (revisionAfterRollback)", () => {
-  it("lets a watch start from the revision that a list returned, even if the last commands before the backup changed nothing", () => {
+  it("a watch can start from the revision that a list returned, even if the last commands before the backup changed nothing", () => {
     const replica = new Replica();
     const { store } = replica;
     replica.apply(put("a"), CHANGES_NOTHING, CHANGES_NOTHING);

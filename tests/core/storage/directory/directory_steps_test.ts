@@ -12,7 +12,7 @@ describe("leapFrom", () => {
     assert.equal(leapFrom(1_524, 1_000_000_001_524), 2_000_000_001_524);
   });
 
-  it("fails with a suggested fix if revision numbers are exhausted", () => {
+  it("fails and suggests `raft export` if jumping ahead to a new range of revisions would exceed the largest safe integer", () => {
     assert.equal(leapFrom(9_005_000_000_000_000), 9_006_000_000_000_000);
     for (const [last, above] of [[9_006_500_000_000_000, 0], [7, 2 ** 53 - 1]] as const) {
       assert.throws(() => leapFrom(last, above), (error: Error) => {

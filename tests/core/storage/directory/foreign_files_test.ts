@@ -86,7 +86,7 @@ describe("checkUsable", () => {
     await assert.rejects(checkUsable(filesWith(entries, { names: [] }), "d"), /directory itself/);
   });
 
-  it("first suggests running as the owner if another user owns the directory", async () => {
+  it("suggests running as the directory's owner before it suggests chown, if another user owns the directory", async () => {
     const files = filesWith([rootEntry("./", { userId: 9 })], { owner: { userId: 9, groupId: 9 } });
     assert.deepEqual((await findUnusable(files, "d"))!.fix, [
       "if the node runs as user 9, run this command as that user",
@@ -94,7 +94,7 @@ describe("checkUsable", () => {
     ]);
   });
 
-  it("warns about links and truncates a long list of files", async () => {
+  it("mentions hard and symbolic links in its suggested fix, and truncates a long list of inaccessible files", async () => {
     const many = Array.from(
       { length: FOREIGN_NAMES_SHOWN_MAX + 2 },
       (_, i) => rootEntry(`log/${i}`),

@@ -14,7 +14,7 @@ const another = bindingTo({ nodeId: 1, instanceId: ANOTHER });
 const INITIAL_MEMBER: Identity = { ...SAMPLE_IDENTITY, instanceId: OWN, members: own.voters };
 
 describe("foreignInstance", () => {
-  it("returns the other instance id if every configuration that records a data directory for this node records another one", () => {
+  it("returns the foreign data directory id if the log's configurations list this node only with a directory other than its own", () => {
     assert.equal(foreignInstance(INITIAL_MEMBER, [another]), ANOTHER);
     const stranger = bindingTo({ nodeId: 2, instanceId: OWN });
     assert.equal(foreignInstance(INITIAL_MEMBER, [another, stranger]), ANOTHER);

@@ -48,7 +48,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("falls back to comparing instance ids if the inode check (isInPlace) fails from the start", async () => {
+  it("still opens and writes the data directory on a system where the inode check (isInPlace) always fails, by comparing instance ids", async () => {
     const { runtime } = await twoDirectories();
     // Simulates a system where stat and fstat return different inode numbers.
     const files = wrapFiles(
@@ -99,7 +99,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("rereads the identity file only if its metadata stamp has changed or the file that it holds open was moved", async () => {
+  it("rereads the identity file only if the file's metadata has changed or a file held open in the directory was moved", async () => {
     const files = await twoDirectories();
     const { instanceId } = await readIdentity(files.runtime, "/data");
     let [stamp, isInPlace, reads] = ["first", true, 0];
@@ -121,7 +121,7 @@ describe("OwnDirectory", () => {
     for (let look = 0; look < 2; look += 1) assert.match(await own.look() ?? "", /was replaced/);
   });
 
-  it("ignores a check that finishes after a newer one", async () => {
+  it("still reports the data directory as replaced if an older check finishes late and finds it in place", async () => {
     const files = await twoDirectories();
     const answers: ((isInPlace: boolean) => void)[] = [];
     const directory = new OwnDirectory(files.runtime, "/data", "another instance");

@@ -307,7 +307,7 @@ describe("a log without free disk space", () => {
     });
   });
 
-  it("does not use the disk space reserved with keepFree, but ignores a reservation larger than the space that was free", async () => {
+  it("waits rather than use disk space reserved with keepFree, but ignores a reservation that exceeded the free space when it was made", async () => {
     await onFullDisk("kept", async (machine, log) => {
       log.watchShortage(() => {});
       const append = (firstIndex: number) =>
@@ -356,7 +356,7 @@ describe("a log without free disk space", () => {
     });
   });
 
-  it("truncates a prefix while a write waits for space, which unblocks it", async () => {
+  it("can delete a log prefix while an append waits for disk space, and the freed space lets the append complete", async () => {
     await onFullDisk("prefix", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = machine.disk.usedBytes;
@@ -372,7 +372,7 @@ describe("a log without free disk space", () => {
     });
   });
 
-  it("fails an operation that waits for space when the log is closed, and fails it at once if watchShortage was not called", async () => {
+  it("fails an operation waiting for space when the log closes, and does not wait at all if no watchShortage listener is registered", async () => {
     await onFullDisk("closed", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = 0;

@@ -114,7 +114,7 @@ describe("recovery of a flipped byte", () => {
     assert.equal(refused, offsets.filter((offset) => offset < end + 64).length * 3);
   });
 
-  it("fails if a byte becomes zero, even the only nonzero byte of a sector", async () => {
+  it("reports corruption if any byte of the last write is zeroed, even if that leaves its sector all zeros like a torn write", async () => {
     const { files, ends } = await createLog([1, 1], 3000);
     const sparse = new MemoryFiles(files);
     const log = await SegmentedLog.open(sparse.runtime, OPTIONS);
@@ -194,7 +194,7 @@ describe("recovery of a torn tail", () => {
     assert.equal((outcome as { lastIndex: number }).lastIndex, 1);
   });
 
-  it("fails if a sector is missing in a unit that is not the last", async () => {
+  it("reports corruption, not a torn tail, if a zeroed sector belongs to a write other than the last one", async () => {
     const { files, ends } = await createLog([8, 8]);
     const [start, middle] = ends as [number, number];
     for (let sector = start; sector < middle; sector += 512) {
@@ -215,7 +215,7 @@ describe("recovery of a torn tail", () => {
 });
 
 describe("damage to an open log", () => {
-  it("fails reads and truncations that reach it, and reports the offset", async () => {
+  it("makes reads and truncations that touch the damaged record fail, with the file and offset in the read error", async () => {
     const { files, ends } = await createLog([4, 4]);
     const log = await SegmentedLog.open(files.runtime, OPTIONS);
     const bytes = files.contents.get(pathOf(1))!;
@@ -279,7 +279,7 @@ describe("recovery of missing and foreign segments", () => {
     }
   });
 
-  it("is not misled by a value that holds a copy of the log", async () => {
+  it("does not mistake a copy of the log inside an entry's payload for real records, even after a torn write", async () => {
     const { files, ends } = await createLog([1, 1]);
     const log = await SegmentedLog.open(files.runtime, OPTIONS);
     const copy = files.contents.get(pathOf(1))!.slice(0, 4096);

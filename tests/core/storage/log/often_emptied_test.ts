@@ -33,7 +33,7 @@ test("after the log is emptied, segments start at the minimum size again only if
   }
 });
 
-test("restarting the log at an index past its end creates only one segment, and restarting at an index inside it also empties it", async () => {
+test("resetting the log to an index past its end creates only one new segment, and resetting it to an index inside it also empties it", async () => {
   const files = new MemoryFiles();
   const log = await SegmentedLog.open(files.runtime, OPTIONS);
   await fill(log);

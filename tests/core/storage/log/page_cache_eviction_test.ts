@@ -52,7 +52,7 @@ test("with large writes, the log evicts only already synced data from the page c
   await log.close();
 });
 
-test("evicts small units from the page cache in batches", async () => {
+test("evicts small log writes from the OS page cache in batches, with a few calls per segment instead of one per write", async () => {
   const files = new MemoryFiles();
   const log = await appendUnits(files, { count: 400, payloadBytes: 500 });
   const segments = new Set(files.forgotten.map(({ path }) => path));

@@ -113,7 +113,7 @@ test("segments start at 1/16 of the maximum size and double until they reach it"
   }, 32 * SEGMENT_BYTES);
 });
 
-test("suffix truncations do not increase the segment size", async () => {
+test("new and spare segment files do not grow in size when the log's suffix is truncated repeatedly", async () => {
   await onLog(async (log, _, machine) => {
     for (let round = 0; round < 4; round += 1) {
       await append(log, 2, 100);
@@ -123,7 +123,7 @@ test("suffix truncations do not increase the segment size", async () => {
   }, 16 * SEGMENT_BYTES);
 });
 
-test("a reopened log continues with the size of its last segment", async () => {
+test("a reopened log preallocates its next segment at the size of its last segment, instead of starting again at the minimum size", async () => {
   const machine = await LogMachine.started("opened again");
   const options = { ...OPTIONS, segmentBytes: 16 * SEGMENT_BYTES };
   const isDone = await machine.run(async () => {

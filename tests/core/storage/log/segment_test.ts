@@ -75,7 +75,7 @@ describe("PositionIndex", () => {
     assert.equal(points.find(2 * spaced + 2).index, 2 * spaced + 1);
   });
 
-  it("remembers the end positions of only the most recent reads, without duplicates", () => {
+  it("caches the file positions at which the most recent reads ended, stores each only once, and evicts the oldest", () => {
     const points = new PositionIndex();
     points.add(pointAt(1));
     points.addReadEnd(pointAt(2));

@@ -62,7 +62,7 @@ describe("encodeUnit", () => {
     assert.equal(unitBodyFault(whole, header), null);
   });
 
-  it("binds a unit to its log, its segment and its position", () => {
+  it("makes a write unit's header invalid if it is read in another log, in another segment or at another offset", () => {
     const whole = joinBytes(encodeUnit(optionsOf([])).parts);
     const at = (seed: number, position: number) => decodeUnitHeader(whole, 0, { seed, position });
     assert.notEqual(at(SEED, 512), "bad");
@@ -134,7 +134,7 @@ describe("mapWeakSectors", () => {
     assert.equal(mapWeakSectors([], 576).length, 0);
   });
 
-  it("marks exactly the sectors with fewer than two nonzero bytes", () => {
+  it("marks a sector as weak if and only if it has fewer than two nonzero bytes", () => {
     const prng = new Prng(7);
     for (let round = 0; round < 500; round += 1) {
       const position = prng.range(1, 40) * 64;
@@ -151,7 +151,7 @@ describe("mapWeakSectors", () => {
     }
   });
 
-  it("encodes a long run of weak sectors in two or three bytes", () => {
+  it("encodes a long run of all-zero sectors in only two or three bytes", () => {
     assert.equal(mapWeakSectors([new Uint8Array(64 * 512)], 512).length, 2);
     assert.equal(mapWeakSectors([new Uint8Array(1024 * 512)], 512).length, 3);
   });

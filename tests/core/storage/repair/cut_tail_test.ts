@@ -109,7 +109,7 @@ class Repairs {
 const built = await buildShapes();
 
 describe("cutTail", () => {
-  it("restores the size of a truncated file, unless its header is lost", async () => {
+  it("repairs a truncated last segment by restoring its file size, unless the truncation cut into the segment header", async () => {
     const repairs = new Repairs();
     for (const shape of built) {
       const whole = shape.files.contents.get(lastPath(shape))!;

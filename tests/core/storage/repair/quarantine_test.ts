@@ -61,7 +61,7 @@ describe("resetToJoiner", () => {
     assert.notEqual(newcomer.instanceId, instanceId);
   });
 
-  it("uses different folders for two identically damaged identities", async () => {
+  it("uses a separate quarantine folder for each of two resets, even if the identity file is damaged in the same way both times", async () => {
     const runtime = boot();
     assert.notEqual(await retire(runtime, 1, true), await retire(runtime, 2, true));
   });
@@ -86,7 +86,7 @@ describe("resetToJoiner", () => {
 });
 
 describe("retention of quarantined files", () => {
-  it("keeps the newest folders, and the current one even if the clock went back", async () => {
+  it("keeps only the newest quarantine folders, and always the one just created, even if the clock went back", async () => {
     const runtime = boot();
     const made: string[] = [];
     for (const atMs of [8, 9, 10, 11, 1]) made.push(await retire(runtime, atMs, atMs % 2 === 0));
@@ -108,7 +108,7 @@ describe("retention of quarantined files", () => {
     assert.deepEqual([left.includes(kept), left.length], [true, QUARANTINES_MAX]);
   });
 
-  it("keeps the folder of a manual rejoin and files added by an operator", async () => {
+  it("never deletes the folder set aside by a manual rejoin, or files that an operator added to a quarantine folder", async () => {
     const runtime = boot();
     await becomeMember(runtime);
     const { asidePath } = await rejoinDirectory(runtime, { ...DIRECTORY, isNeeded: true });

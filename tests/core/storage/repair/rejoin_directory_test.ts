@@ -282,7 +282,7 @@ describe("rejoining with a damaged directory", () => {
     }
   });
 
-  it("keeps a log whose earlier configurations list older instances of the node", async () => {
+  it("keeps the undamaged part of the log even if earlier configurations in it list the node with a previous data directory", async () => {
     const configurations = (instanceId: InstanceId) => ({
       1: bindingTo(ANOTHER),
       4: bindingTo({ nodeId: 1, instanceId }),
@@ -293,7 +293,7 @@ describe("rejoining with a damaged directory", () => {
     assert.equal((await directory.rejoin()).lastIndex, 8);
   });
 
-  it("keeps only term and vote if the state diverged or keepsNothing is set", async () => {
+  it("keeps only the term and vote if the node's state had diverged, or if the caller asks to discard log and snapshots (keepsNothing)", async () => {
     const stored = { terms: TERMS, snapshots: [metaOf(6)] };
     const deviating = await RejoiningDirectory.create({ ...stored, deviatesSince: 5 });
     assert.match((await deviating.rejoin()).reason, /diverged/);

@@ -112,7 +112,7 @@ describe("planRecovery", () => {
     );
   });
 
-  it("does not count a wiped directory with an old node id as a voter", () => {
+  it("does not count a data directory as a voter if it has a voter's node id but was wiped and has a new instance id", () => {
     const wiped = survivor(2, { identity: { nodeId: 2, instanceId: instanceOf(8) } as Identity });
     assert.deepEqual(outcome(planRecovery([survivor(1), wiped])), {
       keep: 1,
@@ -122,7 +122,7 @@ describe("planRecovery", () => {
     });
   });
 
-  it("agrees with an exhaustive search of all quorums about possible loss", () => {
+  it("agrees with an exhaustive search of all quorums on whether a quorum survives and whether committed writes may be lost", () => {
     let plans = 0;
     for (const [voters, old] of [[[1, 2, 3], []], [[1, 2, 3, 4], []], [[1, 2, 3], [3, 4, 5]]]) {
       const configuration = configurationOf(voters!, old!);

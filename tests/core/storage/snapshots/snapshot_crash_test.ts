@@ -64,7 +64,7 @@ describe("SnapshotDirectory on a faulty disk", () => {
     });
   });
 
-  it("trap 47: does not resume from a readable file whose sync failed", async () => {
+  it("trap 47: does not resume a snapshot transfer from a partial file whose sync failed, although the file is still readable", async () => {
     const machine = await LogMachine.started("failed sync");
     await machine.run(async (runtime) => {
       const store = await openStore(runtime);

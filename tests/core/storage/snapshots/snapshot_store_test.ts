@@ -110,7 +110,7 @@ describe("SnapshotDirectory", () => {
     await verifySnapshot(store, store.latest!, 20);
   });
 
-  it("never goes back to an older snapshot", async () => {
+  it("rejects a snapshot with a lower index than its latest one, and keeps the latest", async () => {
     const { files, store } = await openEmptyStore();
     await writeSnapshot(store, 20, "a");
     await assert.rejects(writeSnapshot(store, 10, "b"), ProtocolError);

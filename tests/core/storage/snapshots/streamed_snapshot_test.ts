@@ -66,7 +66,7 @@ describe("openStreamedSnapshot", () => {
     assert.equal(state.taken, 2);
   });
 
-  it("fails if the state changes or a read is not sequential", async () => {
+  it("rejects a read that is not sequential, and fails if the state machine's snapshot data changes after the snapshot was opened", async () => {
     const state = new State();
     const reader = await open(() => state.take(state.taken === 0 ? 3 : 2));
     await assert.rejects(reader.read(100, 100), StorageError);

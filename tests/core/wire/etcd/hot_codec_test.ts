@@ -41,7 +41,7 @@ describe("etcd messages on the fast path", () => {
     }
   });
 
-  it("are left to the general decoder if they have any other shape", () => {
+  it("fall back to the general decoder unless they are a plain put, a single-key range or a simple compare-and-put", () => {
     const [key, other] = [bytesOf(5), bytesOf(6)];
     const puts = [{}, { value: key }, { key, lease: 5n }, { key, prevKv: true }];
     for (const put of puts) {

@@ -18,7 +18,7 @@ function words(bytes: Uint8Array): string[] {
 }
 
 describe("encodeKvCommand", () => {
-  it("omits the last data word of increments, deletes and conditional puts", () => {
+  it("encodes increments, deletes and conditional puts without the unused last word of the Cap'n Proto data section", () => {
     assert.deepEqual(words(encodeKvCommand({ type: "increment", key, amount: -2 })), [
       ...["0000000002000300", "0000030000000000", "feffffffffffffff"],
       ...["090000001a000000", ZERO, ZERO, KEY],
@@ -37,7 +37,7 @@ describe("encodeKvCommand", () => {
 });
 
 describe("encodeKvResult", () => {
-  it("omits the last pointer of increment, delete and conditionFailed results", () => {
+  it("encodes increment, delete and conditionFailed results with a Cap'n Proto root struct that has only one pointer", () => {
     const root = "0000000004000100";
     assert.deepEqual(
       words(encodeKvResult({ type: "increment", revision: 9, value: -2 })),

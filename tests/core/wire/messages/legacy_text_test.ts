@@ -68,7 +68,7 @@ const RELEASED_TLS_ONLY =
 const NO_REASON: CodedReason = { reasonCode: undefined, reasonArgs: undefined };
 
 describe("reason codes on the wire", () => {
-  it("are independent of the text", () => {
+  it("are used as sent even if the message is reworded, and are not inferred from a known phrase inside a quoted name", () => {
     assert.equal(replyCode({ reason: "reworded", reasonCode: "tls_required" }), "tls_required");
     const stuck: CodedReason = { reasonCode: "node_stuck", reasonArgs: ["failure", "advice"] };
     assert.deepEqual(errorReason({ message: "reworded", ...stuck }), stuck);
@@ -83,7 +83,7 @@ describe("reason codes on the wire", () => {
     }
   });
 
-  it("are derived from the handshake refusals of older versions", () => {
+  it("are inferred from the message text if an older version rejects a handshake without sending a code", () => {
     const of = 'the certificate of "a"';
     const cases = [
       ["This node has no id yet: its cluster has no leader", "uninitialized"],

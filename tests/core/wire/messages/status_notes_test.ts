@@ -47,7 +47,7 @@ const RELEASED: readonly (readonly [NoteCode, string])[] = [
 ];
 
 describe("notesOf", () => {
-  it("returns the notes with their codes, without the warnings, from both a wire status and a NodeStatus", () => {
+  it("returns a node's status notes and their codes, but not its warnings, from either a status response or a NodeStatus", () => {
     const notes: Note[] = [
       { code: "disk_full", message: "a" },
       { code: "other", message: "one copy: b" },
@@ -74,7 +74,7 @@ describe("the message prefixes by which older clients recognize status notes", (
     assert.equal(noteDetail({ code: "one_copy", message: "one copy: a" }), "one copy: a");
   });
 
-  it("are at the start of the notes about a witness", () => {
+  it("still start the messages of the witness alarms one_copy and witness_filling", () => {
     const witness = { ...UNKNOWN_WITNESS, id: 2, storedBytes: 3, storeBytesMax: 4 };
     const { alarms } = viewWitness([{ ...sample, nodeId: 2, witness }])!;
     assert.deepEqual(

@@ -34,7 +34,7 @@ describe("etcd port", () => {
     return await fetch(`http://${node.etcdAddress}/v3/${path}`, init);
   }
 
-  it("serves the cluster's keys and all member addresses on every node", async () => {
+  it("accepts a put on a learner, lists the client URL of every member, and ends watches with an error when the node stops", async () => {
     await using first = await Raft.start(optionsOf(1));
     await first.ready("leader", { timeoutMs: 30_000 });
     const formation = { kind: "join", endpoints: [first.address], learner: true } as const;

@@ -98,7 +98,7 @@ describe("a node whose disk is full", () => {
     assert.equal((await Watch.open(world, follower)).hasBegun, true);
   });
 
-  it("prefers HTTP/1.1 in ALPN while it rejects calls", async () => {
+  it("lists HTTP/1.1 before HTTP/2 in the TLS protocol negotiation (ALPN) of its etcd port until space is free again", async () => {
     const clock = new DriverClock();
     let listening: ListenOptions | null = null;
     const listen = (options: ListenOptions): Promise<unknown> => {

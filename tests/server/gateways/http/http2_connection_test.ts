@@ -36,7 +36,7 @@ describe("Http2Connection", () => {
     assert.equal(peer.stream.writeCount, 2, "one write for handshake, one for response");
   });
 
-  it("responds with a single frame if there is no message", async () => {
+  it("sends headers and gRPC status in a single frame (trailers-only) if the call ends without a response message", async () => {
     const peer = Http2Peer.opened();
     peer.call(1, "/a", "").call.finish(9, "not a leader: 50 % é");
     const status = "grpc-status=9 grpc-message=not a leader: 50 %25 %C3%A9";

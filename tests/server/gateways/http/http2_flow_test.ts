@@ -22,7 +22,7 @@ function widen(peer: Http2Peer, streamId: number, bytes: number): void {
 }
 
 describe("Http2Connection", () => {
-  it("counts the bytes of an incomplete request message while it sends responses", () => {
+  it("counts a partly received request message in heldBytes, even while it sends response messages on that call", () => {
     const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/a"));
     const [{ call } = assert.fail("there is no call")] = peer.calls;
@@ -181,7 +181,7 @@ describe("FlowControl", () => {
     assert.equal(windows.filter((line) => line === "0 window 8388608").length, 1);
   });
 
-  it("extends the flow-control window of the next waiting stream once another request is fully received", async () => {
+  it("grants a larger receive window to the next waiting upload each time another request has been received completely", async () => {
     const peer = Http2Peer.opened();
     const first = messageOf(new Uint8Array(40_000));
     for (let id = 1; id < 100; id += 2) {

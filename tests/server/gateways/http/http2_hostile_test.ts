@@ -100,7 +100,7 @@ describe("Http2Connection, with a hostile client,", () => {
     }
   });
 
-  it("tolerates pings and small window updates that accompany calls", () => {
+  it("does not treat pings and small window updates as a flood if they are sent along with real calls", () => {
     const peer = Http2Peer.opened();
     const others = [frameOf(ping, 0, new Uint8Array(8)), frameOf(windowUpdate, 0, numbers(5))];
     const message = messageOf("");

@@ -185,7 +185,7 @@ describe("access rules", () => {
     await world.denies(world.client("eve").transferLeadership(), /Only operators may/);
   });
 
-  it("check forwarded requests if node certificates come from an external CA", async () => {
+  it("are enforced on requests that a follower forwards to the leader, even if node certificates come from an external CA", async () => {
     const world = await AccessWorld.withLeader(5, 3);
     for (const { machine: { name } } of world.cluster.nodes) {
       const foreign = { ...certificate(`db of ${name}`), isForServers: true, hosts: [name] };
@@ -324,7 +324,7 @@ describe("the identity of a caller", () => {
     assert.ok(!mayChange({ action: "remove" }), "operators only");
   });
 
-  it("has the role from the caller's certificate, and that role is enforced for any state machine", () => {
+  it("carries the role from the caller's certificate, which limits commands, queries and operator requests for any state machine", () => {
     const commands = [null, "reader", "writer", "operator"].map((role) => {
       const caller = access.callerOf(certificate("ann", role as Role | null), hello);
       const judge = access.authorizerOf(caller);

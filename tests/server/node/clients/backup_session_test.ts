@@ -103,7 +103,7 @@ describe("BackupSession", () => {
     await assert.rejects(session.read(read(0)), NotFoundError);
   });
 
-  it("limits concurrent reads, and counts the pending reads of a previously opened snapshot", async () => {
+  it("rejects reads above the concurrency limit, and counts pending reads of a previously opened snapshot toward that limit", async () => {
     const readers = [new HeldReader(10), new HeldReader(20)];
     const { session } = sessionOf(readers);
     await session.open(open);
@@ -126,7 +126,7 @@ describe("BackupSession", () => {
     assert.equal((await session.open(open)).index, 10);
   });
 
-  it("closes a replaced snapshot once, after its last read", async () => {
+  it("closes the previous snapshot exactly once, after its pending reads finish, if the client opens a new one", async () => {
     const readers = [new HeldReader(10), new HeldReader(20)];
     const { session } = sessionOf(readers);
     await session.open(open);

@@ -135,7 +135,7 @@ describe("ClientService", () => {
     assert.deepEqual(answers, wanted);
   });
 
-  it("notifies the client once before it runs queries that can block, and again only after it has sent a response", async () => {
+  it("tells the client once that a query that may block is starting, and tells it again only after a response has been sent", async () => {
     const world = await ServiceWorld.start();
     world.backend.protocol = KEEPALIVE_PROTOCOL;
     const client = await world.connect();

@@ -104,7 +104,7 @@ describe("KeyValueClient embedded in a node", () => {
     assert.ok("revision" in await world.settle(new KeyValueClient(raft).put("a", "1")));
   });
 
-  it("releases a client that closes before it reads its responses", async () => {
+  it("leaves no timer running if the client closes while large responses are still unread", async () => {
     const started = await ServiceWorld.start();
     const { backend, node, world: { scheduler } } = started;
     const here = { address: "here:1", clusterId: CLUSTER_ID };

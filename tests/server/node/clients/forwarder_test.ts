@@ -135,7 +135,7 @@ describe("a follower with forwarding enabled", () => {
     assert.equal(leader.service.connectionCount, 0, "the old connection is closed");
   });
 
-  it("fails the commands, but not the membership changes, that are pending at an unresponsive leader after a leader change", async () => {
+  it("fails commands forwarded to an unresponsive leader once a new leader is known, but keeps waiting for membership changes", async () => {
     const { leader, follower, client } = await followerWorld();
     leader.backend.adminGate = new Promise(() => {});
     client.propose(5);
@@ -203,7 +203,7 @@ describe("a forwarder whose clients have disconnected", () => {
 
 describe("a follower with forwarding disabled", () => {
   for (const forwarding of ["none", "done"] as const) {
-    it(`passes commands to its own node instead of the leader (forwarding: ${forwarding})`, async () => {
+    it(`passes a client's commands to its local Raft node and does not connect to the leader (forwarding: ${forwarding})`, async () => {
       const { leader, follower, client } = await followerWorld(forwarding);
       client.propose(5);
       await follower.run(20);

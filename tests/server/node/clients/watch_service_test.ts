@@ -7,7 +7,7 @@ import { NOTHING, ServiceWorld } from "./client_service_world.ts";
 const WATCH = { type: "watch", consistency: "stale", maxAgeMs: 0, watch: NOTHING } as const;
 
 describe("ClientService: watches", () => {
-  it("receive a single shared message if their result is the same, and end when the client disconnects", async () => {
+  it("of one client share a single message if they get the same event, and are cancelled when the client disconnects", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.send({ ...WATCH, requestId: 1 }, { ...WATCH, requestId: 2 });
     await world.run(10);

@@ -21,7 +21,7 @@ function checkStopped(world: MembershipWorld): void {
 }
 
 describe("a node that bootstraps while it is a member of another cluster", () => {
-  it("stops when its original cluster dials it, and runs again only with its original data directory", async () => {
+  it("stops when its original cluster connects to it, and stops again on restart unless it is given its original data directory", async () => {
     const world = await MembershipWorld.grown("three", 3);
     world.start(1, UNMOUNTED);
     await world.until(() => world.node(1).ended !== null, 5_000);
@@ -34,7 +34,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
     await world.settledAndWorking([1, 2, 3]);
   });
 
-  it("stops in a cluster of two, while the member with the data keeps running", async () => {
+  it("stops if the other cluster has only two members, while the member that still has the data keeps running", async () => {
     const world = await MembershipWorld.grown("two", 2);
     world.start(1, UNMOUNTED);
     await world.until(() => world.node(1).ended !== null, 10_000);
@@ -45,7 +45,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
     await world.settledAndWorking([1, 2]);
   });
 
-  it("also stops if it bootstrapped from a peer list that names only itself", async () => {
+  it("stops even if it bootstrapped from a peer list that names only itself instead of with --bootstrap", async () => {
     const list: ClusterFormation = { kind: "peers", peers: [{ id: 1, address: addressOf(1) }] };
     const world = await MembershipWorld.grown("list", 1, { formation: list });
     world.start(1, { formation: list });
@@ -56,7 +56,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
     checkStopped(world);
   });
 
-  it("keeps running if it was removed, even if a lagging member still dials it", async () => {
+  it("is not stopped if the other cluster has removed it, even if a member that missed the removal still dials it", async () => {
     const world = await MembershipWorld.grown("removed", 4);
     world.kill(4);
     await world.change(change("remove", 1));
@@ -68,7 +68,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
     assert.equal(world.node(1).ended, null);
   });
 
-  it("keeps running if it is only in the peer list of a bootstrapping node", async () => {
+  it("a node keeps running if a bootstrapping node merely lists it as a peer, which does not make it a member of another cluster", async () => {
     const world = await MembershipWorld.grown("meant", 1);
     const peers = [1, 9].map((id) => ({ id, address: addressOf(id) }));
     await world.startUntilEnded(9, { formation: { kind: "peers", peers }, isForeign: true });
@@ -76,7 +76,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
     assert.equal(world.node(1).ended, null);
   });
 
-  it("keeps running if its address is listed for that member only in otherAddresses", async () => {
+  it("keeps running if the other cluster knows its address only from the otherAddresses option, not from its configuration", async () => {
     const world = await MembershipWorld.grown("elsewhere", 3);
     const otherAddresses = [{ id: 1, address: "node-1:7000" }];
     for (const id of [2, 3]) {
@@ -88,7 +88,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
     assert.equal(world.node(1).ended, null);
   });
 
-  it("keeps running if its own cluster has been serving for a long time", async () => {
+  it("keeps running if the cluster that it bootstrapped is no longer new when the other cluster contacts it", async () => {
     const world = await MembershipWorld.grown("old", 2);
     world.kill(2);
     // A long heartbeat interval makes the idle hour cheap to simulate.

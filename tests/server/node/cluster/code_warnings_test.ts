@@ -56,7 +56,7 @@ describe("a node whose state machine code changed", () => {
     assert.equal(notesAt(world, 3), "");
   });
 
-  it("does not warn about a release that was rolled back before it applied any new command", async () => {
+  it("does not warn if a new release was deployed and rolled back without applying any new command", async () => {
     const world = await firstRelease("back", () => unversioned(1));
     await world.send(5);
     await world.deploy(3, unversioned(1), { version: "B" });

@@ -40,7 +40,7 @@ async function forkedByRestore(
 }
 
 describe("nodes of the original cluster that still run after a restore or recovery", () => {
-  it("keep running and raise the fork alarm after an automatic restore", async () => {
+  it("keep running after an automatic restore, and both the original and the restored cluster raise the fork alarm", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.pass(30_000);
     assert.equal(world.node(3).ended, null);
@@ -48,7 +48,7 @@ describe("nodes of the original cluster that still run after a restore or recove
     assert.deepEqual(forksOf(world, 1), [world.node(3).raft!.clusterId]);
   });
 
-  it("stop after an operator's restore", async () => {
+  it("stop if an operator restored the cluster manually from a backup", async () => {
     const world = await forkedByRestore({ isAutomatic: false });
     await world.until(() => world.node(3).ended?.error instanceof DeniedError);
   });
@@ -92,7 +92,7 @@ describe("retireSide", () => {
 });
 
 describe("ForkWatch", () => {
-  it("keeps the fork alarm raised if a single probe fails", async () => {
+  it("keeps the alarm about a forked cluster raised after one failed probe of the other cluster, and clears it if probes keep failing", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     world.kill(3);
@@ -101,7 +101,7 @@ describe("ForkWatch", () => {
     await world.until(() => forksOf(world, 1).length === 0);
   });
 
-  it("reports the last write on each side of a fork, and whether the time of that write is exact", async () => {
+  it("reports the last write of each cluster in a fork, and marks a write that was only replayed from the log", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.works([1, 2]);
     const { lastWrite, commitIndex } = world.node(1).raft!.status();

@@ -43,7 +43,7 @@ describe("cluster formation", () => {
     }
   });
 
-  it("waits for the last listed node, names it, and rejects commands", async () => {
+  it("waits until all listed nodes have started, names the missing node in the status, and rejects commands meanwhile", async () => {
     const world = new FormationWorld("missing");
     const [one, two] = [world.start(1, three), world.start(2, three)];
     await world.pass(20_000);
@@ -65,7 +65,7 @@ describe("cluster formation", () => {
     await world.formed(one, world.start(2, three), three_);
   });
 
-  it("is followed by an election, however slow the disks are", async () => {
+  it("is followed by an election without waiting for an election timeout, even if disk syncs are slow", async () => {
     const patient = { ...three, electionTimeoutMs: 3_600_000 };
     const slow = { minMs: 10, typicalMs: 50, tailChance: 0.3, tailMs: 300 };
     for (const seed of sliceOf([...Array(20).keys()], { oneIn: 5 })) {
@@ -77,7 +77,7 @@ describe("cluster formation", () => {
     }
   });
 
-  it("a restarted member ignores the peer list and does not wait for all peers", async () => {
+  it("a restarted member uses its stored configuration instead of the given peer list, and needs only a quorum to resume", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("restart");
     for (const node of [one, two, other]) world.kill(node.id, "power_loss");
     const restarted = [
@@ -145,7 +145,7 @@ describe("cluster formation", () => {
     await world.formed(world.start(1, pair), world.start(2, pair));
   });
 
-  it("a node discards what it learned under a different peer list", async () => {
+  it("a node that restarts with a different peer list before the cluster has formed forgets the peer identities that it had learned", async () => {
     const world = new FormationWorld("void");
     const before = { formation: peersOf(1, 2, 9) };
     const one = world.start(1, before);
@@ -200,7 +200,7 @@ describe("a wiped node", () => {
     assert.equal(one.ended, null);
   });
 
-  it("trap 14: does not initialize from incoming connections if it cannot dial out", async () => {
+  it("trap 14: stays uninitialized if it can accept connections from its former peers but cannot dial them", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("one way");
     world.kill(two.id);
     world.firstEntries.delete(two.id);
@@ -288,7 +288,7 @@ describe("a power loss during bootstrap", () => {
   ];
   for (const verdict of ["crash-before", "crash-after"] as const) {
     for (const { name, ids, callsAbove } of clusters) {
-      it(`is survived by ${name}, at whichever disk call it happens (${verdict})`, async () => {
+      it(`is survived by ${name}, whichever disk operation it interrupts (${verdict})`, async () => {
         let last = 0;
         for (const number of numbersOf({ oneIn: 5 })) {
           last = number;
@@ -299,7 +299,7 @@ describe("a power loss during bootstrap", () => {
     }
   }
 
-  it("never lets a node initialize before its peer has stored its identity", async () => {
+  it("never leaves one node initialized while the crashed peer has no durable record of that node's identity", async () => {
     const pair = { formation: peersOf(1, 2) };
     let bornCount = 0;
     for (let number = 1;; number += 1) {

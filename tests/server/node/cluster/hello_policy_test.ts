@@ -190,7 +190,7 @@ describe("checkHello", () => {
     assert.equal(check(21, forming), "wrongInstance");
   });
 
-  it("trap 14: does not let a handshake claim an unclaimed member slot, even if the slot's former member sends it", () => {
+  it("trap 14: rejects a handshake for a member id that has no data directory recorded yet, even from the node that had that id", () => {
     const free: HelloPolicy = { ...policy, instanceOf: () => "" };
     const check = (configurationIndex: number) =>
       checkHello({ ...peer, configurationIndex }, free).refusal;
@@ -198,7 +198,7 @@ describe("checkHello", () => {
     assert.equal(check(21), "none", "a newer configuration may have given it the slot");
   });
 
-  it("trap 14: a joining node rejects peers that may mistake it for the previous node with its id", () => {
+  it("trap 14: a joining node rejects peers whose configuration predates its join, as they may mistake it for an earlier node with its id", () => {
     const check = (configurationIndex: number, by = joining) =>
       checkHello({ ...peer, configurationIndex }, by).refusal;
     assert.deepEqual([check(0), check(24), check(25)], ["notReady", "notReady", "none"]);

@@ -86,7 +86,7 @@ describe("ForeignReplies (responses from other clusters to a joining node)", () 
     }
   });
 
-  it("reports that the node's cluster was replaced by another one, regardless of other responses", () => {
+  it("fails the join if a node reports that the cluster was recovered under a new id, whatever the other nodes respond", () => {
     const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     assert.equal(ask("n2:1", OWN), null);
     assert.ok(isText(ask("n1:1", FORMER)));

@@ -161,7 +161,7 @@ describe("membership changes in a simulated cluster", () => {
     assert.equal(world.leader!.raft!.status().term, term, "it caused no election");
   });
 
-  it("trap 14: an empty data directory can claim a re-added id, but the removed node's directory cannot", async () => {
+  it("trap 14: if a removed id is added again, a node with an empty data directory can join under it, but the removed node cannot", async () => {
     const world = await MembershipWorld.grown("place", 3);
     world.kill(3);
     await world.change(change("remove", 3));
@@ -223,7 +223,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.settledAndWorking([1, 2]);
   });
 
-  it("a node removed before it learned of its join can join again", async () => {
+  it("a joining node that was added and removed before it learned of either can join again, and ignores the old removal", async () => {
     // Node 2 reads its removal before it reads that it was added again.
     const world = await startSlowLeader("removed-unborn");
     world.start(2);
@@ -372,7 +372,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.settled([1, 3]);
   });
 
-  it("trap 28: a node that finds another cluster at one endpoint tries the next", async () => {
+  it("trap 28: a joining node that finds a different cluster at one join endpoint tries the next endpoint", async () => {
     const world = await MembershipWorld.grown("stranger", 1, { clusterName: "blue" });
     world.start(9, { formation: { kind: "bootstrap" }, clusterName: "red", isForeign: true });
     await world.until(() => (world.node(9).raft?.leader ?? null) !== null);

@@ -25,14 +25,14 @@ describe("members that moved", () => {
     await world.works(IDS);
   });
 
-  it("need no address list if only one moved, because it reports its address", async () => {
+  it("need no manual address update if only one member changed its address, because it reports the new address itself", async () => {
     const world = await MembershipWorld.grown("one", 3);
     world.start(3, { port: PORT });
     await world.until(() => addressesSeen(world.node(1))[2] === `node-3:${PORT}`);
     await world.settledAndWorking(IDS);
   });
 
-  it("also reconnect in a cluster of two", async () => {
+  it("reconnect and update their addresses in a two-node cluster after both restart on new ports", async () => {
     const world = await MembershipWorld.grown("two", 2);
     const pair = [1, 2];
     for (const id of pair) world.kill(id);

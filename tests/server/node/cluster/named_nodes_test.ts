@@ -41,7 +41,7 @@ async function checkWarned(world: MembershipWorld, node: MemberNode, otherId = 1
 }
 
 describe("a node whose join endpoints or peer list point to a cluster other than its own", () => {
-  it("stops if its own cluster has one member and was never used, and does not affect the other cluster", async () => {
+  it("stops if its own cluster has a single member and holds no user data, and leaves the other cluster unaffected", async () => {
     const world = await MembershipWorld.grown("blank", 2);
     await start(world, { formation: ALONE });
     const before = [world.node(1).text, world.node(1).raft!.status().lastIndex];
@@ -64,7 +64,7 @@ describe("a node whose join endpoints or peer list point to a cluster other than
 
   for (const hasSnapshot of [false, true]) {
     const where = hasSnapshot ? "a snapshot" : "its log";
-    it(`keeps running with a warning if ${where} contains a command`, async () => {
+    it(`keeps running with a warning if it already holds user data, that is, if ${where} contains a command`, async () => {
       const world = await MembershipWorld.grown("command", 1);
       const { raft } = await start(world, { formation: ALONE });
       await world.result(raft!.propose(Uint8Array.of(1)));
@@ -104,7 +104,7 @@ describe("a node whose join endpoints or peer list point to a cluster other than
     await checkWarned(world, node);
   });
 
-  it("keeps running if it was restored, even from an empty backup", async () => {
+  it("keeps running with a warning if its data was restored from a backup, even an empty one", async () => {
     const world = await MembershipWorld.grown("restored", 1);
     const store = () => ({ stateMachine: new KeyValueStore() });
     const { raft, machine } = await start(world, { formation: ALONE, ...store() });
@@ -152,7 +152,7 @@ describe("a node whose join endpoints or peer list point to a cluster other than
     await checkWarned(world, await start(world, { formation: { kind: "peers", peers } }));
   });
 
-  it("is not advised to join the other cluster if that is just a fellow member started on the wrong data directory", async () => {
+  it("is not advised to join the other cluster if that cluster is only one of its own peers, started on the wrong data directory", async () => {
     const world = await MembershipWorld.grown("stray", 3);
     world.start(2);
     world.kill(1);

@@ -85,7 +85,7 @@ describe("a restored cluster", () => {
 });
 
 describe("a recovered cluster", () => {
-  it("raises new revisions, lease ids and session ids by 10^12, also on nodes that join later", async () => {
+  it("adds 10^12 to new revisions, lease ids and session ids but keeps existing ones, also on nodes that join later", async () => {
     const { run, machine, revision, newest, lease } = await loseAndRecover(21);
     assert.ok(newest !== null && newest >= revision + LEAP && newest < revision + LEAP + 10);
     await run.settle(begin(machine, 1));

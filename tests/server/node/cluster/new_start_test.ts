@@ -34,7 +34,7 @@ describe("a new machine with an id that is in use", () => {
     });
   }
 
-  it("is not advised to remove an unreachable node, which may return", async () => {
+  it("is refused, but is not advised to remove the unreachable member that has the id, because that member may return", async () => {
     const world = await MembershipWorld.grown("down", 3);
     world.kill(3);
     await world.pass(5_000);

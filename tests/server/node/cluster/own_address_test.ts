@@ -76,7 +76,7 @@ class Fixture {
 }
 
 describe("OwnAddress", () => {
-  it("updates the registered address of a sole member that was restored or has moved", async () => {
+  it("updates the node's address in the configuration if it is the only member and that address is empty (after a restore) or outdated", async () => {
     for (const before of ["", "elsewhere:9"]) {
       const world = new Fixture(configurationOf(memberAt(1, before)));
       world.own.check();
@@ -89,7 +89,7 @@ describe("OwnAddress", () => {
     }
   });
 
-  it("changes nothing if the address is correct, the node is a follower, or the operator must set the address", () => {
+  it("requests no address change if the recorded address is correct, the node is a follower, or it moved and has peers", () => {
     const right = new Fixture(configurationOf(memberAt(1, "n1:1")));
     const other = new Fixture(configurationOf(memberAt(2, "")));
     const follower = new Fixture(configurationOf(memberAt(1, "")));
@@ -107,7 +107,7 @@ describe("OwnAddress", () => {
     assert.equal(world.asked.length, 1);
   });
 
-  it("sends one request at a time, and retries if another change is in progress", async () => {
+  it("sends one request at a time to register the node's address, and retries if another membership change is in progress", async () => {
     const world = new Fixture(configurationOf(memberAt(1, "")));
     world.outcomes.push(new ChangeInProgressError("nothing is committed yet"));
     world.own.check();
@@ -122,7 +122,7 @@ describe("OwnAddress", () => {
     assert.equal(world.lines.length, 1);
   });
 
-  it("waits for the next election after losing leadership", async () => {
+  it("does not retry updating its address after a NotLeaderError until it is asked to check again after the next election", async () => {
     const world = new Fixture(configurationOf(memberAt(1, "")));
     world.outcomes.push(new NotLeaderError(null, null));
     world.own.check();

@@ -97,7 +97,7 @@ describe("a joiner that was added and removed before the leader reached it", () 
     assert.match(world.node(2).failure, /is registered with another data directory/);
   });
 
-  it("joins if it is still a member, and its repeated request changes nothing", async () => {
+  it("completes the join if it has not been removed, and its repeated join request causes no configuration change", async () => {
     const world = await OrphanWorld.unreached();
     const { configurationIndex } = world.leader!.raft!.status();
     await world.pass(5_000);

@@ -43,7 +43,7 @@ function setUp(hasLeader: () => boolean) {
 }
 
 describe("SupersededCluster", () => {
-  it("stops the node if peers report that its cluster was replaced and it has no leader for a timeout, and suggests a fix", () => {
+  it("stops the node, with a suggested fix, if peers report that its cluster was replaced and it stays leaderless until a timeout", () => {
     const { clock, tell: report } = setUp(() => false);
     assert.equal(report(), null);
     clock.atMs += TIMEOUT_MS - 1;
@@ -64,7 +64,7 @@ describe("SupersededCluster", () => {
     assert.equal(report(), null);
   });
 
-  it("keeps the node running while there is a leader, and restarts the timeout after the leader is lost", () => {
+  it("does not stop a node that peers reject as long as it has a leader, and restarts the stop timeout when the leader is lost", () => {
     let hasLeader = false;
     const { clock, tell: report } = setUp(() => hasLeader);
     report();
@@ -97,7 +97,7 @@ describe("SupersededCluster", () => {
     assert.match(commandFixOf(error!).join("\n"), /raft start --id 3 --data NEW --join n1:7238/);
   });
 
-  it("keeps running if no two rejecting peers belong to the same other cluster", () => {
+  it("does not stop a node unless at least two peers that reject it report the same foreign cluster id", () => {
     const { clock, former, tell: report } = setUp(() => false);
     const pair = { ...VOTERS, voters: VOTERS.voters.slice(1) };
     for (let round = 0; round < 5; round += 1) {
@@ -116,7 +116,7 @@ describe("SupersededCluster", () => {
     }
   });
 
-  it("stops only if so many peers report wrongInstance that no quorum remains", () => {
+  it("stops a leaderless node only if so many peers reject its data directory (wrongInstance) that it cannot reach a quorum", () => {
     let hasLeader = true;
     const { clock, former, tell: report } = setUp(() => hasLeader);
     const after = (ms: number): void => void (clock.atMs += ms);
@@ -151,7 +151,7 @@ describe("SupersededCluster", () => {
     );
   });
 
-  it("does not combine rejections of different kinds when it decides whether a quorum remains", () => {
+  it("does not add up `replaced` and `foreign cluster` rejections from different peers when it decides whether a quorum remains", () => {
     const { clock, tell: report } = setUp(() => false);
     for (let round = 0; round < 3; round += 1) {
       assert.equal(report(1, REPLACED), null);
@@ -160,7 +160,7 @@ describe("SupersededCluster", () => {
     }
   });
 
-  it("ignores wrongInstance rejections while its log lists no voters", () => {
+  it("does not stop a node that peers reject as having the wrong data directory if the node's own log lists no voters", () => {
     const { clock, former } = setUp(() => false);
     for (let round = 0; round < 3; round += 1) {
       assert.equal(former.rejected(1, REPLACED, { ...VOTERS, voters: [] }), null);
@@ -168,7 +168,7 @@ describe("SupersededCluster", () => {
     }
   });
 
-  it("discards peer rejections that are too old", () => {
+  it("ignores a peer's rejection from long ago when it decides whether the node's cluster was replaced", () => {
     const { clock, tell: report } = setUp(() => false);
     report(1, FOREIGN);
     clock.atMs += 60_000;

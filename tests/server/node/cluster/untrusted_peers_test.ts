@@ -6,7 +6,7 @@ import type { ReasonCode } from "../../../../src/base/reason_codes.ts";
 import { NetworkError } from "../../../../src/base/runtime/runtime.ts";
 
 describe("UntrustedPeers", () => {
-  it("stops a node for an untrusted CA, but never for a validity date error", () => {
+  it("stops a node if its peers' certificate check fails because of an untrusted CA, but not because of validity dates", () => {
     for (const isForming of [true, false]) {
       const ends = (reasonCode?: ReasonCode): boolean => {
         const error = new NetworkError("ETLSCERTIFICATE", "refused", { reasonCode });

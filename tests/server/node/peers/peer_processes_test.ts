@@ -30,7 +30,7 @@ describe("PeerProcesses", () => {
   for (const [role, choose] of Object.entries(ORIGINALS)) {
     for (const hasSameAddress of [false, true]) {
       const where = hasSameAddress ? "the same" : "another";
-      it(`stops the clone of a ${role} that advertises ${where} address`, async () => {
+      it(`stops a second process that runs on a copy of a ${role}'s data directory and advertises ${where} address`, async () => {
         const world = await CloneWorld.form(2);
         const original = choose(world);
         if (original.node === null) world.start(original);
@@ -68,7 +68,7 @@ describe("PeerProcesses", () => {
     }
   });
 
-  it("never counts a clone towards a quorum while it is connected to the original", async () => {
+  it("a leader that is connected to a member never accepts a clone of that member (a process on a copy of its data directory)", async () => {
     const world = await CloneWorld.form(2);
     const { leader, follower: original } = world;
     const clone = await world.copy(original);
@@ -83,7 +83,7 @@ describe("PeerProcesses", () => {
     assert.equal(accepted.length, 0);
   });
 
-  it("stops a clone that replaced the original during a partition", async () => {
+  it("stops a node started from a copy of a member's data directory once the partition that hid the original member heals", async () => {
     const world = await CloneWorld.form(3);
     const original = world.follower;
     const clone = await world.copy(original);
@@ -120,7 +120,7 @@ describe("PeerProcesses", () => {
 });
 
 describe("OwnProcess", () => {
-  it("stops the clone of a single-node cluster, although there is no peer to detect it", async () => {
+  it("stops a node started from a copy of a running single-node cluster's data directory, although no peer exists to detect the copy", async () => {
     const world = await CloneWorld.form(1);
     const original = world.leader;
     const clone = await world.copy(original, { formation: { kind: "existing" } });
@@ -130,7 +130,7 @@ describe("OwnProcess", () => {
     await world.write();
   });
 
-  it("refuses to start a clone again, also while the original is down", async () => {
+  it("a node that was stopped as a clone exits again when restarted, even if the original node is down", async () => {
     const world = await CloneWorld.form(3);
     const original = world.follower;
     const clone = await world.copy(original);
@@ -145,7 +145,7 @@ describe("OwnProcess", () => {
 });
 
 describe("selfRepair", () => {
-  it("does not take over the original's vote when it repairs a damaged clone", async () => {
+  it("stops a node that runs on a damaged copy of a live member's data directory, and leaves the cluster's membership unchanged", async () => {
     const world = await CloneWorld.form(3);
     for (let count = 0; count < 8; count += 1) await world.write();
     const { configurationIndex } = world.leader.node!.status();
@@ -160,7 +160,7 @@ describe("selfRepair", () => {
 });
 
 describe("confirmPair", () => {
-  it("picks the same process as the clone for every observer, and picks none until both processes have responded", () => {
+  it("picks the same one of two duplicate processes as the clone in any response order, and neither until both have responded", () => {
     const seen = (id: string, startedAtMs: number) => ({ id, address: "host:1", startedAtMs });
     const ofA = ["a", proposePair(seen("a", 1), seen("b", 0))] as const;
     const ofB = ["b", proposePair(seen("a", 0), seen("b", 1))] as const;

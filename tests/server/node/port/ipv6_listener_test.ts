@@ -46,7 +46,7 @@ describe("Ipv6Listener", () => {
     assert.deepEqual(await world.resolveTo(["fd00::1"]), []);
   });
 
-  it("opens nothing for a name that has an IPv4 address", async () => {
+  it("opens no IPv6 listener if the host name also resolves to an IPv4 address", async () => {
     assert.deepEqual(await new Ipv6World().resolveTo(["fd00::1", "10.0.0.1"]), []);
   });
 
@@ -85,7 +85,7 @@ function dualStack(): { world: WaitingWorld; machine: FakeMachine; runtime: Runt
 }
 
 describe("a node that listens on 0.0.0.0", () => {
-  it("also listens on its IPv6-only name", async () => {
+  it("also listens on the IPv6 address of its advertised host name if that name has no IPv4 address", async () => {
     const { world, machine, runtime } = dualStack();
     const node = await world.result(Raft.start({
       runtime,

@@ -68,7 +68,7 @@ describe("NamedListener", () => {
     assert.deepEqual(world.listening, []);
   });
 
-  it("listens only on loopback if the configuration asks for that or all peers are local", async () => {
+  it("binds only the loopback address if the listen host is explicitly loopback, another host is advertised, or all peers are local", async () => {
     const far = { nodes: ["n2:7"] };
     for (
       const [host, options] of [
@@ -93,7 +93,7 @@ describe("NamedListener", () => {
     }
   });
 
-  it("binds no public address for a peer that has a private one", async () => {
+  it("does not listen on this machine's public address in order to serve a peer that also has a private address", async () => {
     const exposed = async (addresses: string[]): Promise<string[]> => {
       const world = new NameWorld();
       world.machine.addresses = [...world.machine.addresses, "203.0.113.5"];

@@ -98,7 +98,7 @@ describe("NodeCertificate", () => {
     }
   });
 
-  it("rejects a certificate that no dialing peer could accept", async () => {
+  it("rejects a certificate that is expired, not yet valid, or not valid for the address at which peers reach the node", async () => {
     const certificate = await opened([0, DAY_MS]);
     certificate.reachedAt("10.0.0.3:7238");
     assert.throws(() => certificate.reachedAt("10.0.0.4:7238"), /valid for 10\.0\.0\.3, not for/);
@@ -106,7 +106,7 @@ describe("NodeCertificate", () => {
     await assert.rejects(opened([DAY_MS, 2 * DAY_MS]), /not valid before 2030-01-02/);
   });
 
-  it("allows a start while its CA is outside its validity period", async () => {
+  it("lets the node start even if its CA certificate is expired or not yet valid", async () => {
     (await opened([0, DAY_MS], [DAY_MS, 2 * DAY_MS])).close();
     (await opened([0, DAY_MS], [-2 * DAY_MS, -DAY_MS])).close();
   });

@@ -199,7 +199,7 @@ describe("Port", () => {
     assert.deepEqual(world.rejected.map((line) => line["reason"]), [reason, reason]);
   });
 
-  it("logs each reason once if one host keeps dialing", async () => {
+  it("logs each TLS rejection reason only once if the same host reconnects and is rejected repeatedly", async () => {
     const world = await start("again");
     const refuse = async (reason: string): Promise<void> => {
       const end = await world.dial();

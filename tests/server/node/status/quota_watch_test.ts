@@ -38,7 +38,7 @@ describe("QuotaWatch", () => {
     assert.deepEqual([0.1, 0.95, 2].map(codesAt), [[], ["store_nearly_full"], ["store_full"]]);
   });
 
-  it("checks applied entries only while a quota is set", () => {
+  it("checks store usage after each apply only while a quota is set, and stops when the quota is removed", () => {
     const { said: logged, afterApplied, apply } = leader();
     assert.equal(afterApplied.size, 0);
     apply({ type: "setQuota", quotaBytes: 1_000 });
@@ -47,7 +47,7 @@ describe("QuotaWatch", () => {
     assert.equal(afterApplied.size, 0);
   });
 
-  it("detects a quota that is restored from a snapshot", async () => {
+  it("reports a full store after a snapshot restore brings in a quota that is already exceeded", async () => {
     const [from, to] = [leader(), leader()];
     from.apply({ type: "setQuota", quotaBytes: 1_000 });
     await to.store.restoreSnapshot((async function* () {

@@ -43,7 +43,7 @@ describe("ReadinessWaiters", () => {
     assert.deepEqual(outcomes, Array(2).fill("leader: The node was stopped"));
   });
 
-  it("check readiness only once per waiter if many are waiting", async () => {
+  it("evaluate the readiness condition once per added waiter, not again for all waiters each time one is added or removed", async () => {
     let looks = 0;
     const waiters = new ReadinessWaiters(() => {
       looks += 1;

@@ -208,7 +208,7 @@ describe("A node whose data directory disappears at runtime", () => {
     await lone.stop();
   });
 
-  it("promptly completes a write that needs a new segment after a long outage", async () => {
+  it("completes a write that was waiting for a new log segment soon after the directory returns from a long absence", async () => {
     const lone = await LoneNode.start();
     await lone.move("/data", "/gone");
     const value = "x".repeat(SEGMENT_BYTES);
@@ -222,7 +222,7 @@ describe("A node whose data directory disappears at runtime", () => {
     await lone.stop();
   });
 
-  it("serves a backup from memory", async () => {
+  it("can still provide a valid backup, by taking a snapshot of its in-memory state", async () => {
     const lone = await LoneNode.start();
     // The newest snapshot is up to date, but the move makes its file inaccessible.
     await lone.settle(lone.node.triggerSnapshot());

@@ -68,7 +68,7 @@ describe("cleanQuarantine", () => {
 
   const unique = { "another cluster": OTHER_CLUSTER, "a diverged state": { deviatesSince: 2 } };
   for (const [what, change] of Object.entries(unique)) {
-    it(`keeps the data of ${what} until the volume is full`, async () => {
+    it(`keeps quarantined data of ${what} while disk space is merely low, and deletes it only when the disk is full`, async () => {
       const world = await CloneWorld.form(3);
       const host = await quarantine(world, change);
       leaveFree(host, MIB);

@@ -45,7 +45,7 @@ async function leaseRead(world: MembershipWorld, { raft }: MemberNode): Promise<
 }
 
 describe("a node's promise not to vote during a leader lease", () => {
-  it("is persisted before the node participates if its duration is longer than the saved one", async () => {
+  it("has its duration saved to disk at startup only if that duration is longer than the one already saved", async () => {
     for (
       const [before, timed, saves, warnings] of [
         [0, timing(true), [1_000], 0],
@@ -66,14 +66,14 @@ describe("a node's promise not to vote during a leader lease", () => {
     }
   });
 
-  it("delays a restarted node by the saved duration, and by at least one election timeout", () => {
+  it("binds a restarted node for the saved promise duration, at least one election timeout, unless the saved duration is zero", () => {
     const waits = [0, null, 1_000, 300, 20_000].map((promiseMs) =>
       owedMsOf({ promiseMs }, { electionTimeoutMs: 1_000 })
     );
     assert.deepEqual(waits, [0, 1_000, 1_000, 1_000, 20_000]);
   });
 
-  it("has its saved duration reduced after the old promise expires, unless the node has stopped", async () => {
+  it("has its persisted duration lowered to the current setting once the longer earlier promise expires, unless the node has stopped", async () => {
     for (
       const [before, leaseReads, stops, owedMs, wanted] of [
         [null, false, false, 1_000, [0]],
@@ -103,7 +103,7 @@ describe("a node's promise not to vote during a leader lease", () => {
 
   for (const leaseReads of [true, false]) {
     const [how, waits] = leaseReads ? ["with", "waits"] : ["without", "need not wait"];
-    it(`means that a node killed soon after its start ${waits} before the next election, ${how} lease reads`, async () => {
+    it(`a node killed soon after its start ${waits} for an election timeout after it restarts before a leader is elected, ${how} lease reads`, async () => {
       const timing = { leaseReads, electionTimeoutMs: 60_000 };
       const world = await MembershipWorld.grown("early", 3, timing);
       for (const id of [1, 2, 3]) world.kill(id);

@@ -83,7 +83,7 @@ describe("ClusterWatcher", () => {
     assert.ok(goneMs < 50 && electedMs < 200, `down in ${goneMs}, elected in ${electedMs} ms`);
   });
 
-  it("shows only the minority side during a partition, and all members after it", async () => {
+  it("on a partitioned node, shows the other members as unreachable, and shows all members again after the partition heals", async () => {
     const world = await WatchedWorld.open(3);
     const { cluster, world: { network } } = world;
     const alone = cluster.leader!;

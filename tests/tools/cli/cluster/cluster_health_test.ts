@@ -16,7 +16,7 @@ describe("raft health", () => {
     assert.deepEqual(Object.keys(JSON.parse(output)).slice(0, 2), ["status", "reasons"]);
   });
 
-  it("checks for a quorum with a read through a follower if it cannot reach the leader", async () => {
+  it("checks for a quorum by reading through a follower if the CLI cannot reach the leader", async () => {
     const cluster = clusterOf(survey({ hidden: [1, 3] }));
     assert.equal((await runLine("health", { cluster })).exit, 4);
     cluster.query = () => Promise.reject(new NoQuorumError("No quorum"));
@@ -35,7 +35,7 @@ describe("raft health", () => {
     assert.match(output, /node 2 runs the key-value store, but node 1 runs bank\.0badcafe: /);
   });
 
-  it("does not trust a leader that cannot serve a linearizable read", async () => {
+  it("exits with 6 if there is a leader but a linearizable read fails for lack of a quorum", async () => {
     const cluster = clusterOf(allHealthy);
     cluster.query = () => Promise.reject(new NoQuorumError("No quorum"));
     const { exit, output } = await runLine("health --json", { cluster });
@@ -55,11 +55,11 @@ describe("raft wait safe-to-stop", () => {
     return (await runLine(line, { cluster: clusterOf(statuses), host })).exit;
   };
 
-  it("ignores a late backup", async () => {
+  it("succeeds even if a node reports that a backup is overdue", async () => {
     assert.equal(await exitOf(survey({ fields: { 1: note("backup_late") } }), ["2"]), 0);
   });
 
-  it("allows a node that is already out of service to stop, but no other node", async () => {
+  it("succeeds for a node that is already out of service (disk full), and fails for the healthy nodes", async () => {
     const statuses = survey({ fields: { 3: note("disk_full") } });
     const { address } = memberOf(3);
     assert.equal(await exitOf(statuses, ["3"]), 0);
@@ -70,7 +70,7 @@ describe("raft wait safe-to-stop", () => {
     assert.equal(await exitOf(statuses, ["33"]), 4, "an unknown id must not pass");
   });
 
-  it("does not rely on members that it cannot reach", async () => {
+  it("does not count a member that the CLI cannot reach towards the quorum that would remain", async () => {
     assert.equal(await exitOf(survey({ hidden: [3] }), ["2"]), 4);
   });
 });

@@ -56,7 +56,7 @@ describe("viewCluster", () => {
     assert.deepEqual([view.members[1]!.matchIndex, view.members[1]!.lag], [null, null]);
   });
 
-  it("shows that a voter without a configuration has no vote yet", () => {
+  it("shows the vote of a voter that has not yet received any configuration as `soon` instead of `yes`", () => {
     const waiting = statusOf({ nodeId: 2, role: "follower", configurationIndex: 0, term: 0 });
     assert.deepEqual(viewCluster([leader, waiting]).members.map(voteOf), ["yes", "soon", "yes"]);
   });
@@ -98,7 +98,7 @@ describe("raft status", () => {
     assert.equal((await runLine("status", { cluster: clusterOf([downNode(1)]) })).exit, 5);
   });
 
-  it("shows the age of the newest backup, and when a replacement is due", async () => {
+  it("shows the age of the newest backup, and the time left until an unreachable voter is replaced", async () => {
     const everyMs = 600_000;
     const replacements = [{ id: 3, dueInMs: 44_100, hasSpare: true }];
     const cluster = clusterOf(survey({

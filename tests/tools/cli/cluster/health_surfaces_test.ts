@@ -162,7 +162,7 @@ describe("the health verdict", () => {
   for (const [title, { state, verdict, exits, tone, alerts, atNodes }] of Object.entries(rows)) {
     const probes = survey(state);
 
-    it(`is the same in all commands for ${title}`, async () => {
+    it(`is the same in \`raft status\`, \`raft health\`, \`raft doctor\` and \`raft wait\` for ${title}`, async () => {
       const run = async (...words: string[]) => {
         const { exit, output } = await runLine([...words, "--json"], {
           cluster: clusterOf(probes),
@@ -188,13 +188,13 @@ describe("the health verdict", () => {
       assert.deepEqual([health, doctor, ...waits].map(({ exit }) => exit), exits);
     });
 
-    it(`is the same on the live page for ${title}`, async () => {
+    it(`shown on the live web page matches the expected verdict for ${title}`, async () => {
       const view = await liveViewOf(probes);
       assert.deepEqual([summaryOf(view.health), situationOf(view).tone], [verdict, tone]);
     });
 
     // A node probes no other node, so its codes are less specific, and it may miss a fault.
-    it(`is the same on the node whose /health reports the most findings, for ${title}`, async () => {
+    it(`for ${title} matches the /health page of the node that reports the most findings`, async () => {
       const pages = probes.filter(({ status }) => status !== null).map(pagesOf);
       const reports: HealthVerdict[] = await Promise.all(
         pages.map(async (page) => JSON.parse((await page.respond("/health")).body)),

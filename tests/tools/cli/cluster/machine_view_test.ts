@@ -25,7 +25,7 @@ const status = async (statuses: MemberStatus[], ...flags: string[]): Promise<str
 describe("the versions of a state machine", () => {
   const machine = { version: 2, oldest: 1, newest: 3, needed: 2, waits: [] };
 
-  it("are shown with the nodes that block an upgrade or need an older version", async () => {
+  it("are shown by `raft status`, along with the nodes that block an upgrade and those whose data still needs an older version", async () => {
     const statuses = [
       node(1, {
         machine: { ...machine, waits: [{ id: 3, reason: UNREACHABLE, code: "unreachable" }] },
@@ -84,7 +84,7 @@ describe("nodes whose state machine fails to apply an entry", () => {
     assert.match(alarms.join("\n"), /^Nodes 1, 2 are stuck. Why, from ann. Node 3 has got past.*$/);
   });
 
-  it("leave the cluster degraded if another node can serve", () => {
+  it("make the health status `degraded` if other nodes have applied that entry and can still serve", () => {
     const { status, reasons } = verdictOf([...allHealthy.slice(0, 2), stuck(3, "Why")]);
     assert.equal(status, "degraded");
     assert.match(reasons[0]!, /^Node 3 is stuck. Why. Nodes 1, 2 have got past/);

@@ -46,7 +46,7 @@ describe("config show", () => {
     assert.match(output, /^peers +\{"1":"a:1"\}$/m);
   });
 
-  it("reports conflicting settings only if a node id is set", async () => {
+  it("reports settings that conflict with each other only if a node id is set, that is, if the settings describe a node", async () => {
     const timers = { RAFT_HEARTBEAT: "1s", RAFT_DATA: "no/such/directory" };
     assert.equal((await show(timers)).errors, "");
     const { errors } = await show({ ...timers, RAFT_ID: "1" });

@@ -50,7 +50,7 @@ describe("raft events", () => {
     assert.equal(names.output, "started\nleader\n");
   });
 
-  it("with --follow, requests new events before it prints the past ones", async () => {
+  it("with --follow, starts listening for new events before it prints the past ones", async () => {
     const cluster = clusterWithEvents();
     const host = new FakeHost();
     const stop = new AbortController();

@@ -123,7 +123,7 @@ describe("raft incident save", () => {
 });
 
 describe("raft simulate --incident", () => {
-  it("reports divergence, a fixed failure and damage with the right exit codes", async () => {
+  it("exits with 1 if the replay differs from the recording, 0 if a recorded failure no longer occurs, and 9 if the file is truncated", async () => {
     const { file } = await (await RecordedWorld.formed()).save();
     const text = `${gunzipSync(file)}`;
     const other = encoder.encode(text.replace('"role":"leader"', '"role":"follower"'));

@@ -31,7 +31,7 @@ describe("raft ls", () => {
     assert.equal((await runLine("ls --after d", { cluster })).output, "e\n");
   });
 
-  it("reports the revision range if writes happen between pages", async () => {
+  it("reports the first and last revision at which it read if writes happen between the pages of the listing", async () => {
     const cluster = await clusterOf(KEYS);
     cluster.onAsk = (count) => cluster.revision = 20 + count;
     const text = await runLine("ls", { cluster });

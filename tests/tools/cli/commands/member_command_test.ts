@@ -145,7 +145,7 @@ describe("raft member add", () => {
 });
 
 describe("raft member promote, demote, remove, replace and set", () => {
-  it("send the matching membership changes in one request", async () => {
+  it("each send one request that contains the membership changes for that subcommand", async () => {
     const cases: readonly (readonly [string, string[]])[] = [
       ["member promote 2", ["promote 2"]],
       ["member demote 2", ["demote 2"]],
@@ -257,7 +257,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.doesNotMatch(errors, /--force/);
   });
 
-  it("map the other errors to distinct exit codes", async () => {
+  it("exit with 4 if a change is in progress, 3 for an unknown member, 6 without a quorum and 7 for an unknown outcome", async () => {
     const cases: readonly (readonly [Error, number, string, RegExp])[] = [
       [new ChangeInProgressError("x"), 4, "no", /another membership change is in progress/],
       [new NotFoundError("Node 2 is no member"), 3, "no", /Node 2 is no member/],

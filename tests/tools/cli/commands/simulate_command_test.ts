@@ -23,7 +23,7 @@ describe("raft simulate", () => {
     assert.equal(errors, "", "progress is shown only on a terminal");
   });
 
-  it("repeats a run exactly, and runs differently with --faults", async () => {
+  it("produces the same trace twice for the same seed, and a different trace with other --clients and --faults values", async () => {
     const words = ["simulate", "--seed", "5", "--for", "3s", "--nodes", "3", "-o", "json"];
     const restricted = [...words, "--clients", "1", "--faults", "1-2"];
     const hashes = [];
@@ -52,7 +52,7 @@ describe("raft simulate", () => {
   });
 
   for (const seed of seedsOf({ whole: 1, slice: 0 })) {
-    it("runs a deployment and prints the scenario that the seed chose", async () => {
+    it("simulates a deployment with --deployments, and prints the scenario that the seed selected", async () => {
       const line = ["simulate", "--deployments", "--hasty", "--seed", String(seed)];
       const { exit, output } = await runLine(line);
       assert.equal(exit, 0);
@@ -60,7 +60,7 @@ describe("raft simulate", () => {
     });
   }
 
-  it("rejects --hasty without --deployments, and --for with it", async () => {
+  it("rejects --hasty without --deployments, and rejects --for together with --deployments", async () => {
     for (const flags of [["--hasty"], ["--deployments", "--for", "1s"]]) {
       const { exit, errors } = await runLine(["simulate", ...flags]);
       assert.equal(exit, 2);

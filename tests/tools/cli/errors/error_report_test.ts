@@ -47,7 +47,7 @@ const report = new RequestReport({
 });
 
 describe("reportError", () => {
-  it("does not count voters that a leader has yet to admit as responding, unless all voters are bootstrapping", () => {
+  it("counts voters that still wait for a leader to admit them separately from responding voters, unless all voters are waiting", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const [first, ...others] = report.observations;
     const waiting = others.map((other) => ({ ...other, reached: true, waits: true }));
@@ -264,7 +264,7 @@ describe("reportError", () => {
     assert.doesNotMatch(made.fix.join("\n"), /start/);
   });
 
-  it("uses the fix that the server sent with a denial", () => {
+  it("shows the suggested fix that the server sent with a DeniedError, or a generic one if the server sent none", () => {
     const fix = ["start it with an empty data directory"];
     assert.deepEqual(reportError(new DeniedError("Node 2 was removed", { fix })).fix, fix);
     assert.match(
@@ -324,12 +324,12 @@ describe("errorDocument", () => {
 describe("reportError for a command that returns a program's exit code", () => {
   const command = { isWrite: false, returnsProgramCode: true };
 
-  it("exits with code 125 and keeps the name of the original error", () => {
+  it("exits with code 125 if raft itself fails, and still reports the original error code, such as no_quorum", () => {
     const { exit, code } = reportError(new NoQuorumError("nobody leads"), command);
     assert.deepEqual([exit, code], [125, "no_quorum"]);
   });
 
-  it("preserves exit codes that are reserved for such commands, such as 124 for a lock that was not acquired", () => {
+  it("keeps exit code 124 (lock not acquired) instead of replacing it with the generic code 125", () => {
     const { exit, code } = reportError(new CommandFailure("held", { exit: 124 }), command);
     assert.deepEqual([exit, code], [124, "not_acquired"]);
   });

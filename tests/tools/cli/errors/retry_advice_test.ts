@@ -11,7 +11,7 @@ import {
 describe("the report of a write with a chosen request id", () => {
   const command = { isWrite: true, requestId: "order-17" };
 
-  it("keeps its exit code, and advises a retry with the same id", () => {
+  it("has the same exit code as without a request id, and advises a retry with the same id", () => {
     const errors = [
       new UnreachableError(),
       new NoQuorumError(),
@@ -26,7 +26,7 @@ describe("the report of a write with a chosen request id", () => {
     }
   });
 
-  it("does not advise an id that belongs to another command", () => {
+  it("does not suggest retrying with the same request id if that id was already used for a different command", () => {
     const error = new RefusedError("Used", [], { reasonCode: "request_id_reused" });
     assert.deepEqual(reportError(error, command), reportError(error, { isWrite: true }));
   });

@@ -43,7 +43,7 @@ describe("wrapCommand", () => {
 });
 
 describe("wrapMessage", () => {
-  it("wraps a command after a colon as a command, and other text as prose", () => {
+  it("wraps a shell command that follows a colon with backslash continuations, and wraps other text with plain line breaks", () => {
     assert.equal(
       wrapMessage("create it: raft put 'job2' VALUE", { width: 24, indent: 0 }),
       "create it: raft put \\\n  'job2' VALUE",

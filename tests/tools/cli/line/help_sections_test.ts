@@ -36,7 +36,7 @@ describe("a comparison of similar commands", () => {
     },
   ];
 
-  it("is in the help of each of them", async () => {
+  it("appears in the help page of each command that it compares", async () => {
     for (const { topics, named } of families) {
       for (const topic of topics) {
         const table = (await help(topic)).split("Which command do I use?")[1] ?? "";

@@ -64,7 +64,7 @@ describe("a value that starts with a dash", () => {
     }
   });
 
-  it("is not checked after --, or if it is attached to a short flag", async () => {
+  it("is not reported as a missing flag value if it comes after -- or is attached to a short flag", async () => {
     const lines = ["put -- --ttl --json", "lock a -- raft -e --json", "get k -ee --json"];
     for (const line of lines) assert.notEqual((await parse(line)).command, null, line);
   });

@@ -51,7 +51,7 @@ describe("parser of a command that runs a program", () => {
     await assert.rejects(parseCommandLine(["hold", "a", "--", ""], catalogue), /Missing command/);
   });
 
-  it("distinguishes a subcommand from an argument", async () => {
+  it("treats `ls` as a subcommand after the command name, but as the program to run after --", async () => {
     assert.equal((await parse("hold ls")).command?.name, "hold ls");
     assert.equal((await parse("hold -o json ls")).command?.name, "hold ls");
     assert.equal((await parse("hold a -- ls")).command?.name, "hold");

@@ -27,7 +27,7 @@ describe("raft del KEY --prefix", () => {
     for (const line of lines) assert.deepEqual(await runOnThreeKeys(line), [0, 1], line);
   });
 
-  it("does not consume the next flag", async () => {
+  it("does not treat a flag that follows --prefix, such as --dry-run, as the prefix value", async () => {
     assert.deepEqual(await runOnThreeKeys("del a/ --prefix --dry-run"), [0, 3]);
     assert.deepEqual(
       await parse("del a/ --prefix --dry-run"),
@@ -77,7 +77,7 @@ describe("--data DIR instead of a DIR argument", () => {
     }
   });
 
-  it("is rejected if it is ambiguous, has no value, or is not a data directory", async () => {
+  it("is rejected if a directory is given twice, the value is missing, or the command's DIR is not a data directory", async () => {
     const lines = [
       "log repair a --data b",
       "log repair --data a --data b",

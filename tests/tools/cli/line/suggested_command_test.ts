@@ -19,7 +19,7 @@ async function formedWorld(seed: number): Promise<LineWorld> {
 }
 
 describe("a suggested command", () => {
-  it("works as printed for listing the next page and undoing a deletion, even if the keys look like flags", async () => {
+  it("for listing the next page or undoing a deletion works as printed, even if the keys look like flags", async () => {
     const world = await formedWorld(1);
     for (const key of ["-q", "-q 2"]) await world.run(["put", "--", key, "x"]);
     const page = await world.run("ls --limit 1 -- -q");
@@ -31,7 +31,7 @@ describe("a suggested command", () => {
     assert.equal((await follow(world, listed.output, "undelete")).output, "restored 1 key\n");
   });
 
-  it("resets a failed job in the same cluster", async () => {
+  it("for resetting a failed `raft once` job works as printed, against the same cluster", async () => {
     const world = await formedWorld(4);
     const line = "once job --within 1h -- work";
     const first = world.start(line);
@@ -45,7 +45,7 @@ describe("a suggested command", () => {
     assert.equal((await follow(world, missing.errors, "once ls")).exit, 0);
   });
 
-  it("names the same key and cluster after a failed condition", async () => {
+  it("works on the same key and cluster when it is run as printed after a failed --if-present or --if-absent put", async () => {
     const world = await formedWorld(2);
     const key = "-it's";
     const absent = await world.run(["put", "--if-present", "--", key, "x"]);
@@ -54,7 +54,7 @@ describe("a suggested command", () => {
     assert.equal((await follow(world, present.errors, "get")).output, "VALUE");
   });
 
-  it("breaks the same lock on the same cluster", async () => {
+  it("for breaking a lock works as printed, against the same cluster, even if the lock name contains a space", async () => {
     const world = await formedWorld(3);
     world.start(["lock", "a b", "--", "work"]);
     await world.until(() => world.programs.length === 1, "the holder");

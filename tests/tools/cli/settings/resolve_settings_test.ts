@@ -123,7 +123,7 @@ describe("resolveSettings", () => {
 });
 
 describe("snapshot settings", () => {
-  it("use the library's defaults and enforce a minimum", () => {
+  it("default to the library's values, and reject a snapshotEvery or snapshotBytes that is too small", () => {
     const values = resolveSettings(startSettings, sources({ flags: { id: "1" } }));
     assert.equal(values.snapshotEvery, SNAPSHOT_EVERY_DEFAULT);
     assert.equal(values.snapshotBytes, SNAPSHOT_BYTES_DEFAULT);
@@ -176,7 +176,7 @@ describe("unknownVariables", () => {
     assert.equal(unknownVariables({ RAFT_PORT: "7238", RAFT_NAME: "a" }).length, 2);
   });
 
-  it("has no setting that collides with a Kubernetes service variable", () => {
+  it("no setting's environment variable has a name that Kubernetes could inject for a service", () => {
     const everyService = new Proxy({}, { get: () => "10.96.0.7" });
     const names = configurableFields().flatMap(({ environment }) => environment ?? []);
     assert.deepEqual(names.filter((name) => isServiceVariable(name, everyService)), []);

@@ -152,7 +152,7 @@ describe("buildReport", () => {
       oneIn: 5,
     })
   ) {
-    it(`reports ${name}`, async () => {
+    it(`reports one episode with the expected faults and cause for ${name}`, async () => {
       const world = await ReportWorld.open();
       assert.equal(world.first.id, 1);
       await inject(world);
@@ -184,7 +184,7 @@ describe("buildReport", () => {
     assert.equal((await reportOf(await world.save())).episodes.length, 2);
   });
 
-  it("reports no episode for a cluster without faults", async () => {
+  it("reports no write outage, no fault episode and no lost message for a cluster without faults", async () => {
     const report = await reportOf(await (await ReportWorld.open()).save());
     assert.match(
       report.verdict,

@@ -217,7 +217,7 @@ const cases: readonly Case[] = [{
 
 describe("the report of an incident", () => {
   for (const one of sliceOf(cases, { oneIn: 5 })) {
-    it(`shows ${one.name}`, async () => {
+    it(`shows the expected write outages and headline for ${one.name}`, async () => {
       const world = await ReportWorld.open(one.size);
       assert.equal(world.first.id, 1);
       await one.inject(world);
@@ -238,7 +238,7 @@ describe("the report of an incident", () => {
     });
   }
 
-  it("uses the time of the last contact as the time of a failure if the observing node restarted", async () => {
+  it("dates a node's failure to the last contact with it if the node that observed the failure has itself restarted", async () => {
     const world = await ReportWorld.open();
     await downFor5s(world, [2, 1, 3]);
     const { moments } = await reportOf(await world.save());

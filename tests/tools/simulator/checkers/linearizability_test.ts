@@ -114,7 +114,7 @@ test("linearizability checks increments and conditions", () => {
   assert.ok(isLinearizable(historyOf([...known, [3, 4, remove, { kind: "deleted" }]])));
 });
 
-test("linearizability checks the previous state that a response reports", () => {
+test("linearizability rejects a history in which a put's response reports a wrong previous value or revision", () => {
   const first = [0, 1, put("a"), { ...written(3), created: true, previous: null }] as const;
   const second = (shown: Partial<KeyValueOutput>) =>
     historyOf([first, [2, 3, put("b"), { ...written(5), ...shown } as KeyValueOutput]]);

@@ -131,7 +131,7 @@ describe("PromiseRule", () => {
     promised().onSaid({ ...sent, nowMs: 1_140, instanceId: "its successor" });
   });
 
-  it("detects a node that campaigns while its promise not to vote is in force, except in a leadership transfer", () => {
+  it("detects a node that campaigns while it has promised not to vote (leader lease), unless leadership is being transferred to it", () => {
     const sent = { nodeId: 2, instanceId: "b", to: 3, nowMs: 1_140 };
     assert.throws(
       () => promised().onSaid({ ...sent, message: candidacy }),
@@ -243,7 +243,7 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onLeader(1, 3, three), /term 3 without votes/);
   });
 
-  it("trap 14: does not count the vote of another data directory", () => {
+  it("trap 14: does not count a vote cast from a data directory (instance id) other than the one registered for that voter", () => {
     const rule = new QuorumRule();
     rule.onVote("instance 1", { term: 2, candidateId: 1 });
     rule.onVote("another 2", { term: 2, candidateId: 1 });
@@ -292,7 +292,7 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onCommit({ ...commit, configurations }), /not durable/);
   });
 
-  it("accepts a commit that was counted under the previous configuration if the configuration changed in the same event", () => {
+  it("accepts a commit that has a quorum only in the previous configuration, if the configuration changed in the same event", () => {
     const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
     const next = configurationAt(3, members(1, 2, 3, 4), members(1, 2, 3));
     const commit = commitOf(2, 2, three, next);

@@ -80,7 +80,7 @@ describe("WatchRule", () => {
     for (; count > 0; count -= 1) rule.received(rule.next!);
   };
 
-  it("accepts the initial keys, then every change once and in order", () => {
+  it("accepts a watch that delivers the initial keys and then every change exactly once, in order", () => {
     const rule = watch();
     told(rule, 2 + 5);
     assert.equal(rule.next, null);

@@ -75,7 +75,7 @@ test("log matching rejects different predecessors and decreasing terms", () => {
   );
 });
 
-test("log matching compares whole logs up to the last matching entry", () => {
+test("log matching detects two logs that have the same term at one index but differ at an earlier index", () => {
   const checker = new LogMatching();
   const good = new Map([[1, logOf([1, 1, 2, 3])], [2, logOf([1, 1, 2, 2, 2])], [3, logOf([1])]]);
   checker.checkLogs(good);
@@ -86,7 +86,7 @@ test("log matching compares whole logs up to the last matching entry", () => {
   violates("Log Matching", () => checker.checkLogs(bad), /node 1 has entry 2 of term 1/);
 });
 
-test("leader completeness checks leaders elected after a commit", () => {
+test("the leader completeness checker rejects a leader that lacks an entry committed in an earlier term", () => {
   const checker = new LeaderCompleteness();
   const entry = { index: 2, term: 1, payloadHash: "x", nodeId: 1 };
   checker.onCommitted({ ...entry, commitTerm: 2 });
@@ -114,7 +114,7 @@ test("leader completeness checks past leaders if a commit is reported late", () 
   );
 });
 
-test("leader completeness rejects two commits at one index", () => {
+test("leader completeness rejects two different entries committed at the same index", () => {
   const checker = new LeaderCompleteness();
   checker.onCommitted({ index: 1, term: 1, payloadHash: "x", nodeId: 1, commitTerm: 1 });
   violates(

@@ -52,7 +52,7 @@ class Node {
 }
 
 describe("NodeRules", () => {
-  it("counts a commit made while stepping down as a leader's commit", () => {
+  it("accepts a commit index that a leader advanced in the same event in which it stepped down, but no unjustified commit after that", () => {
     const node = new Node(formation(), createBatch({ firstIndex: 2, count: 1, term: 2 }));
     node.becomes("leader", 2);
     node.commitIndex = 2;
@@ -86,7 +86,7 @@ describe("NodeRules", () => {
 });
 
 describe("NodeWatch", () => {
-  it("attributes a commit to the term reported with it, even if the node's role change has not been reported yet", () => {
+  it("checks leader completeness against the term reported with a commit, not the term of the node's last reported role", () => {
     const node = new Node(createBatch({ firstIndex: 1, count: 1, term: 1 }));
     node.becomes("follower", 1);
     // The leader of term 2 may lack an entry that was committed in term 3.

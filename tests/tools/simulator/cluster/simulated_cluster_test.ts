@@ -6,7 +6,7 @@ import { till } from "../release_trials.ts";
 
 const WAIT_MS_MAX = 30_000;
 
-it("readmits a removed node even if its old data has a flipped bit", async () => {
+it("the simulated cluster adds a removed node back as a voter even if a bit is flipped in the node's old log", async () => {
   const world = new SimulatedWorld({ seed: 1 });
   const cluster = new SimulatedCluster({ world, nodeCount: 3 });
   const waitUntil = async (until: () => boolean, what: string): Promise<void> => {

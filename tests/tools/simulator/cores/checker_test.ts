@@ -102,7 +102,7 @@ describe("cores/checker", () => {
     assert.throws(() => end(3), /ended twice/);
   });
 
-  it("detects a timer that is not armed", () => {
+  it("detects a leader without a heartbeat timer and a follower without an election timer", () => {
     const cluster = settled();
     cluster.node(1).timers.delete("heartbeat");
     assert.throws(() => cluster.propose(1, "c"), /heartbeat is not armed/);

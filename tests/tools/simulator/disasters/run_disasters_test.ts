@@ -20,7 +20,7 @@ describe("runDisasters", () => {
     });
   }
 
-  it("stops early on request", async () => {
+  it("stops early and returns null if the `breathe` callback asks it to stop", async () => {
     assert.equal(await runDisasters(1, { drain, breathe: () => Promise.resolve(true) }), null);
   });
 });

@@ -123,7 +123,7 @@ test("received chunks do not follow write boundaries", async () => {
   assert.notEqual(accepted.chunkCount, 50);
 });
 
-test("writeBufferedBytes grows while the reader is slow, and falls again", async () => {
+test("writeBufferedBytes counts the bytes that a paused reader has not accepted, and returns to 0 after the reader resumes", async () => {
   const { world, dialed, accepted } = await connectPair(2, { socketBufferBytes: 1000 });
   accepted.stream.pause();
   dialed.stream.write(pattern(5000));
@@ -136,7 +136,7 @@ test("writeBufferedBytes grows while the reader is slow, and falls again", async
   assert.equal(accepted.received.length, 5000);
 });
 
-test("a one-way partition delivers bytes but blocks the acknowledgements", async () => {
+test("a partition from server to client lets the client deliver only one socket buffer of data, because acknowledgements are blocked", async () => {
   const { world, dialed, accepted } = await connectPair(3, { socketBufferBytes: 1000 });
   world.network.cut({ from: ["server"], to: ["client"], bothWays: false });
   dialed.stream.write(pattern(3000));

@@ -92,7 +92,7 @@ test("a crashed process runs no further events", async () => {
   assert.deepEqual(kinds, ["power_loss"]);
 });
 
-test("a paused process runs its events in order after resume, completions last", async () => {
+test("a resumed process first runs its overdue timers in order, then the completions that arrived during or after the pause", async () => {
   const scheduler = new SimulatedScheduler();
   const process = scheduler.createProcess("node 1");
   const ran: string[] = [];

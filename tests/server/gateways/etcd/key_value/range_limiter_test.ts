@@ -123,7 +123,7 @@ describe("large range reads", () => {
     assert.equal(seen.join(" "), "page turn page turn page turn page turn page");
   });
 
-  it("complete even if every write discards the previous revision", async () => {
+  it("complete during concurrent writes even if the store keeps no history of earlier revisions", async () => {
     const readers = await Readers.filled();
     const { store } = readers;
     await store.command({ type: "keepHistory", changesMax: 0, bytesMax: 0 });
@@ -151,7 +151,7 @@ describe("large range reads", () => {
     assert.equal(backwards, 1);
   });
 
-  it("have their result cached only until the next range is read", async () => {
+  it("share a cached result only if they are identical and consecutive, because a different read replaces the cached one", async () => {
     const { store: { node, clock } } = new Readers();
     const turns = RangeLimiter.at(node);
     const range = { ...PLAIN_RANGE, keys: { key: bytes("a"), end: bytes("b") } };

@@ -122,7 +122,7 @@ describe("handleGrpc", () => {
     assert.equal(call.end, "14 etcdserver: no leader");
   });
 
-  it("limits responses to gRPC's default of 4 MiB unless client-api-version is set", () => {
+  it("limits responses to gRPC's default of 4 MiB unless the request has a client-api-version header", () => {
     const ends = [{}, { "client-api-version": "3.4" }].map((headers) => {
       const { call, answer } = begin("/test.Echo/Most", headers);
       answer();

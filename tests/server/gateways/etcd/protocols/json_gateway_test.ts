@@ -185,7 +185,7 @@ describe("handleHttp", () => {
     assert.equal(await gateway.ask(probe), '200 {"health":"true","reason":""}');
   });
 
-  it("can list the checks of a probe, run a single one, or exclude some", async () => {
+  it("lists the individual checks of /livez and /readyz, runs a single check by path, and skips checks named in `exclude`", async () => {
     const gateway = new Gateway();
     assert.equal(await gateway.ask("/livez?verbose"), "200 [+]serializable_read ok\nok\n");
     gateway.node.leader = null;

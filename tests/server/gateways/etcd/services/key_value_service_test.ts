@@ -56,7 +56,7 @@ describe("KV", () => {
     }
   });
 
-  it("runs checkPut and checkRange even for a plain Put and a single-key Range", async () => {
+  it("applies the access checks (checkPut and checkRange) even to a plain Put and a single-key Range", async () => {
     const service = await serviceWithRule();
     const client = new JsonClient();
     const denied = { code: 7, message: "etcdserver: permission denied" };
@@ -82,7 +82,7 @@ describe("KV", () => {
     }
   });
 
-  it("converts only the common compare-and-put transaction to a conditional put", () => {
+  it("converts a transaction to a conditional put only if it compares one key's mod revision for equality and then puts that key", () => {
     const [key, other] = [Uint8Array.of(1), Uint8Array.of(2)];
     const putOf = (request: Sendable<TxnRequest>) =>
       conditionalPutOf(decodeMessage(TxnRequest, encodeMessage(TxnRequest, request)));
@@ -140,7 +140,7 @@ describe("KV", () => {
     assert.deepEqual([endOf(), endOf(0x12, 0)], [new Uint8Array(0), new Uint8Array(1)]);
   });
 
-  it("does not treat a lease as missing if the lookup fails", async () => {
+  it("fails a transaction that compares a lease if the lease lookup fails, instead of treating the lease as missing", async () => {
     const client = new JsonClient();
     client.beforeQuery = () => {
       throw etcdError("noLeader");

@@ -264,7 +264,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.sent(), ["0 11 +a=1@11"]);
   });
 
-  it("limits the memory for past events, and frees it after they are read", async () => {
+  it("batches past events only while the shared catch-up memory budget allows, and frees the budget once the client reads or disconnects", async () => {
     const world = new WatchStreamWorld();
     const { node } = world.client;
     const others = new CatchUpBudget(node);
@@ -358,7 +358,7 @@ describe("Watch", () => {
     assert.equal((finished as EtcdError).status, GRPC_STATUS.unavailable);
   });
 
-  it("responds in request order while a watch cannot start", async () => {
+  it("delays its responses to create and cancel requests while there is no leader, and then sends them in request order", async () => {
     const world = await worldWith(put("x"));
     world.client.refusal = etcdError("noLeader");
     assert.deepEqual(await world.create(A_TO_C), []);

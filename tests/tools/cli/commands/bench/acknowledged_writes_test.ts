@@ -17,7 +17,7 @@ describe("parseAcknowledged", () => {
 });
 
 describe("raft bench --verify", () => {
-  it("succeeds if every key has the acknowledged revision or a later one", async () => {
+  it("succeeds if every key in the file of acknowledged writes is stored at its acknowledged revision or a later one", async () => {
     const cluster = new FakeCluster();
     await runLine("put a 1", { cluster });
     const host = new FakeHost();

@@ -39,7 +39,7 @@ describe("PreloadedKeys", () => {
     assert.deepEqual([...items.keys()], ["k000000000000007", "other"]);
   });
 
-  it("stops early on abort, and still removes what it has written", async () => {
+  it("stops writing keys on abort, and remove() still deletes the keys that were written", async () => {
     const cluster = new FakeCluster();
     const stop = new AbortController();
     cluster.onAsk = (count) => count >= 10 && stop.abort();

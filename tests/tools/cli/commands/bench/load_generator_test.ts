@@ -91,7 +91,7 @@ describe("generateLoad", () => {
     assert.ok(Math.abs(report.errors - 33) <= 1, `${report.errors}`);
   });
 
-  it("awaits but does not count operations that finish late in a closed loop", async () => {
+  it("waits for operations that finish after a closed-loop run has ended, but counts them neither as operations nor as errors", async () => {
     const report = await measure({ inFlight: 3, rate: null, respond: after(5000) });
     assert.deepEqual([report.operations, report.errors], [0, 0]);
   });

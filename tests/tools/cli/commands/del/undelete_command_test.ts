@@ -112,7 +112,7 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
 }
 
 describe("raft del --prefix, with more keys than the history holds", () => {
-  it("loses no key that is written while it saves the undo file", async () => {
+  it("saves keys that are written concurrently to the undo file too, so that undoing the deletion restores them", async () => {
     const world = await new UndoWorld(3).fill({ keys: 30, changesMax: 20 });
     const { store } = world;
     world.admin.disk.faults.syncLatency = { minMs: 30, typicalMs: 30, tailChance: 0, tailMs: 30 };
@@ -137,7 +137,7 @@ describe("raft del --prefix, with more keys than the history holds", () => {
     assert.equal(Object.keys(await world.content()).length, 29);
   });
 
-  it("prints the file name even with -q, and saves no file with --force", async () => {
+  it("prints the name of the file to which it saved the deleted keys even with -q, and saves no such file with --force", async () => {
     const world = await new UndoWorld(4).fill({ keys: 30, changesMax: 20 });
     const quiet = await world.type("del --prefix k1 -q --json");
     assert.ok(quiet.errors.includes(`saved them to ${world.files[0]}, `));
@@ -188,7 +188,7 @@ describe("raft undelete", () => {
     assert.equal((await world.undo({ errors: one! })).output, "restored 1 key\n");
   });
 
-  it("lists on standard output even with -q, and succeeds if the list is empty", async () => {
+  it("prints the list of deletions on standard output even with -q, and exits with 0 if there are no deletions", async () => {
     const world = await new UndoWorld(12).fill({ keys: 2 });
     const empty = await world.type("undelete --json");
     assert.equal(empty.exit, 0);
@@ -252,7 +252,7 @@ describe("raft undelete", () => {
     assert.deepEqual(await world.content(), { k: "newer" });
   });
 
-  it("reports that its list of deletions is truncated, names the largest omitted one, and prints a command that lists all", async () => {
+  it("lists at most 20 deletions, names the largest one that it omits, and prints a command that lists them all", async () => {
     const world = await new UndoWorld(16).fill({ keys: 22 });
     const { store } = world;
     await world.result(store.transaction({ then: [{ delete: "k0" }, { delete: "k1" }] }));
@@ -293,7 +293,7 @@ describe("raft undelete", () => {
     assert.equal((await world.type([...ALL, "-q", "--yes"])).errors, "");
   });
 
-  it("reads history only for the file's keys, and warns if it is incomplete", async () => {
+  it("checks the history only for the key prefix in the saved deletion file, and warns if changes since the deletion were compacted", async () => {
     const world = await new UndoWorld(11).fill({ keys: 30, changesMax: 20 });
     const deleted = await world.type("del --prefix k");
     assert.match(decoder.decode(world.admin.disk.content(world.files[0]!)!), /^.*"key":"k"\}\n/);
@@ -304,7 +304,7 @@ describe("raft undelete", () => {
     );
   });
 
-  it("first saves keys to a file if the restore would compact their history", async () => {
+  it("first saves the deleted keys to an undo file if writing them back would push their old values out of the history", async () => {
     const world = await new UndoWorld(8).fill({ keys: 30, changesMax: 20 });
     const before = await world.content();
     const { revision } = await world.result(world.store.deletePrefix("k"));

@@ -33,7 +33,7 @@ describe("a demo with a witness", () => {
     [4, [1, 4], /^no quorum \(1 of 3 voters connected\)/],
   ];
   for (const [count, side, note] of faults) {
-    it(`explains the impact if nodes ${side.join(", ")} of ${count} are connected`, () => {
+    it(`describes the state of the quorum and the witness if only nodes ${side.join(", ")} of ${count} can reach each other`, () => {
       const { nodes, witness } = clusterOf(count);
       assert.match(quorumNotes({ nodes, witness, largestSide: () => side }).join(), note);
     });

@@ -5,7 +5,7 @@ import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
 import { NetworkError } from "../../../../../src/base/runtime/runtime.ts";
 
 describe("findFreeAddresses", () => {
-  it("skips a port that is in use only if no port was requested", async () => {
+  it("fails with EADDRINUSE if the requested port is in use, and picks free ports if no port was requested", async () => {
     const runtime = await detectRuntime();
     const onConnection = (): void => {};
     const taken = await runtime.network.listen({ host: "127.0.0.1", port: 0, onConnection });

@@ -155,7 +155,7 @@ describe("raft doctor", () => {
     assert.deepEqual([mixed.exit, mixed.statuses["cluster"]], [8, "problem"]);
   });
 
-  it("accepts a different log time on an idle leader or a lagging node", async () => {
+  it("does not warn if the log time differs on an idle leader or a lagging node, but warns if it differs on an up-to-date follower", async () => {
     const members = [memberOf(1), memberOf(2), memberOf(3)];
     const one = statusOf({ nodeId: 1, role: "leader", members, logTimeMs: 60_000 });
     const two = statusOf({ nodeId: 2, role: "follower", members });
@@ -195,7 +195,7 @@ describe("raft doctor", () => {
     assert.deepEqual(await ofClocks(-5_000), ["warning", "node 2 is 5s behind"]);
   });
 
-  it("fails on unreachable endpoints only if they were given explicitly", async () => {
+  it("reports unreachable endpoints as a problem if they were given with -e, but not if they are the defaults", async () => {
     const cluster = clusterOf(downNode(1));
     assert.equal((await examine([], { cluster })).exit, 0);
     const named = await examine(["-e", "127.0.0.1:9"], { cluster });

@@ -62,7 +62,7 @@ function leased(key: string, lease: string): string {
 describe("raft import of leases", () => {
   const chosen = '{"id":7,"etcdId":"694d91c6ea7e0a07","ttlMs":60000}';
 
-  it("recreates only the leases that have an etcd id", async () => {
+  it("recreates leases that have an etcd id, and gives the keys of other leases a TTL equal to the remaining lease time", async () => {
     const cluster = new FakeCluster();
     cluster.propose = cluster.leases.propose as FakeCluster["propose"];
     const lines = leased("a", chosen) + leased("b", chosen) + leased("c", "8");
@@ -80,7 +80,7 @@ describe("raft import of leases", () => {
     assert.match(output, /^\d+ {2}30s of 1m left {2}2 keys {2}etcd: 694d91c6ea7e0a07\n$/);
   });
 
-  it("falls back to the remaining TTL if the cluster is too old", async () => {
+  it("imports leased keys with their remaining TTL instead of their lease if the target cluster is too old to import leases", async () => {
     const cluster = new FakeCluster();
     cluster.propose = () => Promise.reject(new InvalidRequestError(NEWER_COMMAND));
     const host = new FakeHost();

@@ -121,7 +121,7 @@ describe("raft import --from-etcd", () => {
     assert.equal(output, "committed 1000000077\n");
   });
 
-  it("requires --above and --yes to raise the revision beyond what a restore of an earlier backup would exceed", async () => {
+  it("requires --above and --yes to raise the revision so far that restoring an earlier backup would make revisions go backwards", async () => {
     const cluster = new FakeCluster();
     const { history } = cluster.leases.store;
     const far = 3 * INDEX_LEAP;
@@ -143,7 +143,7 @@ describe("raft import --from-etcd", () => {
     assert.doesNotMatch(errors, /--above/);
   });
 
-  it("does not warn if etcd's revision is far below or just above that of a restored cluster", async () => {
+  it("does not warn when importing into a restored cluster if etcd's revision is far below or only slightly above the cluster's", async () => {
     const cluster = new FakeCluster();
     cluster.leases.index = INDEX_LEAP;
     cluster.query = cluster.leases.query as FakeCluster["query"];
@@ -157,7 +157,7 @@ describe("raft import --from-etcd", () => {
     );
   });
 
-  it("still imports if it lacks permission to raise the revision, but fails if --above was given", async () => {
+  it("imports with a warning if it lacks permission to raise the cluster's revision, but fails if --above explicitly asked for that", async () => {
     const cluster = new FakeCluster();
     cluster.propose = () => Promise.reject(new DeniedError("Cannot operate"));
     const run = (...flags: string[]) =>
@@ -168,7 +168,7 @@ describe("raft import --from-etcd", () => {
     assert.equal(cluster.items.size, 10);
   });
 
-  it("raises the revision above that of an etcd export only if the export is valid", async () => {
+  it("raises the store's revision above the revision in an etcd export file, but not if the file is invalid", async () => {
     const lastAfter = async (kvs: string): Promise<number> => {
       const [host, cluster] = [new FakeHost(), new FakeCluster()];
       host.files.set("all", `{"header":{"cluster_id":1,"revision":77},"kvs":[${kvs}]}`);

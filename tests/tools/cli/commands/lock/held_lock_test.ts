@@ -71,7 +71,7 @@ describe("raft lock -- CMD", () => {
   }
 
   for (const [fate, inject] of Object.entries(faults)) {
-    it(`reports that it cannot stop another user's CMD if the holder is ${fate}`, async () => {
+    it(`warns that it cannot stop a CMD that runs as another user, and suggests \`sudo kill\`, if the lock holder is ${fate}`, async () => {
       const { world, holder, work } = await startHolder(1);
       const said = holder.host.standardError;
       work.isOfOtherUser = true;
@@ -147,7 +147,7 @@ describe("raft lock -- CMD", () => {
     assert.equal((await world.outcome(next)).exit, 0);
   });
 
-  it("keeps CMD running if its watchdog process pauses while the lock is held", async () => {
+  it("does not stop CMD if the helper process that guards it is paused for longer than the TTL while the lock is still held", async () => {
     const { world, holder, work } = await startHolder(4);
     const partner = world.world.machines.find(({ name }) => name.endsWith("partner"))!;
     partner.runtime!.process.pause();
@@ -181,7 +181,7 @@ describe("raft lock", () => {
     }
   });
 
-  it("reports the holder of a taken lock and fails with a distinct exit code", async () => {
+  it("names the current holder and exits with code 124 if --try finds the lock taken", async () => {
     const world = await LineWorld.withLeader(6);
     const holder = world.start("lock taken -o json");
     const { standardOutput } = holder.host;

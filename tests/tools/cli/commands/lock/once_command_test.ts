@@ -16,7 +16,7 @@ async function startJob(seed: number) {
 
 describe("raft once", () => {
   for (const [code, said] of [[0, "was already done"], [3, "already failed"]] as const) {
-    it(`exits with CMD's code ${code}, and other callers skip the job and exit 0`, async () => {
+    it(`exits with CMD's exit code ${code} for the caller that ran the job, while other callers skip the job and exit with 0`, async () => {
       const { world, first, second, work } = await startJob(1);
       work.end(code);
       assert.deepEqual((await world.outcome(first)).exit, code);
@@ -73,7 +73,7 @@ describe("raft once", () => {
     await world.until(() => world.programs.length === 4, "another try");
   });
 
-  it("does not run again after its keys are deleted and restored", async () => {
+  it("does not rerun a completed job after the job's keys are deleted and then restored with `raft undelete`", async () => {
     const { world, second, work } = await startJob(5);
     work.end(0);
     await world.outcome(second);

@@ -26,7 +26,7 @@ class JobWorld extends LineWorld {
 }
 
 describe("raft once ls, show and reset", () => {
-  it("show a failed run, and let the job run again", async () => {
+  it("`show` reports a failed run, and `reset` deletes its record so that the job can run again", async () => {
     const world = await JobWorld.started(1);
     await world.runJob("job", 3);
     const { state, attempts, failures, isWithin } = await world.document("once show job");
@@ -57,7 +57,7 @@ describe("raft once ls, show and reset", () => {
     assert.deepEqual((await world.document("undelete")).deletions, []);
   });
 
-  it("do not conflict with jobs named ls, show or reset", async () => {
+  it("also work on jobs that are themselves named ls, show or reset", async () => {
     const world = await JobWorld.started(3);
     const names = ["ls", "reset", "show"];
     for (const name of names) await world.runJob(name, 0);
@@ -68,7 +68,7 @@ describe("raft once ls, show and reset", () => {
     assert.equal((await world.document("once reset reset")).reset, true);
   });
 
-  it("read the record of an older version, and leave other keys alone", async () => {
+  it("read a job record written by an older version, and neither list nor reset a .once key that is not a job record", async () => {
     const world = await JobWorld.started(4);
     const since = "2026-01-31T09:30:00.000Z";
     const by = JSON.stringify({ host: "web1", pid: 7, since });

@@ -92,7 +92,7 @@ describe("raft recover rejoin", () => {
     assert.deepEqual([again.exit, /nothing was changed/.test(again.output)], [0, true]);
   });
 
-  it("refuses if the node can start despite the corruption", async () => {
+  it("refuses if the corruption is harmless, so that the node can still start with the directory", async () => {
     await using world = await fresh(3);
     await world.flip(`${world.path}/hard_state`, 1_000);
     const verified = await runLine(["log", "verify", world.path]);
@@ -186,7 +186,7 @@ describe("raft recover rejoin", () => {
     assert.match(output, /reused from the old files: nothing/);
   });
 
-  it("discards a log from another data directory, which log verify detects", async () => {
+  it("discards a log that was copied from another data directory, a fault that `raft log verify` also reports", async () => {
     await using world = await fresh(3);
     await markInitialMember(world);
     await using other = await DataWorld.create(UNITS, 3);

@@ -51,7 +51,7 @@ describe("raft rehearse", () => {
     assert.deepEqual([exit, ok, commands, oldFile, next.version], [0, true, 20, "old.ts", 2]);
   });
 
-  it("never compares a file with itself, and reports a missing old file", async () => {
+  it("never uses the same source file as both the old and the new state machine code, and reports if the old file cannot be read", async () => {
     const same = await run("rehearse changed.ts --data /data", "changed.ts");
     assert.match(same.output, /now contains the new code.*not compared with the old code/s);
     assert.match(

@@ -80,7 +80,7 @@ describe("planNode", () => {
     assert.equal(advertised.advertise, "10.0.0.4:7238");
   });
 
-  it("listens on a wildcard and advertises its address from --peers", () => {
+  it("advertises the node's own address from --peers if --listen is a wildcard address", () => {
     const { listen, advertise } = plan({ peers, listen: "0.0.0.0:7238" });
     assert.deepEqual([listen, advertise], ["0.0.0.0:7238", "10.0.0.1:7238"]);
   });
@@ -93,7 +93,7 @@ describe("planNode", () => {
     }
   });
 
-  it("advertises the stored address unless --advertise or new --peers change it", () => {
+  it("advertises the address stored in the data directory, unless --advertise or a changed --peers list gives another one", () => {
     const wildcard = plan({ listen: "0.0.0.0:7248" }, known);
     assert.deepEqual([wildcard.listen, wildcard.advertise], ["0.0.0.0:7248", known.address]);
     const told = plan({ listen: "10.0.0.9:1", advertise: "a:1", cluster: "red" }, known);
@@ -137,7 +137,7 @@ describe("planNode", () => {
 });
 
 describe("listenOf", () => {
-  it("defaults to the advertised address of a joining node if it is local", async () => {
+  it("defaults to the advertised address of a joining node if that address belongs to this machine, and to loopback otherwise", async () => {
     const listen = (more: Record<string, string>): Promise<string> => {
       const flags = { id: "1", join: "n2:7", ...more };
       const values = resolveSettings(startSettings, { flags, environment: {}, file: null });

@@ -127,7 +127,7 @@ describe("raft start --restore", () => {
     assert.equal(await valueIn(world), "none");
   });
 
-  it("refuses --new with --peers if the cluster id would match existing backups", async () => {
+  it("refuses --new with --peers if the cluster id derived from the peer list is the same as that of existing backups", async () => {
     const world = await BackupWorld.create(13);
     await world.startAll(`${OFTEN} --new`);
     await world.nextBackup();
@@ -166,7 +166,7 @@ describe("raft start --restore", () => {
     assert.equal(await valueIn(world), "saved");
   });
 
-  it("gives an empty cluster formed with --peers a new id if the backup destination may be unmounted", async () => {
+  it("gives each empty cluster formed with the same --peers a different id if the backup destination is empty and may be unmounted", async () => {
     const ids = new Set();
     for (const [at, flags] of ["", "", " --restore latest --new"].entries()) {
       const world = await BackupWorld.create(15 + at);

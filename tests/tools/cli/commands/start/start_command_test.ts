@@ -47,7 +47,7 @@ describe("raft start", () => {
     20_000,
   ]];
   for (const [flags, code, afterMs] of hangs as [string, number, number][]) {
-    it(`exits ${code} after ${afterMs} ms if its disk hangs for 20 s${flags}`, async () => {
+    it(`on SIGTERM, exits with code ${code} after ${afterMs} ms if its disk hangs for 20 s${flags}`, async () => {
       const world = new NodeLines(1);
       const node = world.startNode(1, `--bootstrap${flags}`);
       await world.document(`put key value -e ${nodeAddress(1)}`);

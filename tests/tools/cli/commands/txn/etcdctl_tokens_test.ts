@@ -46,7 +46,7 @@ describe("a transaction in etcdctl syntax", () => {
     assert.deepEqual(compareOf(`value('a) "b') = {"é":1} # it's JSON`), expected);
   });
 
-  it("still supports comments, single quotes and shell escapes", () => {
+  it("may contain # comments, single-quoted strings and shell-style backslash escapes", () => {
     assert.deepEqual(stepOf("put k 1 # don't"), put("1"));
     assert.deepEqual(stepOf(`put k '{"a": "\\n"}'`), put('{"a": "\\n"}'));
     assert.deepEqual(stepOf('put k "\\$a\\0"'), put("$a\0"));
@@ -66,7 +66,7 @@ describe("a transaction in etcdctl syntax", () => {
     assert.deepEqual(stepOf("put -- k --lease=0000000000000010"), put("--lease=0000000000000010"));
   });
 
-  it("rejects a line rather than storing a part of it", () => {
+  it("rejects a line with bad quoting, an invalid escape or trailing text instead of storing part of the value", () => {
     const values = [
       '{"a": "b"}',
       '"a',
@@ -85,7 +85,7 @@ describe("a transaction in etcdctl syntax", () => {
     }
   });
 
-  it("does not change the shell quoting of the if/then/else form", () => {
+  it("support for etcdctl syntax leaves the if/then/else syntax unchanged: its words are still quoted as in a shell", () => {
     const { then } = parseTransactionText(`then put k a\\ "b"'c' #d`);
     assert.deepEqual(then, [put("a bc")]);
   });

@@ -107,7 +107,7 @@ describe("raft txn", () => {
 });
 
 describe("raft history", () => {
-  it("shows and limits the history from which old revisions are read", async () => {
+  it("shows which old revisions are still readable, compacts them, and sets how many changes are retained", async () => {
     const cluster = new FakeCluster();
     await txn(cluster, ["then put a 1", "then put b 1"]);
     await txn(cluster, ["then put a 2", "then del b"]);

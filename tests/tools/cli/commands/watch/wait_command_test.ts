@@ -36,7 +36,7 @@ describe("raft wait", () => {
     assert.match(errors, /why: {2}the key does not exist\n/);
   });
 
-  it("reports the previous result if the deadline interrupts an attempt", async () => {
+  it("reports the result of the previous poll, instead of a timeout error, if the deadline interrupts the current poll", async () => {
     const cluster = new FakeCluster();
     const host = new FakeHost();
     cluster.onAsk = (count) => {
@@ -79,7 +79,7 @@ describe("raft wait", () => {
     assert.match(late.errors, /the commit index is 100/);
   });
 
-  it("`wait healthy` waits for exactly the number of voters given in --voters", async () => {
+  it("`wait healthy --voters N` succeeds if the cluster has N voters, and times out if it has fewer", async () => {
     assert.equal((await runVirtualLine("wait healthy --voters 1")).exit, 0);
     const { exit, errors } = await runVirtualLine("wait healthy --voters 3 -t 100ms");
     assert.equal(exit, 4);

@@ -100,7 +100,7 @@ describe("raft watch", () => {
 });
 
 describe("raft wait key", () => {
-  it("is woken by a watch", async () => {
+  it("rereads the key when a watch reports a change, instead of polling", async () => {
     const cluster = new FakeCluster();
     let act = (): void => assert.fail("the command has opened no watch");
     cluster.watches.onWatch = (reader) => {
