@@ -91,7 +91,7 @@ const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
  *
  * @example Reading the store's state from the application that runs the node
  * ```ts
- * import { KeyValueStore } from "raft";
+ * import { KeyValueStore, Raft } from "raft";
  *
  * const stateMachine = new KeyValueStore();
  * export const start = (dataPath: string): Promise<Raft> =>

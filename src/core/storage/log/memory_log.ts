@@ -26,7 +26,7 @@ interface DurableEntries {
  *
  * @example
  * ```ts
- * import { MemoryLog } from "raft";
+ * import { MemoryLog, Raft } from "raft";
  *
  * await using raft = await Raft.start({
  *   nodeId: 1,
