@@ -14,7 +14,13 @@ import {
 } from "../../src/base/errors.ts";
 import { ENTRY_BYTES_MAX } from "../../src/base/limits.ts";
 import { requestIssueTimeMs } from "../../src/core/state_machine/exactly_once/command_id.ts";
-import { addressOf, type Exchange, membersOf, ScriptedCluster } from "./scripted_node.ts";
+import {
+  addressOf,
+  CLUSTER_ID,
+  type Exchange,
+  membersOf,
+  ScriptedCluster,
+} from "./scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);
 
@@ -34,7 +40,7 @@ describe("RaftClient.propose", () => {
     assert.equal(outcome.duplicate, false);
     assert.deepEqual(outcome.commandId, cluster.applied[0]?.commandId);
     assert.equal(cluster.node(1).received("propose").length, 1);
-    assert.equal(client.clusterId, cluster.nodes[0]?.hellos.length === 0 ? "" : client.clusterId);
+    assert.equal(client.clusterId, CLUSTER_ID);
   });
 
   it("sends commands without any further status requests once the leader is known", async () => {

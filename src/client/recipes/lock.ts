@@ -442,9 +442,10 @@ export async function tryLock(
 ): Promise<HeldLock | null> {
   checkLockName(name);
   warnOfOptions(options, OPTIONS.lock);
-  const { signal } = options;
-  await revokeReleased(store, { signal });
+  const { signal, timeoutMs } = options;
+  const send = timeoutMs === undefined ? { signal } : { signal, timeoutMs };
+  await revokeReleased(store, send);
   // Read first, so that most callers avoid a write if many try at the same time.
-  const places = await lockPlaces(store, name, { signal });
+  const places = await lockPlaces(store, name, send);
   return places.length > 0 ? null : await acquire(store, name, { ...options, isBlocking: false });
 }

@@ -117,7 +117,8 @@ function parseHost(text: string): string {
   if (isIpv6 ? !URL.canParse(`http://[${host}]`) : !/^(?:\*\.)?[\w-]+(?:\.[\w-]+)*$/.test(host)) {
     throw hostError(text, "it is neither a host name nor an IP address");
   }
-  if (/^[\d.]+$/.test(host) && new URL(`http://${host}`).hostname !== host) {
+  const url = `http://${host}`;
+  if (/^[\d.]+$/.test(host) && (!URL.canParse(url) || new URL(url).hostname !== host)) {
     throw hostError(text, "it is not an IPv4 address");
   }
   if (/^(?:0\.0\.0\.0|[0:]+)$/.test(host)) throw hostError(text, "it is a wildcard address");

@@ -25,6 +25,19 @@ function waitFor({ store, runtime }: ClientMachine, signal?: AbortSignal): Promi
   return acquireLock(store, "a", { ttlMs: TTL_MS, runtime, ...(signal ? { signal } : {}) });
 }
 
+describe("tryLock", () => {
+  it("fails after `timeoutMs` if the cluster is unreachable", async () => {
+    const world = new RecipeWorld(1);
+    const client = world.client("isolated");
+    const { store, runtime } = client;
+    world.cutOff(client);
+    const startMs = runtime.clock.nowMs();
+    const outcome = await world.settle(tryLock(store, "a", { runtime, timeoutMs: 200 }));
+    assert.ok(outcome instanceof Error);
+    assert.ok(runtime.clock.nowMs() - startMs < 1_000);
+  });
+});
+
 describe("acquireLock", () => {
   it("grants the lock in order of arrival", async () => {
     const world = new RecipeWorld(1);

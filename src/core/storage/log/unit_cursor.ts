@@ -206,7 +206,7 @@ export class RecoveredEntries {
     const count = this.#nextIndex - expectedIndex;
     return count === header.recordCount
       ? null
-      : `it contains ${count}, expected ${header.recordCount}`;
+      : `it contains ${count} records, expected ${header.recordCount}`;
   }
 
   /** Returns the problem if the record's header is invalid, or else null. */

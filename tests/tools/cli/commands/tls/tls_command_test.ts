@@ -137,6 +137,7 @@ describe("raft tls", () => {
       ["client alice --role admin --ca @tls", 2, /reader, writer, operator/],
       ["issue 1 --san 0.0.0.0 --ca @tls", 2, /wildcard address/],
       ["issue 1 --san 10.0.0 --ca @tls", 2, /not an IPv4 address/],
+      ["issue 1 --san 10.0.0.256 --ca @tls", 2, /not an IPv4 address/],
       ["issue 1 --ca @elsewhere", 3, /raft tls ca/],
       ["issue 1 --renew --ca @tls", 3, /Cannot renew.*does not exist/],
     ];
