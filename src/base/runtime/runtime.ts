@@ -210,7 +210,8 @@ export interface ListenOptions {
    * Called for each accepted connection. It must call `start` on the stream before it returns.
    *
    * The peer's identity is available from the first `data` callback. With `tls`, a rejected peer
-   * causes no `data` callback, and its stream closes with an error that gives the reason.
+   * causes no `data` callback unless `hearsRefused` is set, and its stream closes with an error that
+   * gives the reason.
    */
   readonly onConnection: (stream: ByteStream) => void;
 }

@@ -42,7 +42,7 @@ export interface ShownMessage {
 //
 // 1. Make it optional, because older nodes do not send it.
 // 2. Add it to `Activity` in schema/client.capnp and to `ACTIVITY` in client_tables.ts.
-// 3. Set it in `activity` in node/raft_node.ts.
+// 3. Set it in `ActivityRecorder` in driver/activity.ts.
 // 4. Display it in browser/live/node_details.tsx.
 
 /** A node's election state and recent Raft traffic. */

@@ -78,7 +78,7 @@ export class SimulatedDisk {
     return this.#names.usedBytes();
   }
 
-  /** Returns the file system for a process. A crash releases its open files and locks. */
+  /** Returns the file system for a process. A crash releases its locks. */
   mount(owner: SimulatedProcess): FileSystem {
     owner.onCrash((kind) => {
       for (const [path, holder] of this.#locks) {
