@@ -486,6 +486,7 @@ export class RaftNode implements ServedNode {
     this.#client?.close(this.#endNote);
     await this.#parts.members.settled();
     transport.close();
+    if (this.#running === null) await this.#parts.init.settled();
     if (this.#parts.blackBox !== null) await this.#parts.blackBox.close(error);
     const machineFailure = this.#machine === null ? null : await this.#machine.close();
     const failure = await closeStorage(storage, port) ?? machineFailure;

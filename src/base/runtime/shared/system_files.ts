@@ -230,15 +230,22 @@ function writeAll(descriptor: number, bytes: Uint8Array, position: number): void
 
 export class SystemFile implements File {
   readonly path: string;
-  readonly #descriptor: number;
+  /** Null after `close`. */
+  #openDescriptor: number | null;
   readonly #calls: SystemFileCalls;
   /** The cached identity of the open file. It is refreshed if the path shows different values. */
   #own: Pick<fs.BigIntStats, "dev" | "ino"> | null = null;
 
   constructor(calls: SystemFileCalls, descriptor: number, path: string) {
     this.#calls = calls;
-    this.#descriptor = descriptor;
+    this.#openDescriptor = descriptor;
     this.path = path;
+  }
+
+  /** Throws after `close`, because the system reuses the number for the next file that is opened. */
+  get #descriptor(): number {
+    if (this.#openDescriptor === null) throw this.#closedError();
+    return this.#openDescriptor;
   }
 
   write(parts: readonly Uint8Array[], position: number): void {
@@ -267,6 +274,7 @@ export class SystemFile implements File {
 
   /** A synchronous call would be cheaper, but a stalled disk would then block all timers. */
   sync(done: (error: Error | null) => void): void {
+    if (this.#openDescriptor === null) return queueMicrotask(() => done(this.#closedError()));
     (this.#calls.sync ?? fs.fdatasync)(this.#descriptor, (error) => {
       done(error ? this.#error("sync", error) : null);
     });
@@ -298,7 +306,7 @@ export class SystemFile implements File {
   }
 
   forget(start: number, bytes: number): void {
-    this.#calls.dropPages?.(this.#descriptor, start, bytes);
+    if (this.#openDescriptor !== null) this.#calls.dropPages?.(this.#descriptor, start, bytes);
   }
 
   /**
@@ -316,8 +324,14 @@ export class SystemFile implements File {
     }
   }
 
-  close(): Promise<void> {
-    return explain({ verb: "close", path: this.path }, () => closeFile(this.#descriptor));
+  async close(): Promise<void> {
+    const descriptor = this.#descriptor;
+    this.#openDescriptor = null;
+    await explain({ verb: "close", path: this.path }, () => closeFile(descriptor));
+  }
+
+  #closedError(): FileError {
+    return new FileError("EBADF", this.path, `Cannot use "${this.path}": it is closed (EBADF)`);
   }
 
   #exactStatus(): Promise<fs.BigIntStats> {

@@ -89,6 +89,11 @@ export class Formation {
     return ids.filter((id) => !this.#instances.has(id) || !this.#acceptedBy.has(id));
   }
 
+  /** Settles after the pending writes of instance ids. */
+  get saved(): Promise<void> {
+    return this.#saving;
+  }
+
   lists(id: NodeId): boolean {
     return this.#listed.some((member) => member.id === id);
   }

@@ -26,6 +26,8 @@ export class Initialization {
   #joiner: Joiner | null = null;
   #timer: TimerHandle | null = null;
   #isClosed = false;
+  /** Null until the bootstrap begins to write the log. */
+  #writing: Promise<void> | null = null;
 
   /**
    * `done` is called when the node can start its Raft core, immediately if it is already a member.
@@ -56,6 +58,11 @@ export class Initialization {
     this.#isClosed = true;
     this.#joiner?.close();
     if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
+  }
+
+  /** Waits for the writes of a bootstrap. Call it after `close`, and before closing the storage. */
+  async settled(): Promise<void> {
+    await Promise.allSettled([this.#formation?.saved, this.#writing]);
   }
 
   /**
@@ -117,7 +124,8 @@ export class Initialization {
       });
     }
     formation.complete.then(async () => {
-      await formation.bootstrap();
+      if (this.#isClosed) return;
+      await (this.#writing = formation.bootstrap());
       await options.observer?.opened(nodeStart(storage));
       if (this.#isClosed) return;
       logger.info("The cluster has formed", { clusterId: this.#node.identity.clusterId });

@@ -9,6 +9,7 @@ import {
   type SystemFileCalls,
   writeEach,
 } from "../../../../src/base/runtime/shared/system_files.ts";
+import { syncFile } from "../../../../src/core/storage/sync_file.ts";
 import { createRealHarness, runningRuntime } from "../real_harness.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 import { thrownBy } from "../../../kit/thrown_by.ts";
@@ -67,6 +68,25 @@ test("write reports the path and the cause of a system error", async () => {
       path: file.path,
       message: `Cannot write "${file.path}": no space left on the device (ENOSPC)`,
     });
+  });
+});
+
+test("a closed file does not touch the file that has received its descriptor", async () => {
+  using directory = temporaryFolder();
+  const path = join(directory.path, "file");
+  const calls = { writeParts: writeEach, loadKernelLock: async () => null };
+  const file = new SystemFile(calls, fs.openSync(path, "w+"), path);
+  await file.close();
+  await withFile(writeEach, async (other) => {
+    const bytes = Uint8Array.of(1);
+    const closed = { name: "FileError", code: "EBADF" };
+    assert.throws(() => file.write([bytes], 0), closed);
+    await assert.rejects(file.writeAside(bytes, 0), closed);
+    await assert.rejects(file.truncate(1), closed);
+    await assert.rejects(file.read(bytes, 0), closed);
+    await assert.rejects(syncFile(file), closed);
+    await assert.rejects(file.close(), closed);
+    assert.equal(await other.size(), 0);
   });
 });
 
