@@ -22,6 +22,7 @@
 import { build, type BuildOptions, type Metafile, type Plugin } from "esbuild";
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { isBuiltin } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { rollup } from "rollup";
@@ -64,6 +65,26 @@ const withoutDebug: Plugin = {
   },
 };
 
+/**
+ * Converts each `require` of a Node module in a dependency to an `import`, because ES modules have
+ * no `require`. Unlike `createRequire`, the result also works after an application has bundled it.
+ */
+const importedBuiltins: Plugin = {
+  name: "imported_builtins",
+  setup(steps) {
+    steps.onResolve(
+      { filter: /^[\w:/]+$/ },
+      ({ path, kind }) =>
+        kind === "require-call" && isBuiltin(path)
+          ? { path: path.replace(/^node:/, ""), namespace: "builtin" }
+          : null,
+    );
+    steps.onLoad({ filter: /.*/, namespace: "builtin" }, ({ path }) => ({
+      contents: `import builtin from "node:${path}"; module.exports = builtin;`,
+    }));
+  },
+};
+
 const common = {
   absWorkingDir: root,
   bundle: true,
@@ -88,6 +109,7 @@ async function buildScripts(): Promise<string[]> {
       ...esModules,
       entryPoints: { ...library, ...clients },
       chunkNames: "library/[name]-[hash]",
+      plugins: [...common.plugins, importedBuiltins],
     }),
     build({
       ...esModules,

@@ -22,10 +22,15 @@ const runnerTest = /```ts ignore\n(\/\/ store\.test[^]*?)```/.exec(reference)?.[
 const entries = Object.keys(exports).filter((path) => !path.endsWith(".json"))
   .map((path) => `raft${path.slice(1)}`);
 
-/** Starts a node with the built-in key-value store, and prints the value that it has written. */
+/**
+ * Starts a node with the built-in key-value store, and prints the value that it has written. It also
+ * requests the metrics, which load a CommonJS dependency.
+ */
 const keyValueProgram = `
-import { KeyValueClient, Raft } from "raft";
+import { KeyValueClient, Raft, RaftMonitor } from "raft";
+const monitor = await RaftMonitor.open();
 const raft = await Raft.start({
+  monitor,
   nodeId: 1,
   dataPath: "key-value-data",
   listen: "127.0.0.1:0",
@@ -35,6 +40,8 @@ await raft.ready("leader");
 const store = new KeyValueClient(raft);
 await store.put("greeting", "hello");
 console.log(await store.getText("greeting"));
+const metrics = await monitor.handle(new Request("http://localhost/metrics"));
+if (!metrics.ok) throw new Error(await metrics.text());
 await raft.stop();
 `;
 
