@@ -106,5 +106,7 @@ const signal = new Promise((resolve) => {
 await Promise.race([signal, raft.stopped]);
 server.close();
 await raft.stop();
+// Otherwise a busy keep-alive connection would keep the process running.
+server.closeAllConnections();
 const { error } = await raft.stopped;
 if (error !== null) throw error;

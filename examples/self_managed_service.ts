@@ -72,5 +72,7 @@ client = poll.client(raft);
 
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => raft.stop());
 const { error } = await raft.stopped;
+// Otherwise a busy keep-alive connection would keep the process running.
+server.closeAllConnections();
 server.close();
 if (error !== null) throw error;

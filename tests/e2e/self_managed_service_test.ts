@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
+import { connect } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
 import { after, describe, it } from "node:test";
@@ -149,8 +150,18 @@ describe("the self-managed service", () => {
     SLOTS.forEach(start);
     assert.notEqual((await awaitHealthy()).clusterId, clusterId);
     await assertCounted(acknowledged);
-    assert.match(await awaitResponse(1, "/raft/metrics"), /^process_resident_memory_bytes [1-9]/m);
+    for (const slot of SLOTS) {
+      const metrics = await awaitResponse(slot, "/raft/metrics");
+      assert.match(metrics, /^process_resident_memory_bytes [1-9]/m);
+    }
 
+    // A connection with an unfinished request must not keep an instance running.
+    for (const slot of SLOTS) {
+      const socket = connect(ports[3 + slot]!, "127.0.0.1").on("error", () => {});
+      test.after(() => socket.destroy());
+      await new Promise((resolve) => socket.write("GET /votes HTTP/1.1\r\n", resolve));
+      await awaitResponse(slot, "/raft/livez");
+    }
     for (const instance of instances) instance.signal("SIGTERM");
     for (const { ended } of instances) assert.deepEqual(await ended, { code: 0, signal: null });
   });
