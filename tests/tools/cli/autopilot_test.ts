@@ -284,6 +284,14 @@ describe("a cluster with spares", () => {
   });
 });
 
+describe("raft start --find --trace", () => {
+  it("can write the trace into a data directory that does not exist yet", async () => {
+    const fleet = await Fleet.of(3, "--trace data/trace.jsonl");
+    await fleet.stop(1);
+    assert.ok(fleet.lines.get(1)!.machine.disk.content("data/trace.jsonl")!.length > 0);
+  });
+});
+
 describe("an uninitialized node", () => {
   slowIt("reports to clients what it is waiting for", async () => {
     const fleet = new Fleet();

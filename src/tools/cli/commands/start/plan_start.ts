@@ -4,6 +4,7 @@ import { ANY_ID, type NodeId } from "../../../../base/types.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import { nodeSettings } from "../../../../core/config/start_settings.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
+import { TraceWriter } from "../../../../core/observability/trace_writer.ts";
 import { readMembership } from "../../../../core/storage/directory/identity_file.ts";
 import type { NodeOverrides } from "../../../../server/autopilot/autopilot_options.ts";
 import { pagesOf, type RaftMonitor } from "../../../../server/library/raft_monitor.ts";
@@ -41,6 +42,8 @@ export interface PlannedStart {
   options: FixedIdOptions | null;
   /** The plan of the most recent start of the node. */
   last: NodePlan | null;
+  /** Null without `--trace`, and before the first start. The caller must close it. */
+  trace: TraceWriter | null;
 }
 
 /** True if the flags need the autopilot, which may delay or repeat the start of the node. */
@@ -51,14 +54,18 @@ export function isPiloted({ selfRepair, find, backup }: StartValues): boolean {
 export async function planStart(context: CommandContext, run: NodeRun): Promise<PlannedStart> {
   const { values, logger, monitor, released, runtime } = run;
   const dataPath = dataPathOf(values);
-  const planned: PlannedStart = { options: null, last: null };
+  const planned: PlannedStart = { options: null, last: null, trace: null };
   const hasCertificate = (nodeId: NodeId): Promise<boolean> =>
     awaitValidCertificate(context, { nodeId, logger, released, http: monitor && pagesOf(monitor) });
   const beforeNode = async (overrides: NodeOverrides): Promise<NodeOptions | null> => {
     const plan = planned.last = await planRun(run, overrides);
-    return await hasCertificate(plan.nodeId)
-      ? { ...plan, listen: parseAddress(plan.listen) }
-      : null;
+    if (!await hasCertificate(plan.nodeId)) return null;
+    // The file may be in the data directory, which the autopilot has only now created.
+    if (values.trace !== undefined) {
+      planned.trace ??= await TraceWriter.open(runtime, values.trace, logger);
+    }
+    const tracing = planned.trace && { tracer: planned.trace.tracer };
+    return { ...plan, listen: parseAddress(plan.listen), ...tracing };
   };
   const loadMachine = () => openMachine(context, { dataPath, path: values.stateMachine });
   const common = commonOptions(context, run);

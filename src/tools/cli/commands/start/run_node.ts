@@ -2,7 +2,6 @@
 import { AbortedError } from "../../../../base/errors.ts";
 import { Raft } from "../../../../server/library/raft.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
-import { TraceWriter } from "../../../../core/observability/trace_writer.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";
 import type { NodeId } from "../../../../base/types.ts";
 import type { CommandContext, GlobalValues } from "../../command.ts";
@@ -134,12 +133,9 @@ function handleStopSignals(
 
 /** Runs the node until a signal or a failure stops it. Returns its last id, or null if it has none. */
 export async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId | null> {
-  const { values, logger, runtime } = run;
+  const { values, logger } = run;
   const planned = await planStart(context, run);
   if (planned.options === null) return planned.last?.nodeId ?? null;
-  const trace = values.trace === undefined
-    ? null
-    : await TraceWriter.open(runtime, values.trace, logger);
   const starting = new AbortController();
   let node: Raft | null = null;
   const stop = (): void =>
@@ -147,8 +143,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   // Only the autopilot can wait for long before the node starts, so only it needs the handlers early.
   let releaseSignals = isPiloted(values) ? handleStopSignals(context, run, stop) : null;
   try {
-    const tracing = trace && { tracer: trace.tracer };
-    node = await Raft.start({ ...planned.options, ...tracing, signal: starting.signal });
+    node = await Raft.start({ ...planned.options, signal: starting.signal });
     releaseSignals ??= handleStopSignals(context, run, stop);
     await serve(context, { ...run, node, planned });
     return node.nodeId;
@@ -159,7 +154,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     throw values.find === undefined ? error : withFindAdvice(error, dataPathOf(values));
   } finally {
     releaseSignals?.();
-    await trace?.close();
+    await planned.trace?.close();
   }
 }
 
