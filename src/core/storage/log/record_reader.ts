@@ -5,7 +5,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64 } from "../../../base/bytes.ts";
-import { StorageError } from "../../../base/errors.ts";
+import { BadDataError, StorageError } from "../../../base/errors.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import type { Index } from "../../../base/types.ts";
 import type { ReadRange, RecordBatch } from "./log.ts";
@@ -293,6 +293,8 @@ class RecordCursor {
     return new StorageError(
       `Cannot read "${path}" at offset ${offset}: the file was damaged after it was opened: ` +
         `${fault}`,
+      // Self-repair uses the cause to distinguish corruption from an I/O error.
+      { cause: new BadDataError(fault, []) },
     );
   }
 }
