@@ -48,6 +48,8 @@ export class Lifecycle {
   readonly #onAbort = (): void => void this.stop({}).catch(() => {});
   #node: RaftNode | null = null;
   #leaving: Promise<void> | null = null;
+  /** The options of the last call to `stop`. They also apply to a node that is still starting. */
+  #stopOptions: StopOptions = {};
   #hasEnded = false;
   #resolveStopped: (reason: StopReason) => void = () => {};
   /** Called when a node starts or the lifecycle ends. */
@@ -127,7 +129,7 @@ export class Lifecycle {
     pages?.attach(node);
     this.onStarted(node);
     this.#wake();
-    if (this.stopping.aborted) this.#onAbort();
+    if (this.stopping.aborted) this.stop(this.#stopOptions).catch(() => {});
     return node;
   }
 
@@ -142,9 +144,11 @@ export class Lifecycle {
   async stop(options: StopOptions): Promise<void> {
     const { handOver = true, timeoutMs = LEAVE_ON_STOP_MS } = options;
     checkNumber("timeoutMs", timeoutMs, { min: 0 });
+    this.#stopOptions = options;
     this.#stopping.abort();
     const node = this.#node;
-    const leaves = this.#options.leaveOnStop === true && handOver && !this.isLeaving;
+    // A pending call to `leave` is no substitute, because the stop would interrupt it.
+    const leaves = this.#options.leaveOnStop === true && handOver && this.#leaving === null;
     if (leaves && node?.isStopping === false) {
       this.isLeaving = true;
       const within = { clock: node.runtime.clock, logger: this.logger, timeoutMs };
@@ -153,7 +157,8 @@ export class Lifecycle {
     } else if (this.#leaving !== null && handOver && options.timeoutMs === undefined) {
       // A repeated signal must not cut the removal short.
       await this.#leaving;
-    } else await node?.stop(options);
+    }
+    await node?.stop(options);
     await this.stopped;
   }
 
@@ -166,6 +171,7 @@ export class Lifecycle {
       this.isLeaving = this.#leaving !== null;
       throw error;
     }
+    this.#leaving ??= this.node.stop();
     await this.stop({});
   }
 

@@ -92,6 +92,13 @@ export async function supervise(
       if (!stopping.aborted) pages?.detach("the node has stopped, and may restart automatically");
     }
   };
+  const reportWait = async (reason: string | null): Promise<void> => {
+    try {
+      await onWait?.(reason);
+    } catch (error) {
+      logger.error("The onWait callback threw an error", { reason: String(error) });
+    }
+  };
   const end = (error: Error | null): void => {
     client.close(error === null ? "its node was stopped" : `its node failed: ${error.message}`);
     // A restore that was aborted by a stop is not a failure. It runs again at the next start.
@@ -117,7 +124,7 @@ export async function supervise(
     ...(cli === undefined ? { namesOptions: true } : { startCommand: cli.startCommand }),
     waits: (reason, details) => {
       pages?.detach(reason && `the node is waiting: ${reason}`, details);
-      onWait?.(reason);
+      void reportWait(reason);
     },
     run,
   }).then(() => end(null), end);

@@ -28,6 +28,7 @@ import { WaitingWorld } from "../node/waiting_world.ts";
 await Promise.all([loadSupervisor(), loadLeave(), loadHealth()]);
 
 const ONE = Uint8Array.of(1);
+const SUM = new Uint8Array();
 const DISCOVERY = { find: ["n1", "n2", "n3"], voters: 3, replaceAfterMs: 5_000 };
 
 const FIXED = { find: DISCOVERY.find, expect: 3 };
@@ -108,7 +109,7 @@ async function assertStillWorks(world: AppWorld, seen: ReturnType<typeof observe
   const { index } = await world.result(client.propose(ONE));
   await world.result(raft.caughtUp());
   await world.until(() => seen.applied >= index);
-  const { result } = await world.result(raft.query(ONE, { consistency: "stale" }));
+  const { result } = await world.result(raft.query(SUM, { consistency: "stale" }));
   assert.deepEqual([decodeSum(result), raft.client === client, seen.hasStopped], [
     sum,
     true,
@@ -132,6 +133,16 @@ describe("Raft.start with discovery", () => {
     assert.equal((await world.result(failed)).code, "aborted");
     assert.deepEqual(await probe(monitor, "/raft/livez"), [503]);
     assert.equal(await world.result(world.runtime(1).files.size("data/identity")), null);
+  });
+
+  it("logs a failure of onWait, and still starts", async () => {
+    const world = new AppWorld("onWait");
+    const errors: string[] = [];
+    const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
+    const throws = (): never => assert.fail("a fault in the application");
+    const callbacks = [throws, () => Promise.resolve().then(throws), undefined];
+    await world.three((n) => ({ logger, onWait: callbacks[n - 1] }));
+    assert.ok(errors.length > 0);
   });
 
   it("keeps its client, listeners and monitor if the cluster replaces the node", async () => {
@@ -171,7 +182,7 @@ describe("Raft.start with discovery", () => {
     assert.deepEqual(watched.restarts, [1]);
     assert.ok(disk.list("data").some((name) => name.startsWith("replaced-")));
     await assertStillWorks(world, watched, 2);
-    assert.equal(decodeSum((await world.result(second.query(ONE))).result), 2);
+    assert.equal(decodeSum((await world.result(second.query(SUM))).result), 2);
     assert.deepEqual(await probe(monitor, "/health", "/metrics"), [200, 200]);
   });
 
@@ -214,6 +225,39 @@ describe("Raft.start with discovery", () => {
   });
 });
 
+describe("the signal of Raft.start", () => {
+  it("leaves no disk call for after the stop, at any step of a bootstrap", async () => {
+    for (let step = 1, hasLeader = false; !hasLeader; step += 1) {
+      const world = new AppWorld("abort");
+      const stopping = new AbortController();
+      const late: string[] = [];
+      let hasStopped = false;
+      world.machine(1).disk.faults.onCall = ({ kind, path, number }) => {
+        if (number === step) queueMicrotask(() => stopping.abort());
+        if (hasStopped) late.push(`${kind} ${path}`);
+        return "ok";
+      };
+      const run = async (): Promise<void> => {
+        const raft = await Raft.start({
+          runtime: world.runtime(1),
+          nodeId: 1,
+          dataPath: "data",
+          listen: "n1:7238",
+          formation: { kind: "bootstrap" },
+          segmentBytes: 64 * 1024,
+          signal: stopping.signal,
+        });
+        hasLeader = await raft.ready().then(() => true, () => false);
+        await raft.stop();
+      };
+      const ended = run().catch(({ code }) => assert.equal(code, "aborted"));
+      await world.result(ended.then(() => hasStopped = true));
+      await world.pass(1_000);
+      assert.deepEqual(late, [], `step ${step}`);
+    }
+  });
+});
+
 describe("Raft.leave", () => {
   it("gives the vote to a spare and stops, but refuses to lose the quorum", async () => {
     const world = new AppWorld("leave");
@@ -228,6 +272,30 @@ describe("Raft.leave", () => {
     await world.pass(3_000);
     assert.equal((await world.failure(second.leave())).code, "refused");
     await world.result(new KeyValueClient(second).put("still", "running"));
+  });
+
+  it("is not cut short by stop with leaveOnStop", async () => {
+    const world = new AppWorld("leave, then stop");
+    const rafts = await world.three(() => ({ leaveOnStop: true }));
+    const [leaving, staying] = rafts.filter(({ isLeader }) => !isLeader) as [Raft, Raft];
+    const left = leaving.leave();
+    await loadLeave();
+    await world.result(Promise.all([left, leaving.stop()]));
+    assert.equal((await world.result(staying.client.members())).members.length, 2);
+  });
+
+  it("is not done by a stop without handOver that interrupts a restart", async () => {
+    const world = new AppWorld("stop during restart");
+    let onCreate = (): void => {};
+    const stateMachine = (): CounterMachine => (onCreate(), new CounterMachine());
+    const [first, , third] = await world.three(() => ({ stateMachine, leaveOnStop: true }));
+    await world.result(world.start(4, COUNTER));
+    onCreate = () => void third.stop({ handOver: false });
+    world.world.network.cut({ from: ["n3"], to: ["n1", "n2", "n4"] });
+    await world.untilStable(() => !first.status().members.some(({ id }) => id === 3));
+    world.world.network.mendAll();
+    assert.deepEqual(await world.result(third.stopped), { error: null });
+    assert.ok((await world.result(first.client.members())).members.some(({ id }) => id === 5));
   });
 
   it("is also done by stop with leaveOnStop", async () => {
