@@ -24,13 +24,13 @@ const poll = defineStateMachine({ votes: new Map<string, number>() })
 
 // The probes and metrics under /raft/ respond before the node has found its cluster.
 const monitor = await RaftMonitor.open({ basePath: "/raft" });
-let client: ReturnType<typeof poll.client> | undefined;
+let client: ReturnType<typeof poll.client> | null = null;
 
 async function handle(request: Request): Promise<Response> {
   const [, route, name] = new URL(request.url).pathname.split("/");
   if (route === "raft") return await monitor.handle(request);
   if (route !== "votes") return new Response("Not found\n", { status: 404 });
-  if (client === undefined) return new Response("Starting\n", { status: 503 });
+  if (client === null) return new Response("Starting\n", { status: 503 });
   const isVote = request.method === "POST" && name !== undefined;
   return Response.json(isVote ? await client.vote(name) : await client.results());
 }

@@ -227,7 +227,8 @@ describe("Raft.start with discovery", () => {
 
 describe("the signal of Raft.start", () => {
   it("leaves no disk call for after the stop, at any step of a bootstrap", async () => {
-    for (let step = 1, hasLeader = false; !hasLeader; step += 1) {
+    let hasLeader = false;
+    for (let step = 1; !hasLeader; step += 1) {
       const world = new AppWorld("abort");
       const stopping = new AbortController();
       const late: string[] = [];
