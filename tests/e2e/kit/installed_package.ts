@@ -50,12 +50,10 @@ export async function createProject(): Promise<Project> {
   return { path, installedIn, remove };
 }
 
-/** Copies the examples and their dependencies into a folder. */
+/** Copies the examples and node-cron into a folder of a project, which already has zod. */
 export function copyExamples(folder: string): void {
   cpSync(join(root, "examples"), folder, { recursive: true });
-  for (const name of ["node-cron", "zod"]) {
-    cpSync(join(modules, name), join(folder, "node_modules", name), { recursive: true });
-  }
+  cpSync(join(modules, "node-cron"), join(folder, "node_modules/node-cron"), { recursive: true });
 }
 
 /**
