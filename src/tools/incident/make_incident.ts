@@ -75,8 +75,7 @@ function checkBoxes(
 ): void {
   const newer = boxes.find(({ pages }) => findSections(pages).hasNewerPages);
   if (newer !== undefined) {
-    const message =
-      `Cannot read the flight recorder of ${newer.source}: a newer raft version wrote it`;
+    const message = `Cannot read the flight recorder of ${newer.source}: a newer release wrote it`;
     throw new BadDataError(message, ["save the incident with the release that the nodes run"]);
   }
   const first = sections.findIndex((own) => own.length > 0);

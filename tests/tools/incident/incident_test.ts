@@ -113,7 +113,7 @@ describe("makeIncident", () => {
     const { pages } = given;
     pages[4] = 2;
     putUint32(pages, 0, crc32(pages.subarray(4, 28 + pages[6]! + 256 * pages[7]!)));
-    await assert.rejects(makeIncident([given]), /a newer raft version wrote it/);
+    await assert.rejects(makeIncident([given]), /a newer release wrote it/);
   });
 });
 

@@ -162,6 +162,7 @@ export interface Log {
   keepFree?(bytes: number): void;
 }
 
+/** Calls `log.sync`, and resolves when all appended entries are durable. */
 export function syncLog(log: Log): Promise<void> {
   return new Promise((resolve, reject) => {
     log.sync((error) => {

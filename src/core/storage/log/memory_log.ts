@@ -4,7 +4,7 @@ import { joinBytes } from "../../../base/bytes.ts";
 import type { StorageError } from "../../../base/errors.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
-import type { Log, LogRecovery, ReadRange, RecordBatch } from "./log.ts";
+import type { Log, LogRecovery, RecordBatch } from "./log.ts";
 import { recordEnd } from "./record.ts";
 import { RecoveredEntries } from "./unit_cursor.ts";
 
@@ -121,7 +121,9 @@ export class MemoryLog implements Log {
   }
 
   /** Reads the records in a range of indexes, limited by `bytesMax`. */
-  async read(range: ReadRange): Promise<RecordBatch> {
+  async read(
+    range: { readonly firstIndex: Index; readonly lastIndex: Index; readonly bytesMax: number },
+  ): Promise<RecordBatch> {
     this.#checkUsable();
     const { firstIndex, bytesMax } = range;
     assert(firstIndex >= this.#firstIndex, () => `${firstIndex} is before ${this.#firstIndex}`);

@@ -49,7 +49,7 @@ import {
 import type { Runtime, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
 import { LostDirectoryError, NoSpaceError, storageError } from "../storage_errors.ts";
-import type { Log, LogRecovery, LogShortage, ReadRange, RecordBatch } from "./log.ts";
+import type { Log, LogRecovery, LogShortage, RecordBatch } from "./log.ts";
 import { type LogFiles, openLogFiles } from "./log_recovery.ts";
 import { type Operation, PendingRecords, WorkQueue } from "./pending_work.ts";
 import { readFromSegment, ReadWindow, RecordCollector } from "./record_reader.ts";
@@ -281,7 +281,9 @@ export class SegmentedLog implements Log {
   }
 
   /** Reads the records in a range of indexes, limited by `bytesMax`. */
-  async read(range: ReadRange): Promise<RecordBatch> {
+  async read(
+    range: { readonly firstIndex: Index; readonly lastIndex: Index; readonly bytesMax: number },
+  ): Promise<RecordBatch> {
     this.#checkUsable();
     const { firstIndex, lastIndex } = range;
     assert(firstIndex >= this.firstIndex, () => `${firstIndex} is before ${this.firstIndex}`);
