@@ -7,11 +7,7 @@
 import type { NodeId } from "../../../base/types.ts";
 import type { NoteCode } from "./note_codes.ts";
 
-/**
- * Finding codes that the health check computes itself. Nodes report the others (`NoteCode`).
- *
- * @ignore
- */
+/** Finding codes that the health check computes itself. Nodes report the others (`NoteCode`). */
 export const DERIVED_CODES = [
   "no_response",
   "no_leader",
@@ -40,7 +36,12 @@ export const DERIVED_CODES = [
   "uninitialized_node",
 ] as const;
 
-/** The kind of a finding. Applications may rely on these strings, and must tolerate new ones. */
+/**
+ * The kind of a finding. Applications may rely on these strings, and must tolerate new ones.
+ * docs/reference/health.md lists them.
+ *
+ * @ignore
+ */
 export type FindingCode = typeof DERIVED_CODES[number] | NoteCode;
 
 /** The kind of a recommended action. Only `recover_cluster` can lose acknowledged writes. */
