@@ -14,7 +14,13 @@ import {
 } from "../../src/base/errors.ts";
 import { ENTRY_BYTES_MAX } from "../../src/base/limits.ts";
 import { requestIssueTimeMs } from "../../src/core/state_machine/exactly_once/command_id.ts";
-import { addressOf, type Exchange, membersOf, ScriptedCluster } from "./scripted_node.ts";
+import {
+  addressOf,
+  CLUSTER_ID,
+  type Exchange,
+  membersOf,
+  ScriptedCluster,
+} from "./scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);
 
@@ -34,10 +40,10 @@ describe("RaftClient.propose", () => {
     assert.equal(outcome.duplicate, false);
     assert.deepEqual(outcome.commandId, cluster.applied[0]?.commandId);
     assert.equal(cluster.node(1).received("propose").length, 1);
-    assert.equal(client.clusterId, cluster.nodes[0]?.hellos.length === 0 ? "" : client.clusterId);
+    assert.equal(client.clusterId, CLUSTER_ID);
   });
 
-  it("sends nothing but the command once the leader is known", async () => {
+  it("sends commands without any further status requests once the leader is known", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     await cluster.run(100);
@@ -138,7 +144,7 @@ describe("RaftClient.propose", () => {
     assert.ok(tookMs > 1_500 && tookMs < 2_500, `took ${tookMs} ms`);
   });
 
-  it("fails over sooner if another node is the leader of a later term", async () => {
+  it("switches from an unresponsive leader within 250 ms if another node reports being the leader of a later term", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ nearest: cluster.endpoints[0]! });
     await cluster.settle(client.propose(COMMAND));
@@ -157,7 +163,7 @@ describe("RaftClient.propose", () => {
     assert.ok(cluster.nowMs - askedMs < 50, `a read took ${cluster.nowMs - askedMs} ms`);
   });
 
-  it("stays with a hung leader if there is no other, and rarely probes others", async () => {
+  it("keeps waiting for a hung leader if no other leader is elected, and probes the other nodes only rarely", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     await cluster.run(1_000);
@@ -187,7 +193,7 @@ describe("RaftClient.propose", () => {
     assert.equal(cluster.node(2).received("propose").length, 1000);
   });
 
-  it("does not follow hints to a dead node", async () => {
+  it("sends no command and limits its status requests while the nodes name a dead node as the leader", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(3).kill();
     cluster.leaderId = 3;
@@ -214,8 +220,8 @@ describe("RaftClient.propose", () => {
   });
 });
 
-describe("RaftClient.propose: not applied", () => {
-  it("reports that no endpoint responded", async () => {
+describe("RaftClient.propose if the command is not applied", () => {
+  it("fails with UnreachableError and lists each endpoint's error if no endpoint responds", async () => {
     const cluster = new ScriptedCluster();
     using client = cluster.createClient({ endpoints: ["client:1", "client:2"], timeoutMs: 1_000 });
     const startMs = cluster.nowMs;
@@ -267,7 +273,7 @@ describe("RaftClient.propose: not applied", () => {
     assert.ok(cluster.nowMs - startMs < 50);
   });
 
-  it("skips an endpoint that refuses and waits for one that is not ready", async () => {
+  it("skips an endpoint that belongs to another cluster, and retries an endpoint that is not ready until it is", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(2).helloReply = { refusal: "wrongCluster", reason: "this is cluster other" };
     cluster.node(1).helloReply = { refusal: "notReady", reason: "waiting for node 2" };
@@ -312,7 +318,7 @@ describe("RaftClient.propose: not applied", () => {
   });
 });
 
-describe("RaftClient.propose: unknown (trap 53)", () => {
+describe("RaftClient.propose if the outcome may be unknown (trap 53)", () => {
   it("fails exactly at the deadline and reports the command id for a retry", async () => {
     const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 2_500 });
     cluster.node(1).script = ({ request }) => request.type === "propose";
@@ -325,7 +331,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.deepEqual(idsOf(cluster.received("propose")), [String(report?.commandId)]);
   });
 
-  it("stays unknown if a retry is refused as not applied", async () => {
+  it("reports an unknown outcome if the first response is lost, even if a retry is refused as not applied", async () => {
     const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 2_000 });
     cluster.node(1).on("propose", (exchange, earlierCount) => {
       if (earlierCount === 0) exchange.stream.destroy();
@@ -337,7 +343,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(new Set(idsOf(cluster.received("propose"))).size, 1);
   });
 
-  it("stays unknown if a retry is rejected permanently", async () => {
+  it("still reports an unknown outcome if a retry is rejected permanently", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).on("propose", (exchange, earlierCount) => {
       if (earlierCount === 0) exchange.refuse("leadershipLost", { applied: "unknown" });
@@ -347,7 +353,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(cluster.node(1).received("propose").length, 2);
   });
 
-  it("stays unknown if the id expired before the retry", async () => {
+  it("still reports an unknown outcome if the command id expired before the retry", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).on("propose", (exchange, earlierCount) => {
       if (earlierCount === 0) exchange.stream.destroy();
@@ -357,7 +363,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(cluster.node(1).received("propose").length, 2);
   });
 
-  it("generates a new id if its own id is expired on the first attempt", async () => {
+  it("retries with a new command id if the id that the client generated is rejected as expired on the first attempt", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     const logTimeMs = 99_000_000;
@@ -406,7 +412,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     second.close();
   });
 
-  it("is unknown if the client is closed while the command is in flight", async () => {
+  it("reports an unknown outcome if the client is closed while the command is in flight", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).script = ({ request }) => request.type === "propose";
     const outcome = client.propose(COMMAND);

@@ -36,7 +36,7 @@ describe("raft start", () => {
     return started;
   }
 
-  it("writes the ready file, keeps its data, and locks out a second node", async () => {
+  it("writes the --ready-file, keeps its data across a restart, and refuses a second node on the same data directory", async () => {
     const file = bench.path("ready");
     const first = await readyNode("--bootstrap", "--ready-file", file, "--ready", "leader");
     await eventually({ what: "the ready file", look: () => existsSync(file) || null });
@@ -132,7 +132,7 @@ describe("raft start", () => {
     assert.equal(existsSync(bench.path("raft-data")), false);
   });
 
-  it("refuses an address in use and a directory without identity", async () => {
+  it("refuses to start if the address is in use, or if the data directory is uninitialized and --bootstrap is missing", async () => {
     await readyNode("--bootstrap");
     const taken = bench.start("taken", ["--id", "1", "--bootstrap", "--listen", address]);
     assert.equal((await taken.ended).code, 1, bench.log("taken"));

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { readNames, violationsOf } from "../../scripts/etcd/written_objects.ts";
 
 describe("readNames", () => {
-  it("accepts only complete lines that name an object", () => {
+  it("returns the Kubernetes object names in the output, and skips error lines and an unterminated last line", () => {
     const output = "configmap/a created\nError from server: unavailable\nconfigmap/b\nconfigmap/c";
     assert.deepEqual([...readNames(output)], ["configmap/a", "configmap/b"]);
   });
@@ -12,7 +12,7 @@ describe("readNames", () => {
 describe("violationsOf", () => {
   const [a, b] = ["configmap/a", "configmap/b"];
 
-  it("reports lost objects and objects that no watch delivered", () => {
+  it("reports acknowledged objects that are lost, and existing objects that no watch delivered", () => {
     const objects = { acknowledged: new Set([a]), listed: new Set([b]), watched: new Set([a]) };
     assert.deepEqual(violationsOf(objects), [
       "configmap/a was acknowledged and is lost",

@@ -303,7 +303,7 @@ describe("ClientConnection", () => {
     assert.match(events.closed?.kind === "lost" ? events.closed.reason : "", /unresponsive for/);
   });
 
-  it("stays open after its own process was paused", async () => {
+  it("does not time out the connection because the client process itself was paused for a long time", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).script = ({ request }) => request.type === "query";
     const { connection } = connect(cluster);
@@ -317,7 +317,7 @@ describe("ClientConnection", () => {
     connection.close();
   });
 
-  it("closes gracefully only if requests are in flight", async () => {
+  it("close shuts the socket down gracefully if requests are in flight, and destroys it otherwise", async () => {
     const question: ConnectionRequest = {
       message: { type: "status", requestId: 0 },
       deadlineMs: Infinity,

@@ -55,7 +55,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("waits for slow endpoints that are not members of the first cluster", async () => {
+  it("waits for slow endpoints outside the first cluster that responds, and so detects the second cluster before it sends a command", async () => {
     const { cluster, client } = await split();
     for (const id of [2, 3]) cluster.node(id).delayMs = 1_500;
     await checkRefused(cluster, client.propose(COMMAND));
@@ -63,7 +63,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("still rejects while one endpoint is down", async () => {
+  it("still rejects commands if one endpoint is down and the reachable ones belong to different clusters", async () => {
     const { cluster, client } = await split();
     cluster.node(3).kill();
     await checkRefused(cluster, client.propose(COMMAND));
@@ -71,7 +71,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("sends as soon as all reachable endpoints are in one cluster", async () => {
+  it("stops refusing commands as soon as all reachable endpoints belong to one cluster", async () => {
     const { cluster, client } = await split();
     await checkRefused(cluster, client.propose(COMMAND));
     cluster.node(1).kill();
@@ -81,7 +81,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("stops using a lone node after the other cluster becomes reachable", async () => {
+  it("sends commands while only one of the clusters is reachable, and fails them with DeniedError once it sees both", async () => {
     const { cluster, client } = await split();
     for (const id of [2, 3]) cluster.node(id).kill();
     await cluster.settle(client.propose(COMMAND));
@@ -95,7 +95,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("keeps using a confirmed cluster and ignores the other one", async () => {
+  it("keeps using the cluster that it has already confirmed if one endpoint later moves to another cluster", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     cluster.node(1).kill();
@@ -110,7 +110,7 @@ describe("a client with endpoints in two clusters", () => {
     assert.equal(cluster.node(1).received("propose").length, before);
   });
 
-  it("does not wait for an unreachable member", async () => {
+  it("a client does not delay its first command to check the cluster id of an unreachable endpoint", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.world.network.cut({ from: ["client"], to: ["n3"], bothWays: true });
     using client = cluster.createClient();

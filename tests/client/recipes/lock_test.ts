@@ -25,6 +25,19 @@ function waitFor({ store, runtime }: ClientMachine, signal?: AbortSignal): Promi
   return acquireLock(store, "a", { ttlMs: TTL_MS, runtime, ...(signal ? { signal } : {}) });
 }
 
+describe("tryLock", () => {
+  it("fails after `timeoutMs` if the cluster is unreachable", async () => {
+    const world = new RecipeWorld(1);
+    const client = world.client("isolated");
+    const { store, runtime } = client;
+    world.cutOff(client);
+    const startMs = runtime.clock.nowMs();
+    const outcome = await world.settle(tryLock(store, "a", { runtime, timeoutMs: 200 }));
+    assert.ok(outcome instanceof Error);
+    assert.ok(runtime.clock.nowMs() - startMs < 1_000);
+  });
+});
+
 describe("acquireLock", () => {
   it("grants the lock in order of arrival", async () => {
     const world = new RecipeWorld(1);
@@ -77,7 +90,7 @@ describe("acquireLock", () => {
     assert.equal(ok(await world.settle(former.store.transaction(allowed))).succeeded, true);
   });
 
-  it("waits for etcd clients, including those that chose their lease id", async () => {
+  it("waits for a lock that an etcd client holds, even if that client chose its own lease id", async () => {
     const world = new RecipeWorld(4);
     const { store, runtime } = world.client("other");
     const leases = [0x694dn, -0x1fn];
@@ -168,7 +181,7 @@ describe("a cluster outage longer than the lease TTL", () => {
   });
 
   for (const again of [acquireLock, tryLock]) {
-    it(`does not make a former holder wait for itself in ${again.name}`, async () => {
+    it(`does not make a client that lost its lock wait for its old lease to expire when it calls ${again.name} afterwards`, async () => {
       const world = new RecipeWorld(12);
       const machine = world.client("holder");
       const { store, runtime } = machine;
@@ -181,7 +194,7 @@ describe("a cluster outage longer than the lease TTL", () => {
     });
   }
 
-  it("does not return a lock whose lease is about to expire", async () => {
+  it("does not make acquireLock return a lock with an almost expired lease: the waiter renews its lease first", async () => {
     const world = new RecipeWorld(14);
     const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const machine = world.client("waiting");
@@ -194,7 +207,7 @@ describe("a cluster outage longer than the lease TTL", () => {
     assert.ok(ok(await world.settle(waiting)) > TTL_MS * 0.9);
   });
 
-  it("does not expire a lease that was requested during it", async () => {
+  it("does not cause the loss of a lease that was requested during the outage", async () => {
     const world = new RecipeWorld(13);
     const { store, runtime } = world.client("user");
     const kept = keepLease(store, { ttlMs: TTL_MS, runtime, timeoutMs: 10 * TTL_MS });
@@ -208,7 +221,7 @@ describe("a cluster outage longer than the lease TTL", () => {
 describe("breakLock", () => {
   const timeout = { graceMs: 5_000 };
 
-  it("lets the holder finish before the next waiter gets the lock", async () => {
+  it("notifies a live holder and waits for it to release the lock before the next waiter gets it", async () => {
     const world = new RecipeWorld(6);
     const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const waiting = waitFor(world.client("waiting"));

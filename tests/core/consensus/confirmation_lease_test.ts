@@ -30,8 +30,8 @@ function promise(readSequence: number, promiseMs = PROMISE_MS) {
   return accepted({ matchIndex: 1, readSequence, promiseMs });
 }
 
-describe("lease", () => {
-  it("starts a round with each heartbeat and reports when a quorum has promised", () => {
+describe("the leader lease", () => {
+  it("starts a confirmation round with each heartbeat, and is usable once a quorum has promised not to vote", () => {
     const node = readyLeader();
     node.fire("heartbeat");
     assert.deepEqual(node.roundsStarted, [{ term: 1, readSequence: 1 }]);
@@ -64,7 +64,7 @@ describe("lease", () => {
     assert.equal(node.roundPromised, null);
   });
 
-  it("needs both majorities of a joint configuration", () => {
+  it("is acquired in a joint configuration only after majorities of both the old and the new voters have promised not to vote", () => {
     const configuration = configurationOf([1, 2, 3], { votersOld: [1, 4, 5] });
     const node = readyLeader({ configuration });
     node.fire("heartbeat");
@@ -115,7 +115,7 @@ describe("lease", () => {
   });
 });
 
-describe("promise", () => {
+describe("a follower's lease promise (not to vote for a limited time)", () => {
   /** Creates a follower that has given its leader a lease promise (a promise not to vote). */
   function promised(options: Parameters<typeof loneNode>[0] = {}): CoreNode {
     const node = loneNode({ promiseMs: PROMISE_MS, ...options });
@@ -165,7 +165,7 @@ describe("promise", () => {
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
   });
 
-  it("trap 42: is assumed after a restart, so the node does not vote or campaign at first", () => {
+  it("trap 42: is assumed to be still in force after a restart, so the node does not vote or campaign until the promise expires", () => {
     const node = promised();
     node.crash();
     node.restart();
@@ -190,7 +190,7 @@ describe("promise", () => {
     assert.equal(target.core.isLeader, true);
   });
 
-  it("does not prevent transfers and later elections in a cluster", () => {
+  it("does not block a leadership transfer, or a normal election after that transfer", () => {
     const cluster = electedCluster({ nodes: 3, promiseMs: PROMISE_MS });
     cluster.heartbeat(1);
     assert.equal(cluster.node(1).core.mayUseLease, true);

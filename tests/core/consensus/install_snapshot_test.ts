@@ -93,7 +93,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.core.commitIndex, node.core.lastIndex], [3, 3]);
   });
 
-  it("replaces a log that lacks the last entry, then matches appends against the snapshot", () => {
+  it("discards a log that lacks the snapshot's last entry, then checks prevLogTerm of later appends against the snapshot", () => {
     for (const terms of [[], [1], [1, 1, 1], [1, 1, 1, 1, 1]]) {
       const node = loneNode({ terms, currentTerm: 2 });
       receive(node, installSnapshot(snapshotOf([1, 2, 2])));
@@ -171,7 +171,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.terms, node.appliedIndex], [[1, 1, 3], 3]);
   });
 
-  it("a learner withholds later acknowledgements while restoring, to delay its promotion", () => {
+  it("a learner does not acknowledge entries after the snapshot until it has restored it, so it is not promoted early", () => {
     const snapshot = snapshotOf([1, 1], { index: 1, configuration: AS_LEARNER });
     const { node, matchIndex } = restoring(snapshot);
     assert.equal(matchIndex, 2);
@@ -244,7 +244,7 @@ describe("install_snapshot at a leader", () => {
     assert.equal(node.snapshotSends.length, 1);
   });
 
-  it("probes the follower again after a lost connection", () => {
+  it("probes the follower with an empty AppendEntries if the connection is lost during a snapshot transfer", () => {
     const node = compactedLeader();
     needSnapshot(node);
     node.takeOutgoing();

@@ -34,8 +34,8 @@ function rotation(node: CoreNode, followers?: number[]): number[][] {
   return one.includes(2) ? [one, other] : [other, one];
 }
 
-describe("notices", () => {
-  it("half of the followers respond to each heartbeat, forming a quorum with the leader", () => {
+describe("notices (heartbeats that need no response)", () => {
+  it("the leader asks half of the followers in rotation to respond to each heartbeat, which is enough for a quorum", () => {
     assert.deepEqual(rotation(leader()), [[2, 4], [3, 5]]);
   });
 
@@ -115,7 +115,7 @@ describe("notices", () => {
     assert.ok(refusal?.type === "appendEntriesResponse" && !refusal.accepted);
   });
 
-  it("check-quorum passes with rotating responses and fails without responses", () => {
+  it("the leader passes check-quorum if followers take turns responding to heartbeats, and steps down if none responds", () => {
     const cluster = electedCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
     cluster.stabilize();
     const checkAfterHeartbeats = (): boolean => {

@@ -86,7 +86,7 @@ describe("request_vote", () => {
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
   });
 
-  it("trap 5, ancestor A3: compares the last terms first, then the indexes", () => {
+  it("trap 5, trap A3: compares the last terms first, then the indexes", () => {
     const cases = [
       { lastLogTerm: 3, lastLogIndex: 1, granted: true },
       { lastLogTerm: 2, lastLogIndex: 3, granted: true },
@@ -240,7 +240,7 @@ describe("request_vote", () => {
     assert.equal(node.core.term, 5);
   });
 
-  it("a candidate counts a vote that follows a late rejection from an older term", () => {
+  it("a candidate counts a node's vote even if a delayed rejection from an older term arrived from that node first", () => {
     const node = loneNode({ currentTerm: 4 });
     node.fire("election");
     node.receive(2, vote({ term: 5, preVote: true }));

@@ -36,8 +36,8 @@ function textOf(outcome: ChangeOutcome | undefined): string | undefined {
   return `${outcome.refusal.reason}: ${describeRefusal(outcome.refusal).message}`;
 }
 
-describe("steerWitness", () => {
-  it("activates the witness at an election, and idles and empties it one timeout later", () => {
+describe("steerWitness (how the leader activates and idles the witness)", () => {
+  it("replicates to the witness after an election, and one election timeout later makes it idle and empties its log", () => {
     const configuration = configurationWithWitness([1, 2], 3);
     const cluster = electedCluster({ nodes: 3, configuration });
     write(cluster, "a");
@@ -65,7 +65,7 @@ describe("steerWitness", () => {
     assert.deepEqual(cluster.inFlight.map(({ to }) => to), [2]);
   });
 
-  it("activates the witness from a committed base if a needed server is lost", () => {
+  it("activates the witness if a server needed for the quorum is lost, and starts its log after the commit index", () => {
     const cluster = idleWitness();
     write(cluster, "committed");
     const index = cluster.propose(1, "open");
@@ -94,7 +94,7 @@ describe("steerWitness", () => {
     assert.equal(cluster.checker.committed.at(-1)?.payload, "a");
   });
 
-  it("gives a slow server one election timeout to store the no-op that idles the witness", () => {
+  it("after the witness goes idle, waits one election timeout before reactivating it if a server has not stored the no-op that idled it", () => {
     const cluster = activeWitness();
     const leader = cluster.node(1);
     cluster.restart(2);
@@ -109,7 +109,7 @@ describe("steerWitness", () => {
     assert.deepEqual([isActive(cluster), leader.core.commitIndex], [true, leader.core.lastIndex]);
   });
 
-  it("resends a lost base with the next heartbeat", () => {
+  it("resends the witness's log base (its starting point) with the next heartbeat if the message was lost", () => {
     const cluster = idleWitness();
     write(cluster, "a");
     cluster.crash(2);
@@ -138,7 +138,7 @@ describe("steerWitness", () => {
     assert.deepEqual(heldBy(cluster, 3), []);
   });
 
-  it("demotes a full witness and the lost server, and later promotes both in one change", () => {
+  it("demotes both the failed server and the witness if the witness's storage fills up, and promotes both when the server returns", () => {
     const cluster = activeWitness();
     cluster.node(3).run({ type: "storageRoom", isFull: true });
     cluster.stabilize();
@@ -156,7 +156,7 @@ describe("steerWitness", () => {
     assert.deepEqual(votersSoFar(cluster), ["1", "1 2 and the witness"]);
   });
 
-  it("a new leader moves a full witness's base to its no-op, even after a rejection", () => {
+  it("a new leader compacts the log of a witness with full storage up to its own no-op, even after the witness rejected an append", () => {
     const cluster = activeWitness();
     cluster.restart(2);
     cluster.heartbeat(1);
@@ -173,7 +173,7 @@ describe("steerWitness", () => {
     assert.equal(cluster.node(3).baseIndex, cluster.node(2).core.lastIndex);
   });
 
-  it("idles a full witness immediately, without a demotion, if the server is back", () => {
+  it("idles an active witness at once, and keeps it a voter, if its storage fills up after the failed server has returned", () => {
     const cluster = activeWitness();
     cluster.restart(2);
     cluster.heartbeat(1);
@@ -204,19 +204,19 @@ describe("stepChangeMembership with a witness", () => {
     return cluster;
   }
 
-  it("holds back the commit index until a lagging server catches up, then proceeds", () => {
+  it("pauses commits until a lagging server has caught up, and then makes the membership change", () => {
     const cluster = waiting();
     cluster.stabilize();
     assert.deepEqual(cluster.node(1).changes.map(textOf), ["done"]);
     assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
   });
 
-  it("rejects another change while one is waiting", () => {
+  it("rejects a membership change as in_progress while an earlier change is still pending", () => {
     const outcome = waiting().change(1, [{ action: "remove", id: 4 }]);
     assert.match(textOf(outcome)!, /^in_progress: Another membership change is in progress/);
   });
 
-  it("stops waiting after one heartbeat and commits the entries that it held back", () => {
+  it("stops waiting for a lagging server after one heartbeat, rejects the change, and commits the entries that it had held back", () => {
     const leader = waiting().node(1);
     leader.fire("heartbeat");
     assert.match(textOf(leader.changes[0])!, /^in_progress: .* node 2 lacks committed entries/);
@@ -232,14 +232,14 @@ describe("stepChangeMembership with a witness", () => {
     return cluster;
   }
 
-  it("waits longer on a retry, because a server may always lag by more than a heartbeat", () => {
+  it("waits more than one heartbeat for a lagging server on a retried change, because the server may never catch up within one", () => {
     const cluster = waitingAgain();
     cluster.node(1).fire("heartbeat");
     cluster.stabilize();
     assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
   });
 
-  it("ends a longer wait with the first heartbeat after the server is lost", () => {
+  it("rejects a retried membership change at the next heartbeat if the change is waiting for a lagging server and that server goes down", () => {
     const cluster = waitingAgain();
     cluster.crash(2);
     cluster.disconnect(1, 2);
@@ -247,7 +247,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.match(textOf(cluster.node(1).changes[1])!, /^refused: .* start it first$/);
   });
 
-  it("fails a waiting change on step-down, and does not hold back later commits", () => {
+  it("fails a pending membership change with not_leader if the leader steps down, and commits writes normally after re-election", () => {
     const cluster = waiting();
     cluster.node(1).fire("quorum");
     cluster.node(1).fire("quorum");
@@ -282,7 +282,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.match(textOf(outcome)!, /^in_progress: The new leader has not committed/);
   });
 
-  it("promotes the witness with a joining server, without waiting for the witness", () => {
+  it("makes the witness a voter together with a second server that joins, even if the witness does not respond", () => {
     const cluster = idleWitness(1, 1);
     write(cluster, "a");
     passTimeout(cluster);
@@ -291,7 +291,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.deepEqual(votersSoFar(cluster), ["1", "1 3 and the witness"]);
   });
 
-  it("promotes a witness that joins two servers once it knows that it is a member", () => {
+  it("promotes a witness that joins two servers only after the witness has received the configuration that adds it", () => {
     const cluster = idleWitness();
     cluster.change(1, [{ action: "remove", id: 3 }]);
     cluster.stabilize();
@@ -304,7 +304,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.deepEqual(heldBy(cluster, 3), []);
   });
 
-  it("drains one of two servers without appending an entry", () => {
+  it("completes a drain of one of two servers without a configuration change, and writes continue after that server stops", () => {
     const cluster = idleWitness();
     const leader = cluster.node(1);
     const { lastIndex } = leader.core;

@@ -92,7 +92,7 @@ class TimersWorld {
 }
 
 describe("Timers", () => {
-  it("a new promise does not shorten a longer one from before the restart", () => {
+  it("a new lease promise does not shorten a longer promise that was made before the restart", () => {
     for (const [owedMs, wanted] of [[0, [1_400, 7_000]], [5_000, [5_000, 7_000]]] as const) {
       const world = new TimersWorld(owedMs);
       world.arm("promise");
@@ -146,7 +146,7 @@ describe("Timers", () => {
     assert.ok(atMs >= 4_499 && atMs <= 4_501, `expired at ${atMs}`);
   });
 
-  it("trap 42: report an expiry that was superseded before it was processed", () => {
+  it("trap 42: report an expiry as obsolete if the timer was armed again or cancelled before the expiry was processed", () => {
     const world = new TimersWorld();
     world.arm("promise");
     world.clock.advance(1_000);
@@ -219,7 +219,7 @@ describe("Timers", () => {
     assert.equal(world.clock.setCount, 2);
   });
 
-  it("trap 13: an election timer that is late by a full timeout restarts", () => {
+  it("trap 13: an election timer that fires a full timeout late, as after a process pause, restarts instead of starting an election", () => {
     const world = new TimersWorld();
     world.arm("election");
     world.clock.pause(10_000);
@@ -230,7 +230,7 @@ describe("Timers", () => {
     assert.deepEqual(world.names(), ["election"]);
   });
 
-  it("trap 13: an election timer that is slightly late expires", () => {
+  it("trap 13: an election timer still fires, instead of being restarted, if a process pause delayed it only slightly", () => {
     const world = new TimersWorld();
     world.fraction = 0;
     world.arm("election");
@@ -238,7 +238,7 @@ describe("Timers", () => {
     assert.deepEqual(world.expired, [["election", 2_000]]);
   });
 
-  it("trap 13: heartbeat and quorum timers expire at once after a pause", () => {
+  it("trap 13: overdue heartbeat and quorum timers fire immediately when a paused process resumes", () => {
     const world = new TimersWorld();
     world.arm("heartbeat");
     world.arm("quorum");
@@ -260,7 +260,7 @@ describe("Timers", () => {
 describe("Timers of a node whose leader is unreachable", () => {
   const FOLLOWER = { voters: [1, 2, 3], nodeId: 3, leaderId: 2 };
 
-  it("schedule campaign turns by id, after the promise and before the timeout", () => {
+  it("schedule a campaign between the leader contact timeout and the election timeout, earlier for a lower node id", () => {
     for (const [nodeId, turn] of [[1, "turn 1050"], [3, "turn 1100"]] as const) {
       const world = new TimersWorld(0, factsOf({ ...FOLLOWER, nodeId }));
       world.fraction = 0.1;
@@ -269,13 +269,13 @@ describe("Timers of a node whose leader is unreachable", () => {
     }
   });
 
-  it("give a witness no campaign turn", () => {
+  it("schedule no early campaign on a witness", () => {
     const world = new TimersWorld(0, factsOf({ ...FOLLOWER, witness: 3 }));
     world.heartbeatAt(0);
     assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", "election 2500"]);
   });
 
-  it("skip the turn and use a later timeout if a heartbeat was recently late", () => {
+  it("skip the early election and use a longer election timeout if one of the leader's heartbeats arrived late in the last 30 s", () => {
     for (const [untilMs, hasTurn] of [[29_000, false], [31_000, true]] as const) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
       world.heartbeatAt(0);
@@ -285,7 +285,7 @@ describe("Timers of a node whose leader is unreachable", () => {
     }
   });
 
-  it("do not count time without a leader as a late heartbeat of the next one", () => {
+  it("do not count the leaderless gap before a new leader's first heartbeat as a late heartbeat", () => {
     const facts = factsOf(FOLLOWER);
     const world = new TimersWorld(0, facts);
     world.heartbeatAt(0);
@@ -294,7 +294,7 @@ describe("Timers of a node whose leader is unreachable", () => {
     assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", "turn 1100", "election 1575"]);
   });
 
-  it("trap 13: give no campaign turn if this process was paused", () => {
+  it("trap 13: do not start a campaign before the election timeout if the leader only seemed silent because this process was paused", () => {
     for (const fromMs of [0, 1_050]) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
       world.heartbeatAt(0);
@@ -314,7 +314,7 @@ async function untilNewLeader(world: MembershipWorld, id: number): Promise<numbe
 }
 
 describe("SuccessionTurns", () => {
-  it("orders turns by id and backs off until a leader is elected", () => {
+  it("staggers early campaigns by node id, and backs off exponentially until a leader is elected", () => {
     const voters = [1, 2, 3].map((id) => ({ id, address: `node-${id}:1`, instanceId: "" }));
     const configuration = configurationWith(voters);
     const consensus = { nodeId: 3, leaderId: 1 as number | null, configuration };
@@ -333,7 +333,7 @@ describe("SuccessionTurns", () => {
 });
 
 describe("succession", () => {
-  it("elects a new leader soon after the leader's process is killed", async () => {
+  it("elects a new leader within 250 ms after the leader's process is killed", async () => {
     for (const [count, seed] of [[3, "a"], [3, "b"], [5, "c"], [5, "d"]] as const) {
       const world = await MembershipWorld.grown(seed, count);
       await world.pass(2_000);
@@ -346,7 +346,7 @@ describe("succession", () => {
     }
   });
 
-  it("waits for the election timeout if the leader is only partitioned", async () => {
+  it("followers elect a new leader only after the election timeout if the leader is partitioned rather than crashed", async () => {
     const world = await MembershipWorld.grown("cut", 3);
     await world.pass(2_000);
     const { id } = world.leader!;
@@ -355,7 +355,7 @@ describe("succession", () => {
     assert.ok(tookMs >= 900, `it took ${tookMs} ms`);
   });
 
-  it("keeps the leader if its connections break while it is still running", async () => {
+  it("the leader and the term stay the same if all connections of a running leader are reset", async () => {
     const world = await MembershipWorld.grown("broken", 3);
     await world.pass(2_000);
     const { id, raft } = world.leader!;

@@ -107,7 +107,7 @@ test("golden: a successful AppendEntriesResponse", () => {
   assert.equal(response.getPromiseMs(), 900);
 });
 
-test("golden: AppendEntries from an older build that has no tokens", () => {
+test("golden: an AppendEntries request and response from an older build without staleness token fields decode with tokens of 0", () => {
   const request = decodePeerFrame(bytesOfWords([
     ...["0000000016000000", "0000000002000100"],
     ...["5720e59804000000", "0700000000000000", "0000000005000100"],
@@ -287,7 +287,7 @@ test("the fields added in format 8 and protocol 9 match the schema", () => {
   assert.deepEqual(spares.map((spare) => spare.getId()), [5n, 2n ** 40n]);
 });
 
-test("golden: a configuration of format 7 has two words of data and five pointers", () => {
+test("golden: a format 7 configuration is encoded as a Cap'n Proto struct with two data words and five pointers", () => {
   assert.equal(words(storage.encodeConfiguration(witnessConfiguration))[1], "0000000002000500");
   assert.equal(words(storage.encodeConfiguration(spareConfiguration))[1], "0000000003000600");
 });

@@ -30,7 +30,7 @@ class StoreWorld extends MembershipWorld {
   }
 }
 
-describe("raised revisions", () => {
+describe("revisions that an import has raised", () => {
   it("are the same on nodes that catch up from the log or from a snapshot", async () => {
     const world = new StoreWorld("raised");
     for (const id of IDS) world.begin(id);
@@ -64,7 +64,7 @@ describe("raised revisions", () => {
     await assert.rejects(before, { keptFrom: ABOVE + REVISION_LEAP });
   });
 
-  it("are rejected while a node runs an older release or sets holdFormat", async () => {
+  it("an import cannot raise the revision while a node runs an older release or blocks data format upgrades with holdFormat", async () => {
     const world = new StoreWorld("held");
     for (const id of IDS) world.begin(id, { formatMax: 4 });
     await world.settled(IDS);

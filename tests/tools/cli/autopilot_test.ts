@@ -204,7 +204,7 @@ describe("a cluster with spares", () => {
     assert.match(events, /Z +removed a learner, because node 4 has been silent for more than 10s/);
   });
 
-  slowIt("makes an undrained node a spare again", async () => {
+  slowIt("makes a drained spare available again after `raft undrain`", async () => {
     const fleet = await Fleet.of(4);
     await fleet.exec("drain 4");
     assert.match(await fleet.exec("status"), /node 4 is drained/);
@@ -214,7 +214,7 @@ describe("a cluster with spares", () => {
     assert.match(await fleet.exec("events"), /node 4 is no longer drained: it is a spare again/);
   });
 
-  slowIt("reports a missing spare only once, even after a leader change", async () => {
+  slowIt("reports only once that no spare is available, even after a leader change", async () => {
     const fleet = await Fleet.of(3);
     const waits = /node 3 has been silent for more than 10s: no spare is available/g;
     fleet.kill(3);
@@ -231,7 +231,7 @@ describe("a cluster with spares", () => {
     assert.match(events, /Z +replaced node 3 with spare 4, because node 3 has been silent/);
   });
 
-  slowIt("distinguishes a dead voter from a new node at the same address", async () => {
+  slowIt("reports a dead voter as down even if a new node responds at its address", async () => {
     const fleet = await Fleet.of(3);
     fleet.kill(3);
     fleet.up(3, "empty");
@@ -281,6 +281,14 @@ describe("a cluster with spares", () => {
     fleet.up(3);
     await fleet.exec("wait healthy --voters 3 -t 25s");
     assert.match(await fleet.exec("get a"), /^kept/);
+  });
+});
+
+describe("raft start --find --trace", () => {
+  it("can write the trace into a data directory that does not exist yet", async () => {
+    const fleet = await Fleet.of(3, "--trace data/trace.jsonl");
+    await fleet.stop(1);
+    assert.ok(fleet.lines.get(1)!.machine.disk.content("data/trace.jsonl")!.length > 0);
   });
 });
 

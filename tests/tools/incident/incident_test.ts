@@ -90,7 +90,7 @@ describe("makeIncident", () => {
     assert.deepEqual((await replayIncident(bytesOf(text))).findings, []);
   });
 
-  it("includes node names only on request, and only in the header", async () => {
+  it("includes the nodes' addresses only if hasNames is set, and then only in the header line", async () => {
     const [header, ...lines] = (await new RecordedNode().text({ hasNames: true })).split("\n");
     assert.deepEqual(JSON.parse(header!).names, { 1: `${PLANTED}:7238` });
     assert.doesNotMatch(lines.join(), /planted/);
@@ -113,7 +113,7 @@ describe("makeIncident", () => {
     const { pages } = given;
     pages[4] = 2;
     putUint32(pages, 0, crc32(pages.subarray(4, 28 + pages[6]! + 256 * pages[7]!)));
-    await assert.rejects(makeIncident([given]), /a newer raft version wrote it/);
+    await assert.rejects(makeIncident([given]), /a newer release wrote it/);
   });
 });
 
@@ -135,7 +135,7 @@ describe("openIncident", () => {
     }
   });
 
-  it("reads a version 1 file, which replays without a crash", async () => {
+  it("reads a file of format version 1, and the file replays without a crash", async () => {
     const file = readFileSync(new URL("killed_leader.incident", import.meta.url));
     assert.deepEqual((await openIncident(file)).header.tracks, [1, 2, 3]);
     const { counts, inputsCount } = await replayIncident(file);

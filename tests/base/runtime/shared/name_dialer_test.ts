@@ -38,7 +38,7 @@ class Addresses {
 }
 
 describe("NameDialer", () => {
-  it("reports ECONNREFUSED rather than EADDRNOTAVAIL from a later address", async () => {
+  it("reports the first address's ECONNREFUSED, not the second address's EADDRNOTAVAIL, if both dials fail", async () => {
     const dialer = new NameDialer(async () => ["127.0.0.1", "::1"], ({ host }) => {
       const code = host === "::1" ? "EADDRNOTAVAIL" : "ECONNREFUSED";
       return Promise.reject(new NetworkError(code, code));
@@ -46,7 +46,7 @@ describe("NameDialer", () => {
     await assert.rejects(dialer.dial(OPTIONS), { code: "ECONNREFUSED" });
   });
 
-  it("tries the next address in parallel if one drops packets", async () => {
+  it("dials the next address in parallel if an earlier address does not respond", async () => {
     const addresses = new Addresses();
     addresses.accepting = ["::3"];
     const dialer = new NameDialer(async () => ["::1", "::2", "::3", "::4"], addresses.dial);

@@ -143,21 +143,21 @@ function positionAt(index: Index): AppliedPosition {
 }
 
 describe("SnapshotTaker with a slow state machine", () => {
-  it("takes a snapshot whenever the replay time reaches its limit", async () => {
+  it("takes a snapshot whenever the time needed to replay the entries since the last snapshot reaches the limit", async () => {
     const world = new TakerWorld();
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
     await world.complete();
     world.assertDueAt(20, 2 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("waits for ten times the duration of a slow snapshot", async () => {
+  it("after a slow snapshot, delays the next one until the replay time is ten times that snapshot's duration", async () => {
     const world = new TakerWorld();
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
     await world.complete(3_000);
     world.assertDueAt(20, SNAPSHOT_REPLAY_MS + 30_000);
   });
 
-  it("does not count entries applied during a snapshot as its cost", async () => {
+  it("does not count the time spent applying entries during a snapshot as part of the snapshot's duration", async () => {
     const world = new TakerWorld();
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
     world.applied(12, SNAPSHOT_REPLAY_MS + 2_900);
@@ -165,7 +165,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, 2 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("estimates the cost of a large state from its size, and ignores the byte rule", async () => {
+  it("takes the next snapshot once log replay would take too long, with a limit that is higher after a large snapshot", async () => {
     const world = new TakerWorld();
     world.store.totalBytes = 1e9;
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
@@ -173,7 +173,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, SNAPSHOT_REPLAY_MS + 100_000);
   });
 
-  it("adds a random delay, so that nodes drift apart", async () => {
+  it("adds a random delay to the next snapshot, so that nodes do not take snapshots at the same time", async () => {
     const world = new TakerWorld();
     world.chance = 2 ** 31;
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
@@ -181,7 +181,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, 2.125 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("raises the limit together with the entry count", () => {
+  it("tolerates three times the log replay time before it takes a snapshot if snapshotEvery is three times the default", () => {
     const world = new TakerWorld({ snapshotEvery: 3 * SNAPSHOT_EVERY_DEFAULT });
     world.assertDueAt(10, 3 * SNAPSHOT_REPLAY_MS);
   });
@@ -201,7 +201,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [12, 22]);
   });
 
-  it("snapshots a large state only after its size in bytes was applied", async () => {
+  it("takes the next snapshot of a large state only after as many log bytes were applied as the last snapshot has", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
     await world.snapshotAt(10);
@@ -212,7 +212,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [10, due]);
   });
 
-  it("delays the next snapshot of a large state by a random fraction", async () => {
+  it("adds random jitter to the amount of log that triggers the next snapshot if the state is large", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.chance = 2 ** 31;
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
@@ -280,7 +280,7 @@ describe("SnapshotTaker", () => {
     assert.equal(world.log.firstIndex, 41);
   });
 
-  it("limits trailing entries by bytes, even if fewer entries remain", async () => {
+  it("limits the entries kept in the log after a snapshot by their total size, even if that keeps fewer than trailingEntries", async () => {
     const world = new TakerWorld({ snapshotEvery: 10, trailingEntries: 50 });
     const asked: number[] = [];
     world.log.firstIndexWithin = (lastIndex, bytesMax) => {
@@ -304,7 +304,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [20], "another snapshot does not fit");
   });
 
-  it("keeps unapplied entries even if a just-received snapshot covers them", async () => {
+  it("does not compact unapplied log entries that are covered by a snapshot that was received but not yet restored", async () => {
     const world = new TakerWorld({ snapshotEvery: 50 });
     world.applied(20);
     // The received snapshot is stored but not yet restored.
@@ -317,7 +317,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.compacted, [20]);
   });
 
-  it("trap 49: takes the next snapshot early, while it still fits on disk", async () => {
+  it("trap 49: takes a snapshot before snapshotEvery is reached if free disk space is shrinking, while the snapshot still fits", async () => {
     const world = new TakerWorld({ snapshotEvery: 20 });
     await world.snapshotAt(20);
     world.store.free = 20 * SPACE_CHECK_BYTES;
@@ -394,7 +394,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [7]);
   });
 
-  it("takes a second snapshot if triggered while one is in progress", async () => {
+  it("takes one more snapshot after the current one if it is triggered, once or several times, while a snapshot is in progress", async () => {
     const world = new TakerWorld();
     world.applied(7);
     void world.taker.trigger();

@@ -82,7 +82,7 @@ const COMMANDS: readonly KvCommand[] = [
 ];
 
 describe("command digests", () => {
-  it("match between apply and retry, and differ between commands", () => {
+  it("are the same when a command is applied and when its retry is checked, and differ between commands", () => {
     const store = new KeyValueStore();
     const seen = new Set<number>();
     for (const [at, command] of COMMANDS.entries()) {
@@ -134,7 +134,7 @@ describe("command digests", () => {
     assert.equal(world.apply(id, bytes("one")), "duplicate");
   });
 
-  it("are not checked for ids that were first used before format 2", async () => {
+  it("are not compared for request ids first used before data format 2, so a different command with such an id counts as a duplicate", async () => {
     const world = new World(new KeyValueStore(), 1);
     const id = await userRequestId("nightly");
     const [first, other] = [put("job1", "first"), put("job2", "second")].map(encodeKvCommand);

@@ -151,7 +151,7 @@ describe("deduplication", () => {
     );
   });
 
-  it("never applies a timestamped id twice", () => {
+  it("never applies a command twice if its id contains an issue time, for random command sequences and table limits", () => {
     fc.assert(
       fc.property(stepsArbitrary, limitsArbitrary, (steps, limits) => {
         const table = new Deduplication(limits);
@@ -214,7 +214,7 @@ describe("deduplication", () => {
     assert.equal(table.admit(idOf(1001, 2), 1101), "new");
   });
 
-  it("applies a user-chosen id again only after the window", () => {
+  it("treats a repeated user-chosen id as a duplicate within the deduplication window, and as a new command after it", () => {
     const table = new Deduplication(SMALL);
     const id = chosenId(1);
     const remember = (index: number): void =>
@@ -228,7 +228,7 @@ describe("deduplication", () => {
     assert.equal(table.cachedResult().index, 2);
   });
 
-  it("applies a user-chosen id again after the window, despite an eviction backlog", () => {
+  it("treats a user-chosen id as new after the deduplication window, even if its expired record has not been evicted yet", () => {
     const table = new Deduplication({ ...SMALL, idsMax: 100 });
     feedNew(table, 60, 1000);
     const id = chosenId(1);
@@ -268,7 +268,7 @@ describe("deduplication", () => {
     assert.equal(table.resultBytes, 0);
   });
 
-  it("still admits other ids after an id with a future timestamp", () => {
+  it("keeps accepting new ids after an id with a future timestamp, and still detects a duplicate of that id", () => {
     const table = new Deduplication(SMALL);
     const ahead = idOf(1090, 999);
     const step = { id: ahead, logTimeMs: 1000, answerBytes: 8 };
@@ -282,7 +282,7 @@ describe("deduplication", () => {
     });
   });
 
-  it("does not evict a user-chosen id for space within its window", () => {
+  it("does not evict a user-chosen request id to free space before its deduplication window has ended", () => {
     const table = new Deduplication(SMALL);
     const step = { id: chosenId(1), logTimeMs: 1000, answerBytes: 8 };
     assert.equal(feed(table, 1, step), "new");
@@ -298,7 +298,7 @@ describe("deduplication", () => {
     }
   });
 
-  it("hides later responses from a view", () => {
+  it("a snapshot view of the cache is not affected by responses that are added or evicted later", () => {
     const table = new Deduplication({ ...SMALL, idsMax: 9000, answerBytesMax: 2 ** 20 });
     let logTimeMs = 1000;
     for (let i = 0; i < 4; i += 1) {
@@ -313,7 +313,7 @@ describe("deduplication", () => {
     }
   });
 
-  it("writes frames that format 1 clients can skip, with or without digests", async () => {
+  it("writes snapshot frames that a client which knows only format 1 can skip", async () => {
     const table = new Deduplication(SMALL);
     feedNew(table, 3, 1000);
     const source = new ByteSource(asyncChunks(snapshotOf(table)));

@@ -314,7 +314,7 @@ describe("the history of the key-value store", () => {
     assert.equal(replica.state(before + 1).size, keys - first);
   });
 
-  it("keeps a revision that exceeds the bounds until the next revision", async () => {
+  it("keeps a revision that alone exceeds the history size limit until the next revision is written", async () => {
     for (const prefix of ["", "k"]) {
       const replica = started({ changesMax: 100 });
       for (let i = 0; i < 101; i += 1) replica.put(`k${i}`, "");
@@ -331,7 +331,7 @@ describe("the history of the key-value store", () => {
     }
   });
 
-  it("is stored in snapshots so that clients that read only keys can skip it", async () => {
+  it("is stored in snapshots in such a way that a reader that wants only the keys can skip it", async () => {
     const [store, other] = [new KeyValueStore(), new KeyValueStore()];
     const gate = new CommandGate(store);
     gate.useFormat(FORMAT_MAX);
@@ -349,7 +349,7 @@ describe("the history of the key-value store", () => {
     assert.deepEqual(other.stateHash(), store.stateHash());
   });
 
-  it("keeps entries intact when it evicts changes restored from a snapshot", async () => {
+  it("stays identical on the original and on a replica restored from a snapshot while new writes evict the restored changes", async () => {
     const replica = started({ changesMax: 100 });
     // The value is large, so that a few copies fill a page.
     const value = "v".repeat(9_000);
@@ -362,7 +362,7 @@ describe("the history of the key-value store", () => {
     assert.deepEqual(restored.state(), replica.state());
   });
 
-  it("retains only the changes that an open snapshot has not yet read", async () => {
+  it("keeps evicted changes in memory for an open snapshot only if that snapshot still has to read them", async () => {
     const fresh = started({ changesMax: 200 });
     let written = 0;
     const write = (replica: Replica, count: number) => {

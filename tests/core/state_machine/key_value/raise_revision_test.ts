@@ -19,7 +19,7 @@ function lastAfter(...commands: KvCommand[]): number {
 }
 
 describe("the command raiseRevision", () => {
-  it("raises an empty store, needs despiteKeys otherwise, and is idempotent", () => {
+  it("raises the revision of an empty store, raises that of a non-empty store only with the despiteKeys option, and is idempotent", () => {
     assert.equal(lastAfter(raise(500)), RAISED);
     assert.equal(lastAfter(put("a"), deletePrefix(""), raise(500), put("a")), RAISED + 1);
     assert.equal(lastAfter(put("a"), raise(500)), 11);
@@ -29,7 +29,7 @@ describe("the command raiseRevision", () => {
     assert.equal(lastAfter(raise(REVISION_ABOVE_MAX + 1), put("a")), 12);
   });
 
-  it("ends watches on skipped revisions, but not up-to-date watches", () => {
+  it("ends watches that start at a revision which the command skipped, and keeps up-to-date watches running", () => {
     const replica = new Replica();
     const reader = new TestReader();
     const open = (id: number, from: number) =>
@@ -46,14 +46,14 @@ describe("the command raiseRevision", () => {
     assert.deepEqual(reader.received.get(4), [`${RAISED + 1} put b=v`]);
   });
 
-  it("is included in the state hash", () => {
+  it("sets a revision offset that is part of the state hash, so replicas with different offsets have different hashes", () => {
     const [one, other] = [new Replica(), new Replica()];
     for (const replica of [one, other]) replica.apply(raise(500));
     other.store.history.revisionOffset += 1;
     assert.notEqual(one.store.stateHash().value, other.store.stateHash().value);
   });
 
-  it("keeps revisions after a restore far above all earlier revisions", () => {
+  it("keeps revisions assigned after a restore from backup far above all earlier ones, even if they were raised by a large amount", () => {
     const afterRestore = (above: number): number => {
       const replica = new Replica();
       replica.apply(raise(above));

@@ -48,7 +48,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("compares instance ids if isInPlace is false from the start", async () => {
+  it("still opens and writes the data directory on a system where the inode check (isInPlace) always fails, by comparing instance ids", async () => {
     const { runtime } = await twoDirectories();
     // Simulates a system where stat and fstat return different inode numbers.
     const files = wrapFiles(
@@ -62,7 +62,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("reports a removal that happens between the check and the file operation", async () => {
+  it("reports the data directory as lost if it is removed between the check and the file operation", async () => {
     const files = await twoDirectories();
     let isInPlace = true;
     const { runtime } = files;
@@ -99,7 +99,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("rereads the identity only if its stamp changed or the held file moved", async () => {
+  it("rereads the identity file only if the file's metadata has changed or a file held open in the directory was moved", async () => {
     const files = await twoDirectories();
     const { instanceId } = await readIdentity(files.runtime, "/data");
     let [stamp, isInPlace, reads] = ["first", true, 0];
@@ -121,7 +121,7 @@ describe("OwnDirectory", () => {
     for (let look = 0; look < 2; look += 1) assert.match(await own.look() ?? "", /was replaced/);
   });
 
-  it("ignores a check that finishes after a newer one", async () => {
+  it("still reports the data directory as replaced if an older check finishes late and finds it in place", async () => {
     const files = await twoDirectories();
     const answers: ((isInPlace: boolean) => void)[] = [];
     const directory = new OwnDirectory(files.runtime, "/data", "another instance");

@@ -22,7 +22,7 @@ async function appendUnits(
   return log;
 }
 
-test("evicts durable data before a large unit from the cache, and can still read it", async () => {
+test("with large writes, the log evicts only already synced data from the page cache, and can still read that data", async () => {
   const files = new MemoryFiles();
   const unsynced = new Map<string, number>();
   const { open } = files;
@@ -52,7 +52,7 @@ test("evicts durable data before a large unit from the cache, and can still read
   await log.close();
 });
 
-test("evicts small units from the page cache in batches", async () => {
+test("evicts small log writes from the OS page cache in batches, with a few calls per segment instead of one per write", async () => {
   const files = new MemoryFiles();
   const log = await appendUnits(files, { count: 400, payloadBytes: 500 });
   const segments = new Set(files.forgotten.map(({ path }) => path));

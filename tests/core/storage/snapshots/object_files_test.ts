@@ -105,7 +105,7 @@ describe("openSnapshotObjects", () => {
     }
   });
 
-  it("keeps its latest snapshot and stays usable if any one change fails", async () => {
+  it("keeps its latest snapshot and stays usable if any single write or delete in the object store fails", async () => {
     const sent = await sentFile(30, "c");
     for (let number = 1; number <= 12; number += 1) {
       const objects = new FailingObjects(new Map());
@@ -137,7 +137,7 @@ describe("openSnapshotObjects", () => {
     }
   });
 
-  it("trap 45: keeps reading a snapshot after a newer one replaces it", async () => {
+  it("trap 45: an open reader can still read a snapshot after a newer snapshot has replaced it", async () => {
     const disk: Disk = new Map();
     const store = await open(disk);
     const old = await writeSnapshot(store, 10, "a");

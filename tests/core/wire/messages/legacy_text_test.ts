@@ -68,7 +68,7 @@ const RELEASED_TLS_ONLY =
 const NO_REASON: CodedReason = { reasonCode: undefined, reasonArgs: undefined };
 
 describe("reason codes on the wire", () => {
-  it("are independent of the text", () => {
+  it("are used as sent even if the message is reworded, and are not inferred from a known phrase inside a quoted name", () => {
     assert.equal(replyCode({ reason: "reworded", reasonCode: "tls_required" }), "tls_required");
     const stuck: CodedReason = { reasonCode: "node_stuck", reasonArgs: ["failure", "advice"] };
     assert.deepEqual(errorReason({ message: "reworded", ...stuck }), stuck);
@@ -76,14 +76,14 @@ describe("reason codes on the wire", () => {
     assert.deepEqual(errorReason({ message: 'key "with another data directory"' }), NO_REASON);
   });
 
-  it("ignore a code of a newer version, and a code that only a dialer can determine", () => {
+  it("are ignored if they come from a newer version, or if only the dialing side could know them (connection_refused)", () => {
     for (const code of ["from_the_future", "connection_refused"]) {
       assert.equal(replyCode({ reason: "expired at" }, code), undefined);
       assert.deepEqual(errorReason({ message: "with another data directory" }, code), NO_REASON);
     }
   });
 
-  it("are derived from the handshake refusals of older versions", () => {
+  it("are inferred from the message text if an older version rejects a handshake without sending a code", () => {
     const of = 'the certificate of "a"';
     const cases = [
       ["This node has no id yet: its cluster has no leader", "uninitialized"],
@@ -102,7 +102,7 @@ describe("reason codes on the wire", () => {
     for (const [reason, code] of cases) assert.equal(replyCode({ reason }, ""), code, reason);
   });
 
-  it("are derived from an older version's reason for delaying an upgrade", () => {
+  it("are derived from the text in which an older version explains why a format upgrade is delayed", () => {
     const status = clientMessages.find((message) => message.type === "statusAnswer")!;
     const formatWaits = [
       { id: 1, reason: "it is not connected: start it; remove it only if it is gone for good" },
@@ -135,7 +135,7 @@ describe("reason codes on the wire", () => {
 });
 
 describe("the messages of this version", () => {
-  it("contain the fragments that older versions match", () => {
+  it("still contain the text fragments by which older versions recognize them", () => {
     assert.ok(TLS_ONLY.includes(RELEASED_TLS_ONLY));
     assert.equal(legacyHandshakeCode(withUninitializedPrefix("waiting")), "uninitialized");
     assert.equal(legacyWaitCode(UNREACHABLE), "unreachable");

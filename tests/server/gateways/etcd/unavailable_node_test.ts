@@ -67,7 +67,7 @@ class Watch {
 }
 
 describe("a node whose disk is full", () => {
-  it("turns etcd clients away until it has free space again", async () => {
+  it("rejects etcd clients until it has free space again", async () => {
     const world = new ClusterWorld(3, {
       nodeCount: 3,
       answersEtcd: true,
@@ -98,7 +98,7 @@ describe("a node whose disk is full", () => {
     assert.equal((await Watch.open(world, follower)).hasBegun, true);
   });
 
-  it("prefers HTTP/1.1 in ALPN while it rejects calls", async () => {
+  it("lists HTTP/1.1 before HTTP/2 in the TLS protocol negotiation (ALPN) of its etcd port until space is free again", async () => {
     const clock = new DriverClock();
     let listening: ListenOptions | null = null;
     const listen = (options: ListenOptions): Promise<unknown> => {

@@ -119,7 +119,7 @@ function randomRequest(random: Prng): AccessCase {
 }
 
 describe("access rules", () => {
-  it("allow recording log entries only to clients that may save a backup", async () => {
+  it("let a client download log entries for a rehearsal only if it may also save a backup", async () => {
     const world = await AccessWorld.withLeader(1, 1);
     const operator = new KeyValueClient(world.client("root", "operator"));
     await world.setRules(operator, { name: "ann", may: "read", prefix: "a" });
@@ -190,7 +190,7 @@ describe("access rules", () => {
     await world.denies(world.client("eve").transferLeadership(), /Only operators may/);
   });
 
-  it("check forwarded requests if node certificates come from an external CA", async () => {
+  it("are enforced on requests that a follower forwards to the leader, even if node certificates come from an external CA", async () => {
     const world = await AccessWorld.withLeader(5, 3);
     for (const { machine: { name } } of world.cluster.nodes) {
       const foreign = { ...certificate(`db of ${name}`), isForServers: true, hosts: [name] };
@@ -278,7 +278,7 @@ describe("access rules", () => {
   });
 });
 
-describe("a caller", () => {
+describe("the identity of a caller", () => {
   const clock = { nowMs: () => 0 } as Clock;
   const access = new AccessControl({
     clock,
@@ -294,7 +294,7 @@ describe("a caller", () => {
   };
   const caller = { name: "ann", role: "operator" as const };
 
-  it("is taken from a forwarding handshake only if a node sent it", () => {
+  it("is taken from the handshake of a forwarded connection only if a node sent that handshake", () => {
     assert.deepEqual(access.callerOf(certificate("node-1"), { ...hello, caller }), caller);
     assert.equal(access.callerOf(certificate("node-1"), hello), null);
     const eve = access.callerOf(certificate("eve"), { ...hello, caller });
@@ -310,7 +310,7 @@ describe("a caller", () => {
     assert.equal(access.callerOf(reader, { ...hello, caller })?.role, "reader");
   });
 
-  it("with a node certificate may add itself to the cluster, but no other node", () => {
+  it("lets the holder of a node certificate add its own node to the cluster, but no other node", () => {
     const host = { isForServers: true, hosts: ["db2.example"] };
     const mayChange = (change: Partial<MemberChange>, shown: Partial<PeerCertificate> = host) => {
       const address = "db2.example:7238";
@@ -329,7 +329,7 @@ describe("a caller", () => {
     assert.ok(!mayChange({ action: "remove" }), "operators only");
   });
 
-  it("has the role in its certificate, for any state machine", () => {
+  it("carries the role from the caller's certificate, which limits commands, queries and operator requests for any state machine", () => {
     const commands = [null, "reader", "writer", "operator"].map((role) => {
       const caller = access.callerOf(certificate("ann", role as Role | null), hello);
       const judge = access.authorizerOf(caller);

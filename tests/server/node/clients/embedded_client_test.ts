@@ -94,7 +94,7 @@ describe("KeyValueClient embedded in a node", () => {
     }
   });
 
-  it("gets a new client if the previous one was closed", async () => {
+  it("still works after the node's embedded RaftClient was closed, because the node creates a new one", async () => {
     const world = await readyWorld(15);
     const { raft } = world.cluster.nodes[0]!.running!;
     const client = raft.client;
@@ -104,7 +104,7 @@ describe("KeyValueClient embedded in a node", () => {
     assert.ok("revision" in await world.settle(new KeyValueClient(raft).put("a", "1")));
   });
 
-  it("releases a client that closes before it reads its responses", async () => {
+  it("leaves no timer running if the client closes while large responses are still unread", async () => {
     const started = await ServiceWorld.start();
     const { backend, node, world: { scheduler } } = started;
     const here = { address: "here:1", clusterId: CLUSTER_ID };

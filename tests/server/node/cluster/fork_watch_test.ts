@@ -39,8 +39,8 @@ async function forkedByRestore(
   return world;
 }
 
-describe("the original nodes after a restore or recovery", () => {
-  it("keep running with the alarm after an automatic restore", async () => {
+describe("nodes of the original cluster that still run after a restore or recovery", () => {
+  it("keep running after an automatic restore, and both the original and the restored cluster raise the fork alarm", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.pass(30_000);
     assert.equal(world.node(3).ended, null);
@@ -48,7 +48,7 @@ describe("the original nodes after a restore or recovery", () => {
     assert.deepEqual(forksOf(world, 1), [world.node(3).raft!.clusterId]);
   });
 
-  it("stop after an operator's restore", async () => {
+  it("stop if an operator restored the cluster manually from a backup", async () => {
     const world = await forkedByRestore({ isAutomatic: false });
     await world.until(() => world.node(3).ended?.error instanceof DeniedError);
   });
@@ -74,7 +74,7 @@ describe("the original nodes after a restore or recovery", () => {
 });
 
 describe("retireSide", () => {
-  it("permanently retires a side without a quorum and leaves the other running", async () => {
+  it("permanently stops one side of a fork, even if that side has no quorum, and leaves the other side running", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     const runtime = world.world.addMachine("operator").boot();
@@ -92,7 +92,7 @@ describe("retireSide", () => {
 });
 
 describe("ForkWatch", () => {
-  it("keeps the alarm through one failed probe", async () => {
+  it("keeps the alarm about a forked cluster raised after one failed probe of the other cluster, and clears it if probes keep failing", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     world.kill(3);
@@ -101,7 +101,7 @@ describe("ForkWatch", () => {
     await world.until(() => forksOf(world, 1).length === 0);
   });
 
-  it("reports the last write of each side, and whether its time is exact", async () => {
+  it("reports the last write of each cluster in a fork, and marks a write that was only replayed from the log", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.works([1, 2]);
     const { lastWrite, commitIndex } = world.node(1).raft!.status();
@@ -115,7 +115,7 @@ describe("ForkWatch", () => {
     assert.equal(world.node(2).raft!.status().lastWrite?.isReplayed, true);
   });
 
-  it("raises the alarm on both sides, and clears it when one side is gone", async () => {
+  it("raises the alarm on both sides of a fork, and clears it when one side is gone", async () => {
     const world = await MembershipWorld.grown("fork", 3, { clusterName: "shop" });
     for (const id of [1, 2]) world.kill(id);
     const formation = { kind: "bootstrap" } as const;

@@ -182,7 +182,7 @@ describe("checkHello", () => {
     assert.equal(check(30, forming), "unknownMember", "only the list counts");
   });
 
-  it("trap 14: accepts a known id with a new directory only from a newer configuration", () => {
+  it("trap 14: accepts a known node id with a new data directory only if the peer has a newer configuration", () => {
     const other = { ...peer, instanceId: OTHER_INSTANCE };
     const check = (configurationIndex: number, by = policy) =>
       checkHello({ ...other, configurationIndex }, by).refusal;
@@ -190,7 +190,7 @@ describe("checkHello", () => {
     assert.equal(check(21, forming), "wrongInstance");
   });
 
-  it("trap 14: a handshake cannot claim a free slot, even by its former member", () => {
+  it("trap 14: rejects a handshake for a member id that has no data directory recorded yet, even from the node that had that id", () => {
     const free: HelloPolicy = { ...policy, instanceOf: () => "" };
     const check = (configurationIndex: number) =>
       checkHello({ ...peer, configurationIndex }, free).refusal;
@@ -198,7 +198,7 @@ describe("checkHello", () => {
     assert.equal(check(21), "none", "a newer configuration may have given it the slot");
   });
 
-  it("trap 14: a joiner rejects peers that may mistake it for its predecessor", () => {
+  it("trap 14: a joining node rejects peers whose configuration predates its join, as they may mistake it for an earlier node with its id", () => {
     const check = (configurationIndex: number, by = joining) =>
       checkHello({ ...peer, configurationIndex }, by).refusal;
     assert.deepEqual([check(0), check(24), check(25)], ["notReady", "notReady", "none"]);

@@ -39,7 +39,7 @@ function rolesOf({ members }: LiveView): Record<string, number> {
 }
 
 describe("ClusterWatcher", () => {
-  it("shows all members in the first view, even on a follower", async () => {
+  it("shows all members in its first report, even if it runs on a follower", async () => {
     const world = await WatchedWorld.open(1);
     const follower = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
     const view = await world.look(world.watcherAt(follower));
@@ -83,7 +83,7 @@ describe("ClusterWatcher", () => {
     assert.ok(goneMs < 50 && electedMs < 200, `down in ${goneMs}, elected in ${electedMs} ms`);
   });
 
-  it("shows only the minority side during a partition, and all members after it", async () => {
+  it("on a partitioned node, shows the other members as unreachable, and shows all members again after the partition heals", async () => {
     const world = await WatchedWorld.open(3);
     const { cluster, world: { network } } = world;
     const alone = cluster.leader!;

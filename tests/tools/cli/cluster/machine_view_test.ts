@@ -25,7 +25,7 @@ const status = async (statuses: MemberStatus[], ...flags: string[]): Promise<str
 describe("the versions of a state machine", () => {
   const machine = { version: 2, oldest: 1, newest: 3, needed: 2, waits: [] };
 
-  it("are shown with the nodes that block an upgrade or need an older version", async () => {
+  it("are shown by `raft status`, along with the nodes that block an upgrade and those whose data still needs an older version", async () => {
     const statuses = [
       node(1, {
         machine: { ...machine, waits: [{ id: 3, reason: UNREACHABLE, code: "unreachable" }] },
@@ -54,7 +54,7 @@ describe("the versions of a state machine", () => {
 });
 
 describe("differing state machine code", () => {
-  it("is reported with a single fix, and leaves the cluster healthy", async () => {
+  it("is reported with one suggested fix for all nodes, and the cluster still counts as healthy", async () => {
     const statuses = [1, 2, 3].map((id) =>
       node(id, {
         version: `1.2.3+bank.0000000${id}`,
@@ -67,7 +67,7 @@ describe("differing state machine code", () => {
   });
 });
 
-describe("stuck nodes", () => {
+describe("nodes whose state machine fails to apply an entry", () => {
   const stuck = (nodeId: number, reason: string): MemberStatus =>
     node(nodeId, stuckFields(nodeId, reason));
   const stuckFields = (nodeId: number, reason: string, passed: number[] = []) => ({
@@ -84,13 +84,13 @@ describe("stuck nodes", () => {
     assert.match(alarms.join("\n"), /^Nodes 1, 2 are stuck. Why, from ann. Node 3 has got past.*$/);
   });
 
-  it("leave the cluster degraded if another node can serve", () => {
+  it("make the health status `degraded` if other nodes have applied that entry and can still serve", () => {
     const { status, reasons } = verdictOf([...allHealthy.slice(0, 2), stuck(3, "Why")]);
     assert.equal(status, "degraded");
     assert.match(reasons[0]!, /^Node 3 is stuck. Why. Nodes 1, 2 have got past/);
   });
 
-  it("fail a request with the exit code for a lost quorum", () => {
+  it("cause a request to fail with the same exit code as a lost quorum", () => {
     for (const [passed, unknown] of [[[], []], [[], [2, 3]], [[2], []]]) {
       const message = stuckMessage([1], {
         reason: "No. Never",

@@ -41,7 +41,7 @@ describe("a flag without its value", () => {
     for (const line of lines) await assert.rejects(parse(line), UsageError, line);
   });
 
-  it("deletes nothing in raft shell", async () => {
+  it("does not consume a following --dry-run in `raft shell`, so no key is deleted", async () => {
     const host = new FakeHost();
     const script = "put p/1 x\ndel --prefix p/ --request-id --dry-run\n";
     host.standardInput.bytes = new TextEncoder().encode(script);
@@ -64,7 +64,7 @@ describe("a value that starts with a dash", () => {
     }
   });
 
-  it("is not checked after --, or if it is attached to a short flag", async () => {
+  it("is not reported as a missing flag value if it comes after -- or is attached to a short flag", async () => {
     const lines = ["put -- --ttl --json", "lock a -- raft -e --json", "get k -ee --json"];
     for (const line of lines) assert.notEqual((await parse(line)).command, null, line);
   });

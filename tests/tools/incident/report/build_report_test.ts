@@ -152,7 +152,7 @@ describe("buildReport", () => {
       oneIn: 5,
     })
   ) {
-    it(`reports ${name}`, async () => {
+    it(`reports one episode with the expected faults and cause for ${name}`, async () => {
       const world = await ReportWorld.open();
       assert.equal(world.first.id, 1);
       await inject(world);
@@ -184,7 +184,7 @@ describe("buildReport", () => {
     assert.equal((await reportOf(await world.save())).episodes.length, 2);
   });
 
-  it("reports no episode for a cluster without faults", async () => {
+  it("reports no write outage, no fault episode and no lost message for a cluster without faults", async () => {
     const report = await reportOf(await (await ReportWorld.open()).save());
     assert.match(
       report.verdict,
@@ -236,7 +236,7 @@ describe("buildReport", () => {
 });
 
 describe("Downsampler", () => {
-  it("keeps items near a mark or without a category, and samples the rest", () => {
+  it("keeps all items that are near a marked time or have no category, and keeps only a sample of the rest", () => {
     const thinned = new Downsampler<number>(1_000);
     for (let atMs = 0; atMs < 30_000; atMs += 1) {
       if (atMs === 7_000) thinned.mark();

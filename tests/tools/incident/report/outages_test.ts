@@ -217,7 +217,7 @@ const cases: readonly Case[] = [{
 
 describe("the report of an incident", () => {
   for (const one of sliceOf(cases, { oneIn: 5 })) {
-    it(`shows ${one.name}`, async () => {
+    it(`shows the expected write outages and headline for ${one.name}`, async () => {
       const world = await ReportWorld.open(one.size);
       assert.equal(world.first.id, 1);
       await one.inject(world);
@@ -238,7 +238,7 @@ describe("the report of an incident", () => {
     });
   }
 
-  it("dates a failure by the last contact if the observer restarted", async () => {
+  it("dates a node's failure to the last contact with it if the node that observed the failure has itself restarted", async () => {
     const world = await ReportWorld.open();
     await downFor5s(world, [2, 1, 3]);
     const { moments } = await reportOf(await world.save());
@@ -247,7 +247,7 @@ describe("the report of an incident", () => {
     assert.ok(Math.max(...times) - Math.min(...times) < 500, `${times}`);
   });
 
-  it("dates an outage only by the time that the recordings cover", async () => {
+  it("limits the start and end of an outage to the time that the recordings cover", async () => {
     // With this seed, the power loss takes the last two seconds of the leader's recording.
     const size = { nodeCount: 3, witness: true, segmentBytes: 65_536, blackBoxBytes: 4 << 20 };
     const world = new ReportWorld(4, size);

@@ -52,7 +52,7 @@ class Node {
 }
 
 describe("NodeRules", () => {
-  it("counts a commit made while stepping down as a leader's commit", () => {
+  it("accepts a commit index that a leader advanced in the same event in which it stepped down, but no unjustified commit after that", () => {
     const node = new Node(formation(), createBatch({ firstIndex: 2, count: 1, term: 2 }));
     node.becomes("leader", 2);
     node.commitIndex = 2;
@@ -74,7 +74,7 @@ describe("NodeRules", () => {
     node.rules.sentEntries({ ...message, term: 4 });
   });
 
-  it("checks an acknowledgement against the leader's log only while it runs", () => {
+  it("checks an acknowledgement against the leader's log only while the leader is running", () => {
     const leader = new Node(formation());
     leader.becomes("leader", 2);
     const response = { nodeId: 2, leaderId: 1, term: 2, index: 7, entryTerm: 2 };
@@ -86,7 +86,7 @@ describe("NodeRules", () => {
 });
 
 describe("NodeWatch", () => {
-  it("uses the term given with a commit, even before the role change", () => {
+  it("checks leader completeness against the term reported with a commit, not the term of the node's last reported role", () => {
     const node = new Node(createBatch({ firstIndex: 1, count: 1, term: 1 }));
     node.becomes("follower", 1);
     // The leader of term 2 may lack an entry that was committed in term 3.

@@ -123,7 +123,7 @@ test("received chunks do not follow write boundaries", async () => {
   assert.notEqual(accepted.chunkCount, 50);
 });
 
-test("writeBufferedBytes grows while the reader is slow, and falls again", async () => {
+test("writeBufferedBytes counts the bytes that a paused reader has not accepted, and returns to 0 after the reader resumes", async () => {
   const { world, dialed, accepted } = await connectPair(2, { socketBufferBytes: 1000 });
   accepted.stream.pause();
   dialed.stream.write(pattern(5000));
@@ -136,7 +136,7 @@ test("writeBufferedBytes grows while the reader is slow, and falls again", async
   assert.equal(accepted.received.length, 5000);
 });
 
-test("a one-way partition delivers bytes but blocks the acknowledgements", async () => {
+test("a partition from server to client lets the client deliver only one socket buffer of data, because acknowledgements are blocked", async () => {
   const { world, dialed, accepted } = await connectPair(3, { socketBufferBytes: 1000 });
   world.network.cut({ from: ["server"], to: ["client"], bothWays: false });
   dialed.stream.write(pattern(3000));
@@ -179,7 +179,7 @@ test("killing a process closes its peer's connection immediately", async () => {
   assert.notEqual(accepted.end, null);
 });
 
-test("a power loss leaves the peer half-open until a write reaches the new boot", async () => {
+test("a power loss leaves the peer's connection half-open until one of its writes reaches the rebooted machine", async () => {
   const { world, accepted, dialed } = await connectPair(7);
   const client = world.machines[1];
   client?.crash("power_loss");
@@ -194,7 +194,7 @@ test("a power loss leaves the peer half-open until a write reaches the new boot"
   assert.equal(dialed.end, null, "crashed: no event");
 });
 
-test("a half-open reset is detected by the next write", async () => {
+test("a connection reset that only one side sees is detected by the other side's next write", async () => {
   const { world, accepted, dialed } = await connectPair(8);
   assert.equal(world.network.reset({ hosts: ["client"], halfOpen: true }), 1);
   await world.scheduler.run({ untilMs: 60_000 });

@@ -264,7 +264,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.sent(), ["0 11 +a=1@11"]);
   });
 
-  it("limits the memory for past events, and frees it after they are read", async () => {
+  it("batches past events only while the shared catch-up memory budget allows, and frees the budget once the client reads or disconnects", async () => {
     const world = new WatchStreamWorld();
     const { node } = world.client;
     const others = new CatchUpBudget(node);
@@ -358,7 +358,7 @@ describe("Watch", () => {
     assert.equal((finished as EtcdError).status, GRPC_STATUS.unavailable);
   });
 
-  it("responds in request order while a watch cannot start", async () => {
+  it("delays its responses to create and cancel requests while there is no leader, and then sends them in request order", async () => {
     const world = await worldWith(put("x"));
     world.client.refusal = etcdError("noLeader");
     assert.deepEqual(await world.create(A_TO_C), []);
@@ -392,7 +392,7 @@ describe("Watch", () => {
     assert.equal(world.client.clock.waiting, 0);
   });
 
-  it("reports no progress below an event that was sent while the request waited", async () => {
+  it("never reports a progress revision lower than that of an event sent while the progress request was pending", async () => {
     const world = await worldWith(put("x"));
     await world.create(A_TO_C);
     // The first watch stays at revision 11 until it retries.
@@ -405,7 +405,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.pass(200), ["-1 12"]);
   });
 
-  it("delays progress until the node has applied the client's own writes", async () => {
+  it("delays a progress response until the node has applied the client's own writes", async () => {
     const world = new WatchStreamWorld();
     await world.create(A_TO_C);
     world.client.knownIndex = world.client.replica.index + 2;
@@ -417,7 +417,7 @@ describe("Watch", () => {
     assert.equal(world.client.clock.waiting, 0);
   });
 
-  it("reports no progress to a watch below its start revision", async () => {
+  it("sends a watch no progress notification until the node reaches the watch's start revision", async () => {
     const world = await worldWith(put("x"));
     await world.create(A_TO_C);
     // The client has seen revision 12 on a node that is ahead of this one.

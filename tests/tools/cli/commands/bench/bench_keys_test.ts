@@ -11,7 +11,7 @@ import { FakeCluster } from "../../fake_cluster.ts";
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
 describe("benchKey", () => {
-  it("is k and the number in 15 digits", () => {
+  it("is the letter k followed by the number, padded to 15 digits", () => {
     assert.equal(text(benchKey(0)), "k000000000000000");
     assert.equal(text(benchKey(9_070)), "k000000000009070");
     assert.equal(text(benchKey(999_999_999_999_999)), "k999999999999999");
@@ -39,7 +39,7 @@ describe("PreloadedKeys", () => {
     assert.deepEqual([...items.keys()], ["k000000000000007", "other"]);
   });
 
-  it("stops early on abort, and still removes what it has written", async () => {
+  it("stops writing keys on abort, and remove() still deletes the keys that were written", async () => {
     const cluster = new FakeCluster();
     const stop = new AbortController();
     cluster.onAsk = (count) => count >= 10 && stop.abort();

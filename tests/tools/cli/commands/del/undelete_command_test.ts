@@ -59,7 +59,7 @@ class UndoWorld extends LineWorld {
 
 for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as const) {
   describe(`raft undelete, from ${source}`, () => {
-    it("restores a deletion of all keys, and keeps later writes", async () => {
+    it("undoes the deletion of all keys, and keeps later writes", async () => {
       const world = await new UndoWorld(1).fill({ keys: 30, changesMax });
       const { store } = world;
       const { k1: _1, k2: _2, ...before } = await world.content();
@@ -112,7 +112,7 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
 }
 
 describe("raft del --prefix, with more keys than the history holds", () => {
-  it("loses no key that is written while it saves the undo file", async () => {
+  it("saves keys that are written concurrently to the undo file too, so that undoing the deletion restores them", async () => {
     const world = await new UndoWorld(3).fill({ keys: 30, changesMax: 20 });
     const { store } = world;
     world.admin.disk.faults.syncLatency = { minMs: 30, typicalMs: 30, tailChance: 0, tailMs: 30 };
@@ -137,7 +137,7 @@ describe("raft del --prefix, with more keys than the history holds", () => {
     assert.equal(Object.keys(await world.content()).length, 29);
   });
 
-  it("prints the file name even with -q, and saves no file with --force", async () => {
+  it("prints the name of the file to which it saved the deleted keys even with -q, and saves no such file with --force", async () => {
     const world = await new UndoWorld(4).fill({ keys: 30, changesMax: 20 });
     const quiet = await world.type("del --prefix k1 -q --json");
     assert.ok(quiet.errors.includes(`saved them to ${world.files[0]}, `));
@@ -147,7 +147,7 @@ describe("raft del --prefix, with more keys than the history holds", () => {
     assert.equal(world.files.length, 1);
   });
 
-  it("refuses an empty prefix, but no other, if the keys cannot be saved", async () => {
+  it("refuses to delete with an empty prefix if the undo file cannot be saved, but only warns for other prefixes", async () => {
     const world = await new UndoWorld(5).fill({ keys: 30, changesMax: 20 });
     world.admin.disk.faults.capacityBytes = 100;
     const refused = await world.type(ALL);
@@ -188,7 +188,7 @@ describe("raft undelete", () => {
     assert.equal((await world.undo({ errors: one! })).output, "restored 1 key\n");
   });
 
-  it("lists on standard output even with -q, and succeeds if the list is empty", async () => {
+  it("prints the list of deletions on standard output even with -q, and exits with 0 if there are no deletions", async () => {
     const world = await new UndoWorld(12).fill({ keys: 2 });
     const empty = await world.type("undelete --json");
     assert.equal(empty.exit, 0);
@@ -219,7 +219,7 @@ describe("raft undelete", () => {
     assert.deepEqual(await world.content(), { k4: "v4" });
   });
 
-  it("restores the last value and lifetime, not those at --revision", async () => {
+  it("restores the value and lifetime that a key had when it was deleted, not those at --revision", async () => {
     const world = await new UndoWorld(14).fill({ keys: 3 });
     const { store } = world;
     const { revision } = await world.result(store.put("k3", "v3"));
@@ -232,7 +232,7 @@ describe("raft undelete", () => {
     assert.deepEqual(await world.content(), { k0: "newer", k1: "newer", k3: "v3" });
   });
 
-  it("restores the last value if a key changed after its file was saved", async () => {
+  it("restores the last value if a key changed after the undo file was saved", async () => {
     const world = await new UndoWorld(15).fill({ keys: 0 });
     const { store } = world;
     const { revision } = await world.result(store.put("k", "old"));
@@ -252,7 +252,7 @@ describe("raft undelete", () => {
     assert.deepEqual(await world.content(), { k: "newer" });
   });
 
-  it("reports omitted deletions, with the largest and a command that lists all", async () => {
+  it("lists at most 20 deletions, names the largest one that it omits, and prints a command that lists them all", async () => {
     const world = await new UndoWorld(16).fill({ keys: 22 });
     const { store } = world;
     await world.result(store.transaction({ then: [{ delete: "k0" }, { delete: "k1" }] }));
@@ -265,7 +265,7 @@ describe("raft undelete", () => {
     assert.deepEqual([all.deletions.length, all.more], [21, false]);
   });
 
-  it("offers a saved file only for the selected keys", async () => {
+  it("suggests an undo file only if it has keys with the requested prefix, and restores only those keys", async () => {
     const world = await new UndoWorld(17).fill({ keys: 30, changesMax: 20 });
     await world.type("del --prefix k");
     const filesOf = async (prefix: string): Promise<{ undo: string }[]> =>
@@ -293,7 +293,7 @@ describe("raft undelete", () => {
     assert.equal((await world.type([...ALL, "-q", "--yes"])).errors, "");
   });
 
-  it("reads history only for the file's keys, and warns if it is incomplete", async () => {
+  it("checks the history only for the key prefix in the saved deletion file, and warns if changes since the deletion were compacted", async () => {
     const world = await new UndoWorld(11).fill({ keys: 30, changesMax: 20 });
     const deleted = await world.type("del --prefix k");
     assert.match(decoder.decode(world.admin.disk.content(world.files[0]!)!), /^.*"key":"k"\}\n/);
@@ -304,7 +304,7 @@ describe("raft undelete", () => {
     );
   });
 
-  it("first saves keys to a file if the restore would compact their history", async () => {
+  it("first saves the deleted keys to an undo file if writing them back would push their old values out of the history", async () => {
     const world = await new UndoWorld(8).fill({ keys: 30, changesMax: 20 });
     const before = await world.content();
     const { revision } = await world.result(world.store.deletePrefix("k"));

@@ -45,13 +45,13 @@ describe("raft rehearse", () => {
     assert.match(output, /1 fault: do not deploy changed.ts\n$/);
   });
 
-  it("accepts the same change if it is declared as a new version", async () => {
+  it("accepts a change in command results if it is declared as a new state machine version", async () => {
     const { exit, output } = await run("rehearse next.ts --data /data --query a --query b -o json");
     const { ok, commands, oldFile, next } = JSON.parse(output);
     assert.deepEqual([exit, ok, commands, oldFile, next.version], [0, true, 20, "old.ts", 2]);
   });
 
-  it("never compares a file with itself, and reports a missing old file", async () => {
+  it("never uses the same source file as both the old and the new state machine code, and reports if the old file cannot be read", async () => {
     const same = await run("rehearse changed.ts --data /data", "changed.ts");
     assert.match(same.output, /now contains the new code.*not compared with the old code/s);
     assert.match(
