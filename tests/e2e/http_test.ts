@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import * as net from "node:net";
 import { afterEach, beforeEach, describe, it } from "node:test";
+import { connect as connectTls } from "node:tls";
 import { detectRuntime } from "../../src/base/runtime/detect.ts";
 import { openDataDirectory } from "../../src/core/storage/directory/data_directory.ts";
 import type { LiveView } from "../../src/core/wire/messages/live_view.ts";
@@ -110,7 +112,7 @@ describe("raft start --http", () => {
     assert.equal((await ask("Bearer short")).status, 401);
   });
 
-  it("serves over TLS and shows events only to operators", async () => {
+  it("serves over TLS and shows events only to operators, and keys by the access rules", async () => {
     const authority = await TestAuthority.create();
     const directory = await authority.node(bench.path("tls"), 1);
     const flags = ["--id", "1", "--data", "data", "--listen", address, "--bootstrap"];
@@ -153,6 +155,23 @@ describe("raft start --http", () => {
     ]);
     assert.ok(events !== null);
     assert.deepEqual((await liveView(operator, "https")).changes, []);
+
+    const keys = "/live/keys?prefix=web/";
+    assert.equal((await ask(keys, "bob", ["reader"])).status, 200);
+    assert.equal((await ask(keys, "ann")).status, 403);
+    assert.equal((await ask(keys)).status, 403);
+    // After DNS rebinding, a browser reaches this node under a name that is not in its certificate.
+    const { ca, certificate: cert, key } = await authority.issue({ name: "bob" });
+    const statusLineAs = async (host: string): Promise<string> => {
+      const port = Number(http.split(":")[1]);
+      const socket = connectTls({ host: "127.0.0.1", port, ca, cert, key });
+      socket.write(`GET ${keys} HTTP/1.1\r\nhost: ${host}\r\n\r\n`);
+      const [chunk] = await once(socket, "data");
+      socket.destroy();
+      return String(chunk).slice(0, 12);
+    };
+    assert.equal(await statusLineAs(http), "HTTP/1.1 200");
+    assert.equal(await statusLineAs("rebound.test:9238"), "HTTP/1.1 403");
   });
 
   it("raises an alarm and returns 503 if the node's state has diverged", async () => {

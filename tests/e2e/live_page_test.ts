@@ -34,6 +34,10 @@ describeInBrowser("the live page of raft demo", (test) => {
     await page.getByRole("heading", { name: "Events", exact: true }).waitFor();
     await page.getByRole("heading", { name: "Changed keys" }).waitFor();
 
+    await page.getByRole("link", { name: "Keys", exact: true }).click();
+    await page.locator(".level a").first().waitFor();
+    await page.goBack();
+
     // Select the node by id, because on a busy machine the leader may have changed.
     demo.write(`kill ${leader}\n`);
     await headline(new RegExp(`Degraded: node ${leader} is down`));

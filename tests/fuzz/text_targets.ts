@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { parseEntries } from "../../src/server/autopilot/discovery.ts";
 import { parseCredentials } from "../../src/server/backup/s3_credentials.ts";
+import { keyText, parseKeyText } from "../../src/server/pages/keys/key_names.ts";
 import { openImport } from "../../src/tools/cli/commands/import/import_file.ts";
 import { catalogue } from "../../src/tools/cli/catalogue.ts";
 import {
@@ -113,6 +114,10 @@ const transactionJson = JSON.stringify({
 });
 
 export const textTargets: readonly Target[] = [
+  textTarget("key name", ["orders/1", "a\\\\b\\xff\\x20/é"], (text) => {
+    const key = parseKeyText(text);
+    assert.deepEqual(parseKeyText(keyText(key)), key);
+  }, { refusals: [InvalidRequestError] }),
   {
     name: "configuration-file",
     samples: () => [encoder.encode(configurationFile)],

@@ -20,7 +20,7 @@ import type { Index, Term } from "../../base/types.ts";
 import type { KvItem } from "../../core/wire/messages/kv_messages.ts";
 import type { Compare } from "../key_value/transaction.ts";
 import type { QueryOptions } from "../proposer.ts";
-import type { LockStore } from "./lock.ts";
+import { lockPlaces, type LockStore } from "./lock.ts";
 
 export const RECORD_SUFFIX = ".once";
 
@@ -111,6 +111,25 @@ export async function readJob(
   }
   const unchanged = keys.map((key, at) => ({ key, revision: results[at]?.revision ?? 0 }));
   return { last, hasSpan: Boolean(spanItem), revision, unchanged };
+}
+
+/** Like `readJob`. A run is interrupted if its state is "running" but its lock is free. */
+export async function inspectJob(
+  store: LockStore,
+  name: string,
+  options: QueryOptions,
+): Promise<{ readonly state: JobState; readonly isInterrupted: boolean }> {
+  const first = await readJob(store, name, options);
+  if (first.last?.state !== "running" || (await lockPlaces(store, name, options)).length > 0) {
+    return { state: first, isInterrupted: false };
+  }
+  // The run may have ended between the two reads.
+  const state = await readJob(store, name, options);
+  const { last } = state;
+  return {
+    state,
+    isInterrupted: last?.state === "running" && last.revision === first.last.revision,
+  };
 }
 
 /** Deletes all keys of a job. Returns false, and deletes nothing, if `state` is out of date. */

@@ -321,12 +321,12 @@ const configurableSettings = configurable({
   httpToken: optional(text({
     placeholder: "FILE",
     summary: "With --http: file with the access token that the web page requires to show " +
-      "events and changed keys",
+      "events and keys",
     defaultNote: "no access by token",
   })),
   httpTls: toggle({
     summary: "With --http and the TLS flags: serve HTTPS only. A browser with an operator's " +
-      "certificate sees events and changed keys without a token",
+      "certificate sees events and keys without a token",
   }),
   ...nodeSettings,
   ready: choice(["listening", "joined", "leader"], {

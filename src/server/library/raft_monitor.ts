@@ -23,8 +23,9 @@ export interface RaftMonitorOptions {
   /** The path under which {@linkcode RaftMonitor.handle} serves the pages, such as `/raft`. */
   readonly basePath?: string | undefined;
   /**
-   * Grants access to events and changed keys. It must have at least 16 characters. A function is
-   * called for each request, so that you can rotate the token. Default: no access by token.
+   * Grants access to events and keys. Access rules apply to it under the name `http-token`. It must
+   * have at least 16 characters. A function is called for each request, so that you can rotate the
+   * token. Default: no access by token.
    */
   readonly token?: string | (() => string | Promise<string>) | undefined;
   /**

@@ -3,7 +3,8 @@
  * and `/live/load` return the JSON that `/` displays.
  *
  * The HTML pages contain no secrets. `/live` gives every client the same information as `/status`.
- * It includes events and key changes only for clients that `PageGuard` authorizes.
+ * It includes events and key changes only for clients that `PageGuard` authorizes. Key changes,
+ * and the key browser's data from keys/key_pages.ts, are also subject to the access rules.
  *
  * `/live?after=LOOK` is a long poll that responds as soon as there is a view newer than number
  * LOOK. This takes less than a second, so proxies do not time out. A leader change triggers a
@@ -15,10 +16,17 @@
  * @module
  */
 import { unknownVerdict } from "../../client/health/verdict.ts";
+import { KeyValueClient } from "../../client/key_value/key_value_client.ts";
+import type { Proposer } from "../../client/proposer.ts";
 import { JSON_TYPE } from "../gateways/http/calls.ts";
-import type { Clock, PeerCertificate } from "../../base/runtime/runtime.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import type { KvAccessRule } from "../../core/wire/messages/kv_messages.ts";
+import type { KeysFailure } from "../../core/wire/messages/live_keys.ts";
 import type { LiveLoad, LiveView } from "../../core/wire/messages/live_view.ts";
+import { isCovered, readablePrefixes, viewerOf } from "./keys/key_access.ts";
+import { KeyPages } from "./keys/key_pages.ts";
 import { STARTING } from "./node_pages.ts";
+import { TOKEN_NAME } from "./page_advice.ts";
 import type { PageGuard } from "./page_guard.ts";
 import type { Page, PageRequest } from "./page_server.ts";
 
@@ -33,14 +41,19 @@ export interface BrowserPagesOptions {
   readonly load: () => LiveLoad;
   /** Returns what the node is waiting for before it can start, or null. */
   readonly waiting?: () => string | null;
-  /** Returns true if the certificate may read all keys. Default: no certificate may. */
-  readonly mayReadEverything?: (certificate: PeerCertificate) => boolean;
+  /** Returns the client with which keys are read, or null while the node is starting. */
+  readonly client: () => Proposer | null;
 }
 
 /** Overrides for the view fields that a client may not see. */
 type Withheld = Partial<Pick<LiveView, "events" | "changes" | "refusal" | "takesToken">>;
 
 const KEYS_REFUSED = "The access rules do not allow this certificate to read all keys";
+const TOKEN_REFUSED = `The access rules do not allow "${TOKEN_NAME}" to read all keys`;
+const RULES_UNKNOWN = "The access rules are unavailable, so changed keys are hidden";
+
+/** The cluster's status must not wait long for the access rules. */
+const RULES_MS = 500;
 
 const HEADERS = {
   "cross-origin-resource-policy": "same-origin",
@@ -53,9 +66,13 @@ export class BrowserPages {
   /** The most recent view. `#texts` caches its JSON for each set of hidden fields. */
   #view: LiveView | null = null;
   readonly #texts = new Map<string, string>();
+  /** The access rules, which are read once per view. */
+  readonly #rules = new WeakMap<LiveView, Promise<readonly KvAccessRule[]>>();
+  readonly #keys: KeyPages;
 
   constructor(options: BrowserPagesOptions) {
     this.#options = options;
+    this.#keys = new KeyPages({ ...options, client: () => this.#storeClient() });
   }
 
   /** Returns null if the path is not a browser page. */
@@ -69,6 +86,12 @@ export class BrowserPages {
         return await this.#livePage(request);
       case "/live/load":
         return json(200, JSON.stringify(this.#options.load()));
+      case "/live/keys":
+      case "/live/key":
+      case "/live/locks": {
+        const { status, body } = await this.#keys.respond(path, request);
+        return json(status, body);
+      }
       default:
         return null;
     }
@@ -88,9 +111,7 @@ export class BrowserPages {
         refusal: refusal.body.trim(),
         takesToken: refusal.status === 401,
       }
-      : await this.#mayReadKeys(request)
-      ? {}
-      : { changes: null, refusal: KEYS_REFUSED, takesToken: guard.takesToken };
+      : await this.#withheldChanges(view, request);
     return json(200, this.#textOf(view, withheld));
   }
 
@@ -104,12 +125,40 @@ export class BrowserPages {
     return text;
   }
 
-  /** The token grants full access, but an accepted certificate may lack access to all keys. */
-  async #mayReadKeys(request: PageRequest): Promise<boolean> {
-    const { certificate } = request;
-    if (certificate === undefined || "reason" in certificate) return true;
-    const { guard, mayReadEverything } = this.#options;
-    return mayReadEverything?.(certificate) === true || await guard.hasToken(request);
+  /** The changes cover the whole store, so the viewer must be allowed to read every key. */
+  async #withheldChanges(view: LiveView, request: PageRequest): Promise<Withheld> {
+    if (view.changes === null) return {};
+    const { guard } = this.#options;
+    const viewer = await viewerOf(request, guard);
+    const readable = await readablePrefixes(viewer, () => this.#rulesAt(view)).catch(() => null);
+    if (readable !== null && isCovered(new Uint8Array(0), readable)) return {};
+    if (readable === null) return { changes: null, refusal: RULES_UNKNOWN };
+    const refusal = viewer.refusal ?? (viewer.hasToken ? TOKEN_REFUSED : KEYS_REFUSED);
+    return { changes: null, refusal, takesToken: guard.takesToken && !viewer.hasToken };
+  }
+
+  /** The read is stale, like that of the changes, so that it also works without a quorum. */
+  async #rulesAt(view: LiveView): Promise<readonly KvAccessRule[]> {
+    const rules = this.#rules.get(view) ?? new KeyValueClient(this.#options.client()!)
+      .access({ consistency: "stale", timeoutMs: RULES_MS }).then(({ rules }) => rules);
+    this.#rules.set(view, rules);
+    return await rules;
+  }
+
+  /** A custom state machine must not receive the queries of the key-value store. */
+  async #storeClient(): Promise<Proposer | KeysFailure> {
+    const view = await this.#options.view(false, 0);
+    const client = this.#options.client();
+    if (view?.changes && client !== null) return client;
+    const isServed = view?.members.some(({ id, status }) => status && id !== view.witness?.id);
+    if (isServed && client !== null) {
+      return {
+        code: "no_store",
+        message: "This cluster runs a custom state machine, so it has no keys",
+      };
+    }
+    const reason = view === null ? this.#options.waiting?.() ?? STARTING : "no server responds";
+    return { code: "unavailable", message: `Cannot read the keys: ${reason}` };
   }
 }
 

@@ -22,7 +22,7 @@ export interface ClusterPagesOptions {
   readonly client: RaftClient;
   /** Port 0 selects a free port. */
   readonly listen: Address;
-  /** Without a token, events and key changes are hidden from all clients. */
+  /** Without a token, events and keys are hidden from all clients. */
   readonly token?: string;
 }
 
@@ -54,6 +54,7 @@ export async function openClusterPages(
     clock,
     view: (isTrusted, seen) => watcher.view(isTrusted, seen),
     load: () => history.read(),
+    client: () => client,
   });
   const wanted = parseAddress(listen);
   const server = await servePages(wanted, {

@@ -7,6 +7,7 @@
 import { TEXT_TYPE } from "../gateways/http/calls.ts";
 import {
   failurePage,
+  originFields,
   type Page,
   pageHeaders,
   type PageServerOptions,
@@ -37,5 +38,9 @@ async function pageFor(request: Request, { answer, basePath }: FetchOptions): Pr
     return { status: 404, contentType: TEXT_TYPE, body };
   }
   const authorization = request.headers.get("authorization") ?? "";
-  return await answer(pathname.slice(basePath.length), { authorization, query: search.slice(1) });
+  return await answer(pathname.slice(basePath.length), {
+    authorization,
+    query: search.slice(1),
+    ...originFields((name) => request.headers.get(name)),
+  });
 }

@@ -15,7 +15,7 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
-import type { Clock, Network, PeerCertificate } from "../../base/runtime/runtime.ts";
+import type { Clock, Network } from "../../base/runtime/runtime.ts";
 import type { Credentials } from "../../core/transport/credentials.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
@@ -34,7 +34,6 @@ interface ShownNode {
   readonly client: RaftClient;
   readings(): NodeReadings;
   eventsSince(after: number, waitMs: number): Promise<readonly WireEvent[]>;
-  mayReadEverything(certificate: PeerCertificate): boolean;
 }
 
 export interface HttpPages {
@@ -109,7 +108,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
     clock,
     view: async (isTrusted, seen) => await watcher?.view(isTrusted, seen) ?? null,
     load: () => history.read(),
-    mayReadEverything: (certificate) => node?.mayReadEverything(certificate) === true,
+    client: () => node?.client ?? null,
   });
   const answer = async (path: string, request: PageRequest): Promise<Page> =>
     await browserPages.respond(path, request) ?? await pages.respond(path, request);

@@ -12,3 +12,27 @@ export const TOKEN_WANTED =
 
 export const PLAIN_TOKEN_FIX = "enable HTTPS (--http-tls), listen on a loopback address, or pass " +
   "--insecure if the network is trusted";
+
+/** The name under which access rules apply to a viewer who has the token. */
+export const TOKEN_NAME = "http-token";
+
+export const CROSS_ORIGIN = "A page on another origin may not read keys";
+
+/** `problem` is the reason why the request's certificate was not accepted. */
+export function keysWanted(takesToken: boolean, problem: string | undefined): string {
+  if (takesToken) {
+    return problem === undefined
+      ? TOKEN_WANTED
+      : `${TOKEN_WANTED}, or a client certificate: ${problem}`;
+  }
+  return problem === undefined
+    ? "Keys require a token or a client certificate: start the node with --http-token FILE, " +
+      "or with --http-tls (in a program: the options token and tls)"
+    : `Keys require a client certificate: ${problem}`;
+}
+
+export function keysDenied(names: readonly string[]): string {
+  const who = names.map((name) => JSON.stringify(name)).join(" or ");
+  return `No access rule allows ${who} to read this. An operator can add a rule with: ` +
+    "raft access allow NAME read PREFIX";
+}

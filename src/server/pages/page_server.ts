@@ -33,6 +33,7 @@ import type {
 } from "../../base/runtime/runtime.ts";
 import { expiryReason } from "../../core/transport/certificate_expiry.ts";
 import type { Credentials } from "../../core/transport/credentials.ts";
+import { hostProblem } from "../../core/transport/node_identity.ts";
 import { securedNetwork } from "../../core/transport/secured_network.ts";
 
 export interface PageRequest {
@@ -44,6 +45,32 @@ export interface PageRequest {
    * The verified client certificate, or the reason why there is no valid one. Absent without TLS.
    */
   readonly certificate?: PeerCertificate | { readonly reason: string };
+  /** Set if a browser made the request for a page on another origin. */
+  readonly isCrossOrigin?: true;
+  /** Set if the request has a certificate, but names a host that may not be this server. */
+  readonly hostProblem?: string;
+}
+
+/** Browsers send no `Origin` header with a GET request to the page's own origin. */
+export function originFields(
+  header: (name: string) => string | null,
+): Pick<PageRequest, "isCrossOrigin"> {
+  const site = header("sec-fetch-site") ?? "none";
+  const isOwn = header("origin") === null && (site === "none" || site === "same-origin");
+  return isOwn ? {} : { isCrossOrigin: true };
+}
+
+/**
+ * After DNS rebinding, a browser treats this server as the attacker's origin, and can present its
+ * certificate. The `Host` header then has the attacker's name. An IP address cannot be rebound.
+ */
+function hostFields(header: string | null, tls: Credentials): Pick<PageRequest, "hostProblem"> {
+  const host = (header ?? "").replace(/:\d+$/, "");
+  if (/^(?:localhost|\d+(?:\.\d+){3}|\[[\da-f:.]+\])$/i.test(host)) return {};
+  const problem = tls.facts === null
+    ? "the names in the node's certificate are unknown, so use its IP address"
+    : hostProblem(tls.facts.own, `${host}:443`);
+  return problem === null ? {} : { hostProblem: problem };
 }
 
 export interface Page extends HttpResponse {
@@ -205,6 +232,7 @@ class PageConnection implements ByteStreamHandler {
   async #pageFor(exchange: Http1Exchange): Promise<Page> {
     const { method, path, query } = exchange;
     const { refusal, refusalCode } = this.#stream;
+    const { tls } = this.#options;
     if (refusalCode === "tls_required") {
       return { status: 400, contentType: TEXT_TYPE, body: TLS_WANTED };
     }
@@ -216,6 +244,8 @@ class PageConnection implements ByteStreamHandler {
         authorization,
         query,
         ...certificate && { certificate },
+        ...originFields((name) => exchange.header(name)),
+        ...tls && this.#stream.certificate && hostFields(exchange.header("host"), tls),
       });
     } catch (error) {
       return failurePage(error);

@@ -11,11 +11,12 @@ describe("BrowserPages", () => {
   it("serializes each /live response only once per access level", async () => {
     let written = 0;
     const notes = { toJSON: () => [`written ${written += 1} times`] };
-    let view = { look: 1, notes, events: [], changes: [] } as unknown as LiveView;
+    let view = { look: 1, notes, events: [], changes: null } as unknown as LiveView;
     const pages = new BrowserPages({
       guard: new PageGuard(readToken),
       clock: { wallMs: () => 0 } as never,
       load: () => ({ intervalMs: 1, samples: [] }),
+      client: () => null,
       view: () => Promise.resolve(view),
     });
     const look = async (authorization: string): Promise<LiveView> => {

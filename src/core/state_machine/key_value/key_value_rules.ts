@@ -236,13 +236,14 @@ class KeyValueAuthorizer implements MachineJudge {
     const { access } = this.#data().settings;
     if (access !== this.#access) {
       this.#access = access;
-      const caller = this.#caller;
-      this.#own = caller === null
-        ? []
-        : access.rules.filter(({ name }) => name === "*" || name === caller.name);
+      this.#own = this.#caller === null ? [] : rulesFor(this.#caller, access.rules);
     }
     return access.rules.length === 0 ? null : this.#own;
   }
+}
+
+export function rulesFor(caller: Caller, rules: readonly KvAccessRule[]): KvAccessRule[] {
+  return rules.filter(({ name }) => name === "*" || name === caller.name);
 }
 
 /** True if every key in the range starts with `prefix`. */

@@ -265,9 +265,12 @@ export class ClusterWatcher {
     return newest;
   }
 
-  /** Any state machine other than the key-value store adds `+` and its name to the version. */
   get #hasStore(): boolean {
-    return this.#newestServer?.version.includes("+") === false;
+    const server = this.#newestServer;
+    const usage = server?.activity?.usage;
+    if (usage !== undefined) return usage.store !== null;
+    // The CLI adds `+` and the name of a custom state machine to the version.
+    return server?.version.includes("+") === false;
   }
 
   #draw(nowMs: number): LiveView {

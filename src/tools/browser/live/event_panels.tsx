@@ -100,7 +100,7 @@ export function TokenForm(props: TokenFormProps): JSX.Element {
           </form>
         )
         : <p>{refusal}.</p>}
-      <p>Or use a terminal:</p>
+      {commands.length > 0 && <p>Or use a terminal:</p>}
       {commands.map((command) => <Command key={command} text={command} />)}
     </Panel>
   );

@@ -10,6 +10,9 @@ import { Announcement } from "../parts/announcement.tsx";
 import { timeOf } from "./event_panels.tsx";
 import { useFeed } from "./feed.ts";
 import { Headline } from "./headline.tsx";
+import { KeyView } from "./keys/key_view.tsx";
+import { LevelView } from "./keys/level_view.tsx";
+import { LocksView } from "./keys/locks_view.tsx";
 import { Observer, type PageState } from "./observer.ts";
 import { Overview } from "./overview.tsx";
 import { RaftView } from "./raft_view.tsx";
@@ -20,7 +23,10 @@ import "../parts/theme.css";
 import "./live.css";
 
 /** The title of each view, by its name in the URL. */
-const VIEWS = new Map([["", "Overview"], ["raft", "Raft"]]);
+const VIEWS = new Map([["", "Overview"], ["raft", "Raft"], ["keys", "Keys"], [
+  "locks",
+  "Locks and jobs",
+]]);
 
 function Page(): JSX.Element {
   const [route, setToken] = useRoute();
@@ -78,13 +84,23 @@ function Cluster({ seen, isSilent, route, setToken }: ClusterProps): JSX.Element
   return (
     <>
       <Headline {...situation} />
-      <div class={isSilent ? "content old" : "content"}>
-        {route.view === "raft"
-          ? <RaftView state={state} />
-          : <Overview state={state} token={route.token} setToken={setToken} />}
-      </div>
+      <div class={isSilent ? "content old" : "content"}>{contentOf(state, route, setToken)}</div>
     </>
   );
+}
+
+function contentOf(state: PageState, route: Route, setToken: (token: string) => void): JSX.Element {
+  const props = { route, setToken };
+  switch (route.view) {
+    case "raft":
+      return <RaftView state={state} />;
+    case "keys":
+      return route.key === "" ? <LevelView {...props} /> : <KeyView {...props} />;
+    case "locks":
+      return <LocksView {...props} />;
+    default:
+      return <Overview state={state} token={route.token} setToken={setToken} />;
+  }
 }
 
 /** Describes the current term, with the time of the election if the events include it. */

@@ -10,6 +10,12 @@ import { useEffect, useState } from "preact/hooks";
 export interface Route {
   readonly token: string;
   readonly view: string;
+  /** `prefix`, `after` and `key` are ids of keys (see `KeyLink`). */
+  readonly prefix: string;
+  readonly after: string;
+  readonly key: string;
+  /** The revision before which the history of the key starts. */
+  readonly before: string;
 }
 
 export function useRoute(): [Route, (token: string) => void] {
@@ -33,5 +39,12 @@ export function linkTo(route: Partial<Route> & Pick<Route, "token">): string {
 function readRoute(): Route {
   const fields = new URLSearchParams(location.hash.slice(1));
   const field = (name: keyof Route) => fields.get(name) ?? "";
-  return { token: field("token"), view: field("view") };
+  return {
+    token: field("token"),
+    view: field("view"),
+    prefix: field("prefix"),
+    after: field("after"),
+    key: field("key"),
+    before: field("before"),
+  };
 }

@@ -56,8 +56,8 @@ export interface OpenOptions extends Pick<BrowserContextOptions, "viewport"> {
 
 export interface OpenedPage {
   readonly page: Page;
-  /** Closes the page. Fails if the page reported any problem. */
-  close(): Promise<void>;
+  /** Closes the page. Fails if the page reported a problem that does not match `expected`. */
+  close(expected?: RegExp): Promise<void>;
 }
 
 const ORIGIN = "http://raft.test";
@@ -133,10 +133,10 @@ export async function openPage(
   await page.goto(`${address}${fragment === "" ? "" : `#${fragment}`}`);
   return {
     page,
-    async close() {
+    async close(expected) {
       await page.evaluate("localStorage.clear(), sessionStorage.clear()");
       // Copy the list first: navigating away fails pending requests, and those errors are expected.
-      const reported = [...problems];
+      const reported = problems.filter((problem) => !expected?.test(problem));
       await page.goto("about:blank");
       await context.unrouteAll({ behavior: "ignoreErrors" });
       assert.deepEqual(reported, []);
@@ -170,9 +170,9 @@ async function openIn(
   await page.goto(address);
   return {
     page,
-    async close() {
+    async close(expected) {
       await context.close();
-      assert.deepEqual(problems, []);
+      assert.deepEqual(problems.filter((problem) => !expected?.test(problem)), []);
     },
   };
 }

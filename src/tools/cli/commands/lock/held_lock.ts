@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { holderOf } from "../../../../client/key_value/lock_holder.ts";
 import {
   acquireLock,
   type HeldLock,
@@ -15,7 +16,6 @@ import { duration, optional, type Setting } from "../../../../core/config/settin
 import { formatDuration } from "../../../../core/config/units.ts";
 import { counted } from "../../../../base/counted.ts";
 import { AbortedError, NoQuorumError } from "../../../../base/errors.ts";
-import { toText } from "../../../../base/runtime/escaped_text.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { printable, valueFields } from "../../bytes_text.ts";
 import { type Held, holdLease, runWithLease } from "../../child/run_with_lease.ts";
@@ -74,22 +74,12 @@ export function describeHost({ hostname, pid }: HostProcess): string {
   return JSON.stringify({ host: hostname, pid, since: new Date().toISOString() });
 }
 
-/** Parses a value written by {@linkcode describeHost}. Returns null for any other value. */
-function hostOf(value: Uint8Array): { host: string; pid: number; since: string } | null {
-  try {
-    const { host, pid, since } = JSON.parse(toText(value) ?? "");
-    return [host, since].every((text) => typeof text === "string") ? { host, pid, since } : null;
-  } catch {
-    return null;
-  }
-}
-
 export function slotFields({ token, leaseId, key, value }: LockPlace): JsonObject {
-  return { token, leaseId, key, ...hostOf(value) ?? valueFields(value) };
+  return { token, leaseId, key, ...holderOf(value) ?? valueFields(value) };
 }
 
 export function holderText(value: Uint8Array): string {
-  const owner = hostOf(value);
+  const owner = holderOf(value);
   return owner === null
     ? printable(value)
     : `process ${owner.pid} on ${owner.host}, since ${owner.since}`;

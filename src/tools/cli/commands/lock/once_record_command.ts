@@ -3,11 +3,10 @@
  *
  * @module
  */
-import { lockPlaces } from "../../../../client/recipes/lock.ts";
 import {
+  inspectJob,
   type JobState,
   parseRun,
-  readJob,
   RECORD_SUFFIX,
   resetJob,
   startedWallMsOf,
@@ -42,15 +41,7 @@ async function inspect(
   name: string,
 ): Promise<{ readonly state: JobState; readonly summary: JobSummary | null }> {
   const { keyValue } = await context.cluster();
-  const options = pageOptions(context);
-  let state = await readJob(keyValue, name, options);
-  let isInterrupted = false;
-  if (state.last?.state === "running" && (await lockPlaces(keyValue, name, options)).length === 0) {
-    // The run may have ended between the two reads.
-    const { revision } = state.last;
-    state = await readJob(keyValue, name, options);
-    isInterrupted = state.last?.state === "running" && state.last.revision === revision;
-  }
+  const { state, isInterrupted } = await inspectJob(keyValue, name, pageOptions(context));
   const { last } = state;
   if (last === null) return { state, summary: null };
   const startedWallMs = startedWallMsOf(last);

@@ -1,0 +1,59 @@
+/**
+ * Decides which keys a viewer of the live page may read.
+ *
+ * The page's server reads keys with the node's own client, which is exempt from access rules. It
+ * must therefore apply the rules itself. It reads them through that client too, because a witness
+ * has no copy of them.
+ *
+ * @module
+ */
+import type { Caller } from "../../../core/wire/messages/hello.ts";
+import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
+import { rulesFor } from "../../../core/state_machine/key_value/key_value_rules.ts";
+import { callerOf, isOfNode } from "../../node/clients/caller.ts";
+import { CROSS_ORIGIN, keysWanted, TOKEN_NAME } from "../page_advice.ts";
+import type { PageGuard } from "../page_guard.ts";
+import type { PageRequest } from "../page_server.ts";
+
+export interface Viewer {
+  /** The identities that the request has proved. Empty if the request is refused. */
+  readonly callers: readonly Caller[];
+  readonly hasToken: boolean;
+  /** Null if there is at least one identity. */
+  readonly refusal: string | null;
+}
+
+const EVERY_KEY = [new Uint8Array(0)];
+
+export async function viewerOf(request: PageRequest, guard: PageGuard): Promise<Viewer> {
+  // A browser attaches a certificate or a cached password to requests that other sites make.
+  if (request.isCrossOrigin) return { callers: [], hasToken: false, refusal: CROSS_ORIGIN };
+  const hasToken = await guard.hasToken(request);
+  const callers: Caller[] = hasToken ? [{ name: TOKEN_NAME, role: "reader" }] : [];
+  const { certificate, hostProblem } = request;
+  const problem = certificate && "reason" in certificate ? certificate.reason : hostProblem;
+  if (certificate && !("reason" in certificate) && problem === undefined) {
+    const caller = callerOf(certificate)!;
+    callers.push(isOfNode(certificate, []) ? { ...caller, role: "operator" } : caller);
+  }
+  const refusal = callers.length > 0 ? null : keysWanted(guard.takesToken, problem);
+  return { callers, hasToken, refusal };
+}
+
+/** Every rule allows reading, whatever the role of the caller. */
+export async function readablePrefixes(
+  { callers }: Viewer,
+  readRules: () => Promise<readonly KvAccessRule[]>,
+): Promise<readonly Uint8Array[]> {
+  if (callers.length === 0) return [];
+  if (callers.some(({ role }) => role === "operator")) return EVERY_KEY;
+  const rules = await readRules();
+  if (rules.length === 0) return EVERY_KEY;
+  const own = new Set(callers.flatMap((caller) => rulesFor(caller, rules)));
+  return [...own].map(({ prefix }) => prefix);
+}
+
+/** True if `name`, and therefore every key that starts with it, has one of the prefixes. */
+export function isCovered(name: Uint8Array, prefixes: readonly Uint8Array[]): boolean {
+  return prefixes.some((prefix) => prefix.every((byte, at) => name[at] === byte));
+}

@@ -1,0 +1,129 @@
+/**
+ * Converts keys and values to text for the key browser, and the names in its requests to bytes.
+ *
+ * The escaped text of a key is lossless, so it also identifies the key in a URL, and an operator can
+ * type it. Two different keys never get the same text.
+ *
+ * @module
+ */
+import { joinBytes } from "../../../base/bytes.ts";
+import { InvalidRequestError } from "../../../base/errors.ts";
+import { escapeBytes, toText, unescapeBytes } from "../../../base/runtime/escaped_text.ts";
+import { Sha256 } from "../../../base/runtime/sha256.ts";
+import type { KeyLink, ShownValue } from "../../../core/wire/messages/live_keys.ts";
+
+/** A request must have space for two escaped names. A longer name gets a digest as its id. */
+const SPELLED_BYTES_MAX = 256;
+const DIGEST_MARK = "\\#";
+
+/** The total size of the long names that are remembered by their digest. */
+const REMEMBERED_BYTES_MAX = 8 * 1024 * 1024;
+
+const TRAIL_LEVELS_MAX = 8;
+const SLASH = 0x2f;
+
+/** Backslashes, invisible characters, and spaces at either end of a level. */
+const ESCAPED_IN_KEYS = /[\\\p{C}\p{DI}]|(?! )\p{Z}|(?<=^|\/) | (?=\/|$)/gu;
+
+/** Invalid bytes, and characters that are not text or that reorder it. Line breaks are kept. */
+const ESCAPED_IN_VALUES = /(?![\n\t])[\p{Cc}\p{Cs}\p{Bidi_Control}]/gu;
+
+const encoder = new TextEncoder();
+
+function hexOf(character: string): string {
+  return Array.from(unescapeBytes(character), (byte) => `\\x${byte.toString(16).padStart(2, "0")}`)
+    .join("");
+}
+
+export function keyText(key: Uint8Array): string {
+  return escapeBytes(key).replace(ESCAPED_IN_KEYS, (one) => one === "\\" ? "\\\\" : hexOf(one));
+}
+
+/** The inverse of `keyText`. */
+export function parseKeyText(text: string): Uint8Array {
+  return joinBytes(
+    text.split(/(\\x[0-9a-fA-F]{2}|\\\\?)/).map((part, position) => {
+      if (position % 2 === 0) return encoder.encode(part);
+      if (part === "\\") {
+        throw new InvalidRequestError(
+          "Cannot read the name: write a backslash as \\\\, and any other byte as \\xNN",
+        );
+      }
+      return part === "\\\\" ? encoder.encode("\\") : Uint8Array.of(parseInt(part.slice(2), 16));
+    }),
+  );
+}
+
+/** Returns at most `bytesMax` bytes, without splitting a UTF-8 character. */
+function headOf(bytes: Uint8Array, bytesMax: number): Uint8Array {
+  let end = bytesMax;
+  while (end > bytesMax - 3 && ((bytes[end] ?? 0) & 0xc0) === 0x80) end -= 1;
+  return bytes.subarray(0, end);
+}
+
+export function shownValue(value: Uint8Array, bytesMax: number): ShownValue {
+  const head = headOf(value, bytesMax);
+  return {
+    text: escapeBytes(head).replace(ESCAPED_IN_VALUES, hexOf),
+    bytes: value.length,
+    isTruncated: head.length < value.length,
+    isBinary: toText(head) === null,
+  };
+}
+
+export class KeyNames {
+  /** Least recently listed first. An id grants no access, because each request is authorized. */
+  readonly #remembered = new Map<string, Uint8Array>();
+  #rememberedBytes = 0;
+
+  /** `shown` is the part of the key that the label displays. */
+  linkTo(key: Uint8Array, shown: Uint8Array = key): KeyLink {
+    const head = headOf(shown, SPELLED_BYTES_MAX);
+    return {
+      id: key.length > SPELLED_BYTES_MAX ? this.#remember(key) : keyText(key),
+      label: keyText(head) + (head.length < shown.length ? "…" : ""),
+    };
+  }
+
+  /** Returns links to the last levels of `key` that end with a slash, outermost first. */
+  trailOf(key: Uint8Array): KeyLink[] {
+    const trail: KeyLink[] = [];
+    for (let end = levelStart(key); end > 0 && trail.length < TRAIL_LEVELS_MAX;) {
+      const start = levelStart(key.subarray(0, end - 1));
+      // The outermost link also shows the levels that have no link of their own.
+      const shownFrom = trail.length === TRAIL_LEVELS_MAX - 1 ? 0 : start;
+      trail.unshift(this.linkTo(key.subarray(0, end), key.subarray(shownFrom, end)));
+      end = start;
+    }
+    return trail;
+  }
+
+  /** @throws {InvalidRequestError} If the id is malformed or no longer remembered. */
+  bytesOf(id: string): Uint8Array {
+    if (!id.startsWith(DIGEST_MARK)) return parseKeyText(id);
+    const key = this.#remembered.get(id);
+    if (key !== undefined) return key;
+    throw new InvalidRequestError(
+      "This link to a long key has expired: open it from the list again",
+    );
+  }
+
+  #remember(key: Uint8Array): string {
+    const sum = new Sha256();
+    sum.update(key);
+    const id = DIGEST_MARK + sum.digest();
+    if (!this.#remembered.delete(id)) this.#rememberedBytes += key.length;
+    this.#remembered.set(id, key.slice());
+    for (const [oldest, { length }] of this.#remembered) {
+      if (this.#rememberedBytes <= REMEMBERED_BYTES_MAX) break;
+      this.#remembered.delete(oldest);
+      this.#rememberedBytes -= length;
+    }
+    return id;
+  }
+}
+
+/** Returns the position after the last slash, or 0. */
+export function levelStart(key: Uint8Array): number {
+  return key.lastIndexOf(SLASH) + 1;
+}

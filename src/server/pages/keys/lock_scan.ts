@@ -1,0 +1,162 @@
+/**
+ * Finds the locks and the `once` jobs below a prefix. Their keys can have any prefix, so this scans
+ * the names of all keys. It reads no key outside the prefix, which the caller has authorized.
+ *
+ * @module
+ */
+import { resultOf } from "../../../client/key_value/key_value_response.ts";
+import { holderOf } from "../../../client/key_value/lock_holder.ts";
+import type { Proposer } from "../../../client/proposer.ts";
+import { belongsToQueue } from "../../../client/recipes/lock.ts";
+import {
+  inspectJob,
+  parseRun,
+  readJob,
+  RECORD_SUFFIX,
+  startedWallMsOf,
+} from "../../../client/recipes/once_record.ts";
+import { toText } from "../../../base/runtime/escaped_text.ts";
+import { rangeOfList } from "../../../core/state_machine/key_value/key_range.ts";
+import { encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
+import type { KvEntry } from "../../../core/wire/messages/kv_messages.ts";
+import type { LiveJob, LiveLock, LiveLocks } from "../../../core/wire/messages/live_keys.ts";
+import { isCovered } from "./key_access.ts";
+import { keyText, levelStart, shownValue } from "./key_names.ts";
+import { type KeyReader, readLease } from "./key_reads.ts";
+
+export interface LockScanner extends KeyReader {
+  readonly client: Proposer;
+  /** True after the time for the scan has passed. */
+  readonly isLate: () => boolean;
+}
+
+/** The maximum number of locks, and of jobs, in one response. */
+const FOUND_MAX = 200;
+const HOLDER_BYTES = 200;
+
+interface Queue {
+  /** The name of the lock, followed by a slash. */
+  readonly prefix: Uint8Array;
+  holder: KvEntry;
+  length: number;
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promise<LiveLocks> {
+  const queues = new Map<string, Queue>();
+  const jobNames: string[] = [];
+  let scannedKeys = 0;
+  let stoppedAt: Uint8Array | null = null;
+  scan: for await (const entries of pagesOf(scanner, prefix)) {
+    for (const entry of entries) {
+      if (queues.size >= FOUND_MAX || jobNames.length >= FOUND_MAX || scanner.isLate()) {
+        stoppedAt = entry.key;
+        break scan;
+      }
+      scannedKeys += 1;
+      if (entry.leaseId !== 0) await addToQueue(scanner, queues, entry);
+      if (entry.key.at(-1) !== RECORD_END) continue;
+      const name = await jobNameOf(scanner, entry.key);
+      if (name !== null) jobNames.push(name);
+    }
+  }
+  // The holder is unknown if a part of the queue is outside the scanned keys.
+  const isScanned = (queue: Uint8Array): boolean =>
+    isCovered(queue, [prefix]) && (stoppedAt === null || !isCovered(stoppedAt, [queue]));
+  const whole = [...queues.values()].filter((queue) => isScanned(queue.prefix));
+  const locks = await Promise.all(whole.map((queue) => lockOf(scanner, queue)));
+  const jobs = await Promise.all(jobNames.map((name) => jobOf(scanner, name, prefix)));
+  return {
+    locks: locks.filter((lock) => lock !== null),
+    jobs: jobs.filter((job) => job !== null),
+    scannedKeys,
+    isComplete: stoppedAt === null,
+  };
+}
+
+/** Only a key that ends with this byte is decoded, which keeps the scan fast. */
+const RECORD_END = RECORD_SUFFIX.charCodeAt(RECORD_SUFFIX.length - 1);
+
+/** Uses range queries, because the items of a `list` query have no lease id. */
+async function* pagesOf(
+  { client, options }: LockScanner,
+  prefix: Uint8Array,
+): AsyncGenerator<readonly KvEntry[], void> {
+  for (let after: Uint8Array = new Uint8Array(0);;) {
+    const query = rangeOfList({ type: "list", prefix, after, limit: 0, withValues: false });
+    const { entries, more } = resultOf(await client.query(encodeKvQuery(query), options), "range");
+    yield entries;
+    if (!more || entries.length === 0) return;
+    after = entries.at(-1)!.key;
+  }
+}
+
+async function addToQueue(
+  { store, options }: LockScanner,
+  queues: Map<string, Queue>,
+  entry: KvEntry,
+): Promise<void> {
+  const start = levelStart(entry.key);
+  // `belongsToQueue` also accepts a request to break a lock, whose last level is not a number.
+  const isNumbered = /^-?[0-9a-f]+$/.test(decoder.decode(entry.key.subarray(start)));
+  if (!isNumbered || !await belongsToQueue(store, entry, options)) return;
+  const prefix = entry.key.slice(0, start);
+  const id = keyText(prefix);
+  const queue = queues.get(id) ?? { prefix, holder: entry, length: 0 };
+  queues.set(id, queue);
+  queue.length += 1;
+  if (entry.createRevision < queue.holder.createRevision) queue.holder = entry;
+}
+
+/** Returns null if the holder has released the lock since the scan. */
+async function lockOf(
+  scanner: LockScanner,
+  { prefix, holder, length }: Queue,
+): Promise<LiveLock | null> {
+  const item = await scanner.store.getItem(holder.key, scanner.options);
+  const lease = item && await readLease(scanner, holder.leaseId);
+  return item && lease && {
+    name: scanner.names.linkTo(prefix, prefix.length > 1 ? prefix.subarray(0, -1) : prefix),
+    holder: holderText(item.value),
+    token: holder.createRevision,
+    expiresInMs: lease.remainingMs,
+    waiters: length - 1,
+  };
+}
+
+async function jobNameOf({ store, options }: LockScanner, key: Uint8Array): Promise<string | null> {
+  const text = toText(key);
+  if (!text?.endsWith(RECORD_SUFFIX)) return null;
+  const item = await store.getItem(key, options);
+  return item !== null && parseRun(item) !== null ? text.slice(0, -RECORD_SUFFIX.length) : null;
+}
+
+async function jobOf(
+  { store, names, options }: LockScanner,
+  name: string,
+  prefix: Uint8Array,
+): Promise<LiveJob | null> {
+  const { state: { last }, isInterrupted } = isCovered(encoder.encode(`${name}/`), [prefix])
+    ? await inspectJob(store, name, options)
+    : { state: await readJob(store, name, options), isInterrupted: false };
+  const record = encoder.encode(name + RECORD_SUFFIX);
+  return last && {
+    name: names.linkTo(record, name === "" ? record : encoder.encode(name)),
+    state: isInterrupted ? "interrupted" : last.state,
+    by: holderText(encoder.encode(typeof last.by === "string" ? last.by : "")),
+    startedMs: startedWallMsOf(last),
+    attempts: last.attempts,
+    failures: last.failures,
+  };
+}
+
+function holderText(value: Uint8Array): string {
+  const holder = holderOf(value);
+  const shown = typeof holder?.pid === "number"
+    ? encoder.encode(`process ${holder.pid} on ${holder.host}`)
+    : value;
+  const { text, isTruncated } = shownValue(shown, HOLDER_BYTES);
+  return isTruncated ? `${text}…` : text;
+}

@@ -1,0 +1,111 @@
+/**
+ * Shows one key: its value, its time to live and its history.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import type { LiveItem, LiveKey, ShownValue } from "../../../../core/wire/messages/live_keys.ts";
+import { Panel } from "../../parts/panel.tsx";
+import { durationOf, sizeOf } from "../quantities.ts";
+import { linkTo, type Route } from "../route.ts";
+import { type KeysProps, Loaded } from "./loaded.tsx";
+import { Trail } from "./navigation.tsx";
+
+const REMOVALS = { delete: "deleted", expire: "expired" } as const;
+
+export function KeyView(props: KeysProps): JSX.Element {
+  const { route } = props;
+  const { token, key, before } = route;
+  const render = (document: LiveKey) => (
+    <div class="halves">
+      <section class="panel" aria-label="Key">
+        <Trail trail={document.trail} token={token} />
+        <h2 class="name title" tabIndex={0}>{document.name}</h2>
+        {document.item === null
+          ? <p class="none">This key does not exist.</p>
+          : <Item {...document.item} />}
+      </section>
+      <History document={document} route={route} />
+    </div>
+  );
+  return <Loaded {...props} path="live/key" fields={{ key, before }} render={render} />;
+}
+
+function Item(item: LiveItem): JSX.Element {
+  const { value, revision, createRevision, version, expiresInMs, leaseId } = item;
+  const facts: [string, string][] = [
+    ["Time to live", expiresInMs === null ? "Does not expire" : durationOf(expiresInMs)],
+    ["Size", sizeOf(value.bytes)],
+    ["Revision", String(revision)],
+    ["Created at revision", String(createRevision)],
+    ["Version", String(version)],
+  ];
+  if (leaseId !== null) facts.splice(1, 0, ["Lease", String(leaseId)]);
+  else if (expiresInMs !== null) {
+    facts.splice(1, 0, ["Expires", new Date(Date.now() + expiresInMs).toLocaleString("en-GB")]);
+  }
+  return (
+    <>
+      <dl class="facts">
+        {facts.map(([name, text]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{text}</dd>
+          </div>
+        ))}
+      </dl>
+      <Value {...value} />
+    </>
+  );
+}
+
+function Value({ text, bytes, isTruncated, isBinary }: ShownValue): JSX.Element {
+  if (bytes === 0) return <i>empty value</i>;
+  return (
+    <>
+      <pre class="name stored" tabIndex={0}>{text}</pre>
+      {isBinary && <small>Not valid UTF-8. Bytes that are not text are shown as \xNN.</small>}
+      {isTruncated && <small>Only the start of this {sizeOf(bytes)} value is shown.</small>}
+    </>
+  );
+}
+
+function History(
+  { document: { history, more, keptFrom }, route }: {
+    readonly document: LiveKey;
+    readonly route: Route;
+  },
+): JSX.Element {
+  const older = linkTo({ ...route, before: String(history.at(-1)?.revision) });
+  return (
+    <Panel title="History" class="history">
+      {history.length === 0 ? <p class="none">No change is recorded.</p> : (
+        <table class="list">
+          <thead>
+            <tr>
+              <th scope="col">Revision</th>
+              <th scope="col">Value</th>
+            </tr>
+          </thead>
+          <tbody>
+            {history.map(({ revision, operation, value }) => (
+              <tr key={revision}>
+                <th scope="row">{revision}</th>
+                <td>
+                  {operation === "put" ? <Value {...value!} /> : <i>{REMOVALS[operation]}</i>}
+                </td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+      {!more && keptFrom !== null && (
+        <p class="none">The store no longer has the changes before revision {keptFrom}.</p>
+      )}
+      <p class="row pages">
+        {route.before !== "" && <a href={linkTo({ ...route, before: "" })}>Newest</a>}
+        {more && <a href={older}>Older</a>}
+      </p>
+    </Panel>
+  );
+}

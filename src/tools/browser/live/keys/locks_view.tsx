@@ -1,0 +1,85 @@
+/**
+ * Lists the held locks and the jobs of `raft once`.
+ *
+ * @module
+ */
+import type { ComponentChildren, JSX } from "preact";
+import type { LiveLocks } from "../../../../core/wire/messages/live_keys.ts";
+import { Notice } from "../../parts/notice.tsx";
+import { Panel } from "../../parts/panel.tsx";
+import { timeOf } from "../event_panels.tsx";
+import { durationOf } from "../quantities.ts";
+import { linkTo } from "../route.ts";
+import { type KeysProps, Loaded } from "./loaded.tsx";
+import { Name } from "./navigation.tsx";
+
+export function LocksView(props: KeysProps): JSX.Element {
+  const { token, prefix } = props.route;
+  const render = ({ locks, jobs, scannedKeys, isComplete }: LiveLocks) => (
+    <>
+      {!isComplete && (
+        <Notice kind="note">
+          These lists are incomplete, because the search stopped after{" "}
+          {scannedKeys.toLocaleString("en")} keys. Enter a prefix to search fewer keys.
+        </Notice>
+      )}
+      <div class="halves">
+        <Panel title="Locks and elections">
+          <Table columns={["Name", "Holder", "Waiting"]} empty="No lock is held.">
+            {locks.map(({ name, holder, token: fencing, expiresInMs, waiters }) => (
+              <tr key={name.id}>
+                <th scope="row">
+                  <Name text={name.label} href={linkTo({ token, view: "keys", prefix: name.id })} />
+                </th>
+                <td>
+                  <Name text={holder} />
+                  <small>token {fencing}, lease expires in {durationOf(expiresInMs)}</small>
+                </td>
+                <td>{waiters}</td>
+              </tr>
+            ))}
+          </Table>
+        </Panel>
+        <Panel title="Jobs of raft once">
+          <Table columns={["Name", "Last run", "State"]} empty="No job has a recorded run.">
+            {jobs.map(({ name, state, by, startedMs, attempts, failures }) => (
+              <tr key={name.id}>
+                <th scope="row">
+                  <Name text={name.label} href={linkTo({ token, view: "keys", key: name.id })} />
+                </th>
+                <td>
+                  <Name text={by} />
+                  <small>
+                    {startedMs !== null && `started ${timeOf(startedMs)}, `}
+                    attempt {attempts}
+                    {failures > 0 && `, ${failures} failed`}
+                  </small>
+                </td>
+                <td class={`job-${state}`}>{state}</td>
+              </tr>
+            ))}
+          </Table>
+        </Panel>
+      </div>
+    </>
+  );
+  return <Loaded {...props} path="live/locks" fields={{ prefix }} render={render} />;
+}
+
+interface TableProps {
+  readonly columns: readonly string[];
+  readonly empty: string;
+  readonly children: readonly ComponentChildren[];
+}
+
+function Table({ columns, empty, children }: TableProps): JSX.Element {
+  if (children.length === 0) return <p class="none">{empty}</p>;
+  return (
+    <table class="list holders">
+      <thead>
+        <tr>{columns.map((column) => <th key={column} scope="col">{column}</th>)}</tr>
+      </thead>
+      <tbody>{children}</tbody>
+    </table>
+  );
+}

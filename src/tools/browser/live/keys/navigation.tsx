@@ -1,0 +1,53 @@
+/**
+ * The links and the form with which the user moves between prefixes.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { KeyLink } from "../../../../core/wire/messages/live_keys.ts";
+import { linkTo, type Route } from "../route.ts";
+
+/** Shows text from the store. `bdi` stops right-to-left text from reordering its neighbours. */
+export function Name(
+  { text, href }: { readonly text: string; readonly href?: string },
+): JSX.Element {
+  const name = <bdi class="name" dir="ltr">{text}</bdi>;
+  return href === undefined ? name : <a href={href}>{name}</a>;
+}
+
+export function Trail(
+  { trail, token }: { readonly trail: readonly KeyLink[]; readonly token: string },
+): JSX.Element {
+  return (
+    <nav class="trail" aria-label="Prefix">
+      <a href={linkTo({ token, view: "keys" })}>All keys</a>
+      {trail.map(({ id, label }) => (
+        <Name key={id} text={label} href={linkTo({ token, view: "keys", prefix: id })} />
+      ))}
+    </nav>
+  );
+}
+
+export function PrefixForm({ route }: { readonly route: Route }): JSX.Element {
+  const [prefix, setPrefix] = useState(route.prefix);
+  const submit = (event: Event) => {
+    event.preventDefault();
+    location.hash = linkTo({ token: route.token, view: route.view, prefix });
+  };
+  return (
+    <form class="row" role="search" onSubmit={submit}>
+      <input
+        type="search"
+        aria-label="Starts with"
+        placeholder="Starts with"
+        autocapitalize="off"
+        autocomplete="off"
+        spellcheck={false}
+        value={prefix}
+        onInput={({ currentTarget }) => setPrefix(currentTarget.value)}
+      />
+      <button type="submit" class="main">Find</button>
+    </form>
+  );
+}

@@ -1,0 +1,64 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { InvalidRequestError } from "../../../../src/base/errors.ts";
+import {
+  KeyNames,
+  keyText,
+  parseKeyText,
+  shownValue,
+} from "../../../../src/server/pages/keys/key_names.ts";
+import { fc } from "../../../kit/fast_check.ts";
+
+const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+describe("the names of keys", () => {
+  it("survive a URL and identify the exact bytes", () => {
+    const parts = fc.constantFrom("\\", "\\#", "x41", "/", " ", "+", "%", "\ufeff", "é", "\n");
+    const texts = fc.array(parts).map((all) => bytesOf(all.join("")));
+    const names = new KeyNames();
+    fc.assert(
+      fc.property(fc.oneof(texts, fc.uint8Array({ maxLength: 400, size: "max" })), (key) => {
+        const query = String(new URLSearchParams({ key: names.linkTo(key).id }));
+        assert.deepEqual(names.bytesOf(new URLSearchParams(query).get("key")!), key);
+      }),
+    );
+  });
+
+  it("make invisible characters visible", () => {
+    const names = ["a\u202eb", "a\u200b", " a b /", "a\u00a0b", "\\x41", "größe/日本"];
+    assert.deepEqual(names.map((name) => keyText(bytesOf(name))), [
+      "a\\xe2\\x80\\xaeb",
+      "a\\xe2\\x80\\x8b",
+      "\\x20a b\\x20/",
+      "a\\xc2\\xa0b",
+      "\\\\x41",
+      "größe/日本",
+    ]);
+  });
+
+  it("reject a malformed escape, and a long name that is no longer remembered", () => {
+    assert.throws(() => parseKeyText("a\\x4"), InvalidRequestError);
+    const names = new KeyNames();
+    const ids = Array.from(
+      { length: 129 },
+      (_, at) => names.linkTo(new Uint8Array(65_536).fill(at)).id,
+    );
+    assert.throws(() => names.bytesOf(ids[0]!), InvalidRequestError);
+    assert.equal(names.bytesOf(ids[1]!)[0], 1);
+  });
+
+  it("link to each level, but to at most eight", () => {
+    const labelsOf = (key: string) => new KeyNames().trailOf(bytesOf(key)).map((one) => one.label);
+    assert.deepEqual(labelsOf("/a//b"), ["/", "a/", "/"]);
+    assert.deepEqual(labelsOf("a/b/c/d/e/f/g/h/i/").slice(0, 2), ["a/b/", "c/"]);
+  });
+});
+
+describe("shownValue", () => {
+  it("truncates between characters, and escapes what is not text", () => {
+    const text = { text: "a\n", bytes: 6, isTruncated: true, isBinary: false };
+    assert.deepEqual(shownValue(bytesOf("a\n😀"), 5), text);
+    const binary = { text: "\\xff\\x00a", bytes: 3, isTruncated: false, isBinary: true };
+    assert.deepEqual(shownValue(Uint8Array.of(255, 0, 97), 5), binary);
+  });
+});

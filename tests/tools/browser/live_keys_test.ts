@@ -1,0 +1,175 @@
+/** Opens the key browser of a real node that has 100,000 keys, some with hostile names. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after } from "node:test";
+import type { Browser, Page } from "playwright-core";
+import { acquireLock, KeyValueClient, Raft, RaftMonitor, runOnce } from "../../../mod.ts";
+import { assertAccessible } from "./kit/accessibility.ts";
+import { describeInBrowser, type OpenedPage, openLink } from "./kit/browser.ts";
+import { SCREENS, screenshot } from "./kit/screens.ts";
+
+const TOKEN = "a-token-of-many-characters";
+const MARKUP = `<img src=x onerror="document.title='run'"><script>document.title='run'<\\script>`;
+
+/** Each key's value is "value" followed by its position in this list. */
+const HOSTILE: readonly (string | Uint8Array)[] = [
+  MARKUP,
+  "javascript:alert(1)",
+  "..",
+  "%2e%2e%2f%00",
+  "a&key=b#token=c+d",
+  "__proto__",
+  "invoice\u202efdp.exe",
+  "line\nbreak\0",
+  "trailing ",
+  "trailing",
+  "\\xff",
+  Uint8Array.of(0xff),
+  `z${"\u0301".repeat(100)}`,
+  "x".repeat(65_000),
+  `${"x".repeat(65_000)}y`,
+];
+
+interface Served {
+  readonly origin: string;
+  close(): Promise<void>;
+}
+
+async function serve(): Promise<Served> {
+  const dataPath = mkdtempSync(join(tmpdir(), "raft-keys-"));
+  const monitor = await RaftMonitor.open({ listen: "127.0.0.1:0", token: TOKEN });
+  const formation = { kind: "bootstrap" } as const;
+  const raft = await Raft.start({ nodeId: 1, dataPath, listen: "127.0.0.1:0", formation, monitor });
+  await raft.ready();
+  const store = new KeyValueClient(raft);
+  const patient = { timeoutMs: 120_000 };
+  await Promise.all(Array.from({ length: 1_000 }, (_, batch) => {
+    const then = Array.from({ length: 100 }, (_, at) => {
+      return { put: `orders/${String(100 * batch + at).padStart(6, "0")}`, value: "paid" };
+    });
+    return store.transaction({ then }, patient);
+  }));
+  const encoder = new TextEncoder();
+  for (const [at, name] of HOSTILE.entries()) {
+    const bytes = typeof name === "string" ? encoder.encode(name) : name;
+    await store.put(Uint8Array.from([...encoder.encode("hostile/"), ...bytes]), `value ${at}`);
+  }
+  await store.put("settings/banner", '{\n  "text": "Closed on Monday"\n}');
+  await store.delete("settings/banner");
+  await store.put("settings/banner", MARKUP, { lifetime: { type: "ttl", ttlMs: 9_000_000 } });
+  const lock = await acquireLock(store, "zone/deploy", { value: MARKUP, ttlMs: 600_000 });
+  await runOnce(store, "zone/report", { withinMs: 3_600_000, value: "worker-1" }, () => {});
+  return {
+    origin: `http://${monitor.address}`,
+    async close() {
+      await lock.release();
+      await raft.stop();
+      await monitor.close();
+      rmSync(dataPath, { recursive: true });
+    },
+  };
+}
+
+let served: Promise<Served> | null = null;
+
+async function open(
+  browser: Browser,
+  fragment: string,
+  viewport: typeof SCREENS[number] = SCREENS[0],
+): Promise<OpenedPage> {
+  const { origin } = await (served ??= serve());
+  return await openLink(browser, `${origin}/#${fragment}`, { viewport, reducedMotion: "reduce" });
+}
+
+/** Also checks that the page fits the screen, and that no stored markup became an element. */
+async function check(page: Page, name: string): Promise<void> {
+  await screenshot(page, name);
+  const { width } = page.viewportSize()!;
+  assert.equal(await page.evaluate("document.documentElement.scrollWidth"), width, name);
+  assert.equal(await page.locator("main img, main script").count(), 0, name);
+}
+
+describeInBrowser("the key browser", (test) => {
+  after(async () => await (await served)?.close());
+
+  for (const viewport of SCREENS) {
+    test(`navigates 100,000 keys at ${viewport.width} px`, async (browser) => {
+      const { page, close } = await open(browser, `token=${TOKEN}`, viewport);
+      const link = (name: string) => page.getByRole("link", { name, exact: true });
+      await page.getByText(/100,0\d\d keys/).waitFor();
+      await link("Keys").click();
+      await link("orders/").waitFor();
+      const names = page.locator(".level a");
+      assert.deepEqual(await names.allInnerTexts(), ["hostile/", "orders/", "settings/", "zone/"]);
+      await link("orders/").click();
+      await link("Next page").click();
+      await link("000100").waitFor();
+      assert.equal(await names.count(), 100);
+      await check(page, "keys");
+      await page.getByRole("searchbox").fill("orders/09999");
+      await page.keyboard.press("Enter");
+      await link("099999").click();
+      await page.getByRole("heading", { name: "orders/099999" }).waitFor();
+      await page.goBack();
+      await link("099990").waitFor();
+
+      await link("Locks and jobs").click();
+      await page.getByRole("row", { name: /zone\/report worker-1.* done/ }).waitFor();
+      await page.getByRole("row", { name: "zone/deploy" }).getByText(MARKUP).waitFor();
+      await check(page, "locks");
+      await close();
+    });
+
+    test(`shows hostile keys and values as text at ${viewport.width} px`, async (browser) => {
+      const list = `token=${TOKEN}&view=keys&prefix=hostile/`;
+      const { page, close } = await open(browser, list, viewport);
+      const names = page.locator(".level a");
+      await names.first().waitFor();
+      await check(page, "hostile");
+      assert.ok((await names.allInnerTexts()).includes("invoice\\xe2\\x80\\xaefdp.exe"));
+      const value = page.getByRole("region", { name: "Key", exact: true }).locator("pre");
+      const values = new Set<string>();
+      for (let at = 0; at < HOSTILE.length; at += 1) {
+        await names.nth(at).click();
+        values.add(await value.innerText());
+        if (await value.innerText() === "value 13") await check(page, "long_key");
+        await page.goBack();
+      }
+      assert.deepEqual(values, new Set(HOSTILE.map((_, at) => `value ${at}`)));
+
+      await page.goto(page.url().replace("prefix=hostile/", "key=settings/banner"));
+      assert.equal(await value.innerText(), MARKUP);
+      await page.getByText("2 h", { exact: true }).waitFor();
+      const history = await page.locator(".history td").allInnerTexts();
+      assert.deepEqual(history, [MARKUP, "deleted", '{\n  "text": "Closed on Monday"\n}']);
+      await check(page, "key");
+      assert.doesNotMatch(await page.title(), /run/);
+      await close();
+    });
+  }
+
+  test("asks for the token first, and passes the accessibility checks", async (browser) => {
+    const { page, close } = await open(browser, "view=keys&key=settings/banner");
+    await page.getByLabel("Token").fill(TOKEN);
+    assert.equal(await page.getByText("onerror").count(), 0);
+    await page.keyboard.press("Enter");
+    await page.getByRole("heading", { name: "History" }).waitFor();
+    await assertAccessible(page);
+    await close(/status of 403/);
+  });
+
+  test("is unreadable for a page on another origin, even with the token", async (browser) => {
+    const { origin } = await (served ??= serve());
+    await using other = await RaftMonitor.open({ listen: "127.0.0.1:0" });
+    const { page, close } = await openLink(browser, `http://${other.address}/livez`);
+    const outcomes = await page.evaluate(`Promise.allSettled([
+      { headers: { authorization: "Bearer ${TOKEN}" } },
+      { mode: "no-cors", credentials: "include" },
+    ].map((options) => fetch("${origin}/live/key?key=settings/banner", options)))
+      .then((all) => all.map(({ status }) => status))`);
+    assert.deepEqual(outcomes, ["rejected", "rejected"]);
+    await close(/live\/key|Failed to load/);
+  });
+});
