@@ -1,6 +1,6 @@
 /**
- * Takes the README screenshot: the live page of `raft demo` after a leader kill and a few more
- * writes. Needs chromium and pngquant. The page uses the system font, which was Roboto for the
+ * Takes the README screenshot: the live page of `raft demo` after a minute of writes and a leader
+ * kill. Needs chromium and pngquant. The page uses the system font, which was DejaVu Sans for the
  * checked-in picture.
  *
  * Usage: npm run build && bun scripts/live_picture.ts [--port 7238] [--file docs/live.png]
@@ -8,6 +8,7 @@
 import { Buffer } from "node:buffer";
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
+import { setTimeout } from "node:timers/promises";
 import { launchBrowser, openLink } from "../tests/tools/browser/kit/browser.ts";
 import { eventually } from "../tests/e2e/kit/eventually.ts";
 import { startRaft } from "../tests/e2e/kit/run_raft.ts";
@@ -15,8 +16,8 @@ import { findTool } from "../tests/kit/tools.ts";
 import { readOptions, refuse } from "./command_line.ts";
 
 /** About the width of a rendered README, at double resolution for high-density screens. */
-const SCREEN = { viewport: { width: 1040, height: 900 }, deviceScaleFactor: 2 };
-const WRITES = ["put color green", "put size large", "incr visits"];
+const SCREEN = { viewport: { width: 1120, height: 900 }, deviceScaleFactor: 2 };
+const LOAD_MS = 75_000;
 
 const { port, file } = readOptions(import.meta.url, {
   port: { type: "string", default: "7238" },
@@ -35,13 +36,19 @@ try {
   });
   const { page } = await openLink(browser, link!, SCREEN);
   await page.getByRole("heading", { name: "Healthy: node" }).waitFor();
-  demo.write(["kill leader", ...WRITES, ""].join("\n"));
-  // The extra entry is the new leader's no-op.
-  await page.getByText(`${WRITES.length + 1} behind`).first().waitFor();
+  demo.write("quota set 1MiB\n");
+  for (let elapsedMs = 0; elapsedMs < LOAD_MS; elapsedMs += 100) {
+    const count = Math.round(3 + 2 * Math.sin(elapsedMs / 10_000));
+    for (let at = 0; at < count; at += 1) {
+      demo.write(`put orders/${(elapsedMs / 20 + at) % 120} paid\n`);
+    }
+    await setTimeout(100);
+  }
+  demo.write("kill leader\n");
   await page.getByText(/^restart \d$/).waitFor();
   await page.waitForFunction("document.querySelectorAll('.flight').length > 4");
-  const { y, height } = (await page.getByRole("region", { name: "To do" }).boundingBox())!;
-  const clip = { x: 0, y: 0, width: SCREEN.viewport.width, height: y + height + 12 };
+  const { y, height } = (await page.getByRole("region", { name: "The last hour" }).boundingBox())!;
+  const clip = { x: 0, y: 0, width: SCREEN.viewport.width, height: y + height + 10 };
   // pngquant reduces the file to a third of its size.
   const input = await page.screenshot({ clip });
   const picture = execFileSync("pngquant", ["--nofs", "--strip", "--speed", "1", "-"], { input });
