@@ -265,12 +265,13 @@ export class ClusterWatcher {
     return newest;
   }
 
+  /**
+   * The CLI adds `+` and the name of a custom state machine to the version. An application's own
+   * state machine is recognizable only by its usage.
+   */
   get #hasStore(): boolean {
     const server = this.#newestServer;
-    const usage = server?.activity?.usage;
-    if (usage !== undefined) return usage.store !== null;
-    // The CLI adds `+` and the name of a custom state machine to the version.
-    return server?.version.includes("+") === false;
+    return server?.version.includes("+") === false && server.activity?.usage?.store !== null;
   }
 
   #draw(nowMs: number): LiveView {

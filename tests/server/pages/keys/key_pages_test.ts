@@ -17,7 +17,11 @@ import { ClusterWatcher } from "../../../../src/server/pages/feeds/cluster_watch
 import { fetchPage } from "../../../../src/server/pages/fetch_handler.ts";
 import { PageGuard } from "../../../../src/server/pages/page_guard.ts";
 import type { PageRequest } from "../../../../src/server/pages/page_server.ts";
-import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import type {
+  SimulatedClusterOptions,
+  SimulatedNode,
+} from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { CounterMachine } from "../../../core/state_machine/counter_machine.ts";
 import { ClusterWorld } from "../../node/cluster_world.ts";
 
 const TOKEN = "a-token-of-many-characters";
@@ -35,24 +39,27 @@ class PagesWorld extends ClusterWorld {
   pages!: BrowserPages;
   store!: KeyValueClient;
 
-  /** `change` modifies each view of the cluster. */
-  static async open(change = (view: LiveView): LiveView => view): Promise<PagesWorld> {
-    const world = new PagesWorld(1, { nodeCount: 3 });
+  /** The witness serves the pages if there is one, and otherwise the leader. */
+  static async open(
+    options: Pick<SimulatedClusterOptions, "witness" | "createMachine"> = {},
+  ): Promise<PagesWorld> {
+    const world = new PagesWorld(1, { nodeCount: 3, ...options });
     await world.until(() => world.cluster.leader !== null, "a leader");
-    // The leader's own client is exempt from access rules even without TLS.
-    world.server = world.cluster.leader!;
+    if (options.witness) await world.pass(5_000);
+    world.server = world.cluster.witness ?? world.cluster.leader!;
     const { client } = world.server.running!.raft;
     const { clock } = world.server.machine.runtime!;
     const watcher = new ClusterWatcher({ client, clock, servedBy: world.server.id });
     world.pages = new BrowserPages({
       guard: new PageGuard(() => Promise.resolve(new TextEncoder().encode(TOKEN))),
       clock,
-      view: async (isTrusted, seen) => change(await watcher.view(isTrusted, seen)),
+      view: (isTrusted, seen) => watcher.view(isTrusted, seen),
       load: () => ({ intervalMs: 1, samples: [] }),
       client: () => client,
     });
-    world.store = new KeyValueClient(client);
-    await world.result(world.store.put("db/password", "secret"));
+    // The leader's own client is exempt from access rules even without TLS.
+    world.store = new KeyValueClient(world.cluster.leader!.running!.raft.client);
+    if (!options.createMachine) await world.result(world.store.put("db/password", "secret"));
     return world;
   }
 
@@ -136,6 +143,14 @@ describe("access to the key browser", () => {
     assert.deepEqual(await world.codes(WITH_TOKEN), ["ok"]);
     assert.deepEqual(await world.codes(ann, ["/live/keys?prefix=web/"]), ["denied"]);
   });
+
+  it("is not opened by a witness, which has no copy of the rules", async () => {
+    const world = await PagesWorld.open({ witness: true });
+    assert.deepEqual(await world.codes(WITH_TOKEN), ["ok"]);
+    await world.allow({ name: "ann", may: "read", prefix: "web/" });
+    assert.ok(!(await world.codes(WITH_TOKEN)).includes("ok"));
+    assert.equal((await world.get<LiveView>("/live")).changes, null);
+  });
 });
 
 describe("the key browser", () => {
@@ -201,7 +216,7 @@ describe("the key browser", () => {
   });
 
   it("sends no query to a custom state machine", async () => {
-    const world = await PagesWorld.open((view) => ({ ...view, changes: null }));
+    const world = await PagesWorld.open({ createMachine: () => new CounterMachine() });
     assert.deepEqual(await world.codes(WITH_TOKEN), ["no_store"]);
   });
 });
