@@ -124,8 +124,11 @@ export function compactedProblem(keptFrom: Index): Problem {
 /** Converts an error that the HTTP layer reports before a request reaches its route. */
 export function protocolProblem(status: number, detail: string): Problem {
   if (status === 503) return new Problem("shutdown", detail);
-  const isLarge = status === 413 || status === 431;
-  return new Problem(isLarge ? "too_large" : "invalid_request", detail, { status });
+  if (status === 413 || status === 431) return new Problem("too_large", detail, { status });
+  const fix = status === 408
+    ? RETRY
+    : "send HTTP/1.1, and percent-encode spaces and non-ASCII characters in the URL";
+  return new Problem("invalid_request", detail, { status, fix: [fix] });
 }
 
 export function problemOf(error: unknown): Problem {

@@ -37,8 +37,8 @@ export function unanswered(codes: readonly (ProbeFailureCode | undefined)[]): Un
     return {
       what: "no Raft node responded",
       fix: [
-        "this port belongs to another program, or is a node's --api, --http or --etcd port: use the " +
-        "node's --listen address",
+        "this port belongs to another program, or is a node's --api, --http or --etcd port: " +
+        "use the node's --listen address",
       ],
     };
   }
