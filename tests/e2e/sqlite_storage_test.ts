@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { cpSync, existsSync, mkdirSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { after, describe, it } from "node:test";
@@ -17,7 +17,6 @@ import { OwnProcess } from "./kit/own_process.ts";
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const project = await createProject();
 cpSync(join(root, "examples/sqlite_storage"), project.path, { recursive: true });
-mkdirSync(join(project.path, "node_modules"));
 const driver = "node_modules/node-sqlite3-wasm";
 symlinkSync(join(root, driver), join(project.path, driver));
 const compiled = compileForNode(project.path, ["node.ts", "storage_test.ts"]);
