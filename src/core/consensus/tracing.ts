@@ -36,7 +36,8 @@ export type TransitionName =
 
 /** A message in the trace format. Node ids are decimal strings. */
 export interface TransitionMessage {
-  readonly type: keyof typeof RPC_NAMES;
+  /** `MsgApp`, `MsgAppResp`, `MsgVote`, `MsgVoteResp` or `MsgSnap`. */
+  readonly type: string;
   readonly term: Term;
   readonly from: string;
   readonly to: string;
@@ -253,8 +254,10 @@ const MESSAGE_DEFAULTS = {
   rejectHint: 0,
 };
 
+type TracedMessage = TransitionMessage & { readonly type: keyof typeof RPC_NAMES };
+
 /** Returns null for messages that etcd does not trace. */
-function toTraced(message: Message, sender: NodeId, receiver: NodeId): TransitionMessage | null {
+function toTraced(message: Message, sender: NodeId, receiver: NodeId): TracedMessage | null {
   const from = String(sender);
   const to = String(receiver);
   const common = { ...MESSAGE_DEFAULTS, term: message.term, from, to };
