@@ -8,7 +8,7 @@
  * @module
  */
 import type { RaftError } from "../../../base/errors.ts";
-import { API_REQUEST_MS_MAX } from "../../../base/limits.ts";
+import { API_REQUEST_MS_MAX, WATCH_PROGRESS_MS } from "../../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { LogTimeMs } from "../../../base/types.ts";
 import { EarliestTimer } from "../../../client/pending/earliest_timer.ts";
@@ -48,6 +48,8 @@ export interface WatchListener {
   /** While this is false, the node holds events back. */
   readonly takesMore: boolean;
   notify(result: Uint8Array): void;
+  /** Called every `WATCH_PROGRESS_MS`, because an idle store sends no notifications. */
+  keepAlive(): void;
   /** Called if the watch fails after its first notification. */
   failed(problem: Problem): void;
 }
@@ -143,8 +145,13 @@ export class ClusterCalls {
     request: { readonly watch: Uint8Array; readonly freshness: QueryFreshness },
     listener: WatchListener,
   ): { readonly started: Promise<void>; readonly cancel: () => void } {
-    const { requests, judge, clientName, line } = this.#options;
+    const { clock, requests, judge, clientName, line } = this.#options;
     let cancel = (): void => {};
+    const keepAlive = (): void => {
+      timer = clock.setTimer(keepAlive, WATCH_PROGRESS_MS);
+      listener.keepAlive();
+    };
+    let timer = clock.setTimer(keepAlive, WATCH_PROGRESS_MS);
     const started = this.#retry<void>((succeed, fail) => {
       let hasStarted = false;
       const sink: WatchSink = {
@@ -164,7 +171,13 @@ export class ClusterCalls {
       cancel = () => requests.cancelWatch(sink, null);
       requests.watchTo(request.watch, request.freshness, sink, 0);
     });
-    return { started, cancel: () => cancel() };
+    return {
+      started,
+      cancel: () => {
+        clock.clearTimer(timer);
+        cancel();
+      },
+    };
   }
 
   /** Stops retrying the pending request, after the connection has closed. */

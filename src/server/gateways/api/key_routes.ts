@@ -7,7 +7,11 @@ import { TTL_MS_MAX } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import { describeResult, encodeTransaction } from "../../../client/key_value/transaction.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
-import { keyRange, rangeOfList } from "../../../core/state_machine/key_value/key_range.ts";
+import {
+  isInRange,
+  keyRange,
+  rangeOfList,
+} from "../../../core/state_machine/key_value/key_range.ts";
 import { valueFault } from "../../../core/state_machine/key_value/key_value_data.ts";
 import {
   decodeKvResult,
@@ -18,6 +22,8 @@ import {
   type KvCommand,
   type KvCondition,
   type KvItem,
+  type KvOperation,
+  type KvOperationResult,
   type KvQuery,
   type KvResult,
   NO_CONDITION,
@@ -234,6 +240,13 @@ const transact = route({
     const command = encodeTransaction(sent);
     const isWrite = isWriting(command);
     const result = await (isWrite ? write(call, command) : read(call, command));
+    if ("idempotent-replayed" in call.responseHeaders && hasOtherKeys(result, command)) {
+      delete call.responseHeaders["idempotent-replayed"];
+      throw new Problem(
+        "request_id_reused",
+        "The Idempotency-Key was used for a transaction that read other keys",
+      );
+    }
     const json = transactionJson(sent, describeResult(sent, result, isWrite));
     return jsonReply({ succeeded: result.succeeded, revision: result.revision, ...json });
   },
@@ -281,6 +294,20 @@ function expect<Type extends string>(bytes: Uint8Array, type: Type): ResultOf<Ty
     default:
       throw new Error(`Unexpected result of type "${result.type}", expected "${type}"`);
   }
+}
+
+/**
+ * True if `result` has a key that `step` does not read. The digest of a transaction excludes the
+ * keys of its reads, so a cached result can have keys that this client is not allowed to read.
+ */
+function hasOtherKeys(result: KvOperationResult, step: KvOperation | undefined): boolean {
+  if (result.type === "range") {
+    return step?.type !== "range" || result.entries.some(({ key }) => !isInRange(key, step.keys));
+  }
+  if (result.type !== "transaction") return false;
+  if (step?.type !== "transaction") return true;
+  const steps = result.succeeded ? step.then : step.else;
+  return result.results.some((one, at) => hasOtherKeys(one, steps[at]));
 }
 
 function conditionFailed(revision: Index): Problem {

@@ -70,6 +70,7 @@ export async function handleRequest(
     checkNotFromPage(exchange, context.knownHosts);
     const { found, key } = findRoute(exchange, responseHeaders);
     if ((found.machine ?? context.machine) !== context.machine) throw wrongMachine(context.machine);
+    if (found.body !== undefined) checkBodyIsPlain(exchange);
     const reply = await found.handle({
       key,
       parameters: readParameters(found.parameters, exchange.query),
@@ -116,6 +117,18 @@ function findRoute(
     );
   }
   return { found, key: fromByteString(percentDecode(path.slice(keyAt))) };
+}
+
+/** Ignoring these headers would replace a value with a fragment or with compressed bytes. */
+function checkBodyIsPlain(exchange: Http1Exchange): void {
+  if (exchange.header("content-range") !== null) {
+    throw invalidRequest("The header Content-Range is not supported", "send the entire body");
+  }
+  if ((exchange.header("content-encoding")?.toLowerCase() ?? "identity") === "identity") return;
+  throw invalidRequest(
+    "The header Content-Encoding is not supported",
+    "send the body uncompressed, or omit the header to store the compressed bytes",
+  );
 }
 
 function checkBody(bytes: Uint8Array, { body, method, path }: Route): Uint8Array {

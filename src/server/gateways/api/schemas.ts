@@ -83,7 +83,7 @@ export const parameters = {
 
 const idempotency = {
   "Idempotency-Key": optional(
-    matching(/^[\x20-\x7e]{1,128}$/, "1 to 128 ASCII characters, such as a UUID"),
+    matching(/^(?!""$)[\x20-\x7e]{1,128}$/, "1 to 128 ASCII characters, such as a UUID"),
     "A unique text for this write. Retries with the same text are applied once, within the " +
       "deduplication window.",
   ),

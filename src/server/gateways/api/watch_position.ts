@@ -12,9 +12,14 @@ import type { KvChange, KvChanges } from "../../../core/wire/messages/kv_message
 import { entryJson } from "./json_forms.ts";
 import { invalidRequest } from "./problems.ts";
 
+/** Clients ignore this line. */
+export const COMMENT = ":\n\n";
+
 export class WatchPosition {
   /** The revision from which the node must send changes. 0 means only future changes. */
   readonly from: Index;
+  /** The revision in the client's last event id, or 0. */
+  readonly resumedAfter: Index;
   /** The first revision that was not sent completely, and the count of its changes so far. */
   #revision: Index;
   #count = 0;
@@ -29,6 +34,7 @@ export class WatchPosition {
       throw invalidRequest(`Invalid header "Last-Event-ID": no event has the id ${lastEventId}`);
     }
     this.from = this.#revision = lastEventId === "" ? from : resumed;
+    this.resumedAfter = revision;
     this.#skipCount = count;
   }
 
@@ -50,7 +56,7 @@ export class WatchPosition {
     const isWithin = this.#revision > complete &&
       (this.#count > 0 || (this.#revision === this.from && this.#skipCount > 0));
     // A progress event would move the client's position back to the start of the revision.
-    if (isWithin) return ":\n\n";
+    if (isWithin) return COMMENT;
     return eventText("progress", { id: `${complete}`, data: `{"revision":${complete}}` });
   }
 }

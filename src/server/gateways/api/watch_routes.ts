@@ -7,14 +7,20 @@
  * @module
  */
 import type * as z from "zod/mini";
+import { type Index, INTEGER_MAX } from "../../../base/types.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import { keyRange, prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
-import { decodeKvResult, encodeKvWatch } from "../../../core/wire/messages/kv_codec.ts";
-import type { KvKeys } from "../../../core/wire/messages/kv_messages.ts";
-import { compactedProblem, invalidRequest, type Problem } from "./problems.ts";
+import {
+  decodeKvResult,
+  encodeKvQuery,
+  encodeKvWatch,
+} from "../../../core/wire/messages/kv_codec.ts";
+import { type KvKeys, PLAIN_RANGE } from "../../../core/wire/messages/kv_messages.ts";
+import type { ClusterCalls } from "./cluster_calls.ts";
+import { compactedProblem, invalidRequest, Problem } from "./problems.ts";
 import { type Call, freshnessOf, READ_PROBLEMS, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
-import { eventText, WatchPosition } from "./watch_position.ts";
+import { COMMENT, eventText, WatchPosition } from "./watch_position.ts";
 
 const EVENTS_MEDIA = "text/event-stream";
 
@@ -52,13 +58,18 @@ export const watchRoutes: readonly Route[] = [
 ];
 
 /** Resolves after the stream has ended. Rejects if the watch fails before the response starts. */
-function stream(
+async function stream(
   call: Call<z.output<typeof parameters.watchKey>, z.output<typeof headers.watch>>,
   keys: KvKeys,
 ): Promise<null> {
   const { cluster, exchange, parameters: { from = 0, previous = false } } = call;
   const position = new WatchPosition(call.headers["Last-Event-ID"] ?? "", from);
   const freshness = freshnessOf(call.parameters);
+  // A stale node may be behind the id, and a future `from` produces ids in the future.
+  if (position.from > from && freshness.consistency !== "stale") {
+    const revision = await currentRevision(cluster, keys);
+    if (position.resumedAfter > revision) throw unknownIdProblem(revision);
+  }
   const watch = encodeKvWatch({
     keys,
     from: position.from,
@@ -70,7 +81,7 @@ function stream(
   // Reverse proxies such as nginx would otherwise delay the events.
   call.responseHeaders["x-accel-buffering"] = "no";
   let cancel = (): void => {};
-  return new Promise<null>((resolve, reject) => {
+  return await new Promise<null>((resolve, reject) => {
     const failed = (problem: Problem): void => {
       if (exchange.state !== "goes on") return reject(problem);
       exchange.write(eventText("problem", { data: problem.toJson() }));
@@ -90,6 +101,9 @@ function stream(
         exchange.write(position.eventsOf(result));
         if (exchange.method === "HEAD") resolve(null);
       },
+      keepAlive() {
+        if (exchange.takesMore) exchange.write(COMMENT);
+      },
       failed,
     });
     cancel = opened.cancel;
@@ -99,5 +113,20 @@ function stream(
     // response can start a pipelined request.
     cancel();
     exchange.end();
+  });
+}
+
+/** The store rejects a read in the future with its current revision, and reads no keys. */
+async function currentRevision(cluster: ClusterCalls, keys: KvKeys): Promise<Index> {
+  const query = encodeKvQuery({ ...PLAIN_RANGE, keys, revision: INTEGER_MAX });
+  const result = decodeKvResult((await cluster.query(query, freshnessOf({}))).result);
+  return result.type === "futureRevision" ? result.revision : INTEGER_MAX;
+}
+
+/** Without this error, the watch would skip all changes until the cluster reaches the id. */
+function unknownIdProblem(revision: Index): Problem {
+  const detail = `The Last-Event-ID is not from this cluster, which is at revision ${revision}`;
+  return new Problem("compacted", detail, {
+    why: ["the id is from another cluster, or the cluster was created again"],
   });
 }

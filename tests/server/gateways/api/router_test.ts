@@ -12,7 +12,11 @@ import * as z from "zod";
 import { defineStateMachine, detectRuntime, KeyValueClient, Raft } from "../../../../mod.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import * as errors from "../../../../src/base/errors.ts";
-import { API_REQUEST_MS_MAX, VALUE_BYTES_MAX } from "../../../../src/base/limits.ts";
+import {
+  API_REQUEST_MS_MAX,
+  VALUE_BYTES_MAX,
+  WATCH_PROGRESS_MS,
+} from "../../../../src/base/limits.ts";
 import {
   requestIdFromText,
   RequestIds,
@@ -41,6 +45,8 @@ interface SendOptions extends RequestParts {
   readonly machine?: "keyValue" | "custom";
   /** For a watch: disconnects after the stream contains this text. */
   readonly until?: string;
+  /** For a watch: the time that passes after each part of the response. */
+  readonly idleMs?: number;
 }
 
 const folder = mkdtempSync(join(tmpdir(), "raft-api-"));
@@ -69,6 +75,7 @@ const seen = new Set<string>();
 
 async function exchange(line: string, sent: SendOptions): Promise<Answer> {
   const { machine = /propose|query/.test(line) ? "custom" : "keyValue", faults = [], until } = sent;
+  const { idleMs = 0 } = sent;
   const node = nodes[machine];
   const clock = new ManualClock();
   let attempts = 0;
@@ -110,7 +117,7 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
       chunks.push(bytes.slice());
       if (until !== undefined && new TextDecoder().decode(bytes).includes(until)) {
         queueMicrotask(() => connection.closed(null));
-      }
+      } else if (idleMs > 0) queueMicrotask(() => clock.advance(clock.nowMs() + idleMs));
       return true;
     };
     connection.data(requestBytes(line, sent));
@@ -230,6 +237,22 @@ describe("HTTP API routes", () => {
     assert.equal(await codeOf("POST /v1/increment/n", { headers }), "request_id_reused");
   });
 
+  it("does not replay what another transaction with the same key and writes has read", async () => {
+    await store.put("r/secret", "secret");
+    const headers = { "idempotency-key": "shared" };
+    const reading = (step: object) =>
+      transact({ then: [{ put: "r/open", value: "" }, { then: [step] }] }, { headers });
+    const first = await reading({ get: "r/secret" });
+    assert.equal((await reading({ get: "r/secret" })).body, first.body);
+    for (const step of [{ get: "r/open" }, { list: "r/o" }]) {
+      const { json, headers } = await reading(step);
+      assert.deepEqual([json.code, headers["idempotent-replayed"]], [
+        "request_id_reused",
+        undefined,
+      ]);
+    }
+  });
+
   it("retries during an election, and reports an unknown outcome with a usable key", async () => {
     const lost = new errors.LeadershipLostError("lost");
     const noLeader = new errors.NotLeaderError(null, null);
@@ -307,6 +330,22 @@ describe("HTTP API routes", () => {
     });
   });
 
+  it("sends comments while the store is idle", { timeout: 20_000 }, async () => {
+    const { body } = await send("GET /v1/watch", { until: ":\n\n", idleMs: WATCH_PROGRESS_MS });
+    assert.match(body, /\n\n:\n\n/);
+  });
+
+  it("rejects an event id that this cluster has not reached", async () => {
+    const { revision } = await store.put("a", "1");
+    const resume = (query: string, id: number) =>
+      send(`GET /v1/watch/a${query}`, { headers: { "last-event-id": `${id}` }, until: "progress" });
+    const later = revision + 1000;
+    assert.equal((await resume("", later)).status, 410);
+    assert.equal((await resume("", revision)).status, 200);
+    assert.equal((await resume(`?from=${later + 1}`, later)).status, 200);
+    assert.equal((await resume("?consistency=stale", later)).status, 200);
+  });
+
   it("passes commands and queries to a custom state machine", async () => {
     const headers = { "idempotency-key": "add" };
     for (const _ of [1, 2]) {
@@ -371,6 +410,18 @@ describe("HTTP API routes", () => {
     ]);
     assert.equal((await store.history()).revision, revision);
   });
+
+  for (
+    const headers of [
+      { "idempotency-key": '""' },
+      { "content-range": "bytes 5-5/6" },
+      { "content-encoding": "gzip" },
+    ]
+  ) {
+    it(`rejects a write with ${JSON.stringify(headers)}`, async () => {
+      assert.equal(await codeOf("PUT /v1/kv/a", { headers, body: "v" }), "invalid_request");
+    });
+  }
 
   it("reports revisions that are compacted or in the future", async () => {
     await store.compactHistory((await store.put("a", "1")).revision);
