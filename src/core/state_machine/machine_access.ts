@@ -31,6 +31,8 @@ export interface MachineAccess {
  */
 export interface MachineJudge {
   command(command: Uint8Array): Missing | null;
+  /** Checks the cached result of a command. */
+  replay(result: Uint8Array): Missing | null;
   query(query: Uint8Array): Missing | null;
   watch(watch: Uint8Array): Missing | null;
   /** Checks a command that involves no keys, such as a session command. */

@@ -459,6 +459,8 @@ function respond(
     sink.proposalApplied(requestId, { index, term, duplicate: false, result: outcome.result });
   } else if (outcome.type === "duplicate") {
     const { index, term, result } = outcome;
+    const denied = sink.judge?.replayError(result) ?? null;
+    if (denied !== null) return sink.proposalFailed(requestId, denied);
     sink.proposalApplied(requestId, { index, term, duplicate: true, result });
   } else sink.proposalFailed(requestId, outcomeError(outcome));
 }

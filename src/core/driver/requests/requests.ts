@@ -49,6 +49,8 @@ export interface Authorizer {
   /** Returns the command id to log. For a new session, the id includes the client's identity. */
   ownId(id: Uint8Array): Uint8Array;
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null;
+  /** Checks a result from the deduplication cache, which another client may have produced. */
+  replayError(result: Uint8Array): RaftError | null;
   queryError(query: Uint8Array): RaftError | null;
   /** Called again whenever the access rules change. */
   watchError(watch: Uint8Array): RaftError | null;

@@ -15,6 +15,7 @@ import { LEASE_KEYS_CHECKED_MAX, LIST_ITEMS_MAX } from "../../../base/limits.ts"
 import { Command_Which } from "../../wire/format/generated/tags.ts";
 import type { Caller } from "../../wire/messages/hello.ts";
 import {
+  decodeKvResult,
   decodeKvWatch,
   type PlainGet,
   type PlainPut,
@@ -29,6 +30,7 @@ import type {
   KvCommand,
   KvKeys,
   KvOperation,
+  KvOperationResult,
   KvQuery,
   KvTransaction,
 } from "../../wire/messages/kv_messages.ts";
@@ -84,6 +86,15 @@ class KeyValueAuthorizer implements MachineJudge {
     const command = tryDecode(() => decodeKvCommand(bytes.slice()));
     // Only clients with access to all keys may send a request that cannot be decoded.
     return command === null ? this.#keys("write", EVERYTHING) : this.#command(command);
+  }
+
+  /** The digest of a transaction excludes the keys that it reads, so a retry may name others. */
+  replay(bytes: Uint8Array): Missing | null {
+    if (this.readEverything() === null) return null;
+    const result = tryDecode(() => decodeKvResult(bytes.slice()));
+    if (result?.type !== "transaction" || this.#mayRead(result)) return null;
+    // The error must not reveal the names of the keys.
+    return { may: "read", what: "the result of the earlier transaction with this request id" };
   }
 
   query(bytes: Uint8Array): Missing | null {
@@ -187,6 +198,12 @@ class KeyValueAuthorizer implements MachineJudge {
       default:
         return unreachable(step);
     }
+  }
+
+  #mayRead(result: KvOperationResult): boolean {
+    if (result.type === "transaction") return result.results.every((one) => this.#mayRead(one));
+    return result.type !== "range" ||
+      result.entries.every(({ key }) => this.#keys("read", keyRange(key)) === null);
   }
 
   #keysOfLease(

@@ -161,6 +161,10 @@ export class ClientAuthorizer implements Authorizer {
     );
   }
 
+  replayError(result: Uint8Array): DeniedError | null {
+    return this.#isUnrestricted ? null : this.#errorOf(this.#checker.replay(result));
+  }
+
   queryError(query: Uint8Array): DeniedError | null {
     return this.#isUnrestricted ? null : this.#errorOf(this.#checker.query(query));
   }
@@ -204,7 +208,14 @@ function roleChecker(caller: Caller | null): MachineJudge {
   const write = (): Missing | null =>
     caller?.role === "reader" ? { may: "write", what: "anything" } : null;
   const read = (): null => null;
-  return { command: write, writeAnything: write, query: read, watch: read, readEverything: read };
+  return {
+    command: write,
+    writeAnything: write,
+    replay: read,
+    query: read,
+    watch: read,
+    readEverything: read,
+  };
 }
 
 /** True if the command opens, renews or closes a session. */

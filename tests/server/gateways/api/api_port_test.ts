@@ -7,11 +7,13 @@ import {
   detectRuntime,
   KeyValueClient,
   Raft,
+  RaftClient,
   type StartOptions,
   type TlsOptions,
 } from "../../../../mod.ts";
 import { splitAtPort } from "../../../../src/base/address.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
+import { requestIdFromText } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { ApiPort } from "../../../../src/server/gateways/api/api_port.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
 import { TestAuthority } from "../../../e2e/kit/certificates.ts";
@@ -108,6 +110,14 @@ describe("HTTP API port", () => {
     for (const line of ["PUT /v1/kv/b", "GET /v1/kv/b", "GET /v1/kv", "GET /v1/watch"]) {
       assert.equal((await send(other.apiAddress, line, { tls })).json.code, "denied", line);
     }
+    // The main port must not replay what an operator has read with the same id and writes either.
+    await store.put("b", "secret");
+    const commandId = await requestIdFromText("shared");
+    const reading = (get: string) => ({ then: [{ put: "alice/t", value: "" }, { get }] });
+    await store.transaction(reading("b"), { commandId });
+    using client = new RaftClient(runtime, { endpoints: [leader.address], tls });
+    const replayed = new KeyValueClient(client).transaction(reading("alice/a"), { commandId });
+    await assert.rejects(replayed, { code: "denied" });
     const stranger = await (await TestAuthority.create()).issue({ name: "operator" });
     for (const sent of [{}, { tls: { ...stranger, ca: tls.ca } }]) {
       assert.equal((await send(other.apiAddress, "GET /v1/kv/alice/a", sent)).json.code, "denied");
