@@ -23,7 +23,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import type { KvAccessRule } from "../../core/wire/messages/kv_messages.ts";
 import type { KeysFailure } from "../../core/wire/messages/live_keys.ts";
 import type { LiveLoad, LiveView } from "../../core/wire/messages/live_view.ts";
-import { isCovered, readablePrefixes, viewerOf } from "./keys/key_access.ts";
+import { maySeeChanges, viewerOf } from "./keys/key_access.ts";
 import { KeyPages } from "./keys/key_pages.ts";
 import { STARTING } from "./node_pages.ts";
 import { TOKEN_NAME } from "./page_advice.ts";
@@ -125,14 +125,13 @@ export class BrowserPages {
     return text;
   }
 
-  /** The changes cover the whole store, so the viewer must be allowed to read every key. */
   async #withheldChanges(view: LiveView, request: PageRequest): Promise<Withheld> {
     if (view.changes === null) return {};
     const { guard } = this.#options;
     const viewer = await viewerOf(request, guard);
-    const readable = await readablePrefixes(viewer, () => this.#rulesAt(view)).catch(() => null);
-    if (readable !== null && isCovered(new Uint8Array(0), readable)) return {};
-    if (readable === null) return { changes: null, refusal: RULES_UNKNOWN };
+    const isAllowed = await maySeeChanges(viewer, () => this.#rulesAt(view)).catch(() => null);
+    if (isAllowed) return {};
+    if (isAllowed === null) return { changes: null, refusal: RULES_UNKNOWN };
     const refusal = viewer.refusal ?? (viewer.hasToken ? TOKEN_REFUSED : KEYS_REFUSED);
     return { changes: null, refusal, takesToken: guard.takesToken && !viewer.hasToken };
   }

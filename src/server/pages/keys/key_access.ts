@@ -53,6 +53,18 @@ export async function readablePrefixes(
   return [...own].map(({ prefix }) => prefix);
 }
 
+/**
+ * The changes cover the whole store, so the viewer must be allowed to read every key. For
+ * compatibility with 0.2.0, the token is exempt until a rule names it.
+ */
+export async function maySeeChanges(
+  viewer: Viewer,
+  readRules: () => Promise<readonly KvAccessRule[]>,
+): Promise<boolean> {
+  if (isCovered(new Uint8Array(0), await readablePrefixes(viewer, readRules))) return true;
+  return viewer.hasToken && (await readRules()).every(({ name }) => name !== TOKEN_NAME);
+}
+
 /** True if `name`, and therefore every key that starts with it, has one of the prefixes. */
 export function isCovered(name: Uint8Array, prefixes: readonly Uint8Array[]): boolean {
   return prefixes.some((prefix) => prefix.every((byte, at) => name[at] === byte));
