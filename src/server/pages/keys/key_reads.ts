@@ -9,9 +9,10 @@ import type { KeyValueClient } from "../../../client/key_value/key_value_client.
 import { LeaseNotFoundError } from "../../../client/key_value/key_value_response.ts";
 import { listLevel } from "../../../client/key_value/list_level.ts";
 import type { RequestOptions } from "../../../client/proposer.ts";
+import { RevisionCompactedError } from "../../../base/errors.ts";
 import type { Index } from "../../../base/types.ts";
 import { keyRange } from "../../../core/state_machine/key_value/key_range.ts";
-import type { KvLease } from "../../../core/wire/messages/kv_messages.ts";
+import type { KvItem, KvLease } from "../../../core/wire/messages/kv_messages.ts";
 import type { LiveItem, LiveKey, LiveLevel } from "../../../core/wire/messages/live_keys.ts";
 import { type KeyNames, keyText, levelStart, shownValue } from "./key_names.ts";
 
@@ -75,7 +76,7 @@ async function readItem(reader: KeyReader, key: Uint8Array): Promise<LiveItem | 
   // Only a copy includes the deadline, and only an item includes the revisions.
   const copy = await store.copy({ keys: keyRange(key), revision: 0 }, options);
   const [entry] = copy.entries;
-  const item = entry && await store.getItem(key, { ...options, revision: copy.revision });
+  const item = entry && await itemAt(reader, key, copy.revision);
   if (!entry || !item) return null;
   const { leaseId, deadlineMs } = entry;
   const { value, revision, createRevision, version } = item;
@@ -86,6 +87,20 @@ async function readItem(reader: KeyReader, key: Uint8Array): Promise<LiveItem | 
     : Math.max(0, deadlineMs - copy.logTimeMs);
   const shown = shownValue(value, VALUE_BYTES);
   return { value: shown, revision, createRevision, version, expiresInMs, leaseId: leaseId || null };
+}
+
+/** Returns the current item if a busy store with a short history has already compacted `revision`. */
+async function itemAt(
+  { store, options }: KeyReader,
+  key: Uint8Array,
+  revision: Index,
+): Promise<KvItem | null> {
+  try {
+    return await store.getItem(key, { ...options, revision });
+  } catch (error) {
+    if (error instanceof RevisionCompactedError) return await store.getItem(key, options);
+    throw error;
+  }
 }
 
 /** Returns null if the lease has just ended. */

@@ -10,11 +10,13 @@ import type { Proposer } from "../../../client/proposer.ts";
 import { belongsToQueue } from "../../../client/recipes/lock.ts";
 import {
   inspectJob,
+  jobKeys,
   parseRun,
   readJob,
   RECORD_SUFFIX,
   startedWallMsOf,
 } from "../../../client/recipes/once_record.ts";
+import { KEY_BYTES_MAX } from "../../../base/limits.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
 import { rangeOfList } from "../../../core/state_machine/key_value/key_range.ts";
 import { encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
@@ -129,8 +131,11 @@ async function lockOf(
 async function jobNameOf({ store, options }: LockScanner, key: Uint8Array): Promise<string | null> {
   const text = toText(key);
   if (!text?.endsWith(RECORD_SUFFIX)) return null;
+  const name = text.slice(0, -RECORD_SUFFIX.length);
+  // No job can have this name, and the store would reject a request for its other keys.
+  if (encoder.encode(jobKeys(name).markers.failed).length > KEY_BYTES_MAX) return null;
   const item = await store.getItem(key, options);
-  return item !== null && parseRun(item) !== null ? text.slice(0, -RECORD_SUFFIX.length) : null;
+  return item !== null && parseRun(item) !== null ? name : null;
 }
 
 async function jobOf(

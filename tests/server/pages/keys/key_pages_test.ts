@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { KEY_BYTES_MAX } from "../../../../src/base/limits.ts";
 import type { PeerCertificate } from "../../../../src/base/runtime/runtime.ts";
 import {
   type AccessRule,
@@ -128,8 +129,8 @@ describe("access to the key browser", () => {
     await world.allow({ name: "ann", may: "write", prefix: "web/" });
     for (const request of [ann, WITH_TOKEN, withCertificate("bob", "reader")]) {
       assert.deepEqual(await world.codes(request), ["denied"]);
-      assert.equal((await world.get<LiveView>("/live", request)).changes, null);
     }
+    assert.equal((await world.get<LiveView>("/live", ann)).changes, null);
     assert.deepEqual(await world.codes(withCertificate("eve", "operator")), ["ok"]);
     assert.deepEqual(await world.codes(ann, ["/live/keys?prefix=web", "/live/locks"]), ["denied"]);
     assert.deepEqual((await world.get("/live/keys", ann)).readable, [{
@@ -144,10 +145,21 @@ describe("access to the key browser", () => {
     assert.deepEqual(await world.codes(ann, ["/live/keys?prefix=web/"]), ["denied"]);
   });
 
+  it("leaves the changed keys to the token until a rule names the token", async () => {
+    const world = await PagesWorld.open();
+    const changes = async () => (await world.get<LiveView>("/live")).changes;
+    await world.allow({ name: "*", may: "read", prefix: "web/" });
+    assert.notEqual(await changes(), null);
+    await world.allow({ name: "http-token", may: "read", prefix: "web/" });
+    assert.equal(await changes(), null);
+    await world.allow({ name: "http-token", may: "read", prefix: "" });
+    assert.notEqual(await changes(), null);
+  });
+
   it("is not opened by a witness, which has no copy of the rules", async () => {
     const world = await PagesWorld.open({ witness: true });
     assert.deepEqual(await world.codes(WITH_TOKEN), ["ok"]);
-    await world.allow({ name: "ann", may: "read", prefix: "web/" });
+    await world.allow({ name: "http-token", may: "read", prefix: "web/" });
     assert.ok(!(await world.codes(WITH_TOKEN)).includes("ok"));
     assert.equal((await world.get<LiveView>("/live")).changes, null);
   });
@@ -178,6 +190,20 @@ describe("the key browser", () => {
     assert.equal((await world.get<LiveKey>("/live/key?key=b")).item, null);
   });
 
+  it("shows a key while writes compact the history", async () => {
+    const world = await PagesWorld.open();
+    const { store } = world;
+    await world.result(store.keepHistory({ changesMax: 0, bytesMax: 0 }));
+    let isWriting = true;
+    const writers = Array.from({ length: 8 }, async () => {
+      while (isWriting) await store.increment("busy");
+    });
+    const { item } = await world.get<LiveKey>("/live/key?key=db/password");
+    isWriting = false;
+    await world.result(Promise.all(writers));
+    assert.equal(item?.value.text, "secret");
+  });
+
   it("lists locks and jobs, but no lock whose queue is partly outside the prefix", async () => {
     const world = await PagesWorld.open();
     const token = await world.queue("cron/a", "first");
@@ -187,6 +213,7 @@ describe("the key browser", () => {
       await world.result(world.store.put(`${name}.once`, running));
     }
     await world.result(world.store.put("other.once", "not a record"));
+    await world.result(world.store.put(".once".padStart(KEY_BYTES_MAX, "x"), running));
     const { locks, jobs, isComplete } = await world.get<LiveLocks>("/live/locks");
     assert.deepEqual(locks.map((one) => [one.name.label, one.holder, one.token, one.waiters]), [
       ["cron/a", "first", token, 1],
