@@ -18,7 +18,8 @@ x-node: &node
     retries: 3
     start_period: 60s
 
-x-environment: &environment # Do not change the name later: a node refuses a volume that was created under another name.
+# Do not change RAFT_CLUSTER later: a node refuses a volume that was created under another name.
+x-environment: &environment
   RAFT_CLUSTER: compose
   # The nodes discover each other, and get their ids automatically. A node that has lost its volume
   # rejoins with a new id.
