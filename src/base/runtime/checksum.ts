@@ -3,12 +3,17 @@
  *
  * @module
  */
-// A named import would fail on an unsupported runtime before its version is checked.
-import zlib from "node:zlib";
+import { zlib } from "./lazy_builtins.ts";
+
+type Crc32 = (bytes: Uint8Array, seed: number) => number;
+
+/** Bun's own function is as fast as that of node:zlib, which takes 10 ms to load there. */
+let nativeCrc32 = (globalThis as { Bun?: { hash: { crc32: Crc32 } } }).Bun?.hash.crc32;
 
 /** Returns an unsigned integer. `seed` is the checksum of the preceding bytes. */
 export function crc32(bytes: Uint8Array, seed = 0): number {
-  return zlib.crc32(bytes, seed) >>> 0;
+  nativeCrc32 ??= zlib.crc32;
+  return nativeCrc32(bytes, seed) >>> 0;
 }
 
 /** Up to this length, JavaScript is faster than creating a subarray and calling zlib. */

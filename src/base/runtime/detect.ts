@@ -49,6 +49,16 @@ export function detectDialingRuntime(): DialingRuntime {
   };
 }
 
+/**
+ * Returns what the client of a CLI command needs, without the cost of loading the file system. The
+ * command must end with `HostProcess.exitAfterFlush`, because a canceled connection attempt may
+ * keep the process alive.
+ */
+export async function detectCommandRuntime(): Promise<DialingRuntime> {
+  const network = await loadNetwork({ exitsExplicitly: true });
+  return { clock: new SystemClock(), random: new SystemRandom(), network };
+}
+
 export async function detectReadableFiles(): Promise<ReadableFiles> {
   return (await import("./shared/readable_files.ts")).readableFiles;
 }
@@ -61,10 +71,10 @@ export async function detectProcessUsage(): Promise<() => ProcessUsage> {
   return (await import("./shared/process_usage.ts")).processUsage;
 }
 
-async function loadNetwork(): Promise<Network> {
+async function loadNetwork(options = { exitsExplicitly: false }): Promise<Network> {
   if ("Bun" in globalThis) {
     const { BunNetwork } = await import("./bun/bun_network.ts");
-    return new BunNetwork();
+    return new BunNetwork(options);
   }
   const { SocketNetwork } = await import("./shared/socket_network.ts");
   return new SocketNetwork();

@@ -8,7 +8,7 @@ import { KeyValueClient } from "../../client/key_value/key_value_client.ts";
 import type { ProposeOptions, ProposeOutcome } from "../../client/proposer.ts";
 import { RaftClient } from "../../client/raft_client.ts";
 import { reportsAttemptOnly } from "../../client/retry_error.ts";
-import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { DialingRuntime, Runtime } from "../../base/runtime/runtime.ts";
 import { Credentials, type TlsFiles } from "../../core/transport/credentials.ts";
 import type { Address } from "../../base/types.ts";
 
@@ -46,7 +46,8 @@ export interface Connection {
 }
 
 export interface ConnectOptions extends Connection {
-  readonly runtime: Runtime;
+  /** With `tls`, this must be a complete `Runtime`. */
+  readonly runtime: DialingRuntime;
 }
 
 export class ConnectedCluster extends RaftClient implements Cluster {
@@ -62,7 +63,9 @@ export class ConnectedCluster extends RaftClient implements Cluster {
 
 /** The client connects lazily, on the first request. */
 export async function connectCluster(options: ConnectOptions): Promise<ConnectedCluster> {
-  const { runtime, tls, ...where } = options;
+  const { runtime: dialing, tls, ...where } = options;
+  // The client's public type asks for a file system, but the client uses it only for TLS.
+  const runtime = dialing as Runtime;
   if (tls === undefined) return new ConnectedCluster(runtime, where);
   // Validate the TLS files first, so that a local problem is not reported as a node failure.
   await new Credentials(tls, { ...runtime, holder: "client" }).read();

@@ -10,7 +10,7 @@ import { startSettings } from "../../core/config/start_settings.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
 import { RaftError } from "../../base/errors.ts";
 import type { HostProcess, OutputStream } from "../../base/runtime/process.ts";
-import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
+import { type DialingRuntime, FileError, type Runtime } from "../../base/runtime/runtime.ts";
 import type { TlsFiles } from "../../core/transport/credentials.ts";
 import type { checkClientDates } from "./certificate_dates.ts";
 import type { Cluster, Connection, ConnectOptions } from "./cluster_client.ts";
@@ -63,6 +63,8 @@ export interface LineSessionOptions {
   readonly program: ProgramVersion;
   /** Loads the runtime adapter. Called at most once. */
   readonly detect: () => Promise<Runtime>;
+  /** Loads only the clock and the network, which is faster. Called at most once. */
+  readonly detectDialing: () => Promise<DialingRuntime>;
   /** Creates a client, which connects on its first request. */
   readonly connect: (options: ConnectOptions) => Promise<Cluster>;
   /** Checks the validity period of the client certificate against this host's clock. */
@@ -128,6 +130,8 @@ export class LineSession {
   readonly #options: LineSessionOptions;
   readonly #clusters = new Map<string, Promise<Cluster>>();
   #runtime: Promise<Runtime> | null = null;
+  #dialingRuntime: Promise<DialingRuntime> | null = null;
+  #hasConnected = false;
   #hasWarned = false;
 
   constructor(options: LineSessionOptions) {
@@ -200,10 +204,9 @@ export class LineSession {
   }
 
   async #end(): Promise<void> {
-    const hasConnected = this.#clusters.size > 0;
     await this.close();
-    // Do not wait for background work of the client, such as a DNS lookup.
-    if (hasConnected) this.#options.host.exitAfterFlush();
+    // Do not wait for background work of the client, such as a DNS lookup or a connection attempt.
+    if (this.#hasConnected) this.#options.host.exitAfterFlush();
   }
 
   /**
@@ -391,7 +394,7 @@ export class LineSession {
       if (!isLoaded) startMs = host.nowMs();
       isLoaded = true;
       if (host.standardError.isTerminal && !globals.quiet) {
-        const { clock } = await this.#detect();
+        const { clock } = await this.#detectDialing();
         line.notice ??= new WaitingNotice({ clock, cluster, remainingMs, info });
       }
       return cluster;
@@ -447,11 +450,19 @@ export class LineSession {
     return this.#runtime;
   }
 
+  #detectDialing(): Promise<DialingRuntime> {
+    this.#dialingRuntime ??= this.#options.detectDialing();
+    return this.#dialingRuntime;
+  }
+
   #cluster(connection: Connection): Promise<Cluster> {
     const key = JSON.stringify(connection);
     let cluster = this.#clusters.get(key);
     if (cluster === undefined) {
-      cluster = this.#detect().then((runtime) => this.#options.connect({ runtime, ...connection }));
+      this.#hasConnected = true;
+      // Only a client with TLS reads files.
+      const detected = connection.tls === undefined ? this.#detectDialing() : this.#detect();
+      cluster = detected.then((runtime) => this.#options.connect({ runtime, ...connection }));
       this.#clusters.set(key, cluster);
     }
     return cluster;

@@ -23,6 +23,8 @@ export async function main(host: HostProcess, program: ProgramVersion): Promise<
     catalogue,
     program,
     detect: async () => (await import("../../base/runtime/detect.ts")).detectRuntime(),
+    detectDialing: async () =>
+      (await import("../../base/runtime/detect.ts")).detectCommandRuntime(),
     connect: async (options) => (await import("./cluster_client.ts")).connectCluster(options),
     checkClock: async (runtime, files) =>
       (await import("./certificate_dates.ts")).checkClientDates(runtime, files),

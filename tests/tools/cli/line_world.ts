@@ -197,6 +197,7 @@ export class LineWorld extends ClusterWorld {
       catalogue: loadedCatalogue,
       program: { version: "1.2.3", commit: "abc", library: () => Promise.resolve({}) },
       detect: () => Promise.resolve(runtime),
+      detectDialing: () => Promise.resolve(runtime),
       connect: connectCluster,
       checkClock: checkClientDates,
     });

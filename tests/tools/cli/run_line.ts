@@ -37,12 +37,15 @@ export async function runLine(line: string | readonly string[], world: World = {
   const words = typeof line === "string" ? line.split(" ") : line;
   const host = world.host ?? new FakeHost();
   const cluster = world.cluster ?? new FakeCluster();
+  const detect = () =>
+    world.runtime === undefined ? detectRuntime() : Promise.resolve(world.runtime);
   const session = new LineSession({
     checkClock: checkClientDates,
     host,
     catalogue: world.catalogue ?? catalogue,
     program: { version: "1.2.3", commit: "abc", library: () => import("../../../mod.ts") },
-    detect: () => world.runtime === undefined ? detectRuntime() : Promise.resolve(world.runtime),
+    detect,
+    detectDialing: detect,
     connect: () => {
       host.aheadMs += world.loadMs ?? 0;
       return Promise.resolve(cluster);

@@ -3,7 +3,8 @@
  *
  * Listening uses Bun's native API, which needs 10 to 15% less CPU time per message than node:net.
  * Connecting uses node:net, because the native API cannot cancel a connection attempt. The native
- * socket of a plaintext connection is then taken over from node:net.
+ * socket of a plaintext connection is then taken over from node:net. CLI commands connect with the
+ * native API (see bun_dial.ts).
  *
  * The Bun APIs are declared locally, so that the code type-checks on the other runtimes.
  *
@@ -19,16 +20,17 @@ import type {
   Network,
   Routes,
 } from "../runtime.ts";
-import { cannotListen, examineTls, SocketNetwork } from "../shared/socket_network.ts";
+import { cannotListen, dialSocket, examineTls, SocketNetwork } from "../shared/socket_network.ts";
 import { SocketStream } from "../shared/socket_stream.ts";
 import { openFilesMax } from "../shared/system_machine.ts";
+import { nativeDialer } from "./bun_dial.ts";
 import { createBunLookUp } from "./bun_look_up.ts";
 import { type BunSocket, type BunSocketHandler, BunStream, socketHandler } from "./bun_stream.ts";
 
 const lookUp = createBunLookUp(process.versions["bun"] ?? "");
 
-/** The Bun versions on which taking over a native socket from node:net has been tested. */
-const TESTED_VERSIONS = /^1\.[45]\./;
+/** True on the Bun versions on which native outbound sockets have been tested. */
+const isTested = /^1\.[45]\./.test(process.versions["bun"] ?? "");
 
 /** The undocumented internals of a node:net socket on Bun. */
 interface WrappedSocket {
@@ -37,16 +39,23 @@ interface WrappedSocket {
 
 function streamOfDialed(socket: net.Socket): ByteStream {
   const own = (socket as WrappedSocket)._handle;
-  const isTested = TESTED_VERSIONS.test(process.versions["bun"] ?? "");
   if (!isTested || own?.reload === undefined) return new SocketStream(socket);
   own.reload({ socket: socketHandler(() => {}) });
   return new BunStream(own, { isDialed: true });
 }
 
 export class BunNetwork implements Network {
-  readonly #sockets = new SocketNetwork(lookUp, streamOfDialed);
+  readonly #sockets: SocketNetwork;
   readonly examineTls = examineTls;
-  readonly routes: Routes = this.#sockets.routes;
+  readonly routes: Routes;
+
+  /** Set `exitsExplicitly` only if the process does not wait for its event loop to become empty. */
+  constructor({ exitsExplicitly = false } = {}) {
+    const dial = (options: ConnectOptions) => dialSocket(options, streamOfDialed);
+    const isNative = exitsExplicitly && isTested;
+    this.#sockets = new SocketNetwork(lookUp, isNative ? nativeDialer(dial) : dial);
+    this.routes = this.#sockets.routes;
+  }
 
   async listen(options: ListenOptions): Promise<Listener> {
     const { host, port, tls, onConnection } = options;

@@ -4,7 +4,7 @@
  * @module
  */
 import process from "node:process";
-import { type KernelLock, lockByDescriptor } from "./file_lock.ts";
+import type { KernelLock } from "./file_lock.ts";
 
 /** A C library function. A Uint8Array argument is passed as a pointer. */
 export type ForeignFunction = (...args: (number | Uint8Array)[]) => number;
@@ -54,6 +54,7 @@ export async function loadBunKernelLock(): Promise<KernelLock | null> {
   if (flock === undefined) flock = loadBunFunction("flock", ["int", "int"]);
   const lock = flock;
   if (lock === null) return null;
+  const { lockByDescriptor } = await import("./file_lock.ts");
   return lockByDescriptor((descriptor, kind) => {
     const operation = kind === "exclusive" ? LOCK_EXCLUSIVE : LOCK_SHARED;
     return lock(descriptor, operation | LOCK_NONBLOCKING) === 0;

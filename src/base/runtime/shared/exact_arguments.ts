@@ -4,17 +4,17 @@
  *
  * @module
  */
-import { readFileSync } from "node:fs";
 import process from "node:process";
 import { plainBytes } from "../../bytes.ts";
 import { orElse } from "../../or_else.ts";
 import { escapeBytes, LOST_BYTES, REPLACEMENT } from "../escaped_text.ts";
+import { fs } from "../lazy_builtins.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Reads a file of NUL-terminated strings. Returns null if the file cannot be read. */
 function readStrings(path: string): string[] | null {
-  const bytes = orElse(() => plainBytes(readFileSync(path)), null);
+  const bytes = orElse(() => plainBytes(fs.readFileSync(path)), null);
   if (bytes === null) return null;
   const args: string[] = [];
   for (let start = 0; start < bytes.length;) {

@@ -6,11 +6,10 @@
  *
  * @module
  */
-import { spawn } from "node:child_process";
-import * as fs from "node:fs";
 import type { Duplex } from "node:stream";
 import process from "node:process";
 import { plainBytes } from "../../bytes.ts";
+import { childProcess, fs } from "../lazy_builtins.ts";
 import type { HelperPipe, HelperProcess } from "../process.ts";
 import { isCompiled } from "./engine_settings.ts";
 import { isAtTerminal } from "./system_group.ts";
@@ -26,11 +25,15 @@ export function startSystemHelper(
   // /proc/self/exe runs the same binary even if the file has been replaced. It also gives the
   // helper a different process name, so `killall raft` does not kill it.
   const isOnLinux = isCompiled() && process.platform === "linux";
-  const child = spawn(isOnLinux ? "/proc/self/exe" : program, [...firstArgs, ...args], {
-    // In interactive use, the command that the helper runs needs the terminal.
-    detached: !isAtTerminal(),
-    stdio: ["inherit", "inherit", "inherit", "pipe", "pipe"],
-  });
+  const child = childProcess.spawn(
+    isOnLinux ? "/proc/self/exe" : program,
+    [...firstArgs, ...args],
+    {
+      // In interactive use, the command that the helper runs needs the terminal.
+      detached: !isAtTerminal(),
+      stdio: ["inherit", "inherit", "inherit", "pipe", "pipe"],
+    },
+  );
   const inbound = child.stdio[FROM_HELPER] as Duplex;
   const outbound = child.stdio[TO_HELPER] as Duplex;
   // The helper may have exited.

@@ -6,9 +6,9 @@
  *
  * @module
  */
-import { closeSync, openSync } from "node:fs";
 import process from "node:process";
 import { isatty } from "node:tty";
+import { fs } from "../lazy_builtins.ts";
 import { loadBunFunction } from "./bun_system_calls.ts";
 import { isWorkingDirectoryGone } from "./working_directory.ts";
 
@@ -19,13 +19,13 @@ export function inputStream(): typeof process.stdin {
   isInputOpen = true;
   const enter = isStuck ? loadBunFunction("fchdir", ["int"]) : null;
   if (enter === null) return process.stdin;
-  const [here, root] = [openSync(".", "r"), openSync("/", "r")];
+  const [here, root] = [fs.openSync(".", "r"), fs.openSync("/", "r")];
   try {
     enter(root);
     return process.stdin;
   } finally {
     enter(here);
-    closeSync(here);
-    closeSync(root);
+    fs.closeSync(here);
+    fs.closeSync(root);
   }
 }

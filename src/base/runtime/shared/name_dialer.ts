@@ -8,8 +8,8 @@
  * @module
  */
 import { clearTimeout, setTimeout } from "node:timers";
-import { joinAddress } from "../../address.ts";
 import { type ByteStream, type ConnectOptions, NetworkError } from "../runtime.ts";
+import { cannotConnect } from "./connection_attempt.ts";
 import { networkError, systemErrorCode } from "./system_error.ts";
 import type { LookUp } from "./system_look_up.ts";
 
@@ -37,8 +37,8 @@ export class NameDialer {
   }
 
   async dial(options: ConnectOptions): Promise<ByteStream> {
-    const { host, port, timeoutMs, signal } = options;
-    const what = `Cannot connect to "${joinAddress({ host, port })}"`;
+    const { timeoutMs, signal } = options;
+    const what = cannotConnect(options);
     const ending = new AbortController();
     const end = (): void => ending.abort();
     if (signal?.aborted === true) end();

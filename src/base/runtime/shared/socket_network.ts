@@ -4,9 +4,10 @@
  *
  * @module
  */
-import * as net from "node:net";
-import { clearTimeout, setImmediate, setTimeout } from "node:timers";
+import type { Server, Socket } from "node:net";
+import { setImmediate } from "node:timers";
 import { joinAddress } from "../../address.ts";
+import { net } from "../lazy_builtins.ts";
 import {
   type ByteStream,
   type ConnectOptions,
@@ -20,7 +21,9 @@ import {
   type TlsOptions,
 } from "../runtime.ts";
 import { SystemClock } from "../system_clock.ts";
-import { NameDialer } from "./name_dialer.ts";
+import { cannotConnect, superviseAttempt } from "./connection_attempt.ts";
+import { ipFamily } from "./ip_family.ts";
+import { type DialAddress, NameDialer } from "./name_dialer.ts";
 import { NameResolver } from "./name_resolver.ts";
 import { type Dialing, SocketStream, watchAccepted } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
@@ -31,22 +34,22 @@ import type { TlsAcceptor } from "./tls.ts";
 
 const BACKLOG = 511;
 
-type StreamOf = (socket: net.Socket) => ByteStream;
+type StreamOf = (socket: Socket) => ByteStream;
 
 export class SocketNetwork implements Network {
   readonly #names: NameDialer;
-  readonly #streamOf: StreamOf;
+  readonly #dialAddress: DialAddress;
   readonly examineTls = examineTls;
   readonly routes: Routes;
 
   constructor(
     lookUp: LookUp =
       new NameResolver({ clock: new SystemClock(), askSystem: lookUpBySystem }).lookUp,
-    streamOf: StreamOf = (socket) => new SocketStream(socket),
+    dialAddress: DialAddress = dialSocket,
   ) {
-    this.#streamOf = streamOf;
+    this.#dialAddress = dialAddress;
     this.routes = systemRoutes(lookUp);
-    this.#names = new NameDialer(this.routes.lookUp, (options) => dialAddress(options, streamOf));
+    this.#names = new NameDialer(this.routes.lookUp, dialAddress);
   }
 
   async listen(options: ListenOptions): Promise<Listener> {
@@ -72,7 +75,7 @@ export class SocketNetwork implements Network {
 
   connect(options: ConnectOptions): Promise<ByteStream> {
     const { host, tls } = options;
-    if (net.isIP(host) !== 0) return dialAddress(options, this.#streamOf);
+    if (ipFamily(host) !== 0) return this.#dialAddress(options);
     // Verify the certificate against the host name, whichever of its addresses responds.
     return this.#names.dial(
       tls === undefined ? options : { ...options, tls: { serverName: host, ...tls } },
@@ -85,57 +88,42 @@ export async function examineTls(tls: TlsOptions): Promise<TlsFacts> {
   return readTlsFacts(tls);
 }
 
-function portOf(server: net.Server): number {
+function portOf(server: Server): number {
   const address = server.address();
   return typeof address === "object" && address !== null ? address.port : 0;
 }
 
 /** Does not wait for the "close" event, which fires only after all connections have ended. */
-function stop(server: net.Server): Promise<void> {
+function stop(server: Server): Promise<void> {
   server.close();
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise<ByteStream> {
-  const { host, port, timeoutMs, signal } = options;
-  const what = `Cannot connect to "${joinAddress({ host, port })}"`;
+export async function dialSocket(
+  options: ConnectOptions,
+  streamOf: StreamOf = (socket) => new SocketStream(socket),
+): Promise<ByteStream> {
+  const what = cannotConnect(options);
   const dial = await dialler(options, streamOf).catch((error) => {
     throw networkError(what, error);
   });
-  if (signal?.aborted === true) throw new NetworkError("ECANCELED", `${what}: canceled`);
-  return await new Promise((resolve, reject) => {
+  return await superviseAttempt(options, (outcome) => {
     const { socket, opened, open } = dial();
-    const fail = (code: "ETIMEDOUT" | "ECANCELED", why: string): void => {
-      reject(new NetworkError(code, `${what}: ${why}`));
-      socket.destroy();
-    };
-    const timer = setTimeout(
-      () => fail("ETIMEDOUT", `no response within ${timeoutMs} ms`),
-      timeoutMs,
-    );
-    // The signal applies only until the connection is established.
-    const abort = (): void => fail("ECANCELED", "canceled");
-    signal?.addEventListener("abort", abort, { once: true });
     // Never remove this listener, because a socket without one throws on later errors.
-    socket.on("error", (error) => {
-      clearTimeout(timer);
-      reject(networkError(what, error));
-    });
+    socket.on("error", outcome.failed);
     socket.once("close", () => {
-      clearTimeout(timer);
       const message = `${what}: the other side closed the connection (ECONNRESET)`;
-      reject(new NetworkError("ECONNRESET", message));
+      outcome.failed(new NetworkError("ECONNRESET", message));
     });
     socket.once(opened, () => {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", abort);
       if (socket.destroyed) return;
       try {
-        resolve(open());
+        outcome.opened(open());
       } catch (error) {
-        reject(networkError(what, error));
+        outcome.failed(error);
       }
     });
+    return () => socket.destroy();
   });
 }
 

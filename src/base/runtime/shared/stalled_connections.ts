@@ -9,10 +9,10 @@
  *
  * @module
  */
-import { readFile } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { clearInterval, setInterval } from "node:timers";
 import { UNACKED_MS_MAX, UNREAD_MS_MAX } from "../../limits.ts";
+import { fs } from "../lazy_builtins.ts";
 
 /** A stalled connection may be closed up to this much later than its timeout. */
 const CHECK_MS = UNACKED_MS_MAX / 3;
@@ -130,7 +130,9 @@ function isStalled(last: Finding, now: Omit<Finding, "sinceMs">): boolean {
 
 /** Returns an empty string on systems without these tables. */
 export async function readConnectionTables(): Promise<string> {
-  const tables = await Promise.all(TABLES.map((path) => readFile(path, "utf8").catch(() => "")));
+  const tables = await Promise.all(
+    TABLES.map((path) => fs.promises.readFile(path, "utf8").catch(() => "")),
+  );
   return tables.join("");
 }
 

@@ -4,9 +4,8 @@
  *
  * @module
  */
-import { statfsSync } from "node:fs";
-import { dirname } from "node:path";
 import type { CodedReason } from "../../reason_codes.ts";
+import { fs, paths } from "../lazy_builtins.ts";
 import { FileError, NetworkError, NoInodesError } from "../runtime.ts";
 import { checkReachable } from "./working_directory.ts";
 
@@ -100,13 +99,13 @@ function lacksInodes(path: string, error: unknown): boolean {
   if (systemErrorCode(error) !== "ENOSPC") return false;
   // A write or a sync needs no new inode, because the file is already open.
   if (/write|sync/.test(String((error as SystemErrorParts).syscall))) return false;
-  for (let folder = path;; folder = dirname(folder)) {
+  for (let folder = path;; folder = paths.dirname(folder)) {
     try {
-      const { files, ffree, bavail } = statfsSync(folder);
+      const { files, ffree, bavail } = fs.statfsSync(folder);
       // File systems that allocate inodes dynamically report zero for both `files` and `ffree`.
       return files > 0 && ffree === 0 && bavail > 0;
     } catch {
-      if (dirname(folder) === folder) return false;
+      if (paths.dirname(folder) === folder) return false;
     }
   }
 }

@@ -10,13 +10,11 @@
  *
  * @module
  */
-import { Buffer } from "node:buffer";
-import { type ChildProcess, spawn } from "node:child_process";
-import * as fs from "node:fs";
-import { constants } from "node:os";
+import type { ChildProcess } from "node:child_process";
 import process from "node:process";
 import { isatty } from "node:tty";
 import { orElse } from "../../or_else.ts";
+import { childProcess, fs, os } from "../lazy_builtins.ts";
 import type { GroupOptions, NamedProcess, ProcessGroup, SignalName } from "../process.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
 
@@ -128,7 +126,7 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
   const value = `${process.pid}-${Math.floor(performance.timeOrigin + performance.now())}`;
   let child: ChildProcess;
   try {
-    child = spawn(program, args, {
+    child = childProcess.spawn(program, args, {
       detached: !isAttached,
       env: { ...process.env, ...environment, ...(isAttached ? { [MARK]: value } : {}) },
       stdio: [input === "inherit" ? "inherit" : "pipe", "inherit", "inherit"],
@@ -144,11 +142,11 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
   const id = child.pid === undefined ? "" : isAttached ? `${MARK}=${value}` : String(child.pid);
   const ended = new Promise<number>((resolve, reject) => {
     child.once("error", (error) => reject(fileError({ verb: "run", path: program, error })));
-    child.once("exit", (code, signal) => resolve(code ?? 128 + constants.signals[signal!]));
+    child.once("exit", (code, signal) => resolve(code ?? 128 + os.constants.signals[signal!]));
   });
   // The child may exit without reading its input.
   child.stdin?.on("error", () => {});
-  if (input !== "inherit") child.stdin?.end(Buffer.from(input));
+  if (input !== "inherit") child.stdin?.end(input);
   return {
     id,
     ended,

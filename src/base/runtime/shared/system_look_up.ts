@@ -7,9 +7,8 @@
  *
  * @module
  */
-import { ADDRCONFIG, lookup } from "node:dns";
-import { readFile } from "node:fs/promises";
 import { withoutFinalDot } from "../../address.ts";
+import { dns, fs } from "../lazy_builtins.ts";
 import { systemErrorCode } from "./system_error.ts";
 
 /** Returns the preferred address first. Rejects with the system's error. */
@@ -27,12 +26,12 @@ export interface NameSources {
 const SYSTEM: NameSources = {
   getAddresses: (host, isUsableOnly) =>
     new Promise((resolve, reject) => {
-      lookup(host, { all: true, hints: isUsableOnly ? ADDRCONFIG : 0 }, (error, found) => {
+      dns.lookup(host, { all: true, hints: isUsableOnly ? dns.ADDRCONFIG : 0 }, (error, found) => {
         if (error) reject(error);
         else resolve(found.map(({ address }) => address));
       });
     }),
-  readHostsFile: () => readFile("/etc/hosts", "utf8"),
+  readHostsFile: () => fs.promises.readFile("/etc/hosts", "utf8"),
 };
 
 export async function lookUpBySystem(

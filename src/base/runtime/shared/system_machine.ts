@@ -3,21 +3,21 @@
  *
  * @module
  */
-import { readFile, stat, statfs } from "node:fs/promises";
 import process from "node:process";
+import { fs } from "../lazy_builtins.ts";
 import type { HostResources } from "../process.ts";
 
 const MODE_BITS = 0o777;
 
 export const systemMachine: HostResources = {
   diskSpace: (path) =>
-    statfs(path).then(({ bavail, blocks, bsize, ffree, files }) => {
+    fs.promises.statfs(path).then(({ bavail, blocks, bsize, ffree, files }) => {
       const inodes = files > 0 ? { inodes: { free: ffree, total: files } } : {};
       return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, ...inodes };
     }, () => null),
 
   ownership: (path) =>
-    stat(path).then(({ uid, mode }) => {
+    fs.promises.stat(path).then(({ uid, mode }) => {
       return { isOwn: process.getuid?.() === uid, mode: mode & MODE_BITS };
     }, () => null),
 
@@ -29,7 +29,7 @@ const OPEN_FILES = /^Max open files +(\d+)/m;
 /** Returns `ulimit -n`, or null if it is unlimited or unknown. */
 export async function openFilesMax(): Promise<number | null> {
   // Only Linux reports the limit in a file, and no runtime exposes getrlimit.
-  const limits = await readFile("/proc/self/limits", "utf8").catch(() => "");
+  const limits = await fs.promises.readFile("/proc/self/limits", "utf8").catch(() => "");
   const limit = OPEN_FILES.exec(limits)?.[1];
   return limit === undefined ? null : Number(limit);
 }

@@ -3,12 +3,10 @@
  *
  * @module
  */
-import { spawn } from "node:child_process";
-import * as fs from "node:fs";
-import { hostname, uptime } from "node:os";
 import process from "node:process";
 import { setInterval, setTimeout } from "node:timers";
 import { orElse } from "../../or_else.ts";
+import { childProcess, fs, os } from "../lazy_builtins.ts";
 import type {
   ChildExit,
   ChildProcess,
@@ -60,11 +58,14 @@ export class SystemProcess implements HostProcess {
   readonly files: UserFiles = new SystemUserFiles();
   readonly machine: HostResources = systemMachine;
   readonly pid = process.pid;
-  readonly hostname: string = hostname();
   readonly isAtTerminal: boolean = isAtTerminal();
   readonly arguments = exactArguments();
   readonly environment = exactEnvironment();
   readonly ownCommand: readonly string[] = ownCommand();
+
+  get hostname(): string {
+    return os.hostname();
+  }
 
   nowMs(): number {
     return performance.now();
@@ -149,7 +150,7 @@ export class SystemProcess implements HostProcess {
       return Number(fs.readFileSync("/proc/uptime", "utf8").split(" ")[0]) * 1_000;
     } catch {
       // Only Linux has /proc/uptime. On Bun, this fallback returns only whole seconds.
-      return uptime() * 1_000;
+      return os.uptime() * 1_000;
     }
   }
 
@@ -171,7 +172,7 @@ function spawnChild(options: SpawnOptions): ChildProcess {
   const [program = "", ...programArguments] = options.command;
   const log = openToAppend(options.logPath);
   try {
-    const child = spawn(program, programArguments, {
+    const child = childProcess.spawn(program, programArguments, {
       env: options.environment as NodeJS.ProcessEnv,
       stdio: ["pipe", log, log],
     });

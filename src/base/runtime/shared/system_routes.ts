@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { BlockList, isIP } from "node:net";
-import { networkInterfaces } from "node:os";
 import { isLocalhost, LOOPBACKS } from "../../address.ts";
+import { net, os } from "../lazy_builtins.ts";
 import type { Routes } from "../runtime.ts";
+import { ipFamily } from "./ip_family.ts";
 import { type LookUp, lookUpBySystem } from "./system_look_up.ts";
 
 /** The port number does not matter, because `sourceFor` sends no packets. */
@@ -21,7 +21,7 @@ export function systemRoutes(lookUp: LookUp): Routes {
 }
 
 async function addressesOf(host: string, lookUp: LookUp): Promise<readonly string[]> {
-  if (isIP(host) !== 0) return [host];
+  if (ipFamily(host) !== 0) return [host];
   // Localhost names always resolve to loopback, without using /etc/hosts or DNS (RFC 6761).
   return isLocalhost(host) ? LOOPBACKS : await lookUp(host);
 }
@@ -29,7 +29,7 @@ async function addressesOf(host: string, lookUp: LookUp): Promise<readonly strin
 /** Connecting a UDP socket makes the kernel choose the local address without sending a packet. */
 async function sourceFor(address: string): Promise<string | null> {
   const { createSocket } = await import("node:dgram");
-  const socket = createSocket(isIP(address) === 6 ? "udp6" : "udp4");
+  const socket = createSocket(ipFamily(address) === 6 ? "udp6" : "udp4");
   const source = await new Promise<string | null>((resolve) => {
     socket.on("error", () => resolve(null));
     socket.connect(DISCARD_PORT, address, (error?: unknown) => {
@@ -41,10 +41,10 @@ async function sourceFor(address: string): Promise<string | null> {
 }
 
 function localInSubnet(address: string): string | null {
-  const family = isIP(address) === 6 ? "ipv6" : "ipv4";
-  for (const own of Object.values(networkInterfaces()).flatMap((list) => list ?? [])) {
-    if (own.cidr === null || isIP(own.address) !== isIP(address)) continue;
-    const subnet = new BlockList();
+  const family = ipFamily(address) === 6 ? "ipv6" : "ipv4";
+  for (const own of Object.values(os.networkInterfaces()).flatMap((list) => list ?? [])) {
+    if (own.cidr === null || ipFamily(own.address) !== ipFamily(address)) continue;
+    const subnet = new net.BlockList();
     subnet.addSubnet(own.address, Number(own.cidr.split("/")[1]), family);
     if (subnet.check(address, family)) return own.address;
   }

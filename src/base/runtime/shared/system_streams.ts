@@ -10,14 +10,14 @@
  *
  * @module
  */
-import { Buffer } from "node:buffer";
-import * as fs from "node:fs";
 import process from "node:process";
 import { clearInterval, setInterval, setTimeout } from "node:timers";
 import { isatty } from "node:tty";
 import { plainBytes } from "../../bytes.ts";
+import { fs } from "../lazy_builtins.ts";
 import { loadBunReaderCheck } from "./bun_system_calls.ts";
 import type { InputStream, OutputStream } from "../process.ts";
+import { isCompiled } from "./engine_settings.ts";
 import { inputStream } from "./input_stream.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
 
@@ -51,13 +51,17 @@ function wasClosed(descriptor: number): boolean {
   }
 }
 
+interface Writer {
+  write(data: Uint8Array | string, done: (error?: Error | null) => void): void;
+}
+
 /** The stream is opened on first use. */
 export class SystemOutput implements OutputStream {
   readonly #descriptor: 1 | 2;
-  /** If set, this writer is used instead of `#stream`. */
-  #asyncOutput: DenoOutput | TerminalOutput | null = null;
+  #writer: Writer | null = null;
   #stream: NodeJS.WriteStream | null = null;
   #readerIsGone = false;
+  #wasClosed: boolean | null = null;
   #pendingWrites = 0;
 
   constructor(descriptor: 1 | 2) {
@@ -74,8 +78,8 @@ export class SystemOutput implements OutputStream {
   }
 
   get readerIsGone(): boolean {
-    this.#get();
-    return this.#readerIsGone;
+    this.#wasClosed ??= wasClosed(this.#descriptor);
+    return this.#readerIsGone || this.#wasClosed;
   }
 
   get isWriting(): boolean {
@@ -83,7 +87,8 @@ export class SystemOutput implements OutputStream {
   }
 
   write(bytes: Uint8Array | string): Promise<void> {
-    if (this.readerIsGone || bytes.length === 0) return Promise.resolve();
+    // A stream that was closed at startup needs no check, because it writes to /dev/null.
+    if (this.#readerIsGone || bytes.length === 0) return Promise.resolve();
     this.#pendingWrites += 1;
     return new Promise((resolve, reject) => {
       const done = (error?: Error | null): void => {
@@ -91,7 +96,8 @@ export class SystemOutput implements OutputStream {
         if (!error || this.#isReaderGone(error)) resolve();
         else reject(fileError({ verb: "write", path: this.#name, error }));
       };
-      (this.#asyncOutput ?? this.#get()).write(bytes, done);
+      this.#writer ??= this.#openWriter();
+      this.#writer.write(bytes, done);
     });
   }
 
@@ -122,14 +128,16 @@ export class SystemOutput implements OutputStream {
     return this.#readerIsGone;
   }
 
+  #openWriter(): Writer {
+    const descriptor = this.#descriptor;
+    if ("deno" in process.versions) return new DenoOutput(descriptor);
+    if (descriptor === 2) return (this.isTerminal ? TerminalOutput.open(2) : null) ?? this.#get();
+    return isCompiled() && !this.isTerminal ? new BunOutput() : this.#get();
+  }
+
   #get(): NodeJS.WriteStream {
     if (this.#stream !== null) return this.#stream;
-    this.#readerIsGone = wasClosed(this.#descriptor);
     this.#stream = this.#descriptor === 1 ? process.stdout : process.stderr;
-    if ("deno" in process.versions) this.#asyncOutput = new DenoOutput(this.#descriptor);
-    else if (this.#descriptor === 2 && this.#stream.isTTY) {
-      this.#asyncOutput = TerminalOutput.open(2);
-    }
     // Without a listener, a closed pipe would crash the program. The write callback gets other
     // errors.
     this.#stream.on("error", (error) => this.#isReaderGone(error));
@@ -207,7 +215,10 @@ class TerminalOutput {
   }
 
   write(data: Uint8Array | string, done: (error?: Error) => void): void {
-    this.#queue.push({ bytes: typeof data === "string" ? Buffer.from(data) : data, done });
+    this.#queue.push({
+      bytes: typeof data === "string" ? new TextEncoder().encode(data) : data,
+      done,
+    });
     if (this.#queue.length === 1) this.#flush();
   }
 
@@ -231,6 +242,30 @@ class TerminalOutput {
         done(error as Error);
       }
     }
+  }
+}
+
+/** Each method returns a promise if the descriptor does not accept all the data immediately. */
+interface BunSink {
+  write(data: Uint8Array | string): number | Promise<number>;
+  flush(): number | Promise<number>;
+}
+
+/**
+ * Writes to the native sink that Bun's `process.stdout` wraps. Creating that stream would take
+ * 10 ms, because it loads node:stream.
+ */
+class BunOutput {
+  #sink: BunSink | null = null;
+
+  write(data: Uint8Array | string, done: (error?: Error) => void): void {
+    this.#writeAll(data).then(() => done(), done);
+  }
+
+  async #writeAll(data: Uint8Array | string): Promise<void> {
+    const { Bun } = globalThis as unknown as { Bun: { stdout: { writer(): BunSink } } };
+    this.#sink ??= Bun.stdout.writer();
+    await Promise.all([this.#sink.write(data), this.#sink.flush()]);
   }
 }
 

@@ -3,23 +3,15 @@
  *
  * @module
  */
-import * as fs from "node:fs";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
 import process from "node:process";
-import { promisify } from "node:util";
 import { plainBytes } from "../../bytes.ts";
 import { orElse } from "../../or_else.ts";
+import { fs, os, paths, util } from "../lazy_builtins.ts";
 import type { AppendFile, FileStream, UserFiles } from "../process.ts";
-import { createFolders, createReplacement } from "./owned_folder.ts";
 import { explain, fileError } from "./system_error.ts";
 import { checkReachable } from "./working_directory.ts";
 
 const READ_BYTES = 64 * 1024;
-
-const openFile = promisify(fs.open);
-const writeFile = promisify(fs.writeFile);
-const closeFile = promisify(fs.close);
 
 export function openToAppend(path: string): number {
   checkReachable(path);
@@ -33,7 +25,7 @@ export function openToAppend(path: string): number {
 export class SystemUserFiles implements UserFiles {
   /** Returns `path` unchanged if the working directory was deleted. */
   absolute(path: string): string {
-    return orElse(() => resolve(path), path);
+    return orElse(() => paths.resolve(path), path);
   }
 
   read(path: string): Promise<Uint8Array> {
@@ -91,6 +83,7 @@ export class SystemUserFiles implements UserFiles {
     if (await this.isStream(path)) {
       return await explain({ verb: "write", path }, () => fs.promises.appendFile(path, text));
     }
+    const { createReplacement } = await import("./owned_folder.ts");
     const fresh = `${path}.${process.pid}`;
     return await explain({ verb: "write", path }, async () => {
       try {
@@ -98,9 +91,10 @@ export class SystemUserFiles implements UserFiles {
         // A file with this name is either a leftover or a symlink that must not be followed.
         await fs.promises.rm(fresh, { force: true });
         const descriptor = staysOwn
-          ? await openFile(fresh, "wx", mode)
+          ? await util.promisify(fs.open)(fresh, "wx", mode)
           : await createReplacement(fresh, { of: path, mode });
-        await writeFile(descriptor, text).finally(() => closeFile(descriptor));
+        await util.promisify(fs.writeFile)(descriptor, text)
+          .finally(() => util.promisify(fs.close)(descriptor));
         await fs.promises.rename(fresh, path);
       } catch (error) {
         await fs.promises.rm(fresh, { force: true });
@@ -131,11 +125,12 @@ export class SystemUserFiles implements UserFiles {
   }
 
   async makeDirectory(path: string): Promise<void> {
+    const { createFolders } = await import("./owned_folder.ts");
     await explain({ verb: "create", path }, () => createFolders(path, 0o777));
   }
 
   makeTemporaryDirectory(prefix: string): Promise<string> {
-    const path = join(tmpdir(), prefix);
+    const path = paths.join(os.tmpdir(), prefix);
     return explain({ verb: "create", path }, () => fs.promises.mkdtemp(path));
   }
 

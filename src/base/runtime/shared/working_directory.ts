@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { isAbsolute } from "node:path";
 import process from "node:process";
+import { paths } from "../lazy_builtins.ts";
 import { FileError, NO_WORKING_DIRECTORY } from "../runtime.ts";
 
 export function isWorkingDirectoryGone(): boolean {
@@ -21,7 +21,7 @@ export function isWorkingDirectoryGone(): boolean {
 const wasGoneAtStart = isWorkingDirectoryGone();
 
 export function checkReachable(path: string): void {
-  if (!wasGoneAtStart || isAbsolute(path) || !isWorkingDirectoryGone()) return;
+  if (!wasGoneAtStart || paths.isAbsolute(path) || !isWorkingDirectoryGone()) return;
   const reason = "the path is relative, and the working directory was deleted";
   throw new FileError(NO_WORKING_DIRECTORY, path, `Cannot use "${path}": ${reason}`);
 }

@@ -1,0 +1,33 @@
+/**
+ * Built-in modules that are loaded when one of their properties is first read.
+ *
+ * On Bun, most built-in modules are JavaScript, and loading one takes 1 to 10 ms. The files that
+ * every CLI command loads therefore use these objects instead of static imports, and read no
+ * property at their top level. tests/tools/cli/loading_test.ts checks the imports.
+ *
+ * @module
+ */
+import { createRequire } from "node:module";
+
+function lazy<Module extends object>(name: string): Module {
+  let loaded: Module | undefined;
+  return new Proxy({} as Module, {
+    get: (_, key) => (loaded ??= load(name) as Module)[key as keyof Module],
+  });
+}
+
+function load(name: string): unknown {
+  // The library loads this file, and importing node:process would initialize lazy globals on Node.
+  const { process } = globalThis;
+  // `getBuiltinModule` does not exist before Node 20.16.
+  return process.getBuiltinModule?.(name) ?? createRequire(process.execPath)(name);
+}
+
+export const childProcess = lazy<typeof import("node:child_process")>("node:child_process");
+export const dns = lazy<typeof import("node:dns")>("node:dns");
+export const fs = lazy<typeof import("node:fs")>("node:fs");
+export const net = lazy<typeof import("node:net")>("node:net");
+export const os = lazy<typeof import("node:os")>("node:os");
+export const paths = lazy<typeof import("node:path")>("node:path");
+export const util = lazy<typeof import("node:util")>("node:util");
+export const zlib = lazy<typeof import("node:zlib")>("node:zlib");
