@@ -12,11 +12,10 @@ import {
 } from "../../src/tools/cli/json_source.ts";
 import { parseCommandLine } from "../../src/tools/cli/line/parser.ts";
 import {
-  checkArguments,
   checkConfigurationFile,
   readConfigurationFile,
-  resolveSettings,
-} from "../../src/tools/cli/settings/resolve_settings.ts";
+} from "../../src/tools/cli/settings/read_configuration.ts";
+import { checkArguments, resolveSettings } from "../../src/tools/cli/settings/resolve_settings.ts";
 import {
   isJsonObject,
   type Json,

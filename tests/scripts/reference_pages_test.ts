@@ -7,7 +7,7 @@ import { catalogue } from "../../src/tools/cli/catalogue.ts";
 import {
   checkConfigurationFile,
   parseConfigurationFile,
-} from "../../src/tools/cli/settings/resolve_settings.ts";
+} from "../../src/tools/cli/settings/read_configuration.ts";
 import { configurableFields } from "../../src/core/config/configuration_file.ts";
 
 const pages = await referencePages();

@@ -95,8 +95,10 @@ export interface CommandContext {
   readonly globals: GlobalValues;
   /** The file from `--config` or `RAFT_CONFIG`. */
   readonly configurationFile: ConfigurationFile | null;
-  /** Every setting with its value and the source of that value. */
+  /** Every global setting with its value and the source of that value. */
   readonly resolved: readonly ResolvedField[];
+  /** Like `resolved`, followed by the settings of `group`. */
+  resolvedWith(group: Settings): readonly ResolvedField[];
   readonly catalogue: Catalogue;
   /** The text styling for standard output. */
   readonly style: Style;

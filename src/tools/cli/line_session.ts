@@ -6,7 +6,6 @@
  * @module
  */
 import { globalSettings } from "../../core/config/global_settings.ts";
-import { startSettings } from "../../core/config/start_settings.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
 import { RaftError } from "../../base/errors.ts";
 import type { HostProcess, OutputStream } from "../../base/runtime/process.ts";
@@ -30,7 +29,6 @@ import {
   reportError,
 } from "./errors/error_report.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
-import { helpPage } from "./line/help.ts";
 import {
   expandArguments,
   findHomePaths,
@@ -41,14 +39,11 @@ import { parseCommandLine, type ParsedLine, type RawFlags } from "./line/parser.
 import {
   checkArguments,
   type ConfigurationFile,
-  crlfWarnings,
-  describeDuplicate,
-  readConfigurationFile,
+  mayNeedWarnings,
   readVariable,
   resolveFields,
   resolveSettings,
   type SettingSources,
-  unknownVariables,
 } from "./settings/resolve_settings.ts";
 import { ItemPrinter } from "./format/item_printer.ts";
 import { formatJson, type Json, type JsonObject } from "./format/json.ts";
@@ -172,7 +167,7 @@ export class LineSession {
         endsLines: options.isInShell ?? false,
         isQuiet: globals.quiet,
       };
-      this.#warnOnce(globals, { file: sources.file, command: parsed.command });
+      await this.#warnOnce(globals, { file: sources.file, command: parsed.command });
       const printed = options.print ? host.standardOutput : new CollectedOutput();
       const initial = { options, output, printed, startMs, isAbandoned: false, notice: null };
       const line: Line = { parsed, globals, sources, catalogue, ...initial };
@@ -245,20 +240,24 @@ export class LineSession {
     const configPaths = await findHomePaths(configFields, this.#homeContext());
     const path = configPaths.get("config") ?? given;
     const hasFile = typeof path === "string" && path !== "";
-    const file = hasFile ? await readConfigurationFile(files, path) : null;
+    const file = hasFile
+      ? await (await import("./settings/read_configuration.ts")).readConfigurationFile(files, path)
+      : null;
     const paths = await this.#findHomePaths(parsed, { flags, environment, file });
     return { flags, environment, file, paths: new Map([...configPaths, ...paths]) };
   }
 
-  #findHomePaths(parsed: ParsedLine, sources: SettingSources): Promise<HomePaths> {
+  async #findHomePaths(parsed: ParsedLine, sources: SettingSources): Promise<HomePaths> {
     const { command, optionFlags: flags } = parsed;
     // `raft config show` prints the settings that `raft start` would use.
-    const own = command?.name === "config show" ? startSettings : command?.options;
+    const own = command?.name === "config show"
+      ? (await import("../../core/config/start_settings.ts")).startSettings
+      : command?.options;
     const fields = [
       ...resolveFields(globalSettings, sources).filter(({ field }) => field.key !== "config"),
       ...(own === undefined ? [] : resolveFields(own, { ...sources, flags })),
     ];
-    return findHomePaths(fields, this.#homeContext());
+    return await findHomePaths(fields, this.#homeContext());
   }
 
   #homeContext(): HomeContext {
@@ -272,30 +271,34 @@ export class LineSession {
     };
   }
 
-  #warnOnce(
+  async #warnOnce(
     globals: GlobalValues,
     { file, command }: {
       readonly file: ConfigurationFile | null;
       readonly command: Command | null;
     },
-  ): void {
+  ): Promise<void> {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
     if (globals.quiet) return;
     const { environment, standardError } = this.#options.host;
-    for (const warning of unknownVariables(environment)) this.#log(warning);
+    const variables = mayNeedWarnings(environment)
+      ? await import("./settings/variable_warnings.ts")
+      : null;
+    for (const warning of variables?.unknownVariables(environment) ?? []) this.#log(warning);
     // Warn about duplicate keys and trailing carriage returns only on a terminal. Such values still
     // work, and some scripts treat any output on stderr as a failure. `raft config show` always
     // reports duplicate keys, and `raft start` logs its own warning about them.
     const showsDuplicates = command?.name === "config show" ||
       (standardError.isTerminal && command?.name !== "start");
     if (showsDuplicates && file !== null) {
+      const { describeDuplicate } = await import("./settings/read_configuration.ts");
       for (const duplicate of file.duplicates) {
         this.#log(`warning: ${file.path}: ${describeDuplicate(duplicate)}; the last value is used`);
       }
     }
     if (!standardError.isTerminal) return;
-    for (const warning of crlfWarnings(environment)) this.#log(warning);
+    for (const warning of variables?.crlfWarnings(environment) ?? []) this.#log(warning);
   }
 
   #log(line: string): void {
@@ -310,6 +313,7 @@ export class LineSession {
     const { command } = parsed;
     if (command === null) {
       const { style } = this.#renderer(globals.color);
+      const { helpPage } = await import("./line/help.ts");
       const text = await helpPage(parsed.helpTopic, { catalogue, style });
       return { document: { help: text }, text };
     }
@@ -415,7 +419,14 @@ export class LineSession {
       isInShell: options.isInShell ?? false,
       signal: options.signal ?? NEVER_STOPPED,
       get resolved() {
-        return resolvedFields(line, command);
+        return resolveFields(globalSettings, sources);
+      },
+      resolvedWith: (group) => {
+        const flags = command.options === group ? line.parsed.optionFlags : {};
+        return [
+          ...resolveFields(globalSettings, sources),
+          ...resolveFields(group, { ...sources, flags }),
+        ];
       },
       runtime: () => this.#detect(),
       reach: connection,
@@ -509,17 +520,6 @@ async function print(
       cause,
     });
   }
-}
-
-function resolvedFields(line: Line, command: Command): CommandContext["resolved"] {
-  const { sources, parsed } = line;
-  const globals = resolveFields(globalSettings, sources);
-  const isStart = command.options as unknown === startSettings;
-  const flags = isStart ? parsed.optionFlags : {};
-  return [
-    ...globals,
-    ...resolveFields(startSettings, { ...sources, flags }),
-  ];
 }
 
 /** Collects streamed output, so that `raft shell` can print one JSON document per command. */

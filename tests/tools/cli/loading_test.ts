@@ -101,6 +101,11 @@ describe("the modules that a command loads", () => {
     assert.deepEqual(matching(paths, /\/(?:system_files|file_lock|owned_folder)\.ts$/), []);
   });
 
+  it("do not include the settings of a node for raft get", () => {
+    const paths = closureOf([...connected, pathOf("keys_command.ts")]);
+    assert.deepEqual(matching(paths, /\/start_settings\.ts$/), []);
+  });
+
   it("are minimal for raft version", () => {
     const paths = closureOf([...always, pathOf("help_command.ts")]);
     assert.deepEqual(matching(paths, nodeParts), []);

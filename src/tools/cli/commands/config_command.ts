@@ -9,13 +9,8 @@ import { settings, text, toggle } from "../../../core/config/settings.ts";
 import { startSettings } from "../../../core/config/start_settings.ts";
 import { declareCommand } from "../command.ts";
 import { counted } from "../../../base/counted.ts";
-import {
-  checkConfigurationFile,
-  readConfigurationFile,
-  readVariable,
-  type ResolvedField,
-  resolveFields,
-} from "../settings/resolve_settings.ts";
+import { checkConfigurationFile, readConfigurationFile } from "../settings/read_configuration.ts";
+import { readVariable, type ResolvedField, resolveFields } from "../settings/resolve_settings.ts";
 import type { JsonObject } from "../format/json.ts";
 import { readStandardInput } from "../terminal.ts";
 
@@ -57,7 +52,8 @@ export const configShow = declareCommand({
   options: settings({ explain: toggle({ summary: "Show the source of each value" }) }),
   async run(context, { options: { explain } }) {
     const path = context.globals.config ?? readVariable(context.host.environment, "RAFT_CONFIG");
-    const shown = context.resolved
+    const resolved = context.resolvedWith(startSettings);
+    const shown = resolved
       .filter(({ field }) => field.isConfigurable === true && field.isHidden !== true)
       .map((one) => ({
         name: one.field.fileKey,
@@ -77,7 +73,7 @@ export const configShow = declareCommand({
       [name, explain ? { value, source, variable } : value] as const
     );
     const { startErrors } = await import("./start/node_plan.ts");
-    const refusals = await startErrors(context, context.resolved);
+    const refusals = await startErrors(context, resolved);
     return {
       notes: refusals.map((refusal) => `raft start would reject these settings: ${refusal}`),
       document: Object.fromEntries(entries),

@@ -4,8 +4,7 @@
  *
  * @module
  */
-import { configurableFields, configurableGroups } from "../../../core/config/configuration_file.ts";
-import { nearestMatch } from "../../../core/config/nearest_match.ts";
+import { globalSettings } from "../../../core/config/global_settings.ts";
 import {
   checkSettings,
   fieldsOf,
@@ -15,11 +14,8 @@ import {
   type SettingShape,
   type SettingValues,
 } from "../../../core/config/settings.ts";
-import { CREDENTIAL_VARIABLES } from "../../../core/config/store_settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
-import type { UserFiles } from "../../../base/runtime/process.ts";
-import { describeJsonFault } from "../errors/json_fault.ts";
-import { type DuplicateKey, findDuplicateKeys } from "../json_source.ts";
+import type { DuplicateKey } from "../json_source.ts";
 import { usageLine } from "./usage_line.ts";
 
 export type SettingSource = "flag" | "environment" | "file" | "default" | "unset";
@@ -137,142 +133,13 @@ export function checkArguments(
   }
 }
 
-/** Prefixes of the environment variables that raft sets for its child processes. */
-const CHILD_VARIABLES = ["RAFT_CHILD_", "RAFT_ELECT_", "RAFT_LOCK_", "RAFT_ONCE_", "RAFT_WATCH_"];
-
 /**
- * Returns a warning for each verbatim setting whose variable ends with an invisible carriage
- * return.
+ * False if every `RAFT_…` variable is a global setting without a trailing carriage return. Then
+ * variable_warnings.ts would find nothing.
  */
-export function crlfWarnings(environment: SettingSources["environment"]): string[] {
-  const names = configurableFields()
-    .flatMap(({ environment: name, isVerbatim }) => isVerbatim && name !== null ? [name] : []);
-  return [...new Set(names)]
-    .filter((name) => {
-      const value = readVariable(environment, name);
-      return value !== undefined && value !== environment[name];
-    })
-    .map((name) =>
-      `warning: ${name} ends with a carriage return, which is used as part of the value: if it ` +
-      "comes from a file with Windows line endings, convert the file to Unix line endings"
-    );
-}
-
-/**
- * Matches the suffixes of the variables that Kubernetes and Docker links create for a service,
- * which may be named `raft`. No setting may use such a name.
- */
-const SERVICE_VARIABLE = new RegExp(
-  "^_(?:SERVICE_HOST|SERVICE_PORT(?:_\\w+)?|NAME|ENV_\\w+|" +
-    "PORT(?:_\\d+_(?:TCP|UDP|SCTP)(?:_PROTO|_PORT|_ADDR)?)?)$",
-);
-
-/** True if Kubernetes or Docker created the variable to describe a service. */
-export function isServiceVariable(
-  name: string,
-  environment: SettingSources["environment"],
-): boolean {
-  return [...name.matchAll(/_/g)].some(({ index }) => {
-    const service = name.slice(0, index);
-    const isService = environment[`${service}_SERVICE_HOST`] !== undefined ||
-      /^(?:tcp|udp|sctp):\/\//.test(environment[`${service}_PORT`] ?? "");
-    return isService && SERVICE_VARIABLE.test(name.slice(index));
-  });
-}
-
-/** Returns a warning for each unknown `RAFT_…` variable. */
-export function unknownVariables(
-  environment: Readonly<Record<string, string | undefined>>,
-): string[] {
-  const known = new Set(["RAFT_CONFIG", ...CREDENTIAL_VARIABLES]);
-  for (const { environment: name } of configurableFields()) {
-    if (name !== null) known.add(name);
-  }
-  return Object.keys(environment)
-    .filter((name) => name.startsWith("RAFT_") && !known.has(name))
-    .filter((name) => !CHILD_VARIABLES.some((prefix) => name.startsWith(prefix)))
-    .filter((name) => !isServiceVariable(name, environment))
-    .map((name) => {
-      const near = nearestMatch(name, known);
-      const hint = near === undefined ? "see raft config show --explain" : `did you mean ${near}?`;
-      return `warning: ${name} is not a known setting and is ignored: ${hint}`;
-    });
-}
-
-/**
- * Rejects unknown keys. Values are validated only when they are used, or by `raft config check`.
- */
-export async function readConfigurationFile(
-  files: Pick<UserFiles, "read">,
-  path: string,
-): Promise<ConfigurationFile> {
-  return parseConfigurationFile(path, await readTextFile(files, path));
-}
-
-export async function readTextFile(files: Pick<UserFiles, "read">, path: string): Promise<string> {
-  const bytes = await files.read(path);
-  try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch (cause) {
-    throw new UsageError(`${path} is not UTF-8`, { fix: ["save it in UTF-8"], cause });
-  }
-}
-
-/** Rejects unknown keys. `path` is used only in messages. */
-export function parseConfigurationFile(path: string, content: string): ConfigurationFile {
-  let values: unknown;
-  try {
-    values = JSON.parse(content);
-  } catch (error) {
-    const reason = describeJsonFault(content, error);
-    throw new UsageError(`Cannot read "${path}" as JSON: ${reason}`, {
-      fix: ["for the format, run raft config schema; for an example: raft config show -o json"],
-      cause: error,
-    });
-  }
-  if (typeof values !== "object" || values === null || Array.isArray(values)) {
-    throw new UsageError(`Cannot use "${path}" as a configuration file: expected a JSON object`);
-  }
-  const known = configurableFields().map(({ fileKey }) => fileKey);
-  for (const key of Object.keys(values)) {
-    if (known.includes(key) || key === "$schema") continue;
-    const near = nearestMatch(key, known);
-    throw new UsageError(`${path}: unknown setting "${key}"`, {
-      fix: [
-        near === undefined
-          ? "list the valid settings: raft config schema"
-          : `did you mean "${near}"?`,
-      ],
-    });
-  }
-  // Treat null as unset, because `raft config show` prints unset settings as null.
-  const set = Object.entries(values).filter(([, value]) => value !== null);
-  return { path, values: Object.fromEntries(set), duplicates: findDuplicateKeys(content) };
-}
-
-export function describeDuplicate({ key, previousLine, line }: DuplicateKey): string {
-  const lines = previousLine === line ? `line ${line}` : `lines ${previousLine} and ${line}`;
-  return `the key ${JSON.stringify(key)} is set twice (${lines})`;
-}
-
-/**
- * Validates every value and rejects duplicate keys.
- *
- * @returns The keys that the file sets.
- */
-export function checkConfigurationFile(file: ConfigurationFile): string[] {
-  const [duplicate, ...others] = file.duplicates.map(describeDuplicate);
-  if (duplicate !== undefined) {
-    throw new UsageError(`${file.path}: ${duplicate}`, {
-      why: others,
-      fix: ["remove the duplicate keys; a node uses the last value of each key"],
-    });
-  }
-  const sources: SettingSources = { flags: {}, environment: {}, file };
-  const keys: string[] = [];
-  for (const group of configurableGroups(Object.keys(file.values))) {
-    resolveSettings(group, sources);
-    keys.push(...fieldsOf(group).map(({ fileKey }) => fileKey));
-  }
-  return keys;
+export function mayNeedWarnings(environment: SettingSources["environment"]): boolean {
+  const known = fieldsOf(globalSettings).map((field) => field.environment);
+  return Object.keys(environment).some((name) =>
+    name.startsWith("RAFT_") && (!known.includes(name) || environment[name]?.endsWith("\r"))
+  );
 }

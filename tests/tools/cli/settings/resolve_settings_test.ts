@@ -2,14 +2,18 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   checkConfigurationFile,
-  crlfWarnings,
-  isServiceVariable,
   parseConfigurationFile,
+} from "../../../../src/tools/cli/settings/read_configuration.ts";
+import {
   resolveFields,
   resolveSettings,
   type SettingSources,
-  unknownVariables,
 } from "../../../../src/tools/cli/settings/resolve_settings.ts";
+import {
+  crlfWarnings,
+  isServiceVariable,
+  unknownVariables,
+} from "../../../../src/tools/cli/settings/variable_warnings.ts";
 import { configurationJsonSchema } from "../../../../src/core/config/configuration_file.ts";
 import { configurableFields } from "../../../../src/core/config/configuration_file.ts";
 import { globalSettings } from "../../../../src/core/config/global_settings.ts";

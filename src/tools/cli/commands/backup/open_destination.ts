@@ -15,7 +15,7 @@ import type { SettingValues } from "../../../../core/config/settings.ts";
 import type { storeSettings } from "../../../../core/config/store_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { CommandContext } from "../../command.ts";
-import { readTextFile } from "../../settings/resolve_settings.ts";
+import { readTextFile } from "../../settings/read_configuration.ts";
 
 type StoreValues = SettingValues<typeof storeSettings>;
 

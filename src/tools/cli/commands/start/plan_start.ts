@@ -2,7 +2,7 @@
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { ANY_ID, type NodeId } from "../../../../base/types.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
-import { nodeSettings } from "../../../../core/config/start_settings.ts";
+import { nodeSettings, startSettings } from "../../../../core/config/start_settings.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
 import { TraceWriter } from "../../../../core/observability/trace_writer.ts";
 import { readMembership } from "../../../../core/storage/directory/identity_file.ts";
@@ -12,7 +12,7 @@ import type { FixedIdOptions } from "../../../../server/library/start_options.ts
 import type { NodeOptions } from "../../../../server/node/options/node_options.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
-import { readTextFile } from "../../settings/resolve_settings.ts";
+import { readTextFile } from "../../settings/read_configuration.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { backupOptionsOf, startCommandOf } from "./backup_flags.ts";
 import { discoveryOf } from "./find_flags.ts";
@@ -100,7 +100,7 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
     onWait: (reason) =>
       void context.host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`),
     cli: {
-      startCommand: startCommandOf(context.resolved),
+      startCommand: startCommandOf(context.resolvedWith(startSettings)),
       readText: (path) => readTextFile(context.host.files, path),
       beforeNode,
     },
@@ -123,7 +123,7 @@ function commonOptions(
     logger,
     monitor,
     leaveOnStop: values.leaveOnStop,
-    commandLine: commandLineOf(values, context.resolved),
+    commandLine: commandLineOf(values, context.resolvedWith(startSettings)),
     api: values.api === undefined ? undefined : {
       ...parseAddress(values.api),
       allowedHosts: values.apiAllowHost?.flatMap((names) => names.split(",")),

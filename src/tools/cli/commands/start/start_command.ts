@@ -12,9 +12,9 @@ import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { checkUsable } from "../../../../core/storage/directory/foreign_files.ts";
 import { directoryHolder } from "../../../../core/storage/inspection/directory_contents.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
+import { readConfigurationFile } from "../../settings/read_configuration.ts";
 import {
   type ConfigurationFile,
-  readConfigurationFile,
   readVariable,
   resolveSettings,
 } from "../../settings/resolve_settings.ts";

@@ -1,0 +1,72 @@
+/**
+ * Warnings about `RAFT_…` environment variables. This module loads the settings of a node, so the
+ * CLI imports it only if `mayNeedWarnings` is true.
+ *
+ * @module
+ */
+import { configurableFields } from "../../../core/config/configuration_file.ts";
+import { nearestMatch } from "../../../core/config/nearest_match.ts";
+import { CREDENTIAL_VARIABLES } from "../../../core/config/store_settings.ts";
+import { readVariable, type SettingSources } from "./resolve_settings.ts";
+
+/** Prefixes of the environment variables that raft sets for its child processes. */
+const CHILD_VARIABLES = ["RAFT_CHILD_", "RAFT_ELECT_", "RAFT_LOCK_", "RAFT_ONCE_", "RAFT_WATCH_"];
+
+/**
+ * Returns a warning for each verbatim setting whose variable ends with an invisible carriage
+ * return.
+ */
+export function crlfWarnings(environment: SettingSources["environment"]): string[] {
+  const names = configurableFields()
+    .flatMap(({ environment: name, isVerbatim }) => isVerbatim && name !== null ? [name] : []);
+  return [...new Set(names)]
+    .filter((name) => {
+      const value = readVariable(environment, name);
+      return value !== undefined && value !== environment[name];
+    })
+    .map((name) =>
+      `warning: ${name} ends with a carriage return, which is used as part of the value: if it ` +
+      "comes from a file with Windows line endings, convert the file to Unix line endings"
+    );
+}
+
+/**
+ * Matches the suffixes of the variables that Kubernetes and Docker links create for a service,
+ * which may be named `raft`. No setting may use such a name.
+ */
+const SERVICE_VARIABLE = new RegExp(
+  "^_(?:SERVICE_HOST|SERVICE_PORT(?:_\\w+)?|NAME|ENV_\\w+|" +
+    "PORT(?:_\\d+_(?:TCP|UDP|SCTP)(?:_PROTO|_PORT|_ADDR)?)?)$",
+);
+
+/** True if Kubernetes or Docker created the variable to describe a service. */
+export function isServiceVariable(
+  name: string,
+  environment: SettingSources["environment"],
+): boolean {
+  return [...name.matchAll(/_/g)].some(({ index }) => {
+    const service = name.slice(0, index);
+    const isService = environment[`${service}_SERVICE_HOST`] !== undefined ||
+      /^(?:tcp|udp|sctp):\/\//.test(environment[`${service}_PORT`] ?? "");
+    return isService && SERVICE_VARIABLE.test(name.slice(index));
+  });
+}
+
+/** Returns a warning for each unknown `RAFT_…` variable. */
+export function unknownVariables(
+  environment: Readonly<Record<string, string | undefined>>,
+): string[] {
+  const known = new Set(["RAFT_CONFIG", ...CREDENTIAL_VARIABLES]);
+  for (const { environment: name } of configurableFields()) {
+    if (name !== null) known.add(name);
+  }
+  return Object.keys(environment)
+    .filter((name) => name.startsWith("RAFT_") && !known.has(name))
+    .filter((name) => !CHILD_VARIABLES.some((prefix) => name.startsWith(prefix)))
+    .filter((name) => !isServiceVariable(name, environment))
+    .map((name) => {
+      const near = nearestMatch(name, known);
+      const hint = near === undefined ? "see raft config show --explain" : `did you mean ${near}?`;
+      return `warning: ${name} is not a known setting and is ignored: ${hint}`;
+    });
+}
