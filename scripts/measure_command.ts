@@ -1,0 +1,68 @@
+/**
+ * Measures the wall time of `raft get` and `etcdctl get` as processes, each against one local node.
+ * The two commands alternate, so that a change in the machine's load affects both.
+ *
+ * Usage: npm run build && bun scripts/measure_command.ts [--pairs 100]
+ *
+ * Needs `etcd` and `etcdctl` on the PATH.
+ */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { etcdSystem } from "./bench/against/etcd_system.ts";
+import { raftSystem } from "./bench/against/raft_system.ts";
+import type { Cluster, System } from "./bench/cluster.ts";
+import { exitOnSignal } from "./bench/exit_on_signal.ts";
+import { median } from "./bench/figures.ts";
+import { describeMachine } from "./bench/machine.ts";
+import { binaryPath } from "./bench/repository.ts";
+import { readOptions, readWholeNumber } from "./command_line.ts";
+
+const values = readOptions(import.meta.url, { pairs: { type: "string", default: "100" } });
+const pairs = readWholeNumber(values, "pairs");
+
+const folder = mkdtempSync(join(tmpdir(), "raft-measure-command-"));
+const clusters: Cluster[] = [];
+
+/** Returns the wall time in milliseconds. */
+function run(program: string, args: readonly string[]): number {
+  const startMs = performance.now();
+  const { status, stderr, error } = spawnSync(program, args, { encoding: "utf8" });
+  const elapsedMs = performance.now() - startMs;
+  assert(status === 0, `${program} failed: ${error?.message ?? stderr}`);
+  return elapsedMs;
+}
+
+/** Starts a node and writes a key. Returns a function that times one get with `program`. */
+async function prepare(system: System, program: string): Promise<() => number> {
+  const missing = system.missing();
+  assert(missing === null, missing ?? "");
+  const cluster = await system.create({
+    folder: join(folder, system.name),
+    heartbeatMs: 100,
+    electionTimeoutMs: 1_000,
+    compaction: true,
+    nodeCount: 1,
+  });
+  clusters.push(cluster);
+  const { address } = await cluster.start();
+  run(program, ["--endpoints", address, "put", "key", "value"]);
+  return () => run(program, ["--endpoints", address, "get", "key"]);
+}
+
+exitOnSignal();
+try {
+  const raftGet = await prepare(raftSystem("raft"), binaryPath);
+  const etcdGet = await prepare(etcdSystem, "etcdctl");
+  const times = Array.from({ length: pairs }, () => ({ raft: raftGet(), etcd: etcdGet() }));
+  console.log(JSON.stringify(describeMachine()));
+  console.log(spawnSync("etcdctl", ["version"], { encoding: "utf8" }).stdout.split("\n")[0]);
+  console.log(`raft get: ${median(times.map(({ raft }) => raft)).toFixed(1)} ms`);
+  console.log(`etcdctl get: ${median(times.map(({ etcd }) => etcd)).toFixed(1)} ms`);
+  console.log(`median ratio: ${median(times.map(({ raft, etcd }) => raft / etcd)).toFixed(2)}`);
+} finally {
+  await Promise.all(clusters.map((cluster) => cluster.dispose()));
+  rmSync(folder, { recursive: true, force: true });
+}
