@@ -167,7 +167,7 @@ describe("invalid options", () => {
         raft.addEventListener(type, listener);
       assert.match(
         await errorOf(listen("leaders")),
-        /"leaders": expected "leader", "members", "applied" or/,
+        /"leaders": expected "leader", "members", "applied", "alarm" or/,
       );
       assert.match(
         await errorOf(listen("leader", "log")),
