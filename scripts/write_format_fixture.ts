@@ -22,9 +22,9 @@ import {
 } from "../src/tools/simulator/cluster/simulated_cluster.ts";
 import { SimulatedWorld } from "../src/tools/simulator/world/simulated_runtime.ts";
 import {
-  NEWCOMER_FILE,
-  readNewcomer,
-  writeNewcomer,
+  BOOTSTRAP_FILE,
+  readBootstrap,
+  writeBootstrap,
 } from "../src/core/storage/directory/bootstrap_file.ts";
 import { FORMAT_MAX } from "../src/base/types.ts";
 import { CrashDisk } from "../tests/kit/crash_disk.ts";
@@ -128,14 +128,14 @@ async function makeNewcomerFiles(): Promise<Map<string, Uint8Array>> {
     instanceId: randomHexId(random),
   }));
   await files.makeDirectory("/data");
-  await writeNewcomer(files, "/data", {
+  await writeBootstrap(files, "/data", {
     instanceId: founders[1]!.instanceId,
     founders,
     isWritten: true,
     restores: true,
     knownClusterId: randomHexId(random),
   });
-  return new Map([[NEWCOMER_FILE, disk.content(`/data/${NEWCOMER_FILE}`)!]]);
+  return new Map([[BOOTSTRAP_FILE, disk.content(`/data/${BOOTSTRAP_FILE}`)!]]);
 }
 
 function filesOf({ machine: { disk }, dataPath }: SimulatedNode): Map<string, Uint8Array> {
@@ -181,7 +181,7 @@ if (values.write) rmSync(folder, { recursive: true, force: true });
 const fixtures = [
   ["data", "expected.json", () => makeFiles({ witness: false }), describeDirectory],
   ["witness", "witness.json", () => makeFiles({ witness: true }), describeWitness],
-  ["newcomer", "newcomer.json", makeNewcomerFiles, readNewcomer],
+  ["newcomer", "newcomer.json", makeNewcomerFiles, readBootstrap],
 ] as const;
 for (const [directory, documentName, make, describe] of fixtures) {
   const files = await make();

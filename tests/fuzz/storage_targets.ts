@@ -10,7 +10,7 @@ import { encodeCommandPayload } from "../../src/core/state_machine/exactly_once/
 import { CHECKED_HEADER_BYTES } from "../../src/core/storage/checked_message.ts";
 import { HardStateFile } from "../../src/core/storage/directory/hard_state_file.ts";
 import { readIdentity, writeIdentity } from "../../src/core/storage/directory/identity_file.ts";
-import { readNewcomer, writeNewcomer } from "../../src/core/storage/directory/bootstrap_file.ts";
+import { readBootstrap, writeBootstrap } from "../../src/core/storage/directory/bootstrap_file.ts";
 import { verifyDirectory } from "../../src/core/storage/inspection/verify_directory.ts";
 import { recoverLog } from "../../src/core/storage/log/log_recovery.ts";
 import { recordBytes, verifyRecords } from "../../src/core/storage/log/record.ts";
@@ -216,7 +216,7 @@ export const storageTargets: readonly Target[] = [
     name: "newcomer",
     samples: async () => {
       const files = new MemoryFiles();
-      await writeNewcomer(files.runtime.files, DATA_PATH, newcomer);
+      await writeBootstrap(files.runtime.files, DATA_PATH, newcomer);
       return [files.contents.get(`${DATA_PATH}/newcomer`)!];
     },
     repair: (input) => {
@@ -224,7 +224,7 @@ export const storageTargets: readonly Target[] = [
       repairChecked(file);
       return file;
     },
-    read: (input) => readNewcomer(diskWith(`${DATA_PATH}/newcomer`, input).runtime, DATA_PATH),
+    read: (input) => readBootstrap(diskWith(`${DATA_PATH}/newcomer`, input).runtime, DATA_PATH),
     refusals: [BadDataError],
   },
   {

@@ -10,7 +10,7 @@ import type { Format, Index } from "../../base/types.ts";
 import type { LeaseIds } from "./lease_ids.ts";
 import type { LongWork } from "./long_work.ts";
 import type { MachineAccess } from "./machine_access.ts";
-import type { ToldMachine } from "./machine_snapshot.ts";
+import type { VersionAwareMachine } from "./machine_snapshot.ts";
 import type { MachineWatches } from "./machine_watches.ts";
 import type { SnapshotFrameMemory } from "./snapshot_frames.ts";
 import type { ApplyContext, CommandsAhead, QueryContext } from "./state_machine.ts";
@@ -29,7 +29,7 @@ export interface SnapshotParts {
  *
  * @ignore
  */
-export interface HookedStateMachine extends ToldMachine {
+export interface HookedStateMachine extends VersionAwareMachine {
   /**
    * Called instead of `apply`, with the command as a range in `bytes` to save an allocation.
    * `context` is reused between calls. A subclass that overrides `apply` must override this method

@@ -22,14 +22,14 @@ export interface MachineAccess {
   /** True if the command changes the rules. Only operators may send it, even if no rules exist. */
   isAboutRules(command: Uint8Array): boolean;
   /** Returns the authorizer for a non-operator client. `caller` is null without a certificate. */
-  judgeOf(caller: Caller | null): MachineJudge;
+  judgeOf(caller: Caller | null): MachineAuthorizer;
 }
 
 /**
  * Checks the requests of one client. Each method returns the missing permission, or null if the
  * request is allowed.
  */
-export interface MachineJudge {
+export interface MachineAuthorizer {
   command(command: Uint8Array): Missing | null;
   /** Checks the cached result of a command. */
   replay(result: Uint8Array): Missing | null;

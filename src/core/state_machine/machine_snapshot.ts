@@ -44,7 +44,7 @@ export async function joinChunks(
 export type VersionArgs = readonly [] | readonly [VersionContext];
 
 /** A state machine as the node calls it, with the optional version argument. */
-export interface ToldMachine extends StateMachine {
+export interface VersionAwareMachine extends StateMachine {
   takeSnapshot(context?: VersionContext): Iterator<Uint8Array, void>;
   restoreSnapshot(chunks: AsyncIterable<Uint8Array>, context?: VersionContext): Promise<void>;
   refusal?(command: Uint8Array, context?: VersionContext): string | null;
@@ -60,7 +60,7 @@ export interface ToldMachine extends StateMachine {
  * chunk, `next` throws.
  */
 export function beginSnapshot(
-  machine: ToldMachine,
+  machine: VersionAwareMachine,
   ...version: VersionArgs
 ): Iterator<Uint8Array, void> {
   const chunks = machine.takeSnapshot(...version);
@@ -100,7 +100,7 @@ export function beginSnapshot(
  * @throws {TypeError} If a chunk is not a Uint8Array.
  */
 export function* canonicalChunks(
-  machine: ToldMachine,
+  machine: VersionAwareMachine,
   ...version: VersionArgs
 ): Generator<Uint8Array, void> {
   for (const chunk of machine.canonicalState!(...version)) {

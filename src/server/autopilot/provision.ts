@@ -19,7 +19,7 @@ import {
   takeLock,
 } from "../../core/storage/directory/directory_steps.ts";
 import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";
-import { NEWCOMER_FILE } from "../../core/storage/directory/bootstrap_file.ts";
+import { BOOTSTRAP_FILE } from "../../core/storage/directory/bootstrap_file.ts";
 import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
 import { hasAutomaticRestoreMark } from "../../core/storage/repair/restore_directory.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -109,7 +109,7 @@ async function withOutcome<Result>(
   await files.makeDirectory(path);
   const names = await files.readDirectory(path);
   // Skip the directory check after an interrupted automatic restore, which will run again.
-  const mayRedo = find === null ? backups?.wantsLatest : names.includes(NEWCOMER_FILE);
+  const mayRedo = find === null ? backups?.wantsLatest : names.includes(BOOTSTRAP_FILE);
   if (!mayRedo || !await hasAutomaticRestoreMark(files, path)) await inspectDirectory(files, path);
   const lock = await takeLock(files, path);
   const loop = new StartupLoop(options, forming?.clusterId ?? null);

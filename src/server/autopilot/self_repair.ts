@@ -31,9 +31,9 @@ import {
   resetToJoiner,
 } from "../../core/storage/repair/quarantine.ts";
 import {
-  NoRoomToKeepError,
   quarantineName,
   rejoinDirectory,
+  RejoinSpaceError,
 } from "../../core/storage/repair/rejoin_directory.ts";
 import { NewerFormatError } from "../../core/storage/storage_errors.ts";
 import {
@@ -319,7 +319,7 @@ async function rejoin({ runtime, dataPath, segmentBytes }: AutopilotOptions): Pr
   const segments = segmentBytes === undefined ? {} : { segmentBytes };
   const options = { path: dataPath, isNeeded: true, keepsDrain: true, ...segments };
   const { asidePath } = await rejoinDirectory(runtime, options).catch((error) => {
-    if (!(error instanceof NoRoomToKeepError)) throw error;
+    if (!(error instanceof RejoinSpaceError)) throw error;
     return rejoinDirectory(runtime, { ...options, keepsNothing: true });
   });
   return asidePath;

@@ -6,7 +6,7 @@
  * @module
  */
 import type { Backup } from "../backup/backup_names.ts";
-import { SurveyCache, surveyDestination } from "../backup/destination_survey.ts";
+import { ScanCache, scanDestination } from "../backup/destination_survey.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS, DISCOVERY_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { BackupFacts, BackupListing } from "../startup/startup_facts.ts";
@@ -22,7 +22,7 @@ export interface Listed {
 export class StartupListing {
   readonly #options: AutopilotOptions;
   readonly #backups: BackupOptions;
-  readonly #cache = new SurveyCache();
+  readonly #cache = new ScanCache();
   readonly #closing = new AbortController();
   #listed: Listed;
   /** The earliest time for the next listing. Infinity while a listing is in progress. */
@@ -57,7 +57,7 @@ export class StartupListing {
   async #survey(): Promise<Listed> {
     const { runtime, clusterName } = this.#options;
     const visit = this.#backups.place.open(this.#closing.signal);
-    const { backups, latest, clusters } = await surveyDestination(visit, {
+    const { backups, latest, clusters } = await scanDestination(visit, {
       runtime,
       clusterName,
       cache: this.#cache,

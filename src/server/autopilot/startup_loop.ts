@@ -35,7 +35,7 @@ import {
   type StartupOptions,
 } from "../startup/startup_facts.ts";
 import { syncAncestors } from "../../core/storage/directory/directory_steps.ts";
-import { readNewcomer, writeNewcomer } from "../../core/storage/directory/bootstrap_file.ts";
+import { readBootstrap, writeBootstrap } from "../../core/storage/directory/bootstrap_file.ts";
 import type { InboundConnection } from "../../core/transport/transport.ts";
 import { type Address, ANY_ID, type ClusterId, type NodeId } from "../../base/types.ts";
 import { type HelloReply, refuseHello } from "../../core/wire/messages/hello.ts";
@@ -101,7 +101,7 @@ export class StartupLoop {
   async run(): Promise<StartupOutcome | null> {
     const { runtime, dataPath, signal, find } = this.#options;
     await this.#port.certificate?.open();
-    const stored = find && await readNewcomer(runtime, dataPath);
+    const stored = find && await readBootstrap(runtime, dataPath);
     // Fsync first, because files left by a killed process may be visible but not yet durable.
     await syncAncestors(runtime.files, dataPath);
     await this.#store(stored ?? blankState(randomHexId(runtime.random)));
@@ -299,7 +299,7 @@ export class StartupLoop {
 
   async #store(own: BootstrapState): Promise<void> {
     const { runtime, dataPath, find } = this.#options;
-    if (find !== null) await writeNewcomer(runtime.files, dataPath, own);
+    if (find !== null) await writeBootstrap(runtime.files, dataPath, own);
     this.#own = own;
   }
 

@@ -9,7 +9,7 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import { ambiguityAdvice } from "./backup_advice.ts";
 import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
 import type { Destination } from "./destination.ts";
-import { surveyDestination } from "./destination_survey.ts";
+import { scanDestination } from "./destination_survey.ts";
 
 export interface BackupSelection {
   readonly signal: AbortSignal;
@@ -67,7 +67,7 @@ export async function chooseBackup(
   }
   const { runtime, signal } = selection;
   const clusterName = names[0]!;
-  const { latest } = await surveyDestination(place.open(signal), { clusterName, runtime });
+  const { latest } = await scanDestination(place.open(signal), { clusterName, runtime });
   if (latest.kind === "backup") return latest.backup;
   const fix = [
     `choose a backup with --file NAME; to list the names: raft backup ls ${shellQuote(place.name)}`,

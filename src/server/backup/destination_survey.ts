@@ -35,7 +35,7 @@ export interface SurveyedCluster {
   readonly members: readonly RecordedMember[];
 }
 
-export interface DestinationSurvey {
+export interface DestinationScan {
   /** All backups with the cluster name, oldest first. */
   readonly backups: readonly Backup[];
   readonly latest: LatestBackup;
@@ -43,7 +43,7 @@ export interface DestinationSurvey {
 }
 
 /** Caches data from the immutable files of one destination, by file name. */
-export class SurveyCache {
+export class ScanCache {
   readonly members: Map<string, readonly RecordedMember[]> = new Map();
   readonly headers: Map<string, SnapshotMeta> = new Map();
   readonly records: Map<string, MembershipRecord> = new Map();
@@ -61,20 +61,20 @@ export class SurveyCache {
   }
 }
 
-export interface SurveyOptions {
+export interface ScanOptions {
   readonly clusterName: string;
   readonly runtime: Pick<Runtime, "clock">;
-  readonly cache?: SurveyCache;
+  readonly cache?: ScanCache;
 }
 
 /**
  * Rejects if the destination cannot be read. With the same `cache`, a repeated survey reads only
  * new files.
  */
-export async function surveyDestination(
+export async function scanDestination(
   io: DestinationIo,
-  { clusterName, runtime, cache = new SurveyCache() }: SurveyOptions,
-): Promise<DestinationSurvey> {
+  { clusterName, runtime, cache = new ScanCache() }: ScanOptions,
+): Promise<DestinationScan> {
   const listed = await readHistories(io, clusterName, cache);
   const histories = await verifyUnmarked(io, listed, { runtime, cache });
   const { latest, currentIds } = resolveHistories(histories);
@@ -91,7 +91,7 @@ export async function surveyDestination(
 export async function readHistories(
   io: DestinationIo,
   clusterName: string,
-  cache: SurveyCache = new SurveyCache(),
+  cache: ScanCache = new ScanCache(),
 ): Promise<History[]> {
   for (let relistings = 0;; relistings += 1) {
     const files = await io.list(prefixOf(clusterName));
@@ -109,7 +109,7 @@ export async function readHistories(
 export async function membersOf(
   io: DestinationIo,
   { record, backups }: History,
-  cache: SurveyCache,
+  cache: ScanCache,
 ): Promise<readonly RecordedMember[]> {
   const newer = backups.filter(({ index }) => index > (record?.index ?? -1));
   for (const backup of newer.sort((a, b) => b.index - a.index)) {
@@ -128,7 +128,7 @@ export async function membersOf(
 async function verifyUnmarked(
   io: DestinationIo,
   histories: readonly History[],
-  { runtime, cache }: Pick<Required<SurveyOptions>, "runtime" | "cache">,
+  { runtime, cache }: Pick<Required<ScanOptions>, "runtime" | "cache">,
 ): Promise<History[]> {
   const { latest, currentIds } = resolveHistories(histories);
   const latestNumber = latest.kind === "backup" ? latest.backup.number : 0;
@@ -156,7 +156,7 @@ async function verifyUnmarked(
 async function historiesIn(
   io: DestinationIo,
   files: readonly StoredFile[],
-  cache: SurveyCache,
+  cache: ScanCache,
 ): Promise<History[]> {
   const backups = backupsOf(files);
   const records = files.flatMap(({ name: file, bytes }) => {

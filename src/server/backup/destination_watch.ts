@@ -22,7 +22,7 @@ import {
 import { type KeeperOptions, reasonOf } from "./backup_keeper.ts";
 import { type Backup, prefixOf } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
-import { membersOf, readHistories, SurveyCache } from "./destination_survey.ts";
+import { membersOf, readHistories, ScanCache } from "./destination_survey.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import {
   firstLineage,
@@ -61,7 +61,7 @@ export class DestinationWatch {
   readonly #node: BackedUpNode;
   readonly #options: WatchOptions;
   readonly #io: DestinationIo;
-  readonly #cache = new SurveyCache();
+  readonly #cache = new ScanCache();
   /** The result of the last listing, plus any record that this node has written since. */
   #histories: readonly History[] = [];
   /**

@@ -14,7 +14,7 @@ import type { RestoredDirectory } from "../../core/storage/repair/restore_direct
 import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
 import { withBackupFile } from "./backup_file.ts";
 import type { Backup } from "./backup_names.ts";
-import { membersOf, readHistories, SurveyCache } from "./destination_survey.ts";
+import { membersOf, readHistories, ScanCache } from "./destination_survey.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
 import { type History, resolveHistories, rivalsOfRestore } from "./histories.ts";
 import { readContents, type SnapshotContents } from "./read_contents.ts";
@@ -40,7 +40,7 @@ export async function restoreManually(
 ): Promise<ManualRestore> {
   const { backup, above = 0 } = options;
   const io = site.place.open(site.signal);
-  const cache = new SurveyCache();
+  const cache = new ScanCache();
   const histories = await readHistories(io, backup.clusterName, cache);
   const { currentIds } = resolveHistories(histories);
   const oldAddresses = new Set<Address>();

@@ -16,7 +16,7 @@ import { hasLifecycle } from "../../core/state_machine/machine_lifecycle.ts";
 import {
   beginSnapshot,
   canonicalChunks,
-  type ToldMachine,
+  type VersionAwareMachine,
 } from "../../core/state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
@@ -36,7 +36,7 @@ export type MachineMaker = () => StateMachine | Promise<StateMachine>;
  * A state machine and the `CommandGate` that adds deduplication and versions, as on a real node.
  */
 export interface Replica {
-  readonly machine: ToldMachine;
+  readonly machine: VersionAwareMachine;
   readonly gate: CommandGate;
 }
 

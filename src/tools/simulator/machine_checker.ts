@@ -11,7 +11,10 @@
  */
 import { isSameBytes } from "../../base/bytes.ts";
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
-import { beginSnapshot, type ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
+import {
+  beginSnapshot,
+  type VersionAwareMachine,
+} from "../../core/state_machine/machine_snapshot.ts";
 import type {
   ApplyContext,
   StateMachine,
@@ -71,7 +74,7 @@ interface Entry {
 }
 
 interface Replica {
-  readonly machine: ToldMachine & Partial<VersionedStateMachine>;
+  readonly machine: VersionAwareMachine & Partial<VersionedStateMachine>;
   /** Null for a model from `createModel`. */
   readonly release: Release | null;
   version: MachineVersion;
@@ -139,7 +142,7 @@ export class MachineChecker {
     const calls = this.#machines.open(node, machine);
     const version = release.oldest;
     const inst: Instance = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
-    const watched: ToldMachine = {
+    const watched: VersionAwareMachine = {
       apply: (command, context) => this.#apply(inst, { command, context }),
       tick: (context) => void this.#apply(inst, { command: "tick", context }),
       query: (query, context) => {

@@ -1,7 +1,7 @@
 /** The releases of an application's state machine that are deployed to a simulated cluster. */
 import { checkMethods, invalid } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
-import type { ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
+import type { VersionAwareMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { ActiveVersion } from "../../core/state_machine/active_version.ts";
 import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
@@ -15,7 +15,7 @@ export class Release implements MachineVersions {
   readonly oldest: MachineVersion;
   readonly newest: MachineVersion;
   /** Used only to inspect commands. It never applies an entry. */
-  readonly inspector: ToldMachine;
+  readonly inspector: VersionAwareMachine;
   readonly #active: ActiveVersion;
 
   constructor(name: string, create: () => StateMachine) {

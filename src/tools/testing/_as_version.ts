@@ -1,5 +1,5 @@
 /** Wraps a versioned state machine so that tests can use it like an unversioned one. */
-import type { ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
+import type { VersionAwareMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { ApplyContext, StateMachine } from "../../core/state_machine/state_machine.ts";
 import { ActiveVersion } from "../../core/state_machine/active_version.ts";
 import type { MachineVersion } from "../../base/types.ts";
@@ -19,7 +19,10 @@ const FIRST_ENTRY: ApplyContext = { index: 0, term: 1, logTimeMs: 0 };
 /**
  * A null `given` selects the newest version. An unversioned state machine is returned unchanged.
  */
-export function asVersion(machine: ToldMachine, given: MachineVersion | null): MachineAsVersion {
+export function asVersion(
+  machine: VersionAwareMachine,
+  given: MachineVersion | null,
+): MachineAsVersion {
   const active = new ActiveVersion(machine);
   if (!active.isVersioned) return machine;
   let version = given ?? active.versions.newest;

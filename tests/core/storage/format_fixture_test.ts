@@ -9,7 +9,7 @@ import { crc32 } from "../../../src/base/runtime/checksum.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import { openDataDirectory } from "../../../src/core/storage/directory/data_directory.ts";
 import { readIdentity } from "../../../src/core/storage/directory/identity_file.ts";
-import { readNewcomer } from "../../../src/core/storage/directory/bootstrap_file.ts";
+import { readBootstrap } from "../../../src/core/storage/directory/bootstrap_file.ts";
 import {
   decodeHeader,
   encodeHeader,
@@ -124,7 +124,7 @@ describe("the formats on disk", () => {
     it(`reads the initial members from the \`newcomer\` file (state of an uninitialized node) written in format version ${version}`, async () => {
       const folder = join(fixtures, `v${version}`);
       const expected = JSON.parse(readFileSync(join(folder, "newcomer.json"), "utf8"));
-      const found = await readNewcomer(await detectRuntime(), join(folder, "newcomer"));
+      const found = await readBootstrap(await detectRuntime(), join(folder, "newcomer"));
       assert.deepEqual(found, expected);
       assert.equal(expected.founders.length, 3);
     });

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { fileOf } from "../../../src/server/backup/backup_names.ts";
 import {
-  type DestinationSurvey,
-  surveyDestination,
+  type DestinationScan,
+  scanDestination,
 } from "../../../src/server/backup/destination_survey.ts";
 import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
@@ -15,10 +15,10 @@ const TIMING = "--heartbeat 1s --election-timeout 3s";
 const BACKUP = `${TIMING} --backup ${SHARE}`;
 const AUTOMATIC = `--bootstrap ${BACKUP} --restore latest --new --restore-after 1s`;
 
-function survey(world: BackupWorld): Promise<DestinationSurvey> {
+function survey(world: BackupWorld): Promise<DestinationScan> {
   const runtime = world.store.runtime!;
   const visit = new FolderDestination(runtime, SHARE).open(new AbortController().signal);
-  return world.result(surveyDestination(visit, { clusterName: "raft", runtime }));
+  return world.result(scanDestination(visit, { clusterName: "raft", runtime }));
 }
 
 /** The id of the cluster with the latest backup, or the reason why there is none. */

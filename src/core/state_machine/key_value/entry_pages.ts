@@ -112,7 +112,7 @@ interface Page {
   isListed: boolean;
 }
 
-interface EntryPlace {
+interface EntryLocation {
   readonly bytes: Uint8Array;
   readonly keyStart: number;
   readonly keyEnd: number;
@@ -420,7 +420,7 @@ export class EntryPages {
   }
 
   /** The byte ranges are only valid until the entry is overwritten or released. */
-  place(id: EntryId): EntryPlace {
+  place(id: EntryId): EntryLocation {
     const { bytes, words } = this.#pageOf(id);
     const word = wordOf(id);
     const keyStart = 4 * word + HEADER_BYTES;

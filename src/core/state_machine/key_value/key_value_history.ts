@@ -87,7 +87,7 @@ export interface HistoryView {
   readonly close: () => void;
 }
 
-interface EntryPlaces {
+interface EntryStorage {
   readonly pages: EntryPages;
   readonly order: KeyOrder;
 }
@@ -144,7 +144,7 @@ export class KeyValueHistory {
   #views: HistoryView[] = [];
 
   /** The history records nothing until `begin` is called. */
-  constructor({ pages, order }: EntryPlaces) {
+  constructor({ pages, order }: EntryStorage) {
     this.#pages = pages;
     this.#order = order;
   }
@@ -329,7 +329,7 @@ export class KeyValueHistory {
   }
 
   /** Switches to the new storage of a cleared table. */
-  moveTo({ pages, order }: EntryPlaces): void {
+  moveTo({ pages, order }: EntryStorage): void {
     assert(!this.#isOn, "the history loses its entries");
     this.#pages = pages;
     this.#order = order;

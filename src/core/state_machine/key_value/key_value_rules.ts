@@ -36,7 +36,7 @@ import type {
 } from "../../wire/messages/kv_messages.ts";
 import { decodeKvCommand, decodeKvQuery } from "../../wire/messages/kv_request_decoder.ts";
 import { comesBefore, fromByteString, toByteString } from "../byte_string.ts";
-import type { MachineAccess, MachineJudge, Missing } from "../machine_access.ts";
+import type { MachineAccess, MachineAuthorizer, Missing } from "../machine_access.ts";
 import { isEverything, isOneKey, isUnbounded, keyRange, prefixRange } from "./key_range.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 
@@ -63,12 +63,12 @@ export class KeyValueRules implements MachineAccess {
     return tagOfKvCommand(command) === Command_Which.SET_ACCESS;
   }
 
-  judgeOf(caller: Caller | null): MachineJudge {
+  judgeOf(caller: Caller | null): MachineAuthorizer {
     return new KeyValueAuthorizer(caller, this.#data);
   }
 }
 
-class KeyValueAuthorizer implements MachineJudge {
+class KeyValueAuthorizer implements MachineAuthorizer {
   readonly #caller: Caller | null;
   readonly #data: () => KeyValueData;
   /** The rule set from which `#own` was computed. */

@@ -20,32 +20,35 @@ import { openIfExists } from "../sync_file.ts";
 import { replaceFile } from "./replace_file.ts";
 
 /** The file name, which is also the magic string in the file's header. */
-export const NEWCOMER_FILE = "newcomer";
+export const BOOTSTRAP_FILE = "newcomer";
 
-const NEWCOMER_BYTES_MAX = 8 * 1024;
+const BOOTSTRAP_BYTES_MAX = 8 * 1024;
 
-export async function writeNewcomer(
+export async function writeBootstrap(
   files: FileSystem,
   path: string,
   state: BootstrapState,
 ): Promise<void> {
-  const header = { magic: NEWCOMER_FILE, formatVersion: SPARE_FORMAT, generation: 0 };
+  const header = { magic: BOOTSTRAP_FILE, formatVersion: SPARE_FORMAT, generation: 0 };
   const bytes = encodeChecked(header, encodeStartupState(state));
-  await replaceFile(files, path, { name: NEWCOMER_FILE, bytes });
+  await replaceFile(files, path, { name: BOOTSTRAP_FILE, bytes });
 }
 
 /** Returns null if the file does not exist. Throws a BadDataError if it is corrupt or too new. */
-export async function readNewcomer(runtime: Runtime, path: string): Promise<BootstrapState | null> {
-  const name = `${path}/${NEWCOMER_FILE}`;
+export async function readBootstrap(
+  runtime: Runtime,
+  path: string,
+): Promise<BootstrapState | null> {
+  const name = `${path}/${BOOTSTRAP_FILE}`;
   const file = await openIfExists(runtime, name);
   if (file === null) return null;
-  const bytes = new Uint8Array(NEWCOMER_BYTES_MAX);
+  const bytes = new Uint8Array(BOOTSTRAP_BYTES_MAX);
   const count = await file.read(bytes, 0).finally(() => file.close());
   const damaged = (fault: string): BadDataError =>
     new BadDataError(`"${name}" is damaged: ${fault}`, [
       "remove that file: the node has no id yet, and has stored no cluster data",
     ]);
-  const checked = decodeChecked(NEWCOMER_FILE, bytes.subarray(0, count));
+  const checked = decodeChecked(BOOTSTRAP_FILE, bytes.subarray(0, count));
   if (typeof checked === "string") throw damaged(checked);
   checkFormatVersion(path, checked.formatVersion, FORMAT_MAX);
   try {

@@ -76,7 +76,7 @@ import { checkUsable } from "./foreign_files.ts";
 import { refuseEtcdDirectory } from "./etcd_directory.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 import { readIdentity, writeIdentity } from "./identity_file.ts";
-import { NEWCOMER_FILE } from "./bootstrap_file.ts";
+import { BOOTSTRAP_FILE } from "./bootstrap_file.ts";
 import { MACHINE_DIRECTORY, removeTree } from "./machine_directory.ts";
 import { OwnDirectory } from "./own_directory.ts";
 import { type ProbeDepth, probeWrites } from "./write_probe.ts";
@@ -126,7 +126,7 @@ export async function openDataDirectory(
     if (!hasIdentity) await create(runtime, options);
     else if (mark !== null) await removeMark(runtime.files, path, mark);
     const identity = await readIdentity(runtime, path);
-    if (hasBootstrapFile) await removeMark(runtime.files, path, NEWCOMER_FILE);
+    if (hasBootstrapFile) await removeMark(runtime.files, path, BOOTSTRAP_FILE);
     checkOwner(identity, options);
     if (identity.recovery !== null && options.isRecovering !== true) {
       throw new BadDataError(...recoveryInterrupted(path, identity.nodeId, identity.clusterId));
@@ -313,7 +313,7 @@ export async function inspectDirectory(
   if (mark === RESTORING_MARK && !hasIdentity) throw new BadDataError(...restoreInterrupted(path));
   const others = unexpectedNames(names);
   if (hasIdentity || mark !== null || others.length === 0) {
-    return { hasIdentity, mark, hasBootstrapFile: names.includes(NEWCOMER_FILE) };
+    return { hasIdentity, mark, hasBootstrapFile: names.includes(BOOTSTRAP_FILE) };
   }
   if (others.some((name) => OWN_NAMES.has(name))) {
     throw new BadDataError(

@@ -17,7 +17,7 @@ import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { refuseEtcdDirectory } from "../directory/etcd_directory.ts";
 import { type HardStateReading, readHardState } from "../directory/hard_state_file.ts";
 import { readIdentity } from "../directory/identity_file.ts";
-import { NEWCOMER_FILE } from "../directory/bootstrap_file.ts";
+import { BOOTSTRAP_FILE } from "../directory/bootstrap_file.ts";
 import { readSnapshotEnds } from "../snapshots/snapshot_file.ts";
 import { parseSnapshotName, type SnapshotName } from "../snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../snapshots/snapshot_store.ts";
@@ -49,7 +49,7 @@ export async function readOwner(runtime: Runtime, path: string): Promise<Identit
   } catch (error) {
     if (!isMissing(error)) throw error;
     await refuseEtcdDirectory(runtime.files, path);
-    if ((await namesIn(runtime, path)).includes(NEWCOMER_FILE)) {
+    if ((await namesIn(runtime, path)).includes(BOOTSTRAP_FILE)) {
       throw new BadDataError(
         `Cannot find any data in "${path}": its node has no id yet, and is waiting to join a ` +
           "cluster",

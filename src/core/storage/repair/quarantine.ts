@@ -52,7 +52,7 @@ import {
   readIdentityBytes,
   writeIdentity,
 } from "../directory/identity_file.ts";
-import { writeNewcomer } from "../directory/bootstrap_file.ts";
+import { writeBootstrap } from "../directory/bootstrap_file.ts";
 import { replaceFile } from "../directory/replace_file.ts";
 import { NewerFormatError } from "../storage_errors.ts";
 import { moveFiles, quarantineName } from "./rejoin_directory.ts";
@@ -234,7 +234,7 @@ export async function resetToJoiner(
   const { files, random } = runtime;
   return await withLock(files, path, async () => {
     const folder = await quarantine(runtime, path, reason);
-    await writeNewcomer(files, path, {
+    await writeBootstrap(files, path, {
       instanceId: randomHexId(random),
       knownClusterId: clusterId,
       founders: [],

@@ -95,7 +95,7 @@ export interface RejoinOptions {
 }
 
 /** The disk is too full to copy the intact data. Nothing has been changed. */
-export class NoRoomToKeepError extends RefusedError {}
+export class RejoinSpaceError extends RefusedError {}
 
 export class RejoinUnneededError extends RefusedError {}
 
@@ -232,7 +232,7 @@ async function checkSpace(runtime: Runtime, options: RejoinOptions): Promise<voi
   // Add one segment for new writes, and one for a truncation of the copied log.
   const neededBytes = await copyBytesMax(runtime, path) + 2 * segmentBytes;
   if (freeBytes === null || freeBytes >= neededBytes) return;
-  throw new NoRoomToKeepError(
+  throw new RejoinSpaceError(
     `Cannot prepare "${path}" to rejoin: there is not enough disk space to copy its intact data`,
     [
       `the copy needs up to ${neededBytes} bytes, and ${freeBytes} are free`,

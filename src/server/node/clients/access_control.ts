@@ -25,7 +25,7 @@ import {
 import { ownerOf, withOwner } from "../../../core/state_machine/exactly_once/session_owner.ts";
 import type {
   MachineAccess,
-  MachineJudge,
+  MachineAuthorizer,
   Missing,
 } from "../../../core/state_machine/machine_access.ts";
 import type { Address, Index, MemberChange, NodeId } from "../../../base/types.ts";
@@ -133,7 +133,7 @@ interface AuthorizerHooks {
 export class ClientAuthorizer implements Authorizer {
   readonly #caller: Caller | null;
   readonly #machine: MachineAccess | null;
-  readonly #checker: MachineJudge;
+  readonly #checker: MachineAuthorizer;
   readonly #hooks: AuthorizerHooks;
 
   constructor(caller: Caller | null, machine: MachineAccess | null, hooks: AuthorizerHooks) {
@@ -204,7 +204,7 @@ export class ClientAuthorizer implements Authorizer {
 }
 
 /** For state machines that do not support access rules. */
-function roleChecker(caller: Caller | null): MachineJudge {
+function roleChecker(caller: Caller | null): MachineAuthorizer {
   const write = (): Missing | null =>
     caller?.role === "reader" ? { may: "write", what: "anything" } : null;
   const read = (): null => null;

@@ -8,7 +8,7 @@ import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
 import type { CommandContext } from "../command.ts";
 
 /** For a single survey. An explicit `--timeout` gives every member the full time. */
-export function surveyTimes(context: CommandContext): StatusOfAllOptions {
+export function probeTimes(context: CommandContext): StatusOfAllOptions {
   const timeoutMs = context.remainingMs();
   const timeout = context.resolved.find(({ field }) => field.flag === "timeout");
   const isGiven = timeout !== undefined && timeout.source !== "default";

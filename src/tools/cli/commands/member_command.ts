@@ -28,7 +28,7 @@ import {
   requireQuorumWithout,
   witnessNotes,
 } from "../cluster/member_change.ts";
-import { surveyTimes } from "../cluster/probe_timeouts.ts";
+import { probeTimes } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
@@ -75,7 +75,7 @@ export const memberLs = declareCommand({
   },
   async run(context) {
     const cluster = await context.cluster();
-    const view = viewCluster(await cluster.statusOfAll(surveyTimes(context)));
+    const view = viewCluster(await cluster.statusOfAll(probeTimes(context)));
     const members = view.members.filter(({ isMember }) => isMember);
     const { witness } = view;
     const hasKinds = witness !== null || members.some(({ isSpare }) => isSpare);

@@ -35,7 +35,7 @@ import {
   needNotes,
   waitNotes,
 } from "../cluster/machine_view.ts";
-import { repeatTimes, surveyTimes } from "../cluster/probe_timeouts.ts";
+import { probeTimes, repeatTimes } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import type { JsonObject } from "../format/json.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
@@ -195,7 +195,7 @@ export const status = declareCommand({
   }),
   run(context, { options: { watch, intervalMs, count } }) {
     const isRepeated = watch || intervalMs !== undefined || count !== undefined;
-    if (!isRepeated) return fetchStatus(context, reserveReadTime(surveyTimes(context)));
+    if (!isRepeated) return fetchStatus(context, reserveReadTime(probeTimes(context)));
     return showRepeatedly(context, {
       intervalMs,
       count,

@@ -26,8 +26,8 @@ import { hasReasonCode } from "../../../base/reason_codes.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import { verifyDirectory } from "../../../core/storage/inspection/verify_directory.ts";
 import {
-  NoRoomToKeepError,
   rejoinDirectory,
+  RejoinSpaceError,
 } from "../../../core/storage/repair/rejoin_directory.ts";
 import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import {
@@ -377,7 +377,7 @@ export class SimulatedCluster {
     try {
       await rejoinDirectory(runtime, options);
     } catch (error) {
-      if (!(error instanceof NoRoomToKeepError)) throw error;
+      if (!(error instanceof RejoinSpaceError)) throw error;
       await rejoinDirectory(runtime, { ...options, keepsNothing: true });
     }
   }

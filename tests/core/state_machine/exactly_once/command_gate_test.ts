@@ -90,7 +90,7 @@ describe("command_gate", () => {
     assert.equal(outcome(nowMs + windowMs, 4), "applied");
   });
 
-  it("reports answerForgotten for a duplicate command whose original response was too large to cache", () => {
+  it("reports resultExpired for a duplicate command whose original response was too large to cache", () => {
     const limits = { ...DEDUPLICATION_LIMITS, answerKeptBytesMax: 7 };
     const gate = new CommandGate(new CounterMachine(), { limits });
     assert.equal(gate.applyEntry(payload(idOf(1), 1), at(1)).type, "applied");

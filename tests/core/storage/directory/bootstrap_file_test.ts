@@ -10,8 +10,8 @@ import { encodeChecked } from "../../../../src/core/storage/checked_message.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import { unexpectedNames } from "../../../../src/core/storage/directory/directory_steps.ts";
 import {
-  readNewcomer,
-  writeNewcomer,
+  readBootstrap,
+  writeBootstrap,
 } from "../../../../src/core/storage/directory/bootstrap_file.ts";
 import { readOwner } from "../../../../src/core/storage/inspection/directory_contents.ts";
 import { NewerFormatError } from "../../../../src/core/storage/storage_errors.ts";
@@ -27,19 +27,19 @@ async function written(): Promise<{ disk: CrashDisk; runtime: Runtime }> {
   const disk = new CrashDisk();
   const runtime = disk.boot("newcomer");
   await runtime.files.makeDirectory(PATH);
-  assert.equal(await readNewcomer(runtime, PATH), null);
-  await writeNewcomer(runtime.files, PATH, newcomer);
+  assert.equal(await readBootstrap(runtime, PATH), null);
+  await writeBootstrap(runtime.files, PATH, newcomer);
   return { disk, runtime };
 }
 
 describe("the `newcomer` file of an uninitialized node", () => {
   it("round-trips, and is rejected with a fix if any byte is damaged", async () => {
     const { disk, runtime } = await written();
-    assert.deepEqual(await readNewcomer(runtime, PATH), newcomer);
+    assert.deepEqual(await readBootstrap(runtime, PATH), newcomer);
     const file = await runtime.files.open(FILE, "write");
     for (const [at, byte] of disk.content(FILE)!.entries()) {
       file.write([Uint8Array.of(byte ^ 4)], at);
-      await assert.rejects(readNewcomer(runtime, PATH), (error) => {
+      await assert.rejects(readBootstrap(runtime, PATH), (error) => {
         assert.ok(error instanceof BadDataError, `byte ${at}: ${error}`);
         assert.match(error.fix.join(), /^remove that file/);
         return true;
@@ -53,9 +53,9 @@ describe("the `newcomer` file of an uninitialized node", () => {
     const header = { magic: "newcomer", formatVersion: FORMAT_MAX + 1, generation: 0 };
     const file = await runtime.files.open(FILE, "write");
     file.write([encodeChecked(header, encodeStartupState(newcomer))], 0);
-    await assert.rejects(readNewcomer(runtime, PATH), NewerFormatError);
-    await writeNewcomer(runtime.files, PATH, { ...newcomer, instanceId: "" });
-    await assert.rejects(readNewcomer(runtime, PATH), /its instance id is empty/);
+    await assert.rejects(readBootstrap(runtime, PATH), NewerFormatError);
+    await writeBootstrap(runtime.files, PATH, { ...newcomer, instanceId: "" });
+    await assert.rejects(readBootstrap(runtime, PATH), /its instance id is empty/);
   });
 
   it("is replaced by an identity file with the same instance id", async () => {
@@ -63,7 +63,7 @@ describe("the `newcomer` file of an uninitialized node", () => {
     const first = { instanceId: newcomer.instanceId, joinIndex: 7 };
     const directory = await openDataDirectory(runtime, { path: PATH, nodeId: 4, first });
     assert.deepEqual(directory.identity, { ...directory.identity, ...first, born: false });
-    assert.equal(await readNewcomer(runtime, PATH), null);
+    assert.equal(await readBootstrap(runtime, PATH), null);
   });
 
   it("is not reported as an unexpected file in the data directory, but files with similar names are", () => {

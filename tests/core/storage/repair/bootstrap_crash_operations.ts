@@ -12,8 +12,8 @@ import {
 import { syncAncestors } from "../../../../src/core/storage/directory/directory_steps.ts";
 import { readIdentity } from "../../../../src/core/storage/directory/identity_file.ts";
 import {
-  readNewcomer,
-  writeNewcomer,
+  readBootstrap,
+  writeBootstrap,
 } from "../../../../src/core/storage/directory/bootstrap_file.ts";
 import { findQuarantines, resetToJoiner } from "../../../../src/core/storage/repair/quarantine.ts";
 import { syncFile } from "../../../../src/core/storage/sync_file.ts";
@@ -69,15 +69,15 @@ async function initialize(
   let first = {};
   if (!(await inspectDirectory(files, path)).hasIdentity) {
     const instanceId = `${runtime.random.uint32()}`.padStart(32, "0");
-    const own = await readNewcomer(runtime, path) ?? { ...newcomer, instanceId };
+    const own = await readBootstrap(runtime, path) ?? { ...newcomer, instanceId };
     await syncAncestors(files, path);
-    await writeNewcomer(files, path, own);
+    await writeBootstrap(files, path, own);
     announced(own.instanceId);
     first = { instanceId: own.instanceId };
   }
   const directory = await openDataDirectory(runtime, { ...DIRECTORY, first });
   await directory.close();
-  return JSON.stringify([directory.identity.instanceId, await readNewcomer(runtime, path)]);
+  return JSON.stringify([directory.identity.instanceId, await readBootstrap(runtime, path)]);
 }
 
 const initializing: CrashOperation = {
@@ -124,7 +124,7 @@ async function recoverState(runtime: Runtime): Promise<string> {
     // After two crashes, a deleted folder can reappear with only its note until the next cleanup.
     if (held.length > 0) asides.push(held);
   }
-  const known = (await readNewcomer(runtime, path))?.knownClusterId ?? null;
+  const known = (await readBootstrap(runtime, path))?.knownClusterId ?? null;
   const own = await filesIn(runtime, path);
   return JSON.stringify({ isMember, hasIdentity, known, own, asides });
 }

@@ -8,7 +8,7 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../../../src/core/storage/directory/identity_file.ts";
-import { readNewcomer } from "../../../../src/core/storage/directory/bootstrap_file.ts";
+import { readBootstrap } from "../../../../src/core/storage/directory/bootstrap_file.ts";
 import {
   beginQuarantine,
   findQuarantines,
@@ -56,7 +56,7 @@ describe("resetToJoiner", () => {
       [],
     ]);
     const { removed, clusterId } = await readIdentity(runtime, aside);
-    const newcomer = (await readNewcomer(runtime, path))!;
+    const newcomer = (await readBootstrap(runtime, path))!;
     assert.deepEqual([removed, newcomer.knownClusterId], [true, clusterId]);
     assert.notEqual(newcomer.instanceId, instanceId);
   });

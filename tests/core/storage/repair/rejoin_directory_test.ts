@@ -6,9 +6,9 @@ import { openDataDirectory } from "../../../../src/core/storage/directory/data_d
 import { UnitKind } from "../../../../src/core/storage/log/unit.ts";
 import {
   type IntactData,
-  NoRoomToKeepError,
   rejoinDirectory,
   type RejoinOptions,
+  RejoinSpaceError,
 } from "../../../../src/core/storage/repair/rejoin_directory.ts";
 import {
   type SnapshotMeta,
@@ -311,7 +311,7 @@ describe("rejoining with a damaged directory", () => {
     const before = disk.list(DATA_PATH);
     await assert.rejects(
       directory.rejoin(),
-      (error) => error instanceof NoRoomToKeepError && error.fix.join().includes("--keep-nothing"),
+      (error) => error instanceof RejoinSpaceError && error.fix.join().includes("--keep-nothing"),
     );
     assert.deepEqual(disk.list(DATA_PATH).filter((name) => name !== "lock.1"), before);
     assert.equal((await directory.rejoin({ keepsNothing: true })).lastIndex, 0);

@@ -23,7 +23,7 @@ import { reserveReadTime } from "../../../../client/health/check_health.ts";
 import { confirmVerdict } from "../../cluster/cluster_health.ts";
 import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
 import { needNotes, waitNotes } from "../../cluster/machine_view.ts";
-import { surveyTimes } from "../../cluster/probe_timeouts.ts";
+import { probeTimes } from "../../cluster/probe_timeouts.ts";
 import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
@@ -60,8 +60,8 @@ export async function checkCluster(
 ): Promise<Check[]> {
   const cluster = await context.cluster();
   // Discard the first round, because its round trip times include connection setup.
-  await cluster.statusOfAll(reserveReadTime(surveyTimes(context)));
-  const times = reserveReadTime(surveyTimes(context));
+  await cluster.statusOfAll(reserveReadTime(probeTimes(context)));
+  const times = reserveReadTime(probeTimes(context));
   const statuses = await cluster.statusOfAll(times);
   const probes = statuses.flatMap(({ status, address, roundTripMs, clockAheadMs }) =>
     status === null ? [] : [{ status, address, roundTripMs: roundTripMs ?? 0, clockAheadMs }]

@@ -11,7 +11,7 @@ import { InvalidRequestError } from "../../../../base/errors.ts";
 import { type BuiltIncident, makeIncident } from "../../../incident/make_incident.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
-import { surveyTimes } from "../../cluster/probe_timeouts.ts";
+import { probeTimes } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { openTarget } from "../../output/save_target.ts";
@@ -28,7 +28,7 @@ async function collect(
   { paths, hasNames }: { readonly paths: readonly string[]; readonly hasNames: boolean },
 ): Promise<Collected> {
   const stored = await Promise.all(paths.map((path) => readBox(context, path)));
-  const members = await (await context.cluster()).statusOfAll(surveyTimes(context));
+  const members = await (await context.cluster()).statusOfAll(probeTimes(context));
   // Throws if no node responded.
   if (stored.length === 0) viewCluster(members);
   const fetched = await Promise.all(members.map((member) => fetchBox(context, member)));

@@ -7,7 +7,7 @@
 import { settings, text } from "../../../../core/config/settings.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { checkUsable } from "../../../../core/storage/directory/foreign_files.ts";
-import { NEWCOMER_FILE } from "../../../../core/storage/directory/bootstrap_file.ts";
+import { BOOTSTRAP_FILE } from "../../../../core/storage/directory/bootstrap_file.ts";
 import { readOwner } from "../../../../core/storage/inspection/directory_contents.ts";
 import { LogView } from "../../../../core/storage/inspection/log_view.ts";
 import type { Problem } from "../../../../core/storage/inspection/problem.ts";
@@ -44,7 +44,7 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
   // `readOwner` throws a suitable error if there is no identity file. A directory that has data can
   // be inspected without that file.
   const hasData = names.includes("log") || names.includes("hard_state");
-  const isUninitialized = names.includes(NEWCOMER_FILE) && !names.includes("identity");
+  const isUninitialized = names.includes(BOOTSTRAP_FILE) && !names.includes("identity");
   if (!hasData || isUninitialized) await readOwner(runtime, path);
 }
 
