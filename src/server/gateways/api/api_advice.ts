@@ -10,3 +10,7 @@ export const REFUSED_FIX = "check the cluster: raft status";
 
 export const NO_CUSTOM_MACHINE_FIX =
   "use /v1/kv/KEY, or start the nodes with --state-machine (option stateMachine)";
+
+export const DENIED_FIX = "see raft help access";
+
+export const LEASE_FIX = "grant a new lease: raft lease grant";

@@ -9,7 +9,7 @@ import type { Index } from "../../../base/types.ts";
 import { errorCodeOf } from "../../node/clients/error_code.ts";
 import { ForwardedError } from "../../node/clients/forwarder.ts";
 import { isNewerCommand } from "../../../core/wire/messages/legacy_text.ts";
-import { REFUSED_FIX } from "./api_advice.ts";
+import { DENIED_FIX, LEASE_FIX, REFUSED_FIX } from "./api_advice.ts";
 
 export const PROBLEM_TYPE = "application/problem+json";
 
@@ -18,10 +18,10 @@ const RETRY = "retry on this or another node; send a write with the same Idempot
 /** Each row has the code, the HTTP status, the title, and the advice if the error has none. */
 const TABLE = [
   ["invalid_request", 400, "Invalid request", "correct the request: see /v1/openapi.json"],
-  ["denied", 403, "Access denied", "see raft help access"],
+  ["denied", 403, "Access denied", DENIED_FIX],
   ["not_found", 404, "Not found", "see /v1/openapi.json for the routes"],
   ["method_not_allowed", 405, "Method not allowed", "use a method from the Allow header"],
-  ["lease_not_found", 409, "Lease not found", "grant a new lease: raft lease grant"],
+  ["lease_not_found", 409, "Lease not found", LEASE_FIX],
   [
     "request_expired",
     409,
