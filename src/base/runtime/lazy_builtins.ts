@@ -7,7 +7,8 @@
  *
  * @module
  */
-import { createRequire } from "node:module";
+// In a bundle, a named import would conflict with the usual banner that imports `createRequire`.
+import nodeModule from "node:module";
 
 function lazy<Module extends object>(name: string): Module {
   let loaded: Module | undefined;
@@ -20,7 +21,7 @@ function load(name: string): unknown {
   // The library loads this file, and importing node:process would initialize lazy globals on Node.
   const { process } = globalThis;
   // `getBuiltinModule` does not exist before Node 20.16.
-  return process.getBuiltinModule?.(name) ?? createRequire(process.execPath)(name);
+  return process.getBuiltinModule?.(name) ?? nodeModule.createRequire(process.execPath)(name);
 }
 
 export const childProcess = lazy<typeof import("node:child_process")>("node:child_process");

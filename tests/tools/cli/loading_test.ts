@@ -4,6 +4,7 @@
  */
 import { buildSync } from "esbuild";
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, it } from "node:test";
@@ -119,5 +120,24 @@ describe("the modules that the library loads", () => {
     const optional =
       /^src\/(?:server\/(?:autopilot|backup|gateways|pages)|client\/leave|core\/storage\/repair\/re(?:cover|store))/;
     assert.deepEqual(matching(closureOf(["mod.ts"]), optional), []);
+  });
+
+  it("can be bundled with the usual banner that defines require", () => {
+    const banner = 'import { createRequire } from "node:module";' +
+      "const require = createRequire(import.meta.url);";
+    const { outputFiles } = buildSync({
+      entryPoints: [join(root, "mod.ts")],
+      bundle: true,
+      platform: "node",
+      format: "esm",
+      target: "node20",
+      packages: "external",
+      banner: { js: banner },
+      write: false,
+    });
+    // esbuild does not parse the banner, so only a second pass finds a duplicate declaration.
+    const input = outputFiles[0]!.text;
+    const { status, stderr } = spawnSync("node", ["--input-type=module", "--check"], { input });
+    assert.equal(status, 0, String(stderr));
   });
 });
