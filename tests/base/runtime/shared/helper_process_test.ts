@@ -7,7 +7,7 @@ import { startSystemHelper } from "../../../../src/base/runtime/shared/helper_pr
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 /** Shell script that writes a message, closes the channel and then creates a marker file. */
-const EXIT_SCRIPT = 'printf "last words" >&3; exec 3>&- 4>&-; touch "$0"';
+const EXIT_SCRIPT = 'printf "last words" >&3; exec 3>&- 4>&-; : > "$0"';
 
 describe("startSystemHelper", () => {
   it("still receives the helper process's output after a write to that process has failed", async () => {
