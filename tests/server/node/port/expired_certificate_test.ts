@@ -11,6 +11,7 @@ import { connect } from "node:tls";
 import { promisify } from "node:util";
 import { Raft, RaftPort } from "../../../../mod.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
+import { HANDSHAKE_TIMEOUT_MS, HTTP_REQUEST_MS_MAX } from "../../../../src/base/limits.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
 import { servePages } from "../../../../src/server/pages/page_server.ts";
 import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
@@ -28,12 +29,19 @@ const HOST = "127.0.0.1";
 const WELCOME = "welcome|etcdcluster";
 const ANSWER = `${WELCOME}|the certificate of [ -~]*`;
 
-/** A real clock, except that timers of a day or more fire only when the test calls `skip`. */
+/** The shortest time after which a port closes a connection that has not sent its request. */
+const TIMEOUT_MS = Math.min(HANDSHAKE_TIMEOUT_MS, HTTP_REQUEST_MS_MAX);
+
+/**
+ * A real clock for short timers. Timers of a day or more fire only when the test calls `skip`.
+ * Connection timeouts never fire, because dozens of concurrent handshakes can exceed them on a busy
+ * machine.
+ */
 class SkippingClock extends SystemClock {
   readonly #long = new Set<{ callback: () => void; delayMs: number }>();
 
   override setTimer(callback: () => void, delayMs: number): TimerHandle {
-    if (delayMs < DAY_MS) return super.setTimer(callback, delayMs);
+    if (delayMs < TIMEOUT_MS) return super.setTimer(callback, delayMs);
     const timer = { callback, delayMs };
     this.#long.add(timer);
     return timer;
@@ -45,7 +53,8 @@ class SkippingClock extends SystemClock {
 
   skip(days: number): void {
     for (const timer of [...this.#long].sort((a, b) => a.delayMs - b.delayMs)) {
-      if (timer.delayMs <= days * DAY_MS && this.#long.delete(timer)) timer.callback();
+      const isDue = DAY_MS <= timer.delayMs && timer.delayMs <= days * DAY_MS;
+      if (isDue && this.#long.delete(timer)) timer.callback();
     }
   }
 }
