@@ -9,7 +9,8 @@
  *
  *   --against    other systems, such as etcd; node, deno and bun run this project from source
  *   --older      also measures nodes of another binary, with the current load generator
- *   --scenarios  what to measure (default: all except many, watch-one and watch-many)
+ *   --scenarios  what to measure (default: all except many, watch-one, watch-many, puts-1, puts-64
+ *                and puts-1000)
  *   --seconds    how long each load is measured (default: 5)
  *   --warm-up    seconds that each load runs before it is measured (default: 3)
  *   --nodes      nodes per cluster (default: 3)
@@ -17,6 +18,9 @@
  *   --dir        folder for the data (default: tmp/bench)
  *   --output     JSON file for all results (default: FOLDER/results.json)
  *   --list       lists the systems and scenarios, and exits
+ *
+ * The system `minimal` is this project with a state machine that does as little as that of `craft`.
+ * It supports only the scenarios that measure puts.
  *
  * With E2E_TLS=1, raft and etcd use mutual TLS for peers and clients.
  *
@@ -90,7 +94,9 @@ const settings: BenchSettings = {
 
 const nodes = readWholeNumber(values, "nodes");
 
-function reasonToSkip(system: System, { nodesMin = 1, isFor }: Scenario): string | null {
+function reasonToSkip(system: System, scenario: Scenario): string | null {
+  const { nodesMin = 1, isPutsOnly = false, isFor } = scenario;
+  if (system.isPutsOnly === true && !isPutsOnly) return `${system.name} supports only puts`;
   if (nodes < nodesMin) return `it takes ${nodesMin} nodes to show it`;
   return isFor?.(system) === false ? `${system.name} cannot do it` : null;
 }

@@ -43,6 +43,8 @@ export interface System {
   readonly hasWatches?: boolean;
   /** True for this project on any runtime. Its nodes serve stale gets. */
   readonly isOwn?: boolean;
+  /** True if the system supports only the scenarios with `isPutsOnly`. */
+  readonly isPutsOnly?: boolean;
   /** The system's label in the results of a measurement. The default is its name. */
   labelOf?(measurement: string): string;
   /** Describes the system, including its version. */

@@ -36,6 +36,8 @@ export interface Scenario {
   readonly nodesMin?: number;
   /** If true, the scenario is slow and runs only if `--scenarios` names it. */
   readonly isOnRequest?: boolean;
+  /** True if the scenario measures only a load of puts. */
+  readonly isPutsOnly?: boolean;
   /** Selects the systems that support the scenario. The default is all. */
   isFor?(system: System): boolean;
   /** Receives a new cluster with all nodes running. */
@@ -84,12 +86,12 @@ export async function load(
 const FILL_IN_FLIGHT = 1_000;
 const FILL_MS_MAX = 3_600_000;
 /** The load generator reports the start of measuring only if the warm-up is not zero. */
-const FILL_WARM_UP_MS = 1;
+export const NO_WARM_UP_MS = 1;
 
 const filling = {
   operation: "put",
   inFlight: FILL_IN_FLIGHT,
-  warmUpMs: FILL_WARM_UP_MS,
+  warmUpMs: NO_WARM_UP_MS,
   durationMs: FILL_MS_MAX,
 } as const;
 

@@ -3,6 +3,7 @@ import { craftSystem } from "./against/craft_system.ts";
 import { etcdByClientv3System, etcdByJsonSystem, etcdSystem } from "./against/etcd_system.ts";
 import { hashicorpSystem } from "./against/hashicorp_system.ts";
 import {
+  minimalSystem,
   raftByApiSystem,
   raftByClientv3System,
   raftByEtcdSystem,
@@ -27,4 +28,5 @@ export const systems: readonly System[] = [
   etcdByJsonSystem,
   hashicorpSystem,
   craftSystem,
+  minimalSystem,
 ];

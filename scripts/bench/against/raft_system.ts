@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { isAbsolute } from "node:path";
+import { isAbsolute, join } from "node:path";
 import { detectRuntime, KeyValueClient, RaftClient } from "../../../mod.ts";
 import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
 import { findFreePorts } from "../../../tests/e2e/kit/free_ports.ts";
@@ -25,9 +25,12 @@ import { RaftWatcher } from "./raft_watcher.ts";
 const STATUS_TIMEOUT_MS = 500;
 const PUT_TIMEOUT_MS = 20_000;
 const SNAPSHOT_NEVER = ["--snapshot-every", "1000000000", "--snapshot-bytes", "1024GiB"];
+const MINIMAL_MODULE = "scripts/bench/against/minimal/module.ts";
 
 interface RaftClusterParts {
   readonly command: readonly string[];
+  /** Additional flags for `raft start`. */
+  readonly startFlags: readonly string[];
   /** Each node's listening port and the port that its peers dial. They differ only with a proxy. */
   readonly ports: readonly { readonly port: number; readonly peerPort: number }[];
   readonly client: RaftClient;
@@ -54,7 +57,7 @@ class RaftCluster extends Cluster {
   protected override nodeCommand(position: number): readonly string[] {
     const { heartbeatMs, electionTimeoutMs, compaction } = this.options;
     const { address, dataPath } = this.nodes[position]!;
-    const { command, ports, gateway } = this.#parts;
+    const { command, startFlags, ports, gateway } = this.#parts;
     const peers = ports.map(({ peerPort }, at) => `${at + 1}=127.0.0.1:${peerPort}`).join(",");
     return [
       ...command,
@@ -63,6 +66,7 @@ class RaftCluster extends Cluster {
       ...["--heartbeat", `${heartbeatMs}ms`, "--election-timeout", `${electionTimeoutMs}ms`],
       ...(compaction ? [] : SNAPSHOT_NEVER),
       ...(gateway === null ? [] : [gateway.flag, `127.0.0.1:${gateway.ports[position]}`]),
+      ...startFlags,
     ];
   }
 
@@ -149,6 +153,18 @@ export function raftSystem(name: string, command: readonly string[] = [binaryPat
   };
 }
 
+/** The same binary and load as `raft`, for a like-for-like comparison with C-raft. */
+export const minimalSystem: System = {
+  name: "minimal",
+  isPutsOnly: true,
+  describe: () => `raft start --state-machine ${MINIMAL_MODULE}`,
+  missing: () => raftSystem("raft").missing(),
+  create: (options) =>
+    createCluster(options, [binaryPath], {
+      startFlags: ["--state-machine", join(repositoryRoot, MINIMAL_MODULE)],
+    }),
+};
+
 /** This project through its HTTP API, with the same client as etcd's JSON gateway. */
 export const raftByApiSystem: System = {
   name: "raft-api",
@@ -184,13 +200,14 @@ async function createGatewayCluster(
   gateway: Omit<GatewayPorts, "ports">,
 ): Promise<RaftCluster> {
   const ports = await findFreePorts(nodeCountOf(options));
-  return await createCluster(options, [binaryPath], { ...gateway, ports });
+  return await createCluster(options, [binaryPath], { gateway: { ...gateway, ports } });
 }
 
 async function createCluster(
   options: ClusterOptions,
   command: readonly string[],
-  gateway: GatewayPorts | null = null,
+  { gateway = null, startFlags = [] }: Partial<Pick<RaftClusterParts, "gateway" | "startFlags">> =
+    {},
 ): Promise<RaftCluster> {
   const { delayMs = 0 } = options;
   const nodeCount = nodeCountOf(options);
@@ -202,5 +219,5 @@ async function createCluster(
   );
   const endpoints = listening.map((port) => `127.0.0.1:${port}`);
   const client = new RaftClient(await detectRuntime(), { endpoints, ...tlsOption });
-  return new RaftCluster(options, { command, ports, client, proxies, gateway });
+  return new RaftCluster(options, { command, startFlags, ports, client, proxies, gateway });
 }

@@ -3,19 +3,21 @@
  *
  * @module
  */
-import { fill, load, loadFigures, type Scenario } from "../scenario.ts";
+import { fill, load, loadFigures, NO_WARM_UP_MS, type Scenario } from "../scenario.ts";
 
 const MIB = 1024 * 1024;
 const LARGE_KEYS = 64;
 const PEAK_IN_FLIGHT = 1_000;
 /** An open loop needs enough slots for the requests that accumulate during a stall. */
 const OPEN_IN_FLIGHT = 20_000;
+const FIRST_SECONDS = 30;
 
 /** A closed loop: each response starts the next request. Runs once for each --in-flight value. */
 function closedLoop(operation: "put" | "get", summary: string): Scenario {
   return {
     name: operation,
     summary,
+    isPutsOnly: operation === "put",
     measure: async (cluster, settings) => {
       const measurements = [];
       for (const inFlight of settings.inFlight) {
@@ -34,10 +36,37 @@ export const puts: Scenario = closedLoop("put", "puts, each answer starts the ne
 
 export const gets: Scenario = closedLoop("get", "linearizable gets, each answer starts the next");
 
+/**
+ * Each concurrency is a separate scenario, so that it gets a new cluster. The first measurement
+ * then includes JIT compilation, and the peak memory does not come from another load.
+ */
+function putsFromStart(inFlight: number): Scenario {
+  const first = `first ${FIRST_SECONDS} s`;
+  return {
+    name: `puts-${inFlight}`,
+    summary: `puts, ${inFlight} in flight, in a new cluster's ${first} and afterwards`,
+    isOnRequest: true,
+    isPutsOnly: true,
+    measure: async (cluster, settings) => {
+      const plan = { operation: "put", inFlight } as const;
+      const cold = { ...plan, warmUpMs: NO_WARM_UP_MS, durationMs: 1_000 * FIRST_SECONDS };
+      const early = await load(cluster, settings, cold);
+      const later = await load(cluster, settings, plan);
+      return [
+        { name: `put, ${inFlight} in flight, ${first}`, figures: loadFigures(early) },
+        { name: `put, ${inFlight} in flight, afterwards`, figures: loadFigures(later) },
+      ];
+    },
+  };
+}
+
+export const newClusterPuts: readonly Scenario[] = [1, 64, 1_000].map(putsFromStart);
+
 /** Uses 1 MiB values, because etcd limits requests to 1.5 MiB. */
 export const large: Scenario = {
   name: "large",
   summary: "puts of 1 MiB",
+  isPutsOnly: true,
   measure: async (cluster, settings) => {
     const measurements = [];
     for (const inFlight of [1, 8]) {
@@ -76,6 +105,7 @@ export const openLoop: Scenario = {
 export const memory: Scenario = {
   name: "memory",
   summary: "memory of a node after --entries puts on 10,000 keys, logs compacted",
+  isPutsOnly: true,
   measure: async (cluster, settings) => {
     const result = await fill(cluster, settings);
     return [{ name: `memory after ${settings.entries} puts`, figures: loadFigures(result) }];
