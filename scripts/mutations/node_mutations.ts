@@ -127,7 +127,7 @@ const commands: readonly Mutation[] = [
     fault: "a retried command is applied twice",
     trap: 52,
     file: "src/core/state_machine/exactly_once/command_gate.ts",
-    find: "this.#table.remember(bytes, { index, term, result, digest }, start);",
+    find: "this.#table.remember(bytes, context, result, digest, start);",
     replace: "",
   },
   {

@@ -56,13 +56,11 @@ export function hashBytes(
  */
 export function copyAndHashBytes(
   hash: number,
-  { bytes, start, end, to, toWord }: {
-    readonly bytes: Uint8Array;
-    readonly start: number;
-    readonly end: number;
-    readonly to: Uint32Array;
-    readonly toWord: number;
-  },
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  to: Uint32Array,
+  toWord: number,
 ): number {
   if (end - start >= LARGE_BYTES) {
     const source = bytes.subarray(start, end);

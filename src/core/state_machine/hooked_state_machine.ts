@@ -42,7 +42,8 @@ export interface HookedStateMachine extends VersionAwareMachine {
 
   /**
    * Like `applyAt`, but may return null after a few milliseconds of work. The method is then called
-   * again with the same command, until it returns the result.
+   * again with the same command, until it returns the result. The next command may overwrite the
+   * result's bytes.
    *
    * Between these calls, the state machine receives no other command, tick, query or snapshot
    * request. A snapshot may be restored, which aborts the command.

@@ -36,6 +36,9 @@ export const SNAPSHOT_FRAME_HEADER_BYTES = 16;
 /** Up to this many bytes, a plain loop copies faster than a call to `set`. */
 const SHORT_BYTES = 64;
 
+/** The same limit for a loop that copies 32-bit words. */
+const SHORT_WORD_BYTES = 512;
+
 const BODY_BYTES_MAX = SNAPSHOT_FRAME_BYTES_MAX - SNAPSHOT_FRAME_HEADER_BYTES;
 
 const INTEGER_BYTES_MAX = 8;
@@ -131,6 +134,7 @@ export class SnapshotFrameWriter {
   readonly #memory: SnapshotFrameMemory;
   readonly #ready: Uint8Array[] = [];
   #frame: Uint8Array = new Uint8Array(FIRST_FRAME_BYTES);
+  #view: DataView = new DataView(this.#frame.buffer);
   #end = SNAPSHOT_FRAME_HEADER_BYTES;
   #number = 0;
 
@@ -173,6 +177,31 @@ export class SnapshotFrameWriter {
     }
   }
 
+  /** Appends a 32-bit integer as four bytes. */
+  putWord(word: number): void {
+    if (this.#end + 4 > this.#frame.length) {
+      for (let shift = 0; shift < 32; shift += 8) this.#putByte(word >>> shift);
+      return;
+    }
+    this.#view.setInt32(this.#end, word, true);
+    this.#end += 4;
+  }
+
+  /** Appends `byteCount` bytes that start at `firstWord`. This is faster than `putPart`. */
+  putWords(words: Int32Array | Uint32Array, firstWord: number, byteCount: number): void {
+    const start = this.#end;
+    // The loop copies whole words, so it writes up to 3 bytes too many. Later data overwrites them.
+    if (byteCount > SHORT_WORD_BYTES || start + byteCount + 3 > this.#frame.length) {
+      this.putBytes(new Uint8Array(words.buffer, words.byteOffset + 4 * firstWord, byteCount));
+      return;
+    }
+    const view = this.#view;
+    for (let at = 0; at < byteCount; at += 4) {
+      view.setInt32(start + at, words[firstWord + (at >>> 2)]!, true);
+    }
+    this.#end = start + byteCount;
+  }
+
   /** All character codes must be below 256. */
   putByteString(text: string): void {
     for (let i = 0; i < text.length; i += 1) this.#putByte(text.charCodeAt(i));
@@ -203,12 +232,17 @@ export class SnapshotFrameWriter {
     if (this.#end === SNAPSHOT_FRAME_BYTES_MAX) return this.#seal(false);
     const larger = this.#memory.take();
     larger.set(this.#frame);
-    this.#frame = larger;
+    this.#useFrame(larger);
+  }
+
+  #useFrame(frame: Uint8Array): void {
+    this.#frame = frame;
+    this.#view = new DataView(frame.buffer, frame.byteOffset, frame.length);
   }
 
   #seal(last: boolean): void {
     const frame = this.#frame.subarray(0, this.#end);
-    const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
+    const view = this.#view;
     assert(this.#number < 2 ** 32, "a snapshot has too many frames");
     view.setUint32(0, frame.length - SNAPSHOT_FRAME_HEADER_BYTES, true);
     view.setUint32(8, this.#number, true);
@@ -218,7 +252,7 @@ export class SnapshotFrameWriter {
     view.setUint32(4, crc32(frame.subarray(8)), true);
     this.#ready.push(frame);
     this.#number += 1;
-    this.#frame = last ? new Uint8Array(0) : this.#memory.take();
+    this.#useFrame(last ? new Uint8Array(0) : this.#memory.take());
     this.#end = SNAPSHOT_FRAME_HEADER_BYTES;
   }
 }

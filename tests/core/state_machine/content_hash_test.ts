@@ -60,8 +60,7 @@ describe("content_hash", () => {
     for (const length of [...Array.from({ length: 41 }, (_, at) => at), ...large]) {
       const bytes = Uint8Array.from({ length: length + 5 }, (_, at) => 200 - 7 * at);
       const to = new Uint32Array(4 + Math.ceil(length / 4)).fill(0xffffffff);
-      const range = { bytes, start: 3, end: 3 + length, to, toWord: 2 };
-      const hash = copyAndHashBytes(HASH_SEED, range);
+      const hash = copyAndHashBytes(HASH_SEED, bytes, 3, 3 + length, to, 2);
       assert.equal(hash, hashBytes(HASH_SEED, bytes.subarray(3, 3 + length)));
       assert.equal(hash, hashBytes(HASH_SEED, bytes, 3, 3 + length));
       const copied = new Uint8Array(to.buffer);

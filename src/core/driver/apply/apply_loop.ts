@@ -456,7 +456,9 @@ function respond(
   { index, term }: { readonly index: Index; readonly term: Term },
 ): void {
   if (outcome.type === "applied") {
-    sink.proposalApplied(requestId, { index, term, duplicate: false, result: outcome.result });
+    // The next command overwrites the result, and a sink may keep it.
+    const result = outcome.result.slice();
+    sink.proposalApplied(requestId, { index, term, duplicate: false, result });
   } else if (outcome.type === "duplicate") {
     const { index, term, result } = outcome;
     const denied = sink.judge?.replayError(result) ?? null;

@@ -192,6 +192,11 @@ export class CommandGate {
   #isPartial = false;
   /** Null if the state machine is never closed. */
   readonly #unfinished: UnfinishedCalls | null;
+  /** Reused for every command, to avoid allocations. */
+  readonly #applied: { type: "applied"; result: Uint8Array } = {
+    type: "applied",
+    result: NO_RESULT,
+  };
 
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
     this.#machine = machine;
@@ -281,13 +286,16 @@ export class CommandGate {
   ): ApplyOutcome {
     for (;;) {
       const outcome = this.applyPart(bytes, context, start, end);
-      if (outcome !== null) return outcome;
+      if (outcome === null) continue;
+      return outcome.type === "applied" ? { ...outcome, result: outcome.result.slice() } : outcome;
     }
   }
 
   /**
    * Like `applyEntry`, but may apply only part of a long command and return null. The caller must
    * then yield to the event loop and call again with the same entry, before any other method.
+   *
+   * The next call may overwrite the returned outcome and its result bytes.
    */
   applyPart(
     bytes: Uint8Array,
@@ -302,7 +310,6 @@ export class CommandGate {
     }
     const admission = this.#isPartial ? "new" : this.#table.admit(bytes, context.logTimeMs, start);
     if (admission === "new") {
-      const { index, term } = context;
       const machine = this.#machine;
       const from = start + COMMAND_ID_BYTES;
       const result = this.#appliesInParts
@@ -315,8 +322,9 @@ export class CommandGate {
       const digest = this.#format < DIGEST_FORMAT
         ? 0
         : machine.lastDigest ?? this.#digestOf(bytes.subarray(from, end));
-      this.#table.remember(bytes, { index, term, result, digest }, start);
-      return { type: "applied", result };
+      this.#table.remember(bytes, context, result, digest, start);
+      this.#applied.result = result;
+      return this.#applied;
     }
     return this.#outcomeOf(admission, bytes.subarray(start + COMMAND_ID_BYTES, end));
   }

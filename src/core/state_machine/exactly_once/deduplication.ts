@@ -38,13 +38,9 @@ import type { Index, LogTimeMs, Term } from "../../../base/types.ts";
 import { HASH_SEED, hashInteger } from "../content_hash.ts";
 import { COMMANDS_AHEAD_MAX } from "../hooked_state_machine.ts";
 import type { CommandsAhead } from "../state_machine.ts";
-import {
-  hashRequestId,
-  RequestIdIndex,
-  ResultQueue,
-  type ResultQueueView,
-  slotOf,
-} from "./result_queue.ts";
+import { hashRequestId, RequestIdIndex } from "./request_id_index.ts";
+import type { ResultRecord } from "./result_page.ts";
+import { ResultQueue, type ResultQueueView, slotOf } from "./result_queue.ts";
 import { requestIssueTimeMs } from "./command_id.ts";
 
 export const STALE_EVICTIONS_MAX = 16;
@@ -109,9 +105,15 @@ export class Deduplication {
   #nowMs: LogTimeMs = 0;
   #floorMs: LogTimeMs = 0;
   #carriesSaved = 0;
-  /** Saved by `admit` for `remember`. */
-  #hash = 0;
-  #issueTimeMs: LogTimeMs = 0;
+  /** The current command's record. `admit` sets `hash` and `sinceMs`, and `remember` the rest. */
+  readonly #record: ResultRecord = {
+    hash: 0,
+    index: 0,
+    term: 0,
+    sinceMs: 0,
+    digest: 0,
+    answer: null,
+  };
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
   #prefetched = 0;
   /** The queue position of the duplicate that the last `admit` call found. */
@@ -150,8 +152,9 @@ export class Deduplication {
   admit(id: Uint8Array, logTimeMs: LogTimeMs, offset = 0): Admission {
     const nowMs = this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     this.#evictStale();
-    const issueTimeMs = this.#issueTimeMs = requestIssueTimeMs(id, offset);
-    const hash = this.#hash = hashRequestId(id, offset);
+    const issueTimeMs = requestIssueTimeMs(id, offset);
+    this.#record.sinceMs = issueTimeMs === 0 ? nowMs : issueTimeMs;
+    const hash = this.#record.hash = hashRequestId(id, offset);
     const slot = this.#find(id, hash, offset);
     if (slot >= 0) {
       const position = this.#index.positionAt(slot);
@@ -170,13 +173,19 @@ export class Deduplication {
   }
 
   /** Caches the result of the command that the last `admit` call reported as new. */
-  remember(id: Uint8Array, answer: DigestedResult & { result: Uint8Array }, offset = 0): void {
-    const { index, term, result, digest } = answer;
-    const sinceMs = this.#issueTimeMs === 0 ? this.#nowMs : this.#issueTimeMs;
-    const kept = result.length <= this.limits.answerKeptBytesMax ? result : null;
-    const hash = this.#hash;
-    const record = { hash, index, term, sinceMs, digest, answer: kept };
-    this.#index.add(hash, this.#queue.push(id, record, offset));
+  remember(
+    id: Uint8Array,
+    entry: Pick<CachedResult, "index" | "term">,
+    result: Uint8Array,
+    digest: number,
+    offset = 0,
+  ): void {
+    const record = this.#record;
+    record.index = entry.index;
+    record.term = entry.term;
+    record.digest = digest;
+    record.answer = result.length <= this.limits.answerKeptBytesMax ? result : null;
+    this.#index.add(record.hash, this.#queue.push(id, record, offset));
     if (this.#carriesSaved < CARRIES_SAVED_MAX) this.#carriesSaved += CARRIES_PER_COMMAND;
     while (
       this.#queue.count > this.limits.idsMax ||
@@ -199,7 +208,7 @@ export class Deduplication {
     return {
       index: page.index(slot),
       term: page.term(slot),
-      result: page.answer(slot)?.slice() ?? null,
+      result: page.answer(slot),
       digest: page.digest(slot),
     };
   }

@@ -25,7 +25,7 @@
  *
  * @module
  */
-import { getUint32, putUint32 } from "../../../base/bytes.ts";
+import { getUint32 } from "../../../base/bytes.ts";
 import { counted } from "../../../base/counted.ts";
 import { INTEGER_MAX, type LogTimeMs } from "../../../base/types.ts";
 import type { ByteSource } from "../byte_source.ts";
@@ -78,7 +78,6 @@ function* encodeFrames(
   memory: SnapshotFrameMemory,
 ): Generator<Uint8Array, void> {
   const writer = new SnapshotFrameWriter(DEDUP_FORMAT, memory);
-  const digestBytes = new Uint8Array(DIGEST_BYTES);
   writer.putIntegers(view.nowMs, view.floorMs, view.carriesSaved, view.queue.count);
   let index = 0;
   let term = 0;
@@ -87,26 +86,17 @@ function* encodeFrames(
     for (let slot = number === 0 ? view.queue.firstSlot : 0; slot < count; slot += 1) {
       const indexDelta = page.index(slot) - index;
       const termDelta = page.term(slot) - term;
-      // Avoid a subarray per result, because there are hundreds of thousands.
-      const resultBytes = page.resultBytes(slot);
-      const digest = page.digest(slot);
       writer.putInteger(
         (page.isNotStored(slot) ? FLAG_NOT_STORED : 0) |
           (indexDelta < 0 ? FLAG_INDEX_FALLS : 0) | (termDelta < 0 ? FLAG_TERM_FALLS : 0) |
-          (digest === 0 ? 0 : FLAG_DIGEST),
+          (page.digest(slot) === 0 ? 0 : FLAG_DIGEST),
       );
       writer.putInteger(Math.abs(indexDelta));
       writer.putInteger(Math.abs(termDelta));
       const idStart = page.idStart(slot);
       writer.putInteger(requestIssueTimeMs(page.bytes, idStart) === 0 ? page.sinceMs(slot) : 0);
-      writer.putInteger(resultBytes);
-      writer.putPart(page.bytes, idStart, idStart + COMMAND_ID_BYTES);
-      if (digest !== 0) {
-        putUint32(digestBytes, 0, digest);
-        writer.putBytes(digestBytes);
-      }
-      const start = page.resultStart(slot);
-      writer.putPart(page.resultBuffer(slot), start, start + resultBytes);
+      writer.putInteger(page.resultBytes(slot));
+      page.writeTo(writer, slot);
       index += indexDelta;
       term += termDelta;
       for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;

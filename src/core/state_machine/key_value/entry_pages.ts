@@ -25,6 +25,7 @@
 import { assert } from "../../../base/assert.ts";
 import type { Bytes, Index } from "../../../base/types.ts";
 import { copyAndHashBytes } from "../content_hash.ts";
+import type { SnapshotFrameWriter } from "../snapshot_frames.ts";
 import type { KeyAttachment } from "./key_value_leases.ts";
 
 /** The location of an entry. 0 means no entry. */
@@ -110,14 +111,6 @@ interface Page {
   freeSlot: number;
   /** True if the page is in its size class's list of pages with free slots. */
   isListed: boolean;
-}
-
-interface EntryLocation {
-  readonly bytes: Uint8Array;
-  readonly keyStart: number;
-  readonly keyEnd: number;
-  readonly valueStart: number;
-  readonly valueEnd: number;
 }
 
 interface EntryFields {
@@ -282,7 +275,7 @@ export class EntryPages {
     const word = wordOf(id);
     words[word + VALUE_BYTES] = end - start;
     const toWord = word + VALUE_WORD + (align4(words[word + KEY_BYTES]!) >>> 2);
-    return copyAndHashBytes(words[word + KEY_HASH]! | 0, { bytes, start, end, to: words, toWord });
+    return copyAndHashBytes(words[word + KEY_HASH]! | 0, bytes, start, end, words, toWord);
   }
 
   writeFields(id: EntryId, fields: EntryFields): void {
@@ -409,6 +402,10 @@ export class EntryPages {
     };
   }
 
+  keyBytes(id: EntryId): number {
+    return this.#pageOf(id).words[wordOf(id) + KEY_BYTES]!;
+  }
+
   valueBytes(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + VALUE_BYTES]!;
   }
@@ -419,15 +416,18 @@ export class EntryPages {
     return words[word + KEY_BYTES]! + words[word + VALUE_BYTES]!;
   }
 
-  /** The byte ranges are only valid until the entry is overwritten or released. */
-  place(id: EntryId): EntryLocation {
-    const { bytes, words } = this.#pageOf(id);
+  /** Appends the key, and optionally the value, to a snapshot. */
+  writeTo(writer: SnapshotFrameWriter, id: EntryId, withValue: boolean): void {
+    const { words } = this.#pageOf(id);
     const word = wordOf(id);
-    const keyStart = 4 * word + HEADER_BYTES;
-    const keyEnd = keyStart + words[word + KEY_BYTES]!;
-    const valueStart = keyStart + align4(words[word + KEY_BYTES]!);
-    const valueEnd = valueStart + words[word + VALUE_BYTES]!;
-    return { bytes, keyStart, keyEnd, valueStart, valueEnd };
+    const keyBytes = words[word + KEY_BYTES]!;
+    writer.putWords(words, word + VALUE_WORD, keyBytes);
+    if (!withValue) return;
+    writer.putWords(
+      words,
+      word + VALUE_WORD + (align4(keyBytes) >>> 2),
+      words[word + VALUE_BYTES]!,
+    );
   }
 
   hasKey(id: EntryId, other: Uint8Array, start: number, end: number): boolean {

@@ -294,7 +294,7 @@ export class KeyValueHistory {
       if (number !== null) return this.#revive(number, id);
     }
     this.#makeSpace(revision, CHANGE_BYTES);
-    return this.#add(revision, { previous: NO_ENTRY, written: id, op: PUT, bytes: CHANGE_BYTES });
+    return this.#add(revision, PUT, NO_ENTRY, id, CHANGE_BYTES);
   }
 
   /**
@@ -307,7 +307,7 @@ export class KeyValueHistory {
     assert(before < revision, "a key is written twice at {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeSpace(revision, bytes);
-    return this.#add(revision, { previous: pages.copy(id), written: id, op: PUT, bytes });
+    return this.#add(revision, PUT, pages.copy(id), id, bytes);
   }
 
   /** Sets the entry that a change wrote, if the change is retained. */
@@ -324,8 +324,7 @@ export class KeyValueHistory {
     assert(before < revision, "a key is written and removed at {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeSpace(revision, bytes);
-    const change = { previous: id, written: NO_ENTRY, op: OPS.indexOf(op), bytes };
-    pages.markGone(id, this.#add(revision, change));
+    pages.markGone(id, this.#add(revision, OPS.indexOf(op), id, NO_ENTRY, bytes));
   }
 
   /** Switches to the new storage of a cleared table. */
@@ -398,7 +397,7 @@ export class KeyValueHistory {
       this.#pages.markGone(previous, this.#end);
       this.#order.add(previous);
     }
-    return this.#add(revision, { previous, written: NO_ENTRY, op, bytes });
+    return this.#add(revision, op, previous, NO_ENTRY, bytes);
   }
 
   /** Copies the retained part of a ring buffer, oldest change first. */
@@ -468,15 +467,7 @@ export class KeyValueHistory {
     return number;
   }
 
-  #add(
-    revision: Index,
-    { previous, written, op, bytes }: {
-      readonly previous: EntryId;
-      readonly written: EntryId;
-      readonly op: number;
-      readonly bytes: number;
-    },
-  ): number {
+  #add(revision: Index, op: number, previous: EntryId, written: EntryId, bytes: number): number {
     const number = this.#end;
     if (number - this.#unfreedFrom > this.#mask) this.#grow();
     const slot = number & this.#mask;

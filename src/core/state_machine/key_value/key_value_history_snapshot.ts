@@ -58,20 +58,17 @@ export function* encodeHistory(
     writer.putInteger(ops[at]!);
     const before = previous[at]!;
     const isNew = before === NO_ENTRY;
-    const { bytes, keyStart, keyEnd, valueStart, valueEnd } = pages.place(
-      isNew ? written[at]! : before,
-    );
+    const entry = isNew ? written[at]! : before;
     const createRevision = isNew ? 0 : pages.createRevision(before);
     const attachment = isNew ? null : pages.attachmentOf(before);
-    writer.putInteger(keyEnd - keyStart);
-    writer.putInteger(isNew ? 0 : valueEnd - valueStart);
+    writer.putInteger(pages.keyBytes(entry));
+    writer.putInteger(isNew ? 0 : pages.valueBytes(before));
     writer.putInteger(createRevision);
     writer.putInteger(isNew ? 0 : pages.revision(before) - createRevision);
     writer.putInteger(isNew ? 0 : pages.version(before));
     writer.putInteger(attachment?.leaseId ?? 0);
     writer.putInteger(attachment?.deadlineMs ?? 0);
-    writer.putPart(bytes, keyStart, keyEnd);
-    if (!isNew) writer.putPart(bytes, valueStart, valueEnd);
+    pages.writeTo(writer, entry, !isNew);
     view.drawnCount = at + 1;
     for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
   }

@@ -82,18 +82,16 @@ export function* encodeKeyValueStore(
 
 function putEntry(writer: SnapshotFrameWriter, entries: KeyValueView, id: EntryId): void {
   const { pages } = entries;
-  const { bytes, keyStart, keyEnd, valueStart, valueEnd } = pages.place(id);
   const createRevision = pages.createRevision(id);
   const attachment = entries.attachmentOf(id);
-  writer.putInteger(keyEnd - keyStart);
-  writer.putInteger(valueEnd - valueStart);
+  writer.putInteger(pages.keyBytes(id));
+  writer.putInteger(pages.valueBytes(id));
   writer.putInteger(createRevision);
   writer.putInteger(pages.revision(id) - createRevision);
   writer.putInteger(pages.version(id));
   writer.putInteger(attachment?.leaseId ?? 0);
   writer.putInteger(attachment?.deadlineMs ?? 0);
-  writer.putPart(bytes, keyStart, keyEnd);
-  writer.putPart(bytes, valueStart, valueEnd);
+  pages.writeTo(writer, id, true);
 }
 
 export interface KeyValueRecord {

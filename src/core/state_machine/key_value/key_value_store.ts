@@ -13,9 +13,9 @@ import { Command_Which } from "../../wire/format/generated/tags.ts";
 import { UnknownMemberError } from "../../wire/format/message_check.ts";
 import {
   encodeKvResult,
-  encodePutResult,
   type PlainPut,
   readPlainPut,
+  ReusedPutResult,
   tagOfKvCommand,
   tryDecode,
 } from "../../wire/messages/kv_codec.ts";
@@ -140,6 +140,7 @@ export class KeyValueStore implements HookedStateMachine {
   #format: Format = FORMAT_MIN;
   /** Reused for each put to avoid allocations. */
   readonly #offsets: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
+  readonly #putResult = new ReusedPutResult();
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
   /** Stored only to prevent the compiler from removing the prefetch reads. */
   #prefetched = 0;
@@ -243,7 +244,7 @@ export class KeyValueStore implements HookedStateMachine {
   applyAt(bytes: Uint8Array, start: number, end: number, context: ApplyContext): Uint8Array {
     for (;;) {
       const answer = this.applyPart(bytes, start, end, context);
-      if (answer !== null) return answer;
+      if (answer !== null) return answer.slice();
     }
   }
 
@@ -343,7 +344,7 @@ export class KeyValueStore implements HookedStateMachine {
     const created = table.putPlain(bytes, this.#offsets, this.#revision);
     if (created === null) return null;
     this.#lastDigest = toDigest(table.lastPutHash);
-    return encodePutResult(this.#revision, created);
+    return this.#putResult.encode(this.#revision, created);
   }
 
   /** The digest of the last applied command. */

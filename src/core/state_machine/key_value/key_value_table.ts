@@ -41,13 +41,18 @@ interface KeyRemoval {
 
 type EntryFields = Pick<KeyValueEntry, "createRevision" | "revision" | "version" | "attachment">;
 
-type WrittenFields = EntryFields & { readonly change: number };
-
-interface ValueRange {
-  readonly bytes: Uint8Array;
-  readonly start: number;
-  readonly end: number;
+/** The metadata of the entry that is being written. */
+interface WrittenFields {
+  createRevision: Index;
+  revision: Index;
+  version: number;
+  attachment: KeyAttachment | null;
+  generation: number;
+  /** The number of the history change that writes the entry. */
+  change: number;
 }
+
+type ValueRange = Pick<PlainPut, "valueStart" | "valueEnd">;
 
 export class KeyValueTable {
   #pages = new EntryPages();
@@ -63,6 +68,15 @@ export class KeyValueTable {
   #hash = 0;
   #contentBytes = 0;
   #lastPutHash = 0;
+  /** Reused for every write, to avoid allocations. */
+  readonly #fields: WrittenFields = {
+    createRevision: 0,
+    revision: 0,
+    version: 0,
+    attachment: null,
+    generation: 0,
+    change: 0,
+  };
 
   /** The combined hash of the key and value that were written last. */
   get lastPutHash(): number {
@@ -109,7 +123,10 @@ export class KeyValueTable {
       const fields = { createRevision: revision, revision, version: 1, attachment };
       const id = this.#insert(key, value, fields);
       if (this.history.isOn) this.#pages.setChange(id, this.history.created(id, revision));
-    } else this.#overwrite(found, { bytes: value, start: 0, end: value.length }, write);
+    } else {
+      const range = { valueStart: 0, valueEnd: value.length };
+      this.#overwrite(found, value, range, revision, attachment);
+    }
   }
 
   /**
@@ -125,16 +142,15 @@ export class KeyValueTable {
     const found = this.#index.find(keyHash, bytes, keyStart, keyEnd);
     if (found !== NO_ENTRY) {
       if (pages.isAttached(found)) return null;
-      const value = { bytes, start: valueStart, end: valueEnd };
-      this.#overwrite(found, value, { revision, attachment: null });
+      this.#overwrite(found, bytes, pos, revision, null);
       return false;
     }
     const id = pages.allocate(keyEnd - keyStart, valueEnd - valueStart);
     this.#contentBytes += keyEnd - keyStart + valueEnd - valueStart;
     pages.writeKey(id, keyHash, bytes, keyStart);
     const sum = pages.writeValue(id, bytes, valueStart, valueEnd);
-    const change = this.history.isOn ? this.history.created(id, revision) : 0;
-    const fields = { createRevision: revision, revision, version: 1, attachment: null, change };
+    const fields = this.#newFields(revision, revision, 1, null);
+    if (this.history.isOn) fields.change = this.history.created(id, revision);
     this.#write(id, sum, fields);
     this.#index.add(keyHash, id);
     this.#order.add(id);
@@ -265,20 +281,39 @@ export class KeyValueTable {
 
   #overwrite(
     found: EntryId,
+    bytes: Uint8Array,
     value: ValueRange,
-    { revision, attachment }: Pick<KeyValueEntry, "revision" | "attachment">,
+    revision: Index,
+    attachment: KeyAttachment | null,
   ): void {
     const pages = this.#pages;
+    const { valueStart, valueEnd } = value;
     if (this.#views.length > 0) this.#copyForViews(found);
-    const createRevision = pages.createRevision(found);
     const version = pages.version(found) + 1;
-    this.#contentBytes += value.end - value.start - pages.valueBytes(found);
+    const fields = this.#newFields(pages.createRevision(found), revision, version, attachment);
+    this.#contentBytes += valueEnd - valueStart - pages.valueBytes(found);
     this.#hash = (this.#hash - pages.hash(found)) | 0;
-    const change = this.history.isOn ? this.history.overwriting(found, revision) : 0;
-    const fields = { createRevision, revision, version, attachment, change };
-    if (pages.fits(found, value.end - value.start)) {
-      this.#write(found, pages.writeValue(found, value.bytes, value.start, value.end), fields);
-    } else this.#move(found, value, fields);
+    if (this.history.isOn) fields.change = this.history.overwriting(found, revision);
+    if (pages.fits(found, valueEnd - valueStart)) {
+      this.#write(found, pages.writeValue(found, bytes, valueStart, valueEnd), fields);
+    } else this.#move(found, bytes.subarray(valueStart, valueEnd), fields);
+  }
+
+  /** The returned object is valid until the next call. */
+  #newFields(
+    createRevision: Index,
+    revision: Index,
+    version: number,
+    attachment: KeyAttachment | null,
+  ): WrittenFields {
+    const fields = this.#fields;
+    fields.createRevision = createRevision;
+    fields.revision = revision;
+    fields.version = version;
+    fields.attachment = attachment;
+    fields.generation = this.#generation;
+    fields.change = 0;
+    return fields;
   }
 
   /** The caller must record the change in the history. */
@@ -287,20 +322,22 @@ export class KeyValueTable {
     const id = this.#pages.allocate(key.length, value.length);
     this.#contentBytes += key.length + value.length;
     this.#pages.writeKey(id, keyHash, key);
-    this.#write(id, this.#pages.writeValue(id, value), { ...fields, change: 0 });
+    const { createRevision, revision, version, attachment } = fields;
+    const written = this.#newFields(createRevision, revision, version, attachment);
+    this.#write(id, this.#pages.writeValue(id, value), written);
     this.#index.add(keyHash, id);
     this.#order.add(id);
     return id;
   }
 
   /** Reallocates an entry whose new value needs a different slot size. */
-  #move(from: EntryId, value: ValueRange, fields: WrittenFields): void {
+  #move(from: EntryId, value: Uint8Array, fields: WrittenFields): void {
     const pages = this.#pages;
     const key = pages.key(from);
     const keyHash = pages.keyHash(from);
-    const to = pages.allocate(key.length, value.end - value.start);
+    const to = pages.allocate(key.length, value.length);
     pages.writeKey(to, keyHash, key);
-    this.#write(to, pages.writeValue(to, value.bytes, value.start, value.end), fields);
+    this.#write(to, pages.writeValue(to, value), fields);
     this.#index.replace(keyHash, { from, to });
     this.#order.remove(from);
     this.#order.add(to);
@@ -309,10 +346,8 @@ export class KeyValueTable {
 
   /** For an existing entry, the caller must have subtracted the old hash from the table's hash. */
   #write(id: EntryId, sum: number, fields: WrittenFields): void {
-    const { createRevision, revision, version, attachment, change } = fields;
-    const generation = this.#generation;
     const pages = this.#pages;
-    pages.writeFields(id, { createRevision, revision, version, attachment, generation, change });
+    pages.writeFields(id, fields);
     this.#lastPutHash = sum;
     const hash = hashOfEntry(sum, fields);
     pages.setHash(id, hash);

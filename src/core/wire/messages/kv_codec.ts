@@ -24,7 +24,7 @@
  *
  * @module
  */
-import { getUint32, getUint64, putUint32 } from "../../../base/bytes.ts";
+import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 import { type Bytes, INTEGER_MAX } from "../../../base/types.ts";
 import { ByteBuilder } from "../format/byte_builder.ts";
@@ -253,6 +253,18 @@ export function encodePutResult(revision: number, created: boolean): Uint8Array 
   putInteger(bytes, 8, revision);
   if (created) bytes[16] = 1;
   return bytes;
+}
+
+/** Encodes like {@linkcode encodePutResult}, but each call overwrites the previous result. */
+export class ReusedPutResult {
+  readonly #created = encodePutResult(0, true);
+  readonly #overwritten = encodePutResult(0, false);
+
+  encode(revision: number, created: boolean): Uint8Array {
+    const bytes = created ? this.#created : this.#overwritten;
+    putUint64(bytes, 8, revision);
+    return bytes;
+  }
 }
 
 /** Decodes the output of {@linkcode encodePutResult}. Returns null for any other input. */

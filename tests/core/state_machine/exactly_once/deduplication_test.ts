@@ -97,13 +97,7 @@ function feed(
   const decision: Decision = table.admit(id, logTimeMs);
   if (decision === "new") {
     const term = 1 + Math.floor(index / 10);
-    const answer = {
-      index,
-      term,
-      result: responseFor(index, answerBytes),
-      digest: digestFor(index),
-    };
-    table.remember(id, answer);
+    table.remember(id, { index, term }, responseFor(index, answerBytes), digestFor(index));
   }
   if (decision === "duplicate" && table instanceof Deduplication) {
     const { digest, ...answer } = table.cachedResult();
@@ -206,7 +200,7 @@ describe("deduplication", () => {
     const table = new Deduplication(SMALL);
     const id = idOf(1000, 1);
     assert.equal(table.admit(id, 1000), "new");
-    table.remember(id, { index: 1, term: 1, result: responseFor(1, 3), digest: 0 });
+    table.remember(id, { index: 1, term: 1 }, responseFor(1, 3), 0);
     assert.equal(table.admit(id, 1100), "duplicate");
     // Log time is now past the window.
     assert.equal(table.admit(id, 1101), "expired");
@@ -218,7 +212,7 @@ describe("deduplication", () => {
     const table = new Deduplication(SMALL);
     const id = chosenId(1);
     const remember = (index: number): void =>
-      table.remember(id, { index, term: 1, result: responseFor(index, 3), digest: 0 });
+      table.remember(id, { index, term: 1 }, responseFor(index, 3), 0);
     assert.equal(table.admit(id, 1000), "new");
     remember(1);
     assert.equal(table.admit(id, 1100), "duplicate");
@@ -234,7 +228,7 @@ describe("deduplication", () => {
     const id = chosenId(1);
     for (const [number, logTimeMs] of [1060, 5000].entries()) {
       assert.equal(table.admit(id, logTimeMs), "new");
-      table.remember(id, { index: number + 1, term: 1, result: responseFor(1, 3), digest: 0 });
+      table.remember(id, { index: number + 1, term: 1 }, responseFor(1, 3), 0);
     }
     assert.equal(table.admit(id, 5000), "duplicate");
     assert.equal(table.cachedResult().index, 2);

@@ -48,15 +48,15 @@ export class NaiveDeduplication {
     return isTooOld || issueTimeMs <= this.#floorMs ? "expired" : "new";
   }
 
-  remember(id: Uint8Array, answer: { index: number; term: number; result: Uint8Array }): void {
+  remember(id: Uint8Array, entry: { index: number; term: number }, result: Uint8Array): void {
     const issueTimeMs = requestIssueTimeMs(id);
     this.#answers.push({
       id: formatRequestId(id),
       isChosen: issueTimeMs === 0,
       sinceMs: issueTimeMs === 0 ? this.#nowMs : issueTimeMs,
-      index: answer.index,
-      term: answer.term,
-      result: answer.result.length > this.#limits.answerKeptBytesMax ? null : answer.result.slice(),
+      index: entry.index,
+      term: entry.term,
+      result: result.length > this.#limits.answerKeptBytesMax ? null : result.slice(),
     });
     if (this.#carries < CARRIES_SAVED_MAX) this.#carries += CARRIES_PER_COMMAND;
     while (this.#isBeyondBounds()) this.#dropForBounds();

@@ -3,8 +3,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   hashRequestId,
-  PAGE_SLOTS,
   RequestIdIndex,
+} from "../../../../src/core/state_machine/exactly_once/request_id_index.ts";
+import { PAGE_SLOTS } from "../../../../src/core/state_machine/exactly_once/result_page.ts";
+import {
   ResultQueue,
   slotOf,
 } from "../../../../src/core/state_machine/exactly_once/result_queue.ts";

@@ -4,6 +4,8 @@ import { AssertionError } from "../../../../src/base/assert.ts";
 import {
   PAGE_SLOTS,
   type ResultPage,
+} from "../../../../src/core/state_machine/exactly_once/result_page.ts";
+import {
   ResultQueue,
   type ResultQueueView,
 } from "../../../../src/core/state_machine/exactly_once/result_queue.ts";
