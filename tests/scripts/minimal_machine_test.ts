@@ -20,7 +20,9 @@ function putOf(keyNumber: number, value: string): Uint8Array {
 
 /** Returns whether the put created the key. */
 function put(machine: StateMachine, keyNumber: number, value: string): boolean {
-  return readPutResult(machine.apply(putOf(keyNumber, value), contextAt(1)))!.created;
+  const result = readPutResult(machine.apply(putOf(keyNumber, value), contextAt(7)))!;
+  assert.equal(result.revision, 7);
+  return result.created;
 }
 
 async function* streamOf(snapshot: Uint8Array): AsyncGenerator<Uint8Array> {

@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { getUint32, putUint32 } from "../../../../src/base/bytes.ts";
+import { getUint32, putUint32, putUint64 } from "../../../../src/base/bytes.ts";
 import type { HookedStateMachine } from "../../../../src/core/state_machine/hooked_state_machine.ts";
 import { joinChunks } from "../../../../src/core/state_machine/machine_snapshot.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
@@ -22,6 +22,8 @@ import {
 } from "../../../../src/core/wire/messages/kv_codec.ts";
 
 const LENGTH_BYTES = 4;
+/** The position of the revision in the result of a put. */
+const REVISION_OFFSET = 8;
 const ONLY_PUTS = "The minimal state machine supports only unconditional puts";
 /** A constant digest saves hashing each command. A reused request id is then always a retry. */
 const DIGEST = 1;
@@ -54,6 +56,8 @@ export class MinimalMachine implements HookedStateMachine {
   readonly #buckets = new Map<number, Pair>();
   /** Reused for each put to avoid allocations. */
   readonly #offsets: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
+  readonly #created = encodePutResult(0, true);
+  readonly #overwritten = encodePutResult(0, false);
   #snapshotBytes = 0;
 
   get snapshotBytes(): number {
@@ -69,11 +73,14 @@ export class MinimalMachine implements HookedStateMachine {
   }
 
   apply(command: Uint8Array, context: ApplyContext): Uint8Array {
-    return this.applyPart(command, 0, command.length, context);
+    return this.applyPart(command, 0, command.length, context).slice();
   }
 
+  /** The next command overwrites the result. */
   applyPart(bytes: Uint8Array, start: number, end: number, { index }: ApplyContext): Uint8Array {
-    return encodePutResult(index, this.#put(bytes, start, end));
+    const result = this.#put(bytes, start, end) ? this.#created : this.#overwritten;
+    putUint64(result, REVISION_OFFSET, index);
+    return result;
   }
 
   /** Returns true if the key is new. */
