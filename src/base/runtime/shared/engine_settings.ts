@@ -13,7 +13,7 @@
 import process from "node:process";
 import { setTimeout } from "node:timers";
 import { hasInvalidUtf8 } from "./exact_arguments.ts";
-import { heapSettings } from "./heap_settings.ts";
+import { heapSettings, usesBuiltInStore } from "./heap_settings.ts";
 
 /** A value set by the user takes precedence. */
 export const ENGINE_SETTINGS: Readonly<Record<string, string>> = Object.fromEntries([
@@ -92,7 +92,9 @@ export function applyEngineSettings(): void {
   // The settings trade memory for speed, and a witness should stay small. Check the flag and the
   // variable, because the data directory is not known yet.
   if (hasArgument("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
-  const heap = hasArgument("start") ? heapSettings(process.constrainedMemory()) : {};
+  const heap = hasArgument("start")
+    ? heapSettings(process.constrainedMemory(), usesBuiltInStore(process.argv, process.env))
+    : {};
   const settings = { ...ENGINE_SETTINGS, ...heap };
   if (Object.keys(settings).every((name) => process.env[name] !== undefined)) {
     return unsetVariables(settings);

@@ -26,6 +26,15 @@ const USUAL: Readonly<Record<string, string>> = Object.fromEntries([
   ["BUN_JSC_largeHeapSize", `${32 * MIB}`],
 ]);
 
+/**
+ * The built-in store keeps its data in byte arrays, so frequent full collections cost little. A
+ * custom state machine may have millions of objects, which each full collection has to visit.
+ */
+const BUILT_IN_STORE: Readonly<Record<string, string>> = Object.fromEntries([
+  ["BUN_JSC_gcMaxHeapSize", `${10 * MIB}`],
+  ["BUN_JSC_heapGrowthMaxIncrease", "0.58"],
+]);
+
 /** These overrides increase the CPU time per put by 10 to 20% under full load. */
 const SMALL: Readonly<Record<string, string>> = Object.fromEntries([
   ["BUN_JSC_gcMaxHeapSize", `${8 * MIB}`],
@@ -35,8 +44,23 @@ const SMALL: Readonly<Record<string, string>> = Object.fromEntries([
   ["MIMALLOC_PURGE_HOLES", "1"],
 ]);
 
+/**
+ * False if the node may run a custom state machine. That includes a node with a configuration file,
+ * because the file is read only after the runtime has started.
+ */
+export function usesBuiltInStore(
+  args: readonly string[],
+  environment: Readonly<Record<string, string | undefined>>,
+): boolean {
+  if (environment["RAFT_STATE_MACHINE"] || environment["RAFT_CONFIG"]) return false;
+  return !args.some((argument) => /^--(state-machine|config)(=|$)/.test(argument));
+}
+
 /** `memoryBytes` is the memory limit, or 0 if it is unknown. */
-export function heapSettings(memoryBytes: number): Readonly<Record<string, string>> {
-  const isSmall = memoryBytes > 0 && memoryBytes <= SMALL_MEMORY_BYTES_MAX;
-  return isSmall ? { ...USUAL, ...SMALL } : USUAL;
+export function heapSettings(
+  memoryBytes: number,
+  isBuiltInStore = false,
+): Readonly<Record<string, string>> {
+  if (memoryBytes > 0 && memoryBytes <= SMALL_MEMORY_BYTES_MAX) return { ...USUAL, ...SMALL };
+  return isBuiltInStore ? { ...USUAL, ...BUILT_IN_STORE } : USUAL;
 }
