@@ -274,7 +274,8 @@ export class DriverWorld {
       command: Uint8Array.of(1),
       requestId,
       sink: {
-        proposalApplied: (id, outcome) => end(id, { outcome }),
+        proposalApplied: (id, outcome) =>
+          end(id, { outcome: { ...outcome, result: outcome.result.slice() } }),
         proposalFailed: (id, error) => end(id, { error }),
       },
     });

@@ -456,9 +456,7 @@ function respond(
   { index, term }: { readonly index: Index; readonly term: Term },
 ): void {
   if (outcome.type === "applied") {
-    // The next command overwrites the result, and a sink may keep it.
-    const result = outcome.result.slice();
-    sink.proposalApplied(requestId, { index, term, duplicate: false, result });
+    sink.proposalApplied(requestId, { index, term, duplicate: false, result: outcome.result });
   } else if (outcome.type === "duplicate") {
     const { index, term, result } = outcome;
     const denied = sink.judge?.replayError(result) ?? null;

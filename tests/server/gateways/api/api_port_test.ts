@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,6 +15,7 @@ import {
 import { splitAtPort } from "../../../../src/base/address.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { requestIdFromText } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { encodePlainPut, readPutResult } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { ApiPort } from "../../../../src/server/gateways/api/api_port.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
 import { TestAuthority } from "../../../e2e/kit/certificates.ts";
@@ -93,6 +95,23 @@ describe("HTTP API port", () => {
     const started = () => void other.stop();
     const watch = await send(other.apiAddress, "GET /v1/watch", { started });
     assert.equal(parseEvents(watch.body)[0]!.event, "progress");
+  });
+
+  it("gives each put of a batch its own revision, although the store reuses results", async () => {
+    await using leader = await start(90);
+    const store = new KeyValueClient(leader);
+    const keys = Array.from({ length: 16 }, (_, number) => `key${number}`);
+    const overHttp = async (key: string) =>
+      (await send(leader.apiAddress, `PUT /v1/kv/${key}`)).json;
+    const inProcess = async (key: string) => {
+      const { result } = await leader.propose(encodePlainPut(Buffer.from(key), new Uint8Array(1)));
+      return readPutResult(result);
+    };
+    for (const put of [overHttp, inProcess]) {
+      const results = await Promise.all(keys.map(put));
+      const stored = await Promise.all(keys.map((key) => store.get(key)));
+      assert.deepEqual(results.map((put) => put.revision), stored.map((item) => item!.revision));
+    }
   });
 
   it("applies certificates and access rules, also to forwarded writes and watches", async () => {
