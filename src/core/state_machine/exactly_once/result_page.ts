@@ -181,6 +181,7 @@ export class ResultPage {
     }
     records[word + DETAILS] = this.#lastBlock;
     this.count = slot + 1;
+    if (!this.hasSpace) this.#trim();
     return slot;
   }
 
@@ -216,6 +217,12 @@ export class ResultPage {
     const larger = new Int32Array(Math.max(2 * this.#details.length, wordsMin));
     larger.set(this.#details);
     this.#details = larger;
+  }
+
+  /** Frees the unused part of the details, which `#grow` can make as large as the used part. */
+  #trim(): void {
+    const wordCount = Math.max(DETAILS_WORDS_INITIAL, this.#detailsEnd);
+    if (wordCount < this.#details.length) this.#details = this.#details.slice(0, wordCount);
   }
 
   #blockOf(slot: number): number {

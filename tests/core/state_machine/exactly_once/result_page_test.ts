@@ -44,6 +44,18 @@ describe("ResultPage", () => {
     }
   });
 
+  it("keeps no unused space for details once it is full", () => {
+    for (const length of [24, 64]) {
+      const page = new ResultPage();
+      for (let index = 1; page.hasSpace; index += 1) {
+        const answer = new Uint8Array(length).fill(index);
+        page.append(idOf(index), 0, { hash: 1, index, term: 3, sinceMs: 7, digest: 1, answer });
+      }
+      assert.equal(page.allocatedBytes, 32 * PAGE_SLOTS + (16 + length) * page.count);
+      assert.deepEqual(page.answer(page.count - 1), new Uint8Array(length).fill(page.count));
+    }
+  });
+
   it("returns and writes each record unchanged, however similar its neighbors are", () => {
     // Few distinct values make neighbors equal in all fields but one.
     const integer = fc.constantFrom(1, 2, 2 ** 31, 2 ** 32 + 1, 2 ** 53 - 1);
