@@ -24,7 +24,7 @@
  *
  * @module
  */
-import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.ts";
+import { getUint32, getUint64, putUint32 } from "../../../base/bytes.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 import { type Bytes, INTEGER_MAX } from "../../../base/types.ts";
 import { ByteBuilder } from "../format/byte_builder.ts";
@@ -262,7 +262,7 @@ export class ReusedPutResult {
 
   encode(revision: number, created: boolean): Uint8Array {
     const bytes = created ? this.#created : this.#overwritten;
-    putUint64(bytes, 8, revision);
+    putInteger(bytes, 8, revision);
     return bytes;
   }
 }
