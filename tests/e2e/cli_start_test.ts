@@ -116,7 +116,7 @@ describe("raft start", () => {
     const settings = [
       "MIMALLOC_PURGE_DELAY=10000",
       "MIMALLOC_PURGE_HOLES=0",
-      "BUN_JSC_gcMaxHeapSize=25165824",
+      "BUN_JSC_gcMaxHeapSize=10485760",
       "BUN_JSC_thresholdForOptimizeAfterWarmUp=100",
     ];
     for (const one of settings) assert.ok(environment.includes(one), environment.join(" "));
