@@ -7,9 +7,9 @@
  *   --puts     measured puts per variant and round (default: 600000)
  *   --warm-up  puts before the measurement, which also fill the caches (default: 400000)
  *
- * Each round runs every variant in a new process, with the engine settings of a node. The process
- * applies the commands of `raft bench put` without a network or a log: 10,000 keys of 16 bytes,
- * values of 128 bytes, and the request ids of 8 clients.
+ * Each round runs every variant in a new process, with the JIT and allocator settings of a node.
+ * The process applies the commands of `raft bench put` without a network or a log: 10,000 keys of
+ * 16 bytes, values of 128 bytes, and the request ids of 8 clients.
  *
  * Variants:
  *   without history        the store records no changes

@@ -27,8 +27,9 @@ const USUAL: Readonly<Record<string, string>> = Object.fromEntries([
 ]);
 
 /**
- * The built-in store keeps its data in byte arrays, so frequent full collections cost little. A
- * custom state machine may have millions of objects, which each full collection has to visit.
+ * The built-in store keeps its keys and values in byte arrays, so frequent full collections cost
+ * little. Only a key with a lease or TTL also has objects. A custom state machine may keep all of
+ * its data in objects, which each full collection has to visit.
  */
 const BUILT_IN_STORE: Readonly<Record<string, string>> = Object.fromEntries([
   ["BUN_JSC_gcMaxHeapSize", `${10 * MIB}`],
