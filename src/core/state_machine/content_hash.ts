@@ -21,6 +21,10 @@ const SECOND_FACTOR = 0xc2b2ae35;
 
 export const HASH_SEED = 0x52414654;
 
+/**
+ * For an empty range, the result is a constant that does not depend on `hash`. Command digests and
+ * state hashes include this behavior, so changing it requires a new cluster format.
+ */
 export function hashBytes(
   hash: number,
   bytes: Uint8Array,

@@ -11,6 +11,11 @@ import {
   type StartOptions,
   type TlsOptions,
 } from "../../../../mod.ts";
+import {
+  HASH_SEED,
+  hashBytes,
+  hashInteger,
+} from "../../../../src/core/state_machine/content_hash.ts";
 import { TestAuthority } from "../../../e2e/kit/certificates.ts";
 
 type Json = Readonly<Record<string, unknown>>;
@@ -58,6 +63,22 @@ describe("etcd port", () => {
     await first.stop({ handOver: false });
     // This error makes a client reconnect to another node.
     assert.match(await told, /"created":true.*\n.*server stopped/);
+  });
+
+  it("includes the keys before an empty value in HashKV", async () => {
+    await using node = await Raft.start(optionsOf(70));
+    await node.ready("leader", { timeoutMs: 30_000 });
+    const store = new KeyValueClient(node);
+    const hash = async (): Promise<unknown> =>
+      (await (await ask(node, "maintenance/hashkv", {})).json())["hash"];
+    const { revision } = await store.put("a", "1");
+    const ofKey = hashBytes(hashBytes(HASH_SEED, Uint8Array.of(97)), Uint8Array.of(49));
+    const released = [revision, revision, 1, 0].reduce(hashInteger, ofKey) >>> 0;
+    assert.equal(await hash(), released, "a store without empty values keeps its hash");
+    await store.put("b", "");
+    const before = await hash();
+    await store.put("a", "2");
+    assert.notEqual(await hash(), before);
   });
 
   it("reports node status, and suggests alternatives to unsupported calls", async () => {

@@ -169,7 +169,8 @@ async function hashKeys(
     const page = { ...PLAIN_RANGE, keys, revision: hashRevision };
     const found = expectResult(await client.query(page, { isSerializable: true }), "range");
     for (const entry of found.entries) {
-      hash = hashBytes(hashBytes(hash, entry.key), entry.value);
+      hash = hashBytes(hash, entry.key);
+      if (entry.value.length > 0) hash = hashBytes(hash, entry.value);
       for (const number of [entry.revision, entry.createRevision, entry.version, entry.leaseId]) {
         hash = hashInteger(hash, number);
       }
