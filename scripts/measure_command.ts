@@ -2,7 +2,9 @@
  * Measures the wall time of `raft get` and `etcdctl get` as processes, each against one local node.
  * The two commands alternate, so that a change in the machine's load affects both.
  *
- * Usage: npm run build && bun scripts/measure_command.ts [--pairs 100]
+ * Usage: npm run build && bun scripts/measure_command.ts [--pairs 100] [--older BINARY]
+ *
+ *   --older  also measures the command and a node of another binary
  *
  * Needs `etcd` and `etcdctl` on the PATH.
  */
@@ -10,7 +12,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { etcdSystem } from "./bench/against/etcd_system.ts";
 import { raftSystem } from "./bench/against/raft_system.ts";
 import type { Cluster, System } from "./bench/cluster.ts";
@@ -20,7 +22,10 @@ import { describeMachine } from "./bench/machine.ts";
 import { binaryPath } from "./bench/repository.ts";
 import { readOptions, readWholeNumber } from "./command_line.ts";
 
-const values = readOptions(import.meta.url, { pairs: { type: "string", default: "100" } });
+const values = readOptions(import.meta.url, {
+  pairs: { type: "string", default: "100" },
+  older: { type: "string" },
+});
 const pairs = readWholeNumber(values, "pairs");
 
 const folder = mkdtempSync(join(tmpdir(), "raft-measure-command-"));
@@ -56,12 +61,23 @@ exitOnSignal();
 try {
   const raftGet = await prepare(raftSystem("raft"), binaryPath);
   const etcdGet = await prepare(etcdSystem, "etcdctl");
-  const times = Array.from({ length: pairs }, () => ({ raft: raftGet(), etcd: etcdGet() }));
+  const gets = new Map([["raft get", raftGet]]);
+  if (values.older !== undefined) {
+    const older = resolve(values.older);
+    gets.set("older raft get", await prepare(raftSystem("older", [older]), older));
+  }
+  const times = Array.from({ length: pairs }, () => ({
+    raft: Array.from(gets.values(), (get) => get()),
+    etcd: etcdGet(),
+  }));
   console.log(JSON.stringify(describeMachine()));
   console.log(spawnSync("etcdctl", ["version"], { encoding: "utf8" }).stdout.split("\n")[0]);
-  console.log(`raft get: ${median(times.map(({ raft }) => raft)).toFixed(1)} ms`);
   console.log(`etcdctl get: ${median(times.map(({ etcd }) => etcd)).toFixed(1)} ms`);
-  console.log(`median ratio: ${median(times.map(({ raft, etcd }) => raft / etcd)).toFixed(2)}`);
+  for (const [at, name] of [...gets.keys()].entries()) {
+    const medianMs = median(times.map(({ raft }) => raft[at]!));
+    const ratio = median(times.map(({ raft, etcd }) => raft[at]! / etcd));
+    console.log(`${name}: ${medianMs.toFixed(1)} ms, median ratio ${ratio.toFixed(2)}`);
+  }
 } finally {
   await Promise.all(clusters.map((cluster) => cluster.dispose()));
   rmSync(folder, { recursive: true, force: true });
