@@ -11,19 +11,17 @@
  *
  * @module
  */
-import { getUint32, putUint32, putUint64 } from "../../../../src/base/bytes.ts";
+import { getUint32, putUint32 } from "../../../../src/base/bytes.ts";
 import type { HookedStateMachine } from "../../../../src/core/state_machine/hooked_state_machine.ts";
 import { joinChunks } from "../../../../src/core/state_machine/machine_snapshot.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import {
-  encodePutResult,
   type PlainPut,
   readPlainPut,
+  ReusedPutResult,
 } from "../../../../src/core/wire/messages/kv_codec.ts";
 
 const LENGTH_BYTES = 4;
-/** The position of the revision in the result of a put. */
-const REVISION_OFFSET = 8;
 const ONLY_PUTS = "The minimal state machine supports only unconditional puts";
 /** A constant digest saves hashing each command. A reused request id is then always a retry. */
 const DIGEST = 1;
@@ -56,8 +54,7 @@ export class MinimalMachine implements HookedStateMachine {
   readonly #buckets = new Map<number, Pair>();
   /** Reused for each put to avoid allocations. */
   readonly #offsets: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
-  readonly #created = encodePutResult(0, true);
-  readonly #overwritten = encodePutResult(0, false);
+  readonly #result = new ReusedPutResult();
   #snapshotBytes = 0;
 
   get snapshotBytes(): number {
@@ -78,9 +75,7 @@ export class MinimalMachine implements HookedStateMachine {
 
   /** The next command overwrites the result. */
   applyPart(bytes: Uint8Array, start: number, end: number, { index }: ApplyContext): Uint8Array {
-    const result = this.#put(bytes, start, end) ? this.#created : this.#overwritten;
-    putUint64(result, REVISION_OFFSET, index);
-    return result;
+    return this.#result.encode(index, this.#put(bytes, start, end));
   }
 
   /** Returns true if the key is new. */
