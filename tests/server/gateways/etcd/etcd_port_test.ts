@@ -65,6 +65,19 @@ describe("etcd port", () => {
     assert.match(await told, /"created":true.*\n.*server stopped/);
   });
 
+  it("gives each put of a batch its own revision, although the store reuses results", async () => {
+    await using node = await Raft.start(optionsOf(71));
+    await node.ready("leader", { timeoutMs: 30_000 });
+    const store = new KeyValueClient(node);
+    const keys = Array.from({ length: 16 }, (_, number) => `key${number}`);
+    const revisions = await Promise.all(keys.map(async (key) => {
+      const response = await ask(node, "kv/put", { key: btoa(key), value: btoa("1") });
+      return Number((await response.json()).header.revision);
+    }));
+    const stored = await Promise.all(keys.map((key) => store.get(key)));
+    assert.deepEqual(revisions, stored.map((item) => item!.revision));
+  });
+
   it("includes the keys before an empty value in HashKV", async () => {
     await using node = await Raft.start(optionsOf(70));
     await node.ready("leader", { timeoutMs: 30_000 });
