@@ -168,6 +168,11 @@ export class Consensus {
     return this.#state.commitIndex;
   }
 
+  /** True if this node is the leader and has committed an entry of its term. */
+  get committedInTerm(): boolean {
+    return this.#state.committedInTerm;
+  }
+
   /** The caller must still check that the lease has not expired. */
   get mayUseLease(): boolean {
     return mayUseLease(this.#state);

@@ -13,14 +13,20 @@ import { allChunks } from "../state_machine/async_chunks.ts";
 /** The replication session of members that were added by the first configuration (entry 1). */
 const SESSION = 1;
 
-/** Makes node 1 the leader of three voters in term 2, with its no-op applied. */
-async function startLeader(promiseMs = 0): Promise<DriverWorld> {
+/** Makes node 1 the leader of three voters in term 2, with its no-op not yet committed. */
+async function electLeader(promiseMs = 0): Promise<DriverWorld> {
   const world = await new DriverWorld({ voters: 3, promiseMs }).start();
   await world.expire("election");
   await world.receive(2, vote({ term: 2, preVote: true }));
   await world.saved();
   await world.receive(2, vote({ term: 2 }));
   await world.synced();
+  return world;
+}
+
+/** Makes node 1 the leader of three voters in term 2, with its no-op applied. */
+async function startLeader(promiseMs = 0): Promise<DriverWorld> {
+  const world = await electLeader(promiseMs);
   await acknowledge(world);
   assert.equal(world.driver.appliedIndex, 2);
   world.takeEvents();
@@ -127,6 +133,29 @@ describe("leadership transfer by a driver", () => {
     assert.equal(isDrained, true);
     assert.ok(world.queryResults.get(query) instanceof StaleReadError, "the state age is unknown");
     assert.equal(world.driver.appliedIndex, 9);
+  });
+});
+
+describe("stale reads by a new leader", () => {
+  it("serves them after it loses its quorum before the first heartbeat", async () => {
+    const world = await startLeader();
+    while (world.consensus.isLeader) await world.expire("quorum");
+    assert.equal(world.queryResults.get(world.query("stale")), "answered");
+  });
+
+  it("measures the age from the election, because acknowledgements can be delayed", async () => {
+    const world = await electLeader();
+    world.clock.atMs += 40;
+    assert.equal(world.driver.stateAgeMs, Infinity);
+    await acknowledge(world);
+    assert.equal(world.driver.stateAgeMs, 40);
+  });
+
+  it("learns no age from an election if another leader commits its no-op", async () => {
+    const world = await electLeader();
+    await world.receive(2, { ...heartbeatOf2(3), leaderCommit: 2 });
+    await world.saved();
+    assert.deepEqual([world.driver.appliedIndex, world.driver.stateAgeMs], [2, Infinity]);
   });
 });
 

@@ -10,8 +10,12 @@
  * that index and an entry of the leader's own term, because then no entry of an earlier term can be
  * missing.
  *
- * As a result, a restarted node that is replaying its log has no valid age until it has caught up.
- * Neither a delayed message nor a partitioned leader can make the state appear fresher than it is.
+ * A new leader does not wait for its first heartbeat. Its no-op is sent after the election, so the
+ * commit of that entry proves that no later leader had committed anything at the time of the
+ * election. A leader that has acknowledged a write can therefore always serve stale reads.
+ *
+ * A restarted node that is replaying its log has no valid age until it has caught up. Neither a
+ * delayed message nor a partitioned leader can make the state appear fresher than it is.
  *
  * Only a token for the timestamp travels to the leader and back. The timestamp itself never leaves
  * the node, so other clocks and network delays cannot distort it. Each process starts its tokens at
@@ -45,6 +49,8 @@ export class LeaderContact {
   /** The age token in the core's responses, and the latest token that the leader has confirmed. */
   #token = 0;
   #provenToken = 0;
+  /** The time at which this node won its latest election. Null after its no-op is committed. */
+  #electedAt: Moment | null = null;
   #knewLeader = false;
   #lastTerm: Term = 0;
   #changesCount = 0;
@@ -64,10 +70,9 @@ export class LeaderContact {
 
   /** Time since the state was last known to include all committed entries, or `Infinity`. */
   get stateAgeMs(): number {
-    const { clock, consensus } = this.#options;
+    const { consensus } = this.#options;
     if (consensus.isLeader && this.#isAlone) {
-      const now = { atMs: clock.nowMs(), wallMs: clock.wallMs() };
-      this.#freshness.proven(now, consensus.term, consensus.commitIndex);
+      this.#freshness.proven(this.#now, consensus.term, consensus.commitIndex);
     }
     this.#trackApplied();
     return this.#freshness.ageMs;
@@ -118,6 +123,8 @@ export class LeaderContact {
     }
     consensus.step(input);
     if (consensus.isLeader) {
+      if (consensus.term !== ledTerm) this.#electedAt = this.#now;
+      this.#proveElection();
       this.#proven(consensus.provenToken, consensus.term, consensus.commitIndex);
     }
     if (ledTerm !== null && (!consensus.isLeader || consensus.term !== ledTerm)) {
@@ -135,6 +142,18 @@ export class LeaderContact {
   get #isAlone(): boolean {
     const { configuration, nodeId } = this.#options.consensus;
     return hasQuorum(configuration, (id) => id === nodeId);
+  }
+
+  get #now(): Moment {
+    const { clock } = this.#options;
+    return { atMs: clock.nowMs(), wallMs: clock.wallMs() };
+  }
+
+  #proveElection(): void {
+    const { consensus } = this.#options;
+    if (this.#electedAt === null || !consensus.committedInTerm) return;
+    this.#freshness.proven(this.#electedAt, consensus.term, consensus.commitIndex);
+    this.#electedAt = null;
   }
 
   #updateToken(nowMs: number): void {
