@@ -76,9 +76,11 @@ describe("RaftClient.query", () => {
 
   it("fails if no node satisfies maxAgeMs", async () => {
     const { cluster, client } = await ScriptedCluster.withClient();
-    cluster.on("query", (exchange) => exchange.refuse("tooStale"));
+    const reason = "The data is 70 ms old";
+    cluster.on("query", (exchange) => exchange.refuse("tooStale", { message: reason }));
     const read = client.query(QUERY, { consistency: "stale", maxAgeMs: 10, timeoutMs: 300 });
-    await cluster.rejectionOf(read, StaleReadError);
+    const error = await cluster.rejectionOf(read, StaleReadError);
+    assert.ok(error.message.includes(reason), "the error includes the node's reason");
   });
 });
 

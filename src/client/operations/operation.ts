@@ -246,7 +246,9 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
       return new OverloadedError(message, cause);
     }
     if (this.refusal?.code === "tooStale") {
-      return new StaleReadError(`No node has sufficiently recent data: ${subject}`, cause);
+      const message = `No node has sufficiently recent data: ${subject}. ` +
+        `The node responded: "${this.refusal.message}"`;
+      return new StaleReadError(message, cause);
     }
     if (this.reachedAnyNode) {
       const leader = unreachedLeader(cause.cause.observations);
