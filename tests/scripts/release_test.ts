@@ -61,7 +61,8 @@ describe("A release", () => {
     assert.match(`${tag}`, /^This commit has the tag v1\.3\.0, and package\.json 1\.2$/);
   });
 
-  it("has identical archives regardless of path, file order and file modes", () => {
+  const needsTar = { skip: needsTool("tar", "gzip") };
+  it("has identical archives regardless of path, file order and file modes", needsTar, () => {
     const [first, second] = [0o600, 0o664].map((mode) => {
       using repository = openRepository();
       const folder = join(repository.root, "raft-1.2.0");
