@@ -247,7 +247,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     }
     if (this.refusal?.code === "tooStale") {
       const message = `No node has sufficiently recent data: ${subject}. ` +
-        `The node responded: "${this.refusal.message}"`;
+        `One node responded: "${this.refusal.message}"`;
       return new StaleReadError(message, cause);
     }
     if (this.reachedAnyNode) {

@@ -10,9 +10,9 @@
  * that index and an entry of the leader's own term, because then no entry of an earlier term can be
  * missing.
  *
- * A new leader does not wait for its first heartbeat. Its no-op is sent after the election, so the
- * commit of that entry proves that no later leader had committed anything at the time of the
- * election. A leader that has acknowledged a write can therefore always serve stale reads.
+ * A new leader does not wait for its first heartbeat. It sends the first entry of its term after
+ * the election. If it commits that entry, then no later leader had committed anything at the time
+ * of the election. A leader that has acknowledged a write therefore always has a valid age.
  *
  * A restarted node that is replaying its log has no valid age until it has caught up. Neither a
  * delayed message nor a partitioned leader can make the state appear fresher than it is.
@@ -49,7 +49,7 @@ export class LeaderContact {
   /** The age token in the core's responses, and the latest token that the leader has confirmed. */
   #token = 0;
   #provenToken = 0;
-  /** The time at which this node won its latest election. Null after its no-op is committed. */
+  /** The time at which this node won its latest election. Null after the term's first commit. */
   #electedAt: Moment | null = null;
   #knewLeader = false;
   #lastTerm: Term = 0;

@@ -299,9 +299,8 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Fie
   [StaleReadError, {
     exit: ExitCode.noQuorum,
     fix: [
+      "find the unreachable nodes with raft status, and start or reconnect them",
       "if you set a maximum age, increase it: --consistency stale:MAX_AGE",
-      "if the node has not caught up since it started, it needs a quorum first",
-      "check which nodes are unreachable: raft status",
     ],
     retryable: true,
   }],
