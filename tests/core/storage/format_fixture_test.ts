@@ -34,15 +34,22 @@ const fixtures = join(dirname(dirname(dirname(dirname(fileURLToPath(import.meta.
 /** Runs `body` with a temporary copy of a fixture directory. */
 async function withCopy(
   body: (path: string) => Promise<void>,
-  { version = 1, folder = "data" } = {},
+  { fixture = "v1", folder = "data" } = {},
 ): Promise<void> {
   const path = mkdtempSync(join(tmpdir(), "raft-format-"));
   try {
-    cpSync(join(fixtures, `v${version}`, folder), path, { recursive: true });
+    cpSync(join(fixtures, fixture, folder), path, { recursive: true });
     await body(path);
   } finally {
     rmSync(path, { recursive: true, force: true });
   }
+}
+
+/** The fixture of each format, and the fixtures that a later release wrote in the same format. */
+function fixturesFrom(first: number): { version: number; fixture: string }[] {
+  const versions = Array.from({ length: FORMAT_MAX - first + 1 }, (_, at) => first + at);
+  const ofFormats = versions.map((version) => ({ version, fixture: `v${version}` }));
+  return [...ofFormats, { version: 8, fixture: "release-0.3.0" }];
 }
 
 const NEWER = FORMAT_MAX + 1;
@@ -89,11 +96,11 @@ function makeNewer(path: string, { folder, match, ...file }: VersionedFile): voi
 }
 
 describe("the formats on disk", () => {
-  for (let version = 1; version <= FORMAT_MAX; version += 1) {
-    it(`opens a directory of version ${version} twice and finds all its data`, () =>
+  for (const { version, fixture } of fixturesFrom(1)) {
+    it(`opens the directory of ${fixture} twice and finds all its data`, () =>
       withCopy(async (path) => {
         const runtime = await detectRuntime();
-        const document = join(fixtures, `v${version}`, "expected.json");
+        const document = join(fixtures, fixture, "expected.json");
         const expected = JSON.parse(readFileSync(document, "utf8"));
         assert.deepEqual(await describeDirectory(runtime, path), expected);
         assert.deepEqual(await describeDirectory(runtime, path), expected);
@@ -105,24 +112,24 @@ describe("the formats on disk", () => {
         assert.ok(stateAtTheEnd.sessions >= 1 && stateAtTheEnd.leases.length >= 1);
         const { spares, lastId } = expected.snapshot.meta.configuration;
         if (version >= SPARE_FORMAT) assert.deepEqual([spares, lastId], [[4], 7]);
-      }, { version }));
+      }, { fixture }));
   }
 
-  for (let version = WITNESS_FORMAT; version <= FORMAT_MAX; version += 1) {
-    it(`opens a witness directory of version ${version}, with its base and entries`, () =>
+  for (const { fixture } of fixturesFrom(WITNESS_FORMAT)) {
+    it(`opens the witness directory of ${fixture}, with its base and entries`, () =>
       withCopy(async (path) => {
-        const document = join(fixtures, `v${version}`, "witness.json");
+        const document = join(fixtures, fixture, "witness.json");
         const expected = JSON.parse(readFileSync(document, "utf8"));
         assert.deepEqual(await describeWitness(await detectRuntime(), path), expected);
         assert.equal(expected.identity.isWitness, true);
         assert.equal(expected.base.meta.isBase, true);
         assert.ok(expected.entries.length >= 3, "has entries for an unreachable server");
-      }, { version, folder: "witness" }));
+      }, { fixture, folder: "witness" }));
   }
 
-  for (let version = SPARE_FORMAT; version <= FORMAT_MAX; version += 1) {
-    it(`reads the initial members from the \`newcomer\` file (state of an uninitialized node) written in format version ${version}`, async () => {
-      const folder = join(fixtures, `v${version}`);
+  for (const { fixture } of fixturesFrom(SPARE_FORMAT)) {
+    it(`reads the initial members from the \`newcomer\` file (state of an uninitialized node) of ${fixture}`, async () => {
+      const folder = join(fixtures, fixture);
       const expected = JSON.parse(readFileSync(join(folder, "newcomer.json"), "utf8"));
       const found = await readBootstrap(await detectRuntime(), join(folder, "newcomer"));
       assert.deepEqual(found, expected);

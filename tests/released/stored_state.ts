@@ -1,0 +1,36 @@
+/**
+ * The commands and the typed state machine behind the fixtures `retries` and `typed` in
+ * tests/testdata/formats/release-0.3.0. Do not change them: the fixtures contain their results.
+ */
+import { z } from "zod";
+import { defineStateMachine, type KeyValueClient } from "raft";
+
+/** Returns a request id without a timestamp, like the one that `--request-id` produces. */
+export function chosenId(number: number): Uint8Array {
+  return new Uint8Array(16).fill(number, 6);
+}
+
+type Write = (store: KeyValueClient, key: string, commandId: Uint8Array) => Promise<unknown>;
+
+/** Writes with and without an empty field. Release 0.3.0 gives only the latter a full digest. */
+export const WRITES: readonly Write[] = [
+  (store, key, commandId) => store.put(key, "value", { commandId }),
+  (store, key, commandId) => store.put(key, "", { commandId }),
+  (store, key, commandId) => store.increment(key, { amount: 5, commandId }),
+  (store, key, commandId) => store.transaction({ then: [{ delete: key }] }, { commandId }),
+  (store, key, commandId) =>
+    store.transaction({ then: [{ get: key }, { put: key, value: "" }] }, { commandId }),
+];
+
+export const orders = defineStateMachine({
+  orders: new Map<string, { items: Set<string>; due: Date; cents: bigint }>(),
+})
+  .command(
+    "place",
+    z.object({ id: z.string(), item: z.string().default("book"), dueMs: z.int() }),
+    (state, { id, item, dueMs }) => {
+      state.orders.set(id, { items: new Set([item]), due: new Date(dueMs), cents: 1250n });
+    },
+  )
+  .command("cancel", z.string(), (state, id) => state.orders.delete(id))
+  .query("all", (state) => state.orders);

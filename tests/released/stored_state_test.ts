@@ -1,0 +1,50 @@
+/** Starts a node on the data directories that release 0.3.0 wrote. */
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { it } from "node:test";
+import { fileURLToPath } from "node:url";
+import { KeyValueClient, Raft } from "raft";
+import { temporaryFolder } from "../kit/temporary_folder.ts";
+import { chosenId, orders, WRITES } from "./stored_state.ts";
+
+async function withNode(name: string, options: object, body: (raft: Raft) => Promise<void>) {
+  using folder = temporaryFolder();
+  const fixture = new URL(`../testdata/formats/release-0.3.0/${name}`, import.meta.url);
+  cpSync(fileURLToPath(fixture), folder.path, { recursive: true });
+  const raft = await Raft.start({
+    nodeId: 1,
+    dataPath: folder.path,
+    listen: "127.0.0.1:0",
+    formation: { kind: "existing" },
+    ...options,
+  });
+  try {
+    await raft.ready();
+    await body(raft);
+  } finally {
+    await raft.stop();
+  }
+}
+
+it("deduplicates retries of the commands in a snapshot and a log of release 0.3.0", () =>
+  withNode("retries", {}, async (raft) => {
+    const store = new KeyValueClient(raft.client);
+    const before = (await store.list("")).items;
+    assert.equal(before.length, 8);
+    for (const [at, write] of WRITES.entries()) {
+      await write(store, `snapshot ${at}`, chosenId(1 + at));
+      await write(store, `log ${at}`, chosenId(101 + at));
+    }
+    assert.deepEqual((await store.list("")).items, before);
+  }));
+
+it("restores and replays the typed state of release 0.3.0", () =>
+  withNode("typed", { stateMachine: orders }, async (raft) => {
+    assert.deepEqual(
+      await orders.client(raft).all(),
+      new Map([
+        ["b", { items: new Set(["pen"]), due: new Date(2e12), cents: 1250n }],
+        ["c", { items: new Set(["book"]), due: new Date(3e12), cents: 1250n }],
+      ]),
+    );
+  }));
