@@ -22,8 +22,8 @@ const SECOND_FACTOR = 0xc2b2ae35;
 export const HASH_SEED = 0x52414654;
 
 /**
- * For an empty range, the result is a constant that does not depend on `hash`. Command digests and
- * state hashes include this behavior, so changing it requires a new cluster format.
+ * For an empty range, the result is a constant that does not depend on `hash`. The hashes of
+ * formats 1 to 8 include this flaw, so it must stay. Use `hashKey` for bytes that may be empty.
  */
 export function hashBytes(
   hash: number,
@@ -151,9 +151,13 @@ export function finishHash(hash: number): number {
   return mixed ^ (mixed >>> 16);
 }
 
-/** Hashes a command without parsing it. Never returns 0. */
-export function digestOfBytes(bytes: Uint8Array, start = 0, end: number = bytes.length): number {
-  return toDigest(hashBytes(HASH_SEED, bytes, start, end));
+/**
+ * Completes the hash of a cached result, which is null if it was too large to cache. Before format
+ * 9, all empty results have the same hash.
+ */
+export function hashWithResult(hash: number, result: Uint8Array | null, isLegacy: boolean): number {
+  if (result === null) return finishHash(hash);
+  return finishHash(result.length > 0 || isLegacy ? hashBytes(hash, result) : hashInteger(hash, 0));
 }
 
 /** Never returns 0, because 0 means "no digest". */

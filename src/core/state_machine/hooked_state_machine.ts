@@ -7,6 +7,7 @@
  */
 import type { RefusedError } from "../../base/errors.ts";
 import type { Format, Index } from "../../base/types.ts";
+import type { DigestKind } from "./command_digest.ts";
 import type { LeaseIds } from "./lease_ids.ts";
 import type { LongWork } from "./long_work.ts";
 import type { MachineAccess } from "./machine_access.ts";
@@ -73,9 +74,12 @@ export interface HookedStateMachine extends VersionAwareMachine {
    * request id. It must be the same for every encoding of the command, in every version. Default: a
    * digest of the command's bytes.
    */
-  digestOf?(command: Uint8Array): number;
+  digestOf?(command: Uint8Array, kind: DigestKind): number;
 
-  /** The digest of the last applied command, if it was computed while applying the command. */
+  /**
+   * The digest of the last applied command, if it was computed while applying the command. Its kind
+   * is `legacy` before format 9, and `quick` afterwards.
+   */
   readonly lastDigest?: number;
 
   /**

@@ -10,7 +10,7 @@
 import { REHEARSAL_RESULT_BYTES_MAX } from "../../base/limits.ts";
 import { nextTurn } from "../../base/runtime/next_turn.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
-import { digestOfBytes } from "../../core/state_machine/content_hash.ts";
+import { digestOfBytes } from "../../core/state_machine/command_digest.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
 import type { StateHash } from "../../core/state_machine/state_machine.ts";
 import type { Configuration, LogTimeMs, MachineVersion } from "../../base/types.ts";

@@ -21,6 +21,7 @@ import {
   type Format,
   FORMAT_MAX,
   FORMAT_MIN,
+  FULL_HASH_FORMAT,
   type Index,
   type LogTimeMs,
   MACHINE_VERSION_MIN,
@@ -29,7 +30,8 @@ import {
 } from "../../../base/types.ts";
 import { ByteSource } from "../byte_source.ts";
 import { toByteString } from "../byte_string.ts";
-import { digestOfBytes, finishHash, hashInteger } from "../content_hash.ts";
+import { type DigestKind, digestOfBytes } from "../command_digest.ts";
+import { finishHash, hashInteger } from "../content_hash.ts";
 import type { HookedStateMachine } from "../hooked_state_machine.ts";
 import type { LongWork } from "../long_work.ts";
 import { hasLifecycle, UnfinishedCalls } from "../machine_lifecycle.ts";
@@ -52,14 +54,15 @@ import {
   decodeSessionControl,
   isSessionCommand,
   readSessionCommandId,
+  requestIssueTimeMs,
   SESSION_NONCE_BYTES,
   SessionControl,
 } from "./command_id.ts";
 import {
   type Admission,
-  type CachedResult,
   Deduplication,
   type DeduplicationLimits,
+  type DigestedResult,
 } from "./deduplication.ts";
 import { encodeDeduplication, restoreDeduplication } from "./deduplication_snapshot.ts";
 import { encodeSessions, restoreSessions } from "./session_snapshot.ts";
@@ -155,9 +158,10 @@ interface GateHash {
   readonly machine: StateHash | null;
 }
 
-function retryOutcome({ result, index, term }: CachedResult): ApplyOutcome {
-  if (result === null) return { type: "answerForgotten", index, term };
-  return { type: "duplicate", result, index, term };
+/** `offset` is the position of the request id in `bytes`. */
+function digestKindOf(bytes: Uint8Array, offset: number, isLegacy: boolean): DigestKind {
+  if (isLegacy) return "legacy";
+  return requestIssueTimeMs(bytes, offset) === 0 ? "thorough" : "quick";
 }
 
 export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8Array {
@@ -319,14 +323,16 @@ export class CommandGate {
         : machine.applyAt(bytes, from, end, context);
       this.#isPartial = result === null;
       if (result === null) return null;
+      const isLegacy = this.#format < FULL_HASH_FORMAT;
+      const kind = digestKindOf(bytes, start, isLegacy);
       const digest = this.#format < DIGEST_FORMAT
         ? 0
-        : machine.lastDigest ?? this.#digestOf(bytes.subarray(from, end));
-      this.#table.remember(bytes, context, result, digest, start);
+        : this.#lastDigest(kind) ?? this.#digestOf(bytes.subarray(from, end), kind);
+      this.#table.remember(bytes, context, result, digest, start, isLegacy);
       this.#applied.result = result;
       return this.#applied;
     }
-    return this.#outcomeOf(admission, bytes.subarray(start + COMMAND_ID_BYTES, end));
+    return this.#outcomeOf(admission, bytes.subarray(start, end));
   }
 
   /**
@@ -341,14 +347,11 @@ export class CommandGate {
     this.#machine.prepare(ahead);
   }
 
-  #outcomeOf(admission: Exclude<Admission, "new">, command: Uint8Array): ApplyOutcome {
+  #outcomeOf(admission: Exclude<Admission, "new">, payload: Uint8Array): ApplyOutcome {
     switch (admission) {
       case "duplicate": {
-        const { result, index, term, digest } = this.#table.cachedResult();
-        if (digest !== 0 && digest !== this.#digestOf(command)) {
-          return { type: "otherCommand", index };
-        }
-        return retryOutcome({ result, index, term });
+        const cached = this.#table.cachedResult();
+        return this.#retryOutcome(cached, payload, digestKindOf(payload, 0, cached.isLegacy));
       }
       case "expired":
         return EXPIRED;
@@ -357,9 +360,27 @@ export class CommandGate {
     }
   }
 
-  #digestOf(command: Uint8Array): number {
-    const machine = this.#machine;
-    return machine.digestOf === undefined ? digestOfBytes(command) : machine.digestOf(command) | 0;
+  /** `kind` is the kind of the cached digest, which may date from before a format upgrade. */
+  #retryOutcome(cached: DigestedResult, payload: Uint8Array, kind: DigestKind): ApplyOutcome {
+    const { result, index, term, digest } = cached;
+    if (digest !== 0 && digest !== this.#digestOf(payload.subarray(COMMAND_ID_BYTES), kind)) {
+      return { type: "otherCommand", index };
+    }
+    if (result === null) return { type: "answerForgotten", index, term };
+    return { type: "duplicate", result, index, term };
+  }
+
+  #digestOf(command: Uint8Array, kind: DigestKind): number {
+    return (this.#machine.digestOf?.(command, kind) ?? digestOfBytes(command, kind)) | 0;
+  }
+
+  /**
+   * Returns the digest that the state machine computed while it applied the command, if it has this
+   * kind. A subclass of the store that overrides `applyAt` may leave an earlier command's digest.
+   */
+  #lastDigest(kind: DigestKind): number | undefined {
+    const isUsable = kind === "legacy" || (kind === "quick" && this.#appliesInParts);
+    return isUsable ? this.#machine.lastDigest : undefined;
   }
 
   /** Validates a command before it is appended. Returns the reason for rejecting it, or null. */
@@ -604,7 +625,9 @@ export class CommandGate {
     }
     if (id.sequence === 0) return this.#controlSession(id.session, command, context);
     const admission = this.#isPartial ? "new" : this.#sessions.admit(id, context.logTimeMs);
-    if (admission === "duplicate") return retryOutcome(this.#sessions.cachedResult());
+    if (admission === "duplicate") {
+      return this.#retryOutcome(this.#sessions.cachedResult(), payload, "quick");
+    }
     if (admission !== "new") return SESSION_REFUSALS[admission];
     const { index, term } = context;
     const result = this.#appliesInParts
@@ -612,7 +635,10 @@ export class CommandGate {
       : this.#apply(command, context);
     this.#isPartial = result === null;
     if (result === null) return null;
-    this.#sessions.remember({ index, term, result });
+    const digest = this.#format < FULL_HASH_FORMAT
+      ? 0
+      : this.#lastDigest("quick") ?? this.#digestOf(command, "quick");
+    this.#sessions.remember({ index, term, result, digest });
     return { type: "applied", result };
   }
 

@@ -82,9 +82,15 @@ export interface CachedResult {
   readonly result: Uint8Array | null;
 }
 
-interface DigestedResult extends CachedResult {
+export interface DigestedResult extends CachedResult {
   /** The digest of the command, or 0 if it is unknown. */
   readonly digest: number;
+}
+
+/** A result in the deduplication cache. */
+export interface RequestResult extends DigestedResult {
+  /** True if the command was applied before format 9. */
+  readonly isLegacy: boolean;
 }
 
 interface DeduplicationCounters {
@@ -112,6 +118,7 @@ export class Deduplication {
     term: 0,
     sinceMs: 0,
     digest: 0,
+    isLegacy: false,
     answer: null,
   };
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
@@ -179,11 +186,13 @@ export class Deduplication {
     result: Uint8Array,
     digest: number,
     offset = 0,
+    isLegacy = false,
   ): void {
     const record = this.#record;
     record.index = entry.index;
     record.term = entry.term;
     record.digest = digest;
+    record.isLegacy = isLegacy;
     record.answer = result.length <= this.limits.answerKeptBytesMax ? result : null;
     this.#index.add(record.hash, this.#queue.push(id, record, offset));
     if (this.#carriesSaved < CARRIES_SAVED_MAX) this.#carriesSaved += CARRIES_PER_COMMAND;
@@ -202,7 +211,7 @@ export class Deduplication {
   }
 
   /** Returns the result of the duplicate that the last `admit` call found. */
-  cachedResult(): DigestedResult {
+  cachedResult(): RequestResult {
     const page = this.#queue.pageAt(this.#duplicateAt);
     const slot = slotOf(this.#duplicateAt);
     return {
@@ -210,6 +219,7 @@ export class Deduplication {
       term: page.term(slot),
       result: page.answer(slot),
       digest: page.digest(slot),
+      isLegacy: page.isLegacy(slot),
     };
   }
 
@@ -231,15 +241,15 @@ export class Deduplication {
   }
 
   /** Results must be restored oldest first. */
-  restoreResult(id: Uint8Array, answer: DigestedResult & { readonly sinceMs: LogTimeMs }): void {
+  restoreResult(id: Uint8Array, answer: RequestResult & { readonly sinceMs: LogTimeMs }): void {
     assert(this.#queue.count < this.limits.idsMax, () => `the table is full: ${this.#queue.count}`);
-    const { index, term, sinceMs, result, digest } = answer;
+    const { index, term, sinceMs, result, digest, isLegacy } = answer;
     const hash = hashRequestId(id, 0);
     // A user-chosen id appears twice if it was reused after the window. The later result wins.
     const slot = this.#find(id, hash);
     if (slot >= 0) this.#index.remove(slot);
-    const position = this.#queue.push(id, { hash, index, term, sinceMs, digest, answer: result });
-    this.#index.add(hash, position);
+    const record = { hash, index, term, sinceMs, digest, isLegacy, answer: result };
+    this.#index.add(hash, this.#queue.push(id, record));
   }
 
   #find(id: Uint8Array, hash: number, offset = 0): number {
@@ -301,6 +311,7 @@ export class Deduplication {
       term: page.term(slot),
       sinceMs: page.sinceMs(slot),
       digest: page.digest(slot),
+      isLegacy: page.isLegacy(slot),
       answer: page.answer(slot),
     };
     const moved = this.#queue.push(page.bytes, record, page.idStart(slot));

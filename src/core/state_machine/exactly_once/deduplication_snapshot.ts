@@ -10,7 +10,8 @@
  *
  * ```
  * flags      1: the result was too large to cache; 2: negative index delta; 4: negative term delta;
- *            8: the record has a command digest (cluster format 2 and later)
+ *            8: the record has a command digest (cluster format 2 and later);
+ *            16: the command was applied in cluster format 9 or later
  * index      absolute value of the delta
  * term       absolute value of the delta
  * sinceMs    0 if the id contains a timestamp
@@ -54,7 +55,8 @@ const FLAG_NOT_STORED = 1;
 const FLAG_INDEX_FALLS = 2;
 const FLAG_TERM_FALLS = 4;
 const FLAG_DIGEST = 8;
-const FLAGS_MAX = 15;
+const FLAG_FULL_HASH = 16;
+const FLAGS_MAX = 31;
 const DIGEST_BYTES = 4;
 
 /**
@@ -89,7 +91,7 @@ function* encodeFrames(
       writer.putInteger(
         (page.isNotStored(slot) ? FLAG_NOT_STORED : 0) |
           (indexDelta < 0 ? FLAG_INDEX_FALLS : 0) | (termDelta < 0 ? FLAG_TERM_FALLS : 0) |
-          (page.digest(slot) === 0 ? 0 : FLAG_DIGEST),
+          (page.digest(slot) === 0 ? 0 : FLAG_DIGEST) | (page.isLegacy(slot) ? 0 : FLAG_FULL_HASH),
       );
       writer.putInteger(Math.abs(indexDelta));
       writer.putInteger(Math.abs(termDelta));
@@ -201,7 +203,8 @@ class Restorer {
     }
     const result = flags & FLAG_NOT_STORED ? null : bytes.subarray(resultStart);
     const digest = flags & FLAG_DIGEST ? getUint32(bytes, COMMAND_ID_BYTES) | 0 : 0;
-    this.#table.restoreResult(bytes, { index, term, sinceMs, result, digest });
+    const isLegacy = (flags & FLAG_FULL_HASH) === 0;
+    this.#table.restoreResult(bytes, { index, term, sinceMs, result, digest, isLegacy });
     this.#index = index;
     this.#term = term;
     return true;

@@ -13,11 +13,15 @@
  * nonce (8 bytes)
  *
  * sequence − lowestUnanswered | index − number | term | 1 + length, or 0 if too large to cache
- * result
+ * digest (4 bytes, little endian), result
  * ```
+ *
+ * Results have a digest from cluster format 9 on. `HAS_DIGEST` is then added to the first integer.
+ * The frame version is unchanged, because older clients skip these frames to export the keys.
  *
  * @module
  */
+import { getUint32 } from "../../../base/bytes.ts";
 import { SESSION_TIMEOUT_MS_MAX } from "../../../base/limits.ts";
 import { INTEGER_MAX } from "../../../base/types.ts";
 import type { ByteSource } from "../byte_source.ts";
@@ -39,17 +43,22 @@ import {
 
 export const SESSIONS_FORMAT: SnapshotFormat = { name: "client sessions", kind: 3, version: 1 };
 
+/** Larger than any limit on the results of a session. */
+const HAS_DIGEST = 2 ** 20;
+const DIGEST_BYTES = 4;
+
 /** Equal tables give identical bytes. */
 export function* encodeSessions(view: SessionTableView): Generator<Uint8Array, void> {
   const writer = new SnapshotFrameWriter(SESSIONS_FORMAT);
   writer.putIntegers(view.nowMs, view.sessions.length);
   for (const session of view.sessions) {
     putSession(writer, session);
-    for (const [sequence, { index, term, result }] of session.answers) {
-      writer.putInteger(sequence - session.lowestUnanswered);
+    for (const [sequence, { index, term, result, digest }] of session.answers) {
+      writer.putInteger(sequence - session.lowestUnanswered + (digest === 0 ? 0 : HAS_DIGEST));
       writer.putInteger(index - session.number);
       writer.putInteger(term);
       writer.putInteger(result === null ? 0 : 1 + result.length);
+      if (digest !== 0) writer.putWord(digest);
       if (result !== null) writer.putBytes(result);
       for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
     }
@@ -152,7 +161,10 @@ class Restorer {
   #readResult(): boolean {
     const integers = this.#reader.peekIntegers(4);
     if (integers === null) return false;
-    const [above = 0, age = 0, term = 0, size = 0] = integers;
+    const [first = 0, age = 0, term = 0, size = 0] = integers;
+    const [above, resultStart] = first < HAS_DIGEST
+      ? [first, 0]
+      : [first - HAS_DIGEST, DIGEST_BYTES];
     const { answersMax, answersTotalMax, answerBytesMax } = this.#table.limits;
     const index = this.#number + age;
     const isInRange = above < answersMax && index <= INTEGER_MAX && term >= 1 &&
@@ -160,11 +172,12 @@ class Restorer {
     if (!isInRange) {
       throw damaged(`a result of session ${this.#number} has a field out of range`);
     }
-    const bytes = this.#reader.takeBytes(Math.max(0, size - 1));
+    const bytes = this.#reader.takeBytes(resultStart + Math.max(0, size - 1));
     if (bytes === null) return false;
-    const result = size === 0 ? null : bytes.slice();
+    const result = size === 0 ? null : bytes.slice(resultStart);
+    const digest = resultStart === 0 ? 0 : getUint32(bytes, 0) | 0;
     const sequence = this.#lowestUnanswered + above;
-    if (!this.#table.restoreResult(this.#number, sequence, { index, term, result })) {
+    if (!this.#table.restoreResult(this.#number, sequence, { index, term, result, digest })) {
       throw damaged(`command ${sequence} of session ${this.#number} appears twice`);
     }
     this.#resultsLeft -= 1;

@@ -34,10 +34,16 @@ import {
 } from "../../../base/limits.ts";
 import type { Index, LogTimeMs, Term } from "../../../base/types.ts";
 import { fromByteString } from "../byte_string.ts";
-import { finishHash, HASH_SEED, hashBytes, hashByteString, hashInteger } from "../content_hash.ts";
+import {
+  finishHash,
+  HASH_SEED,
+  hashByteString,
+  hashInteger,
+  hashWithResult,
+} from "../content_hash.ts";
 import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/deadline_queue.ts";
 import type { SessionCommandId } from "./command_id.ts";
-import type { CachedResult } from "./deduplication.ts";
+import type { DigestedResult } from "./deduplication.ts";
 import { ownerIn } from "./session_owner.ts";
 import type { ApplyContext } from "../state_machine.ts";
 
@@ -76,7 +82,7 @@ interface SessionFields {
 }
 
 export interface SessionView extends SessionFields {
-  readonly answers: readonly (readonly [sequence: number, answer: CachedResult])[];
+  readonly answers: readonly (readonly [sequence: number, answer: DigestedResult])[];
 }
 
 export interface SessionTableView {
@@ -93,7 +99,7 @@ interface Session extends SessionFields, QueuedDeadline {
   /** The sum of the hashes of the session's cached results. */
   resultsHash: number;
   /** Keyed by sequence number. The results are immutable, so views can share them. */
-  readonly answers: Map<number, CachedResult>;
+  readonly answers: Map<number, DigestedResult>;
 }
 
 type OpenCommand = Pick<ApplyContext, "index" | "term" | "logTimeMs"> & { timeoutMs: number };
@@ -223,13 +229,13 @@ export class SessionTable {
   }
 
   /** Caches the result of the command that the last `admit` call reported as new. */
-  remember(answer: CachedResult & { result: Uint8Array }): void {
+  remember(answer: DigestedResult & { result: Uint8Array }): void {
     assert(this.#admitted !== null, "an answer is remembered of a command that was not admitted");
     const { session, sequence } = this.#admitted;
-    const { index, term, result } = answer;
+    const { result } = answer;
     const isKept = session.resultBytes + result.length <= this.limits.answerBytesMax &&
       this.#resultBytes + result.length <= this.limits.answerBytesTotalMax;
-    this.#addResult(session, sequence, { index, term, result: isKept ? result.slice() : null });
+    this.#addResult(session, sequence, { ...answer, result: isKept ? result.slice() : null });
     assert(
       session.answers.size <= this.limits.answersMax,
       () => `session ${session.number} keeps ${session.answers.size} answers`,
@@ -237,7 +243,7 @@ export class SessionTable {
   }
 
   /** Returns the result of the duplicate that the last `admit` call found. */
-  cachedResult(): CachedResult {
+  cachedResult(): DigestedResult {
     assert(this.#admitted !== null, "the answer is asked of a command that was not admitted");
     const { session, sequence } = this.#admitted;
     return session.answers.get(sequence)!;
@@ -267,7 +273,7 @@ export class SessionTable {
   }
 
   /** Returns false if the session already has a result with this sequence number. */
-  restoreResult(number: Index, sequence: number, answer: CachedResult): boolean {
+  restoreResult(number: Index, sequence: number, answer: DigestedResult): boolean {
     const session = this.#sessions.get(number);
     assert(session !== undefined, () => `session ${number} is not there to have an answer`);
     if (session.answers.has(sequence)) return false;
@@ -297,7 +303,7 @@ export class SessionTable {
     this.#queue.moved(session);
   }
 
-  #addResult(session: Session, sequence: number, answer: CachedResult): void {
+  #addResult(session: Session, sequence: number, answer: DigestedResult): void {
     assert(!session.answers.has(sequence), () => `command ${sequence} is answered twice`);
     session.answers.set(sequence, answer);
     session.resultsHash = (session.resultsHash + hashOfResult(sequence, answer)) | 0;
@@ -351,7 +357,8 @@ function hashOfSession(session: Session): number {
   return finishHash(hashInteger(hash, resultsHash));
 }
 
-function hashOfResult(sequence: number, { index, term, result }: CachedResult): number {
+/** Only the results of format 9 and later have a digest. */
+function hashOfResult(sequence: number, { index, term, result, digest }: DigestedResult): number {
   const hash = hashInteger(hashInteger(hashInteger(HASH_SEED, sequence), index), term);
-  return finishHash(result === null ? hash : hashBytes(hash, result));
+  return hashWithResult(digest === 0 ? hash : hashInteger(hash, digest), result, digest === 0);
 }

@@ -24,7 +24,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { Bytes, Index } from "../../../base/types.ts";
-import { copyAndHashBytes } from "../content_hash.ts";
+import { copyAndHashBytes, finishHash, hashInteger } from "../content_hash.ts";
 import type { SnapshotFrameWriter } from "../snapshot_frames.ts";
 import type { KeyAttachment } from "./key_value_leases.ts";
 
@@ -347,6 +347,11 @@ export class EntryPages {
 
   hash(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + HASH]! | 0;
+  }
+
+  /** Supplements `hash`, which does not cover the key if the value is empty. Otherwise 0. */
+  emptyValueHash(id: EntryId): number {
+    return this.valueBytes(id) > 0 ? 0 : finishHash(hashInteger(this.keyHash(id), this.hash(id)));
   }
 
   setHash(id: EntryId, hash: number): void {

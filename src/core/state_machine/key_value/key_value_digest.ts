@@ -1,176 +1,159 @@
 /**
- * Digests of key-value commands, which distinguish a retry from a different command that reuses the
- * request id.
+ * Digests of key-value commands (see command_digest.ts). A digest covers every field of the decoded
+ * command, so it does not depend on the encoding.
  *
- * Digests are stored in snapshots, so they must be the same in all releases. If a command type gets
- * a new field, commands that do not use the field must keep their digest. Options that only change
- * the response are excluded.
+ * Each variant starts with its name and each list with its length, so different commands never
+ * yield the same sequence of fields. If a command type gets a new field, commands that do not use
+ * the field must keep their digest.
  *
  * @module
  */
 import { unreachable } from "../../../base/assert.ts";
+import { halvesOf } from "../../wire/messages/etcd_id.ts";
 import type {
   KvAccessRule,
   KvCommand,
-  KvCompare,
   KvCondition,
-  KvKeys,
   KvLifetime,
   KvOperation,
-  KvTransaction,
 } from "../../wire/messages/kv_messages.ts";
-import { halvesOf } from "../../wire/messages/etcd_id.ts";
-import { HASH_SEED, hashBytes, hashInteger, hashKey, toDigest } from "../content_hash.ts";
+import type { DigestKind } from "../command_digest.ts";
+import {
+  HASH_SEED,
+  hashBytes,
+  hashByteString,
+  hashInteger,
+  hashKey,
+  toDigest,
+} from "../content_hash.ts";
+import { legacyDigestOfCommand } from "./legacy_digest.ts";
 
-// A plain put has no tag, so that its digest can reuse the table's hash of the key and value.
-const TAGS = {
-  delete: 1,
-  deletePrefix: 2,
-  increment: 3,
-  leaseGrant: 4,
-  leaseKeepAlive: 5,
-  leaseRevoke: 6,
-  revision: 7,
-  value: 8,
-  absent: 9,
-  present: 10,
-  ttl: 11,
-  lease: 12,
-  transaction: 13,
-  compact: 14,
-  keepHistory: 15,
-  range: 16,
-  version: 17,
-  createRevision: 18,
-  "=": 19,
-  ">": 20,
-  "<": 21,
-  "!=": 22,
-  keepValue: 23,
-  keepLease: 24,
-  put: 25,
-  setAccess: 26,
-  setQuota: 27,
-  read: 28,
-  write: 29,
-  leaseGrantAs: 30,
-  raiseRevision: 31,
-} as const;
+/** A quick digest uses the fast hash for fields of at least this size. */
+const FAST_HASH_BYTES_MIN = 64;
 
-const UTF_8 = new TextEncoder();
+const TWO_POW_32 = 4294967296;
 
-export function digestOfCommand(command: KvCommand): number {
-  return toDigest(hashCommand(command));
+export function digestOfCommand(command: KvCommand, kind: DigestKind): number {
+  // The legacy digest of a plain put covers both fields, and the table computes it in any case.
+  if (kind === "legacy" || (kind === "quick" && isPlainPutWithValue(command))) {
+    return legacyDigestOfCommand(command);
+  }
+  const fields = new FieldHash(kind);
+  addCommand(fields, command);
+  return toDigest(fields.hash);
 }
 
-function hashCommand(command: KvCommand): number {
+export function hashRules(rules: readonly KvAccessRule[]): number {
+  const fields = new FieldHash("thorough");
+  addRules(fields, rules);
+  return fields.hash;
+}
+
+function isPlainPutWithValue(command: KvCommand): boolean {
+  return command.type === "put" && command.value.length > 0 && !command.returnPrevious &&
+    command.condition.type === "none" && command.lifetime === undefined;
+}
+
+class FieldHash {
+  hash: number = HASH_SEED;
+  readonly #kind: DigestKind;
+
+  constructor(kind: DigestKind) {
+    this.#kind = kind;
+  }
+
+  add(...fields: readonly (boolean | number | string | Uint8Array)[]): void {
+    for (const field of fields) {
+      if (typeof field === "boolean") this.hash = hashInteger(this.hash, field ? 1 : 0);
+      else if (typeof field === "number") {
+        // `hashInteger` alone gives -1 and 2^32 - 1 the same hash.
+        this.hash = hashInteger(hashInteger(this.hash, field | 0), Math.floor(field / TWO_POW_32));
+      } else {
+        const hash = hashInteger(this.hash, field.length);
+        const isFast = this.#kind === "quick" && field.length >= FAST_HASH_BYTES_MIN;
+        if (typeof field === "string") this.hash = hashByteString(hash, field);
+        else this.hash = isFast ? hashBytes(hash, field) : hashKey(hash, field);
+      }
+    }
+  }
+}
+
+function addCommand(fields: FieldHash, command: KvCommand): void {
+  if (command.type === "transaction") return addStep(fields, command);
+  fields.add(command.type);
   switch (command.type) {
-    case "put": {
-      const hash = hashBytes(hashKey(HASH_SEED, command.key), command.value);
-      return withLifetime(withCondition(hash, command.condition), command.lifetime);
-    }
+    case "put":
+      fields.add(command.key, command.value, command.returnPrevious);
+      addCondition(fields, command.condition);
+      return addLifetime(fields, command.lifetime);
     case "delete":
-      return withCondition(tagged(command.type, command.key), command.condition);
+      fields.add(command.key);
+      return addCondition(fields, command.condition);
     case "deletePrefix":
-      return hashInteger(tagged(command.type, command.prefix), command.dryRun ? 1 : 0);
+      return fields.add(command.prefix, command.dryRun);
     case "increment":
-      return hashInteger(tagged(command.type, command.key), command.amount);
+      return fields.add(command.key, command.amount);
     case "leaseGrant":
-      return hashFields(command.type, command.ttlMs);
-    case "leaseGrantAs": {
-      const { ttlMs, etcdId, remainingSeconds = 0 } = command;
-      return hashFields(command.type, ttlMs, ...halvesOf(etcdId), remainingSeconds);
-    }
+      return fields.add(command.ttlMs);
+    case "leaseGrantAs":
+      return fields.add(command.ttlMs, ...halvesOf(command.etcdId), command.remainingSeconds ?? 0);
     case "leaseKeepAlive":
     case "leaseRevoke":
-      return hashFields(command.type, command.leaseId);
-    case "transaction":
-      return withTransaction(HASH_SEED, command);
+      return fields.add(command.leaseId);
     case "compact":
-      return hashFields(command.type, command.revision);
+      return fields.add(command.revision);
     case "keepHistory":
-      return hashFields(command.type, command.changesMax, command.bytesMax);
+      return fields.add(command.changesMax, command.bytesMax);
     case "setAccess":
-      return hashInteger(hashRules(hashFields(command.type), command.rules), command.revision);
+      fields.add(command.revision);
+      return addRules(fields, command.rules);
     case "setQuota":
-      return hashFields(command.type, command.quotaBytes);
+      return fields.add(command.quotaBytes);
     case "raiseRevision":
-      return hashFields(command.type, command.above, command.despiteKeys ? 1 : 0);
+      return fields.add(command.above, command.despiteKeys);
     default:
       return unreachable(command);
   }
 }
 
-export function hashRules(hash: number, rules: readonly KvAccessRule[]): number {
-  let sum = hashInteger(hash, rules.length);
-  for (const { name, may, prefix } of rules) {
-    sum = hashBytes(hashBytes(sum, UTF_8.encode(name)), prefix);
-    sum = hashInteger(sum, TAGS[may]);
-  }
-  return sum;
-}
-
-function tagged(type: keyof typeof TAGS, bytes: Uint8Array): number {
-  return hashInteger(hashKey(HASH_SEED, bytes), TAGS[type]);
-}
-
-function withCondition(hash: number, condition: KvCondition): number {
-  if (condition.type === "none") return hash;
-  const sum = hashInteger(hash, TAGS[condition.type]);
-  if (condition.type === "revision") return hashInteger(sum, condition.revision);
-  return condition.type === "value" ? hashBytes(sum, condition.value) : sum;
-}
-
-function withLifetime(hash: number, lifetime: KvLifetime | undefined): number {
-  if (lifetime === undefined) return hash;
-  const sum = hashInteger(hash, TAGS[lifetime.type]);
-  return hashInteger(sum, lifetime.type === "ttl" ? lifetime.ttlMs : lifetime.leaseId);
-}
-
-/** Includes step tags and list lengths, so that the hash depends on the structure. */
-function withTransaction(hash: number, transaction: KvTransaction): number {
-  let sum = hashInteger(hash, TAGS.transaction);
-  sum = hashInteger(sum, transaction.compares.length);
-  for (const compare of transaction.compares) sum = withCompare(sum, compare);
-  for (const steps of [transaction.then, transaction.else]) {
-    sum = hashInteger(sum, steps.length);
-    for (const step of steps) sum = withStep(sum, step);
-  }
-  return sum;
-}
-
-function withCompare(hash: number, compare: KvCompare): number {
-  let sum = hashInteger(withKeys(hash, compare.keys), TAGS[compare.relation]);
-  sum = hashInteger(sum, TAGS[compare.target]);
-  return compare.target === "value"
-    ? hashBytes(sum, compare.operand)
-    : hashInteger(sum, compare.operand);
-}
-
-function withStep(hash: number, step: KvOperation): number {
+function addStep(fields: FieldHash, step: KvOperation): void {
+  fields.add(step.type);
   switch (step.type) {
     case "range":
-      // A read only affects the response, so its keys are not part of the digest.
-      return hashInteger(hash, TAGS.range);
-    case "put": {
-      let sum = hashInteger(hashBytes(hashKey(hash, step.key), step.value), TAGS.put);
-      if (step.keepValue) sum = hashInteger(sum, TAGS.keepValue);
-      if (step.keepLease) sum = hashInteger(sum, TAGS.keepLease);
-      return withLifetime(sum, step.lifetime);
-    }
+      fields.add(step.keys.key, step.keys.end, step.revision, step.limit);
+      fields.add(step.withValues, step.withCount, step.countOnly);
+      fields.add(step.order.by, step.order.descending, step.revisionMin, step.revisionMax);
+      return fields.add(step.createRevisionMin, step.createRevisionMax);
+    case "put":
+      fields.add(step.key, step.value, step.returnPrevious, step.keepValue, step.keepLease);
+      return addLifetime(fields, step.lifetime);
     case "delete":
-      return hashInteger(withKeys(hash, step.keys), TAGS.delete);
+      return fields.add(step.keys.key, step.keys.end, step.returnPrevious);
     case "transaction":
-      return withTransaction(hash, step);
+      fields.add(step.compares.length, step.then.length, step.else.length);
+      for (const { keys, relation, target, operand } of step.compares) {
+        fields.add(keys.key, keys.end, relation, target, operand);
+      }
+      for (const inner of step.then) addStep(fields, inner);
+      for (const inner of step.else) addStep(fields, inner);
+      return;
     default:
       return unreachable(step);
   }
 }
 
-function withKeys(hash: number, { key, end }: KvKeys): number {
-  return hashBytes(hashKey(hash, key), end);
+function addCondition(fields: FieldHash, condition: KvCondition): void {
+  fields.add(condition.type);
+  if (condition.type === "revision") fields.add(condition.revision);
+  if (condition.type === "value") fields.add(condition.value);
 }
 
-function hashFields(type: keyof typeof TAGS, ...fields: readonly number[]): number {
-  return fields.reduce(hashInteger, hashInteger(HASH_SEED, TAGS[type]));
+function addLifetime(fields: FieldHash, lifetime: KvLifetime | undefined): void {
+  if (lifetime === undefined) fields.add("none");
+  else fields.add(lifetime.type, lifetime.type === "ttl" ? lifetime.ttlMs : lifetime.leaseId);
+}
+
+function addRules(fields: FieldHash, rules: readonly KvAccessRule[]): void {
+  fields.add(rules.length);
+  for (const { name, may, prefix } of rules) fields.add(name, may, prefix);
 }

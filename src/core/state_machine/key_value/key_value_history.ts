@@ -127,6 +127,7 @@ export class KeyValueHistory {
   #lastStart = 0;
   #bytes = 0;
   #hash = 0;
+  #emptyValuesHash = 0;
 
   // A ring buffer of changes, stored as parallel arrays. A change's slot is `number & #mask`.
   #mask = RING_INITIAL - 1;
@@ -134,6 +135,7 @@ export class KeyValueHistory {
   #previous = new Uint32Array(RING_INITIAL);
   #written = new Uint32Array(RING_INITIAL);
   #hashes = new Int32Array(RING_INITIAL);
+  #emptyValueHashes = new Int32Array(RING_INITIAL);
   #ops = new Uint8Array(RING_INITIAL);
   /**
    * `#link` has processed the changes before this number. Links are updated lazily, because only
@@ -185,6 +187,11 @@ export class KeyValueHistory {
 
   get bounds(): HistoryBounds {
     return { changesMax: this.#changesMax, bytesMax: this.#bytesMax };
+  }
+
+  /** Covers the keys that `hash` misses because their previous values are empty. */
+  get emptyValuesHash(): number {
+    return this.#emptyValuesHash;
   }
 
   /** 0 if recording has not started. */
@@ -462,7 +469,7 @@ export class KeyValueHistory {
     const slot = number & this.#mask;
     this.#written[slot] = id;
     this.#ops[slot] = PUT_AFTER_EXPIRY;
-    this.#hash = (this.#hash - this.#hashes[slot]!) | 0;
+    this.#subtractHash(slot);
     this.#setHash(number);
     return number;
   }
@@ -494,6 +501,14 @@ export class KeyValueHistory {
     );
     this.#hashes[slot] = hash;
     this.#hash = (this.#hash + hash) | 0;
+    const ofKey = previous === NO_ENTRY ? 0 : this.#pages.emptyValueHash(previous);
+    this.#emptyValueHashes[slot] = ofKey;
+    this.#emptyValuesHash = (this.#emptyValuesHash + ofKey) | 0;
+  }
+
+  #subtractHash(slot: number): void {
+    this.#hash = (this.#hash - this.#hashes[slot]!) | 0;
+    this.#emptyValuesHash = (this.#emptyValuesHash - this.#emptyValueHashes[slot]!) | 0;
   }
 
   #grow(): void {
@@ -511,6 +526,7 @@ export class KeyValueHistory {
     this.#previous = moved(this.#previous, new Uint32Array(to + 1));
     this.#written = moved(this.#written, new Uint32Array(to + 1));
     this.#hashes = moved(this.#hashes, new Int32Array(to + 1));
+    this.#emptyValueHashes = moved(this.#emptyValueHashes, new Int32Array(to + 1));
     this.#ops = moved(this.#ops, new Uint8Array(to + 1));
     this.#sizes = moved(this.#sizes, new Uint32Array(to + 1));
   }
@@ -559,7 +575,7 @@ export class KeyValueHistory {
     let number = this.#start;
     do {
       const slot = number & this.#mask;
-      this.#hash = (this.#hash - this.#hashes[slot]!) | 0;
+      this.#subtractHash(slot);
       this.#bytes -= this.#sizes[slot]!;
       number += 1;
     } while (number < this.#end && this.#revisions[number & this.#mask] === revision);

@@ -88,7 +88,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
     return command === null ? this.#keys("write", EVERYTHING) : this.#command(command);
   }
 
-  /** The digest of a transaction excludes the keys that it reads, so a retry may name others. */
+  /** A legacy digest excludes the keys that a transaction reads, so a retry may name others. */
   replay(bytes: Uint8Array): Missing | null {
     if (this.readEverything() === null) return null;
     const result = tryDecode(() => decodeKvResult(bytes.slice()));

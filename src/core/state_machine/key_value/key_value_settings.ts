@@ -39,7 +39,7 @@ import {
   SnapshotFrameWriter,
   SnapshotRecordReader,
 } from "../snapshot_frames.ts";
-import { hashRules } from "./key_value_digest.ts";
+import { legacyHashRules } from "./legacy_digest.ts";
 import type { KeyValueLeases } from "./key_value_leases.ts";
 
 export const SETTINGS_FORMAT: SnapshotFormat = { name: "store settings", kind: 5, version: 1 };
@@ -60,8 +60,8 @@ export class KeyValueSettings {
 
   get hash(): number {
     const { revision, rules } = this.access;
-    const hash = hashInteger(hashRules(hashInteger(HASH_SEED, revision), rules), this.quotaBytes);
-    return hashInteger(hash, this.fullness);
+    const hash = legacyHashRules(hashInteger(HASH_SEED, revision), rules);
+    return hashInteger(hashInteger(hash, this.quotaBytes), this.fullness);
   }
 
   /** Fails if the rules have changed since the revision in the command. */

@@ -8,7 +8,13 @@
 import { assert } from "../../../base/assert.ts";
 import { ProtocolError, type RefusedError } from "../../../base/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../base/limits.ts";
-import { type Format, FORMAT_MIN, type Index, type LogTimeMs } from "../../../base/types.ts";
+import {
+  type Format,
+  FORMAT_MIN,
+  FULL_HASH_FORMAT,
+  type Index,
+  type LogTimeMs,
+} from "../../../base/types.ts";
 import { Command_Which } from "../../wire/format/generated/tags.ts";
 import { UnknownMemberError } from "../../wire/format/message_check.ts";
 import {
@@ -29,14 +35,8 @@ import {
 } from "../../wire/messages/kv_request_decoder.ts";
 import { NEWER_COMMAND, UNKNOWN_QUERY } from "../../wire/messages/legacy_text.ts";
 import { fromByteString } from "../byte_string.ts";
-import {
-  digestOfBytes,
-  finishHash,
-  HASH_SEED,
-  hashInteger,
-  hashKey,
-  toDigest,
-} from "../content_hash.ts";
+import { type DigestKind, digestOfBytes } from "../command_digest.ts";
+import { finishHash, HASH_SEED, hashInteger, hashKey, toDigest } from "../content_hash.ts";
 import {
   COMMANDS_AHEAD_MAX,
   type HookedStateMachine,
@@ -57,7 +57,7 @@ import {
 import { KeyValueRules } from "./key_value_rules.ts";
 import { applyKeyValueCommand } from "./key_value_commands.ts";
 import { invalidResult, type KeyValueData } from "./key_value_data.ts";
-import { digestOfCommand } from "./key_value_digest.ts";
+import { digestOfCommand, hashRules } from "./key_value_digest.ts";
 import type { KeyValueHistory } from "./key_value_history.ts";
 import { encodeHistory } from "./key_value_history_snapshot.ts";
 import { KeyValueLeases } from "./key_value_leases.ts";
@@ -78,6 +78,7 @@ const HISTORY_GROWTH_BYTES = 32 * 1024 * 1024;
 /** Increase this version if the same state gets a different hash. */
 const HASH_VERSION = 2;
 const HISTORY_HASH_VERSION = 3;
+const FULL_HASH_VERSION = 4;
 const HISTORY_FORMAT_MIN: Format = 3;
 /**
  * From this format on, the history's latest revision may jump after a restore, because all nodes
@@ -308,7 +309,7 @@ export class KeyValueStore implements HookedStateMachine {
 
   #apply(bytes: Uint8Array, start: number, end: number): Uint8Array | LongWork<KvResult> {
     if (readPlainPut(bytes, this.#offsets, start, end)) {
-      const answer = this.#applyPlainPut(bytes);
+      const answer = this.#applyPlainPut(bytes, start, end);
       if (answer !== null) return answer;
     }
     let command: KvCommand;
@@ -320,10 +321,10 @@ export class KeyValueStore implements HookedStateMachine {
         throw newerCommandError(index, "a command of the key-value store");
       }
       if (!(error instanceof ProtocolError)) throw error;
-      this.#lastDigest = digestOfBytes(bytes, start, end);
+      this.#lastDigest = digestOfBytes(bytes.subarray(start, end));
       return encodeKvResult(UNKNOWN_COMMAND);
     }
-    this.#lastDigest = digestOfCommand(command);
+    this.#lastDigest = digestOfCommand(command, this.#digestKind);
     const result = applyKeyValueCommand(this.#data, command, this.#revision);
     if (command.type === "setAccess") this.access.rulesChanged();
     if (command.type === "setQuota") this.quotaChanged();
@@ -334,7 +335,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /** The fast path for a put. Returns null, with no effect, if the put needs the general path. */
-  #applyPlainPut(bytes: Uint8Array): Uint8Array | null {
+  #applyPlainPut(bytes: Uint8Array, start: number, end: number): Uint8Array | null {
     const { keyStart, keyEnd, valueStart, valueEnd } = this.#offsets;
     const keyBytes = keyEnd - keyStart;
     if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueEnd - valueStart > VALUE_BYTES_MAX) {
@@ -343,7 +344,10 @@ export class KeyValueStore implements HookedStateMachine {
     const { table } = this.#data;
     const created = table.putPlain(bytes, this.#offsets, this.#revision);
     if (created === null) return null;
-    this.#lastDigest = toDigest(table.lastPutHash);
+    // The table's hash of an empty value does not cover the key.
+    this.#lastDigest = valueEnd > valueStart
+      ? toDigest(table.lastPutHash)
+      : this.digestOf(bytes.subarray(start, end));
     return this.#putResult.encode(this.#revision, created);
   }
 
@@ -353,8 +357,13 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   /** Returns a digest that does not depend on how the command is encoded. */
-  digestOf(bytes: Uint8Array): number {
-    return tryDecode(() => digestOfCommand(decodeKvCommand(bytes))) ?? digestOfBytes(bytes);
+  digestOf(bytes: Uint8Array, kind: DigestKind = this.#digestKind): number {
+    const command = tryDecode(() => decodeKvCommand(bytes));
+    return command === null ? digestOfBytes(bytes, kind) : digestOfCommand(command, kind);
+  }
+
+  get #digestKind(): DigestKind {
+    return this.#format < FULL_HASH_FORMAT ? "legacy" : "quick";
   }
 
   /** Prefetches the data for upcoming puts into the CPU cache. */
@@ -531,7 +540,7 @@ export class KeyValueStore implements HookedStateMachine {
   /** Returns a hash of the store's whole state. See {@linkcode StateMachine.stateHash}. */
   stateHash(): StateHash {
     this.#assertLoaded();
-    const { table, leases } = this.#data;
+    const { table, leases, settings } = this.#data;
     let hash = hashInteger(HASH_SEED, this.#revision);
     hash = hashInteger(hash, leases.nowMs);
     hash = hashInteger(hash, table.count);
@@ -540,8 +549,18 @@ export class KeyValueStore implements HookedStateMachine {
     const { history } = table;
     if (!history.isOn) return { version: HASH_VERSION, value: finishHash(hash) >>> 0 };
     hash = hashInteger(hash, history.hash);
-    hash = hashInteger(hash, this.#data.settings.hash);
-    return { version: HISTORY_HASH_VERSION, value: finishHash(hash) >>> 0 };
+    hash = hashInteger(hash, settings.hash);
+    if (this.#format < FULL_HASH_FORMAT) {
+      return { version: HISTORY_HASH_VERSION, value: finishHash(hash) >>> 0 };
+    }
+    // The hashes above miss what precedes an empty value or an empty prefix of a rule.
+    hash = hashInteger(hash, table.emptyValuesHash);
+    hash = hashInteger(hash, history.emptyValuesHash);
+    hash = hashInteger(
+      hash,
+      hashInteger(hashRules(settings.access.rules), settings.access.revision),
+    );
+    return { version: FULL_HASH_VERSION, value: finishHash(hash) >>> 0 };
   }
 
   /** Returns the chunks of a point-in-time snapshot. See {@linkcode StateMachine.takeSnapshot}. */

@@ -66,6 +66,7 @@ export class KeyValueTable {
   #views: KeyValueView[] = [];
   #generation = 0;
   #hash = 0;
+  #emptyValuesHash = 0;
   #contentBytes = 0;
   #lastPutHash = 0;
   /** Reused for every write, to avoid allocations. */
@@ -85,6 +86,11 @@ export class KeyValueTable {
 
   get hash(): number {
     return this.#hash;
+  }
+
+  /** Covers the keys that `hash` misses because their values are empty. */
+  get emptyValuesHash(): number {
+    return this.#emptyValuesHash;
   }
 
   get count(): number {
@@ -185,7 +191,7 @@ export class KeyValueTable {
     if (this.#views.length > 0) this.#copyForViews(id);
     const pages = this.#pages;
     this.#contentBytes -= pages.contentBytes(id);
-    this.#hash = (this.#hash - pages.hash(id)) | 0;
+    this.#subtractHash(id);
     this.#index.remove(pages.keyHash(id), id);
     if (this.history.isOn) this.history.removing(id, op, revision);
     else this.#order.remove(id);
@@ -200,6 +206,7 @@ export class KeyValueTable {
     this.#order = new KeyOrder(this.#pages);
     this.#views = [];
     this.#hash = 0;
+    this.#emptyValuesHash = 0;
     this.#contentBytes = 0;
     this.history.moveTo({ pages: this.#pages, order: this.#order });
   }
@@ -292,7 +299,7 @@ export class KeyValueTable {
     const version = pages.version(found) + 1;
     const fields = this.#newFields(pages.createRevision(found), revision, version, attachment);
     this.#contentBytes += valueEnd - valueStart - pages.valueBytes(found);
-    this.#hash = (this.#hash - pages.hash(found)) | 0;
+    this.#subtractHash(found);
     if (this.history.isOn) fields.change = this.history.overwriting(found, revision);
     if (pages.fits(found, valueEnd - valueStart)) {
       this.#write(found, pages.writeValue(found, bytes, valueStart, valueEnd), fields);
@@ -352,6 +359,13 @@ export class KeyValueTable {
     const hash = hashOfEntry(sum, fields);
     pages.setHash(id, hash);
     this.#hash = (this.#hash + hash) | 0;
+    this.#emptyValuesHash = (this.#emptyValuesHash + pages.emptyValueHash(id)) | 0;
+  }
+
+  #subtractHash(id: EntryId): void {
+    const pages = this.#pages;
+    this.#hash = (this.#hash - pages.hash(id)) | 0;
+    this.#emptyValuesHash = (this.#emptyValuesHash - pages.emptyValueHash(id)) | 0;
   }
 
   #copyForViews(id: EntryId): void {

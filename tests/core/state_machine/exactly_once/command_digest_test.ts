@@ -1,23 +1,35 @@
 /** Digests distinguish a retry from a different command that reuses the request id. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { putUint32 } from "../../../../src/base/bytes.ts";
+import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { FULL_HASH_FORMAT } from "../../../../src/base/types.ts";
 import {
   CommandGate,
   encodeCommandPayload,
 } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
 import {
+  encodeOpenSession,
+  makeOpenSessionId,
   makeRequestId,
+  makeSessionCommandId,
   userRequestId,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
-import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
+import type {
+  ApplyContext,
+  StateMachine,
+} from "../../../../src/core/state_machine/state_machine.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import {
   type KvCommand,
   type KvPut,
   NO_CONDITION,
+  PLAIN_RANGE,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { fc } from "../../../kit/fast_check.ts";
 import { allChunks, asyncChunks } from "../async_chunks.ts";
+import { COMMANDS as GENERATORS, variantsOf } from "../key_value/command_arbitraries.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -25,6 +37,14 @@ function put(key: string, value: string, more: Partial<KvPut> = {}): KvPut {
   const plain = { condition: NO_CONDITION, returnPrevious: false };
   return { type: "put", key: bytes(key), value: bytes(value), ...plain, ...more };
 }
+
+/** A custom state machine whose results are empty. */
+const CUSTOM: StateMachine = {
+  apply: () => bytes(""),
+  query: () => bytes(""),
+  takeSnapshot: () => [][Symbol.iterator]() as Iterator<Uint8Array, void>,
+  restoreSnapshot: () => Promise.resolve(),
+};
 
 class World {
   readonly gate: CommandGate;
@@ -39,6 +59,19 @@ class World {
     this.index += 1;
     const context = { index: this.index, term: 1, logTimeMs: 1_000 };
     return this.gate.applyEntry(encodeCommandPayload(id, command), context).type;
+  }
+
+  /** Returns an unused id of each kind: generated, chosen by a user, and of a new session. */
+  newIds(): [Uint8Array, Uint8Array, Uint8Array] {
+    const unique = new Uint8Array(16);
+    putUint32(unique, 12, this.index + 1);
+    this.apply(makeOpenSessionId(unique.slice(8)), encodeOpenSession(60_000));
+    const inSession = makeSessionCommandId({
+      session: this.index,
+      sequence: 1,
+      lowestUnanswered: 1,
+    });
+    return [makeRequestId(1_000, unique.slice(6)), unique, inSession];
   }
 
   async restored(machine: StateMachine): Promise<World> {
@@ -121,13 +154,7 @@ describe("command digests", () => {
   }
 
   it("default to a hash of the bytes if the state machine provides none", () => {
-    const machine: StateMachine = {
-      apply: () => bytes("done"),
-      query: () => bytes(""),
-      takeSnapshot: () => [][Symbol.iterator]() as Iterator<Uint8Array, void>,
-      restoreSnapshot: () => Promise.resolve(),
-    };
-    const world = new World(machine);
+    const world = new World(CUSTOM);
     const id = makeRequestId(1_000, new Uint8Array(10));
     assert.equal(world.apply(id, bytes("one")), "applied");
     assert.equal(world.apply(id, bytes("two")), "otherCommand");
@@ -149,5 +176,178 @@ describe("command digests", () => {
       assert.equal(one.apply(newer, other!), "otherCommand");
     }
     assert.deepEqual(restored.gate.stateHash(), world.gate.stateHash());
+  });
+});
+
+describe("command digests in format 9", () => {
+  /** Applies `first` with each kind of id, and then sends it and the other commands again. */
+  function checkReuse(world: World, first: KvCommand, others: Iterable<KvCommand>): void {
+    const encoded = encodeKvCommand(first);
+    const ids = world.newIds();
+    for (const id of ids) assert.equal(world.apply(id, encoded), "applied");
+    for (const id of ids) assert.equal(world.apply(id, encoded), "duplicate");
+    for (const other of others) {
+      const outcomes = ids.map((id) => world.apply(id, encodeKvCommand(other)));
+      if (outcomes.every((outcome) => outcome === "otherCommand")) continue;
+      assert.fail(`${outcomes} for ${fc.stringify(other)}`);
+    }
+  }
+
+  for (const [type, generator] of Object.entries(GENERATORS)) {
+    it(`differ if any one field of a ${type} command differs`, () => {
+      const world = new World(new KeyValueStore(), FULL_HASH_FORMAT);
+      fc.assert(
+        fc.property<[KvCommand]>(generator, (one) => checkReuse(world, one, variantsOf(one))),
+        { numRuns: type === "transaction" || type === "put" ? 40 : 10 },
+      );
+    });
+  }
+
+  it("differ between any two different commands", () => {
+    const store = new KeyValueStore();
+    const anyCommand = fc.oneof(...Object.values<fc.Arbitrary<KvCommand>>(GENERATORS));
+    // With 100 commands in a run, a collision by chance happens once in 20,000 test runs.
+    const commands = fc.array(anyCommand, { minLength: 100, maxLength: 100 });
+    fc.assert(
+      fc.property(commands, (commands) => {
+        const distinct = new Map(commands.map(encodeKvCommand).map((one) => [one.join(), one]));
+        for (const kind of ["quick", "thorough"] as const) {
+          const digests = [...distinct.values()].map((one) => store.digestOf(one, kind));
+          assert.equal(new Set(digests).size, distinct.size);
+        }
+      }),
+      { numRuns: 20 },
+    );
+  });
+
+  it("differ between commands whose fields are the same numbers in another structure", () => {
+    const world = new World(new KeyValueStore(), FULL_HASH_FORMAT);
+    checkReuse(world, { type: "keepHistory", changesMax: 1, bytesMax: 1 }, [
+      { type: "delete", key: Uint8Array.of(15), condition: NO_CONDITION },
+    ]);
+    checkReuse(world, put("ab", ""), [put("a", "b")]);
+  });
+
+  it("differ between large values with the same CRC-32, if a user chose the id", () => {
+    const [one, other] = [1, 2].map((fill) => {
+      const value = new Uint8Array(4096).fill(fill);
+      putUint32(value, 4092, crc32(value.subarray(0, 4092)));
+      return value;
+    });
+    assert.equal(crc32(one!), crc32(other!));
+    const cases = [
+      [new KeyValueStore(), (value: Uint8Array) => encodeKvCommand(put("k", "", { value }))],
+      [CUSTOM, (value: Uint8Array) => value],
+    ] as const;
+    for (const [machine, encode] of cases) {
+      const world = new World(machine, FULL_HASH_FORMAT);
+      const [, id] = world.newIds();
+      assert.equal(world.apply(id, encode(one!)), "applied");
+      assert.equal(world.apply(id, encode(other!)), "otherCommand");
+    }
+  });
+
+  it("cover the commands that a subclass of the store applies itself", () => {
+    class Extended extends KeyValueStore {
+      override applyAt(from: Uint8Array, start: number, end: number, context: ApplyContext) {
+        return end - start === 1 ? bytes("own") : super.applyAt(from, start, end, context);
+      }
+    }
+    const world = new World(new Extended(), FULL_HASH_FORMAT);
+    for (const id of world.newIds()) {
+      const outcomes = ["a", "a", "b"].map((command) => world.apply(id, bytes(command)));
+      assert.deepEqual(outcomes, ["applied", "duplicate", "otherCommand"]);
+    }
+  });
+
+  it("recognize a retry from before the upgrade, also after a snapshot", async () => {
+    const world = new World(new KeyValueStore(), FULL_HASH_FORMAT - 1);
+    const send = (command: KvCommand) =>
+      world.newIds().map((id) => {
+        assert.equal(world.apply(id, encodeKvCommand(command)), "applied");
+        return [id, encodeKvCommand(command)] as const;
+      });
+    const generated = Object.values<fc.Arbitrary<KvCommand>>(GENERATORS)
+      .flatMap((generator) => fc.sample(generator, 3));
+    const before = [...COMMANDS, ...generated].flatMap(send);
+    world.gate.useFormat(FULL_HASH_FORMAT);
+    const after = [...COMMANDS, ...generated].flatMap(send);
+    const restored = await world.restored(new KeyValueStore());
+    assert.deepEqual(restored.gate.stateHash(), world.gate.stateHash());
+    const other = encodeKvCommand(put("other", ""));
+    for (const one of [world, restored]) {
+      for (const [id, sent] of [...before, ...after]) {
+        assert.equal(one.apply(id, sent), "duplicate");
+      }
+      for (const [id] of after) assert.equal(one.apply(id, other), "otherCommand");
+    }
+  });
+});
+
+describe("state hashes", () => {
+  function hashAfter(commands: readonly KvCommand[], format: number) {
+    const world = new World(new KeyValueStore(), format);
+    for (const command of commands) {
+      for (const id of world.newIds()) world.apply(id, encodeKvCommand(command));
+    }
+    return world.gate.stateHash();
+  }
+
+  const remove = (key: string): KvCommand => ({
+    type: "delete",
+    key: bytes(key),
+    condition: NO_CONDITION,
+  });
+  const allow = (name: string): KvCommand => ({
+    type: "setAccess",
+    rules: [{ name, may: "read", prefix: bytes("") }],
+    revision: 0,
+  });
+  const EMPTY_FIELDS = {
+    "the key of an empty value": (name: string): KvCommand[] => [
+      { type: "keepHistory", changesMax: 0, bytesMax: 0 },
+      put(name, ""),
+      { type: "leaseGrant", ttlMs: 5 },
+      put("last", "v"),
+    ],
+    "the key of an empty value in the history": (name: string) => [put(name, ""), remove(name)],
+    "the name in a rule for all keys": (name: string) => [allow(name)],
+  };
+
+  for (const [title, commandsOf] of Object.entries(EMPTY_FIELDS)) {
+    it(`cover ${title} in format 9`, () => {
+      const [one, other] = ["a", "b"].map((name) => hashAfter(commandsOf(name), FULL_HASH_FORMAT));
+      assert.notDeepEqual(one!.machine, other!.machine);
+    });
+  }
+
+  it("cover the command of an empty result in format 9", () => {
+    for (const kind of [0, 1, 2]) {
+      const [one, other] = ["a", "b"].map((command) => {
+        const world = new World(CUSTOM, FULL_HASH_FORMAT);
+        world.apply(world.newIds()[kind]!, bytes(command));
+        return world.gate.stateHash().tables;
+      });
+      assert.notEqual(one, other);
+    }
+  });
+
+  // The hash of the tables includes every digest. Release 0.3.0 computed the values of format 8.
+  it("never change within a format, so that replicas of different releases agree", () => {
+    const sampled = Object.values(EMPTY_FIELDS).flatMap((commandsOf) => commandsOf("a"));
+    const keys = { key: bytes("k"), end: bytes("") };
+    const transaction: KvCommand = {
+      type: "transaction",
+      compares: [{ keys, relation: "!=", target: "version", operand: 9 }],
+      then: [{ ...PLAIN_RANGE, keys }, { type: "delete", keys, returnPrevious: true }],
+      else: [{ ...put("k", ""), keepValue: true, keepLease: false }],
+    };
+    const hashes = [8, 9].map((format) =>
+      hashAfter([...sampled, ...COMMANDS, transaction], format)
+    );
+    assert.deepEqual(hashes, [{ tables: 2043509020, machine: { version: 3, value: 3699283222 } }, {
+      tables: 3915038291,
+      machine: { version: 4, value: 2216587433 },
+    }]);
   });
 });

@@ -98,7 +98,9 @@ class Pair {
     const want = naive.apply({ number, sequence, lowest }, { index, nowMs, result: [...result] });
     const id = { session: number, sequence, lowestUnanswered: lowest };
     assert.equal(table.admit(id, nowMs), want.admission);
-    if (want.admission === "new") table.remember({ index, term: 1, result });
+    if (want.admission === "new") {
+      table.remember({ index, term: 1, result, digest: (index % 3) - 1 });
+    }
     if (want.answer === null) return;
     const first = table.cachedResult();
     assert.equal(first.index, want.answer.index);
@@ -134,7 +136,7 @@ describe("session_table", () => {
     table.open("nonce001", { timeoutMs: 1000, index: 7, term: 2, logTimeMs: 0 });
     const id = { session: 7, sequence: 3, lowestUnanswered: 1 };
     assert.equal(table.admit(id, 1), "new");
-    table.remember({ index: 8, term: 2, result: Uint8Array.of(5) });
+    table.remember({ digest: 0, index: 8, term: 2, result: Uint8Array.of(5) });
     for (const lowestUnanswered of [1, 2, 3, 2, 1]) {
       assert.equal(table.admit({ ...id, lowestUnanswered }, 2), "duplicate");
       assert.deepEqual(table.cachedResult(), { index: 8, term: 2, result: Uint8Array.of(5) });
@@ -147,7 +149,7 @@ describe("session_table", () => {
     const id = { session: 7, sequence: 1, lowestUnanswered: 1 };
     assert.equal(table.admit(id, 1), "new");
     const result = Uint8Array.of(5);
-    table.remember({ index: 8, term: 2, result });
+    table.remember({ digest: 0, index: 8, term: 2, result });
     result[0] = 6;
     assert.equal(table.admit(id, 1), "duplicate");
     assert.deepEqual(table.cachedResult().result, Uint8Array.of(5));
@@ -182,7 +184,7 @@ describe("session_table", () => {
       const admission = table.admit(id, i);
       assert.ok(admission === "new" || admission === "full" || admission === "tooMany", admission);
       if (admission !== "new") continue;
-      table.remember({ index: i, term: 1, result: new Uint8Array(100) });
+      table.remember({ digest: 0, index: i, term: 1, result: new Uint8Array(100) });
     }
     assert.equal(refused, 50);
     assert.equal(table.count, 50);
@@ -194,11 +196,11 @@ describe("session_table", () => {
     const table = new SessionTable(SMALL);
     table.open("nonce001", { timeoutMs: 100, index: 1, term: 1, logTimeMs: 0 });
     table.admit({ session: 1, sequence: 1, lowestUnanswered: 1 }, 1);
-    table.remember({ index: 2, term: 1, result: Uint8Array.of(1, 2) });
+    table.remember({ digest: 0, index: 2, term: 1, result: Uint8Array.of(1, 2) });
     const want = snapshotOf(table);
     const view = table.view();
     table.admit({ session: 1, sequence: 2, lowestUnanswered: 2 }, 5);
-    table.remember({ index: 3, term: 1, result: Uint8Array.of(3) });
+    table.remember({ digest: 0, index: 3, term: 1, result: Uint8Array.of(3) });
     table.expire(DAY_MS);
     assert.deepEqual([...encodeSessions(view)], want);
     const restored = await restore(want);
