@@ -139,6 +139,13 @@ struct Newcomer {
   knownClusterId @4 :Data;
   # The id of an existing cluster with the same name that this node has discovered, 16 bytes. If it
   # is set, the node never bootstraps a cluster. Otherwise empty.
+
+  formatMax @5 :UInt16;
+  # The newest format in which this node can bootstrap a cluster, or 0 for format 8. It never
+  # changes for an instance id.
+
+  firstFormat @6 :UInt16;
+  # The lowest formatMax among `founders`, or 0 for format 8. The new cluster starts in this format.
 }
 
 struct CodeRun {

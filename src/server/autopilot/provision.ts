@@ -22,7 +22,7 @@ import { identityPath, readIdentity } from "../../core/storage/directory/identit
 import { BOOTSTRAP_FILE } from "../../core/storage/directory/bootstrap_file.ts";
 import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
 import { hasAutomaticRestoreMark } from "../../core/storage/repair/restore_directory.ts";
-import type { NodeId } from "../../base/types.ts";
+import { FORMAT_MIN, type NodeId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions, NamedStart } from "./autopilot_options.ts";
 import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
@@ -36,13 +36,15 @@ export async function provision(options: AutopilotOptions): Promise<void> {
   await withOutcome(options, null, async (outcome) => {
     if (outcome.action === "enroll") return await create(options, outcome);
     if (outcome.action === "join") throw new Error("A node with discovery joins by enrolling");
-    const { founders: members, instanceId, restores } = outcome.own;
+    const { founders: members, instanceId, restores, firstFormat } = outcome.own;
     const { id: nodeId } = members.find((member) => member.instanceId === instanceId)!;
     const founders = members.map(({ address }) => address).join(", ");
     logger.info("Bootstrapping a new cluster", { nodeId, founders, restores });
     if (outcome.action === "restore") return await restore(options, { ...outcome, nodeId });
     const clusterId = clusterIdOf(clusterName, members);
-    await create(options, { nodeId, first: { instanceId, clusterId, members, isAgreed: true } });
+    const formatVersion = firstFormat ?? FORMAT_MIN;
+    const first = { instanceId, clusterId, members, isAgreed: true, formatVersion } as const;
+    await create(options, { nodeId, first });
   });
 }
 

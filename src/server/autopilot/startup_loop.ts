@@ -104,7 +104,7 @@ export class StartupLoop {
     const stored = find && await readBootstrap(runtime, dataPath);
     // Fsync first, because files left by a killed process may be visible but not yet durable.
     await syncAncestors(runtime.files, dataPath);
-    await this.#store(stored ?? blankState(randomHexId(runtime.random)));
+    await this.#store(stored ?? this.#newState());
     this.#port.offer({ take: (connection) => this.#take(connection) });
     await this.#port.listen(() => this.#reply);
     while (!signal.aborted) {
@@ -122,6 +122,12 @@ export class StartupLoop {
     this.#probes.close();
     this.#listing?.close();
     await this.#port.close();
+  }
+
+  #newState(): BootstrapState {
+    const { runtime, find, program: { formatMax, holdsFormat } } = this.#options;
+    const state = blankState(randomHexId(runtime.random));
+    return find?.joinsAs === "addSpare" && !holdsFormat ? { ...state, formatMax } : state;
   }
 
   /** Returns null if the node must wait, or "again" to start the next round immediately. */
@@ -198,8 +204,9 @@ export class StartupLoop {
   }
 
   async #propose(
-    { members: founders, lacking, restores }: StartupDecision & { readonly action: "propose" },
+    proposal: StartupDecision & { readonly action: "propose" },
   ): Promise<"again" | null> {
+    const { members: founders, lacking, restores, firstFormat } = proposal;
     if (this.#options.find === null) {
       this.#own = { ...this.#own, founders, restores, isWritten: true };
       return "again";
@@ -209,7 +216,7 @@ export class StartupLoop {
     this.#own = { ...this.#own, founders, restores };
     if (isNew || lacking.length > 0) this.#agreedSinceMs = null;
     else if (nowMs - (this.#agreedSinceMs ??= nowMs) >= BOOTSTRAP_DELAY_MS) {
-      await this.#store({ ...this.#own, isWritten: true });
+      await this.#store({ ...this.#own, firstFormat, isWritten: true });
     }
     const addresses = (lacking.length > 0 ? lacking : founders).map((one) => one.address).join(
       ", ",

@@ -15,7 +15,13 @@
  * @module
  */
 import { isSameMembers } from "../../core/consensus/quorum.ts";
-import { type Address, ANY_ID, type InstanceId, type Member } from "../../base/types.ts";
+import {
+  type Address,
+  ANY_ID,
+  type InstanceId,
+  type Member,
+  SPARE_FORMAT,
+} from "../../base/types.ts";
 import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
 import type { Origin } from "./choose_origin.ts";
 import { type StartupDecision, type StartupReason, wait } from "./startup_decision.ts";
@@ -117,7 +123,13 @@ function propose(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
     return wait({ code: "others_create", addresses: addressesOf(rival.founders) });
   }
   const lacking = lackingOf({ ...own, founders: members, restores }, peers);
-  return { action: "propose", members, lacking, restores };
+  const firstFormat = Math.min(
+    ...members.map(({ instanceId }) =>
+      [own, ...peers].find((node) => node.instanceId === instanceId)?.formatMax ?? SPARE_FORMAT
+    ),
+  );
+  const newer = firstFormat > SPARE_FORMAT && { firstFormat };
+  return { action: "propose", members, lacking, restores, ...newer };
 }
 
 /**

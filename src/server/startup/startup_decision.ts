@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Address, ClusterId, Member } from "../../base/types.ts";
+import type { Address, ClusterId, Format, Member } from "../../base/types.ts";
 
 /** Why a node does not start. `startup_advice.ts` has the text for each code. */
 export type StartupReason =
@@ -71,6 +71,8 @@ export type StartupDecision =
     readonly members: readonly Member[];
     readonly lacking: readonly Member[];
     readonly restores: boolean;
+    /** The format of the new cluster, if it is newer than `SPARE_FORMAT`. */
+    readonly firstFormat?: Format;
   }
   /** Cancel this node's commitment to a list of initial members. */
   | { readonly action: "withdraw" }

@@ -29,7 +29,12 @@ export async function writeBootstrap(
   path: string,
   state: BootstrapState,
 ): Promise<void> {
-  const header = { magic: BOOTSTRAP_FILE, formatVersion: SPARE_FORMAT, generation: 0 };
+  // An older release must refuse the file, because it would bootstrap in an older format.
+  const header = {
+    magic: BOOTSTRAP_FILE,
+    formatVersion: state.formatMax ?? SPARE_FORMAT,
+    generation: 0,
+  };
   const bytes = encodeChecked(header, encodeStartupState(state));
   await replaceFile(files, path, { name: BOOTSTRAP_FILE, bytes });
 }

@@ -5,9 +5,19 @@
  * @module
  */
 import { ProtocolError } from "../../../base/errors.ts";
-import type { ClusterId, InstanceId, Member } from "../../../base/types.ts";
+import type { ClusterId, Format, InstanceId, Member } from "../../../base/types.ts";
 import { storageMemberLayout, storageNewcomerLayout } from "../format/generated/layouts.ts";
-import { bool, type Field, id, integer, listOf, structOf, text } from "../format/struct_codec.ts";
+import {
+  bool,
+  type Field,
+  id,
+  integer,
+  listOf,
+  optional,
+  structOf,
+  text,
+  uint16,
+} from "../format/struct_codec.ts";
 
 export interface BootstrapState {
   /** The instance id that the node will keep after it is initialized. */
@@ -22,6 +32,13 @@ export interface BootstrapState {
    * The id of a discovered cluster with the same name. If it is set, the node does not bootstrap.
    */
   readonly knownClusterId: ClusterId | "";
+  /**
+   * The newest format in which this node can bootstrap a cluster. Default: `SPARE_FORMAT`. It never
+   * changes for an instance id, so all initial members compute the same `firstFormat`.
+   */
+  readonly formatMax?: Format | undefined;
+  /** The lowest `formatMax` among `founders`. The new cluster starts in this format. */
+  readonly firstFormat?: Format | undefined;
 }
 
 const MEMBERS = listOf<Member>(1, storageMemberLayout, {
@@ -49,4 +66,6 @@ export const BOOTSTRAP_STATE = structOf<BootstrapState>(storageNewcomerLayout, {
   isWritten: bool(0),
   restores: bool(1),
   knownClusterId: id(2),
+  formatMax: optional(uint16(2), 0),
+  firstFormat: optional(uint16(4), 0),
 });

@@ -183,14 +183,15 @@ export class Formation {
    * therefore uses the oldest format and state machine version, because a member may restart with
    * an older binary. The leader upgrades both later.
    *
-   * Members that used discovery all support `SPARE_FORMAT` and start with it, even if they hold
-   * upgrades. The format is never upgraded while a member is unreachable, so with an older format a
-   * member that is destroyed early could never be replaced.
+   * Members that used discovery have agreed on the newest format that all of them accept, which is
+   * at least `SPARE_FORMAT`. The format is never upgraded while a member is unreachable, so a member
+   * that is destroyed early would otherwise block the upgrade until an operator removes it.
    */
   #first(): Configuration {
     const voters = this.#members();
     const program = declarationOf(this.#node.options);
-    const least = this.#node.identity.isAgreed ? SPARE_FORMAT : FORMAT_MIN;
+    const { isAgreed, formatVersion } = this.#node.identity;
+    const least = isAgreed ? Math.max(SPARE_FORMAT, formatVersion) : FORMAT_MIN;
     if (voters.length > 1) return configurationOf(voters, least);
     const format = program.holdsFormat ? least : program.formatMax;
     const first = configurationOf(voters, format);

@@ -154,6 +154,8 @@ async function lowerFormat(
   const { identity } = directory;
   // An older release would mistake the directory of a witness for a server's.
   if (identity.formatVersion === FORMAT_MIN || identity.isWitness === true) return;
+  // Until the bootstrap is complete, only the identity has the format that the members agreed on.
+  if (identity.isAgreed && !identity.born) return;
   const formatVersion = Math.max(FORMAT_MIN, ...configurations.map(({ format }) => format));
   if (formatVersion >= identity.formatVersion) return;
   try {

@@ -123,6 +123,10 @@ export class Newcomer extends __S {
     hasKnownClusterId(): boolean { return !__S.isNull(__S.getPointer(2, this)); }
     initKnownClusterId(length: number): capnp.Data { return __S.initData(2, length, this); }
     setKnownClusterId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(2, this)); }
+    getFormatMax(): number { return __S.getUint16(2, this); }
+    setFormatMax(value: number): void { __S.setUint16(2, value, this); }
+    getFirstFormat(): number { return __S.getUint16(4, this); }
+    setFirstFormat(value: number): void { __S.setUint16(4, value, this); }
     override toString(): string { return "Newcomer_" + super.toString(); }
 }
 export class CodeRun extends __S {

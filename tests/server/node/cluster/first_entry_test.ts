@@ -20,7 +20,10 @@ describe("Formation with agreed initial members", () => {
     const stateMachine = { machineVersions: { oldest: 2, newest: 3 } };
     const all = [{ holdFormat: true }, { formatMax: FORMAT_MAX + 1 }, { stateMachine }];
     for (const [at, { id: nodeId, instanceId }] of members.entries()) {
-      const node = { identity: { nodeId, instanceId, members, isAgreed: true }, options: all[at] };
+      const node = {
+        identity: { nodeId, instanceId, members, isAgreed: true, formatVersion: 1 },
+        options: all[at],
+      };
       const [first] = new Formation(node as unknown as ThisNode, members).contents().configurations;
       const bytes = encodeConfiguration(first!.configuration);
       assert.equal(first!.configuration.format, 8);

@@ -1,0 +1,55 @@
+/** The format in which the initial members bootstrap a cluster that uses discovery. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { FORMAT_MAX, SPARE_FORMAT } from "../../../src/base/types.ts";
+import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
+import { commandWith, FleetWorld } from "./fleet_world.ts";
+
+const hasIdentity = ({ identity }: FleetMachine): boolean => identity !== null;
+
+/** Starts three machines, and stops the simulation when the first one has written its identity. */
+async function beginBootstrap(optionsOfFirst = {}): Promise<FleetWorld> {
+  const world = new FleetWorld();
+  const command = commandWith();
+  const first = world.add({
+    command: { ...command, node: { ...command.node, ...optionsOfFirst } },
+  });
+  for (const machine of [first, world.add(), world.add()]) machine.start();
+  await world.world.scheduler.run({
+    untilMs: 60_000,
+    until: () => world.machines.some(hasIdentity),
+  });
+  return world;
+}
+
+describe("the first format of a cluster that uses discovery", () => {
+  it("is the newest, so an initial member that is destroyed early blocks no upgrade", async () => {
+    const world = await beginBootstrap();
+    world.retire(world.machines.findLast((machine) => !hasIdentity(machine))!);
+    await world.until(() => world.machines.some(({ hasLeader }) => hasLeader), "a node leads");
+    assert.equal(world.configuration!.format, FORMAT_MAX);
+    await world.join();
+    await world.healthy();
+  });
+
+  for (const options of [{ holdFormat: true }, { formatMax: SPARE_FORMAT }]) {
+    it(`is format 8 on all initial members if one has ${JSON.stringify(options)}`, async () => {
+      const world = await beginBootstrap(options);
+      await world.healthy();
+      const formats = world.machines.map(({ node }) => node!.status().format);
+      assert.deepEqual(formats, [SPARE_FORMAT, SPARE_FORMAT, SPARE_FORMAT]);
+    });
+  }
+
+  it("does not change if an initial member restarts with holdFormat after the agreement", async () => {
+    const world = await beginBootstrap();
+    for (const machine of world.machines) {
+      machine.crash("kill");
+      machine.command = { ...machine.command, node: { ...machine.command.node, holdFormat: true } };
+      machine.start();
+    }
+    await world.healthy();
+    const formats = world.machines.map(({ node }) => node!.status().format);
+    assert.deepEqual(formats, [FORMAT_MAX, FORMAT_MAX, FORMAT_MAX]);
+  });
+});
