@@ -139,7 +139,12 @@ describe("session_table", () => {
     table.remember({ digest: 0, index: 8, term: 2, result: Uint8Array.of(5) });
     for (const lowestUnanswered of [1, 2, 3, 2, 1]) {
       assert.equal(table.admit({ ...id, lowestUnanswered }, 2), "duplicate");
-      assert.deepEqual(table.cachedResult(), { index: 8, term: 2, result: Uint8Array.of(5) });
+      assert.deepEqual(table.cachedResult(), {
+        digest: 0,
+        index: 8,
+        term: 2,
+        result: Uint8Array.of(5),
+      });
     }
   });
 

@@ -119,7 +119,9 @@ describe("key_value_leases", () => {
               assert.deepEqual(plain(replica.query(query)), plain(naive.query(query)));
             }
             assert.equal(replica.store.nextDeadlineMs(), naive.nextDeadlineMs);
-            if (number === cut) await restored.restart();
+            if (number !== cut) continue;
+            await restored.restart();
+            restored.store.useFormat(FORMAT_MAX);
           }
           assert.deepEqual(restored.snapshot(), replica.snapshot());
           assert.deepEqual(restored.store.stateHash(), replica.store.stateHash());
