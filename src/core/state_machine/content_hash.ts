@@ -151,15 +151,6 @@ export function finishHash(hash: number): number {
   return mixed ^ (mixed >>> 16);
 }
 
-/**
- * Completes the hash of a cached result, which is null if it was too large to cache. Before format
- * 9, all empty results have the same hash.
- */
-export function hashWithResult(hash: number, result: Uint8Array | null, isLegacy: boolean): number {
-  if (result === null) return finishHash(hash);
-  return finishHash(result.length > 0 || isLegacy ? hashBytes(hash, result) : hashInteger(hash, 0));
-}
-
 /** Never returns 0, because 0 means "no digest". */
 export function toDigest(hash: number): number {
   return finishHash(hash) || 1;

@@ -159,8 +159,7 @@ interface GateHash {
 }
 
 /** `offset` is the position of the request id in `bytes`. */
-function digestKindOf(bytes: Uint8Array, offset: number, isLegacy: boolean): DigestKind {
-  if (isLegacy) return "legacy";
+function digestKindOf(bytes: Uint8Array, offset: number): DigestKind {
   return requestIssueTimeMs(bytes, offset) === 0 ? "thorough" : "quick";
 }
 
@@ -323,12 +322,11 @@ export class CommandGate {
         : machine.applyAt(bytes, from, end, context);
       this.#isPartial = result === null;
       if (result === null) return null;
-      const isLegacy = this.#format < FULL_HASH_FORMAT;
-      const kind = digestKindOf(bytes, start, isLegacy);
+      const kind = this.#format < FULL_HASH_FORMAT ? "legacy" : digestKindOf(bytes, start);
       const digest = this.#format < DIGEST_FORMAT
         ? 0
         : this.#lastDigest(kind) ?? this.#digestOf(bytes.subarray(from, end), kind);
-      this.#table.remember(bytes, context, result, digest, start, isLegacy);
+      this.#table.remember(bytes, context, result, digest, start);
       this.#applied.result = result;
       return this.#applied;
     }
@@ -351,7 +349,7 @@ export class CommandGate {
     switch (admission) {
       case "duplicate": {
         const cached = this.#table.cachedResult();
-        return this.#retryOutcome(cached, payload, digestKindOf(payload, 0, cached.isLegacy));
+        return this.#retryOutcome(cached, payload, digestKindOf(payload, 0));
       }
       case "expired":
         return EXPIRED;
@@ -360,12 +358,13 @@ export class CommandGate {
     }
   }
 
-  /** `kind` is the kind of the cached digest, which may date from before a format upgrade. */
   #retryOutcome(cached: DigestedResult, payload: Uint8Array, kind: DigestKind): ApplyOutcome {
     const { result, index, term, digest } = cached;
-    if (digest !== 0 && digest !== this.#digestOf(payload.subarray(COMMAND_ID_BYTES), kind)) {
-      return { type: "otherCommand", index };
-    }
+    const command = payload.subarray(COMMAND_ID_BYTES);
+    // The result may date from before format 9. Digests of different kinds match only by chance.
+    const isRetry = digest === 0 || digest === this.#digestOf(command, kind) ||
+      digest === this.#digestOf(command, "legacy");
+    if (!isRetry) return { type: "otherCommand", index };
     if (result === null) return { type: "answerForgotten", index, term };
     return { type: "duplicate", result, index, term };
   }
@@ -482,7 +481,9 @@ export class CommandGate {
   }
 
   stateHash(): GateHash {
-    const tables = finishHash(hashInteger(this.#table.hash, this.#sessions.hash)) >>> 0;
+    let hash = hashInteger(this.#table.hash, this.#sessions.hash);
+    if (this.#format >= FULL_HASH_FORMAT) hash = hashInteger(hash, this.#table.emptyResultsHash);
+    const tables = finishHash(hash) >>> 0;
     return { tables, machine: this.#machine.stateHash?.(...this.inForce.args) ?? null };
   }
 

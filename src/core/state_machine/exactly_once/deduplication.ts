@@ -87,12 +87,6 @@ export interface DigestedResult extends CachedResult {
   readonly digest: number;
 }
 
-/** A result in the deduplication cache. */
-export interface RequestResult extends DigestedResult {
-  /** True if the command was applied before format 9. */
-  readonly isLegacy: boolean;
-}
-
 interface DeduplicationCounters {
   /** The highest log time that the cache has seen. */
   readonly nowMs: LogTimeMs;
@@ -118,7 +112,6 @@ export class Deduplication {
     term: 0,
     sinceMs: 0,
     digest: 0,
-    isLegacy: false,
     answer: null,
   };
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
@@ -142,6 +135,11 @@ export class Deduplication {
     hash = hashInteger(hash, this.#carriesSaved);
     hash = hashInteger(hash, this.#queue.count);
     return hashInteger(hash, this.#queue.contentHash);
+  }
+
+  /** Covers the records that `hash` misses because their results are empty. */
+  get emptyResultsHash(): number {
+    return this.#queue.emptyResultsHash;
   }
 
   get resultBytes(): number {
@@ -186,13 +184,11 @@ export class Deduplication {
     result: Uint8Array,
     digest: number,
     offset = 0,
-    isLegacy = false,
   ): void {
     const record = this.#record;
     record.index = entry.index;
     record.term = entry.term;
     record.digest = digest;
-    record.isLegacy = isLegacy;
     record.answer = result.length <= this.limits.answerKeptBytesMax ? result : null;
     this.#index.add(record.hash, this.#queue.push(id, record, offset));
     if (this.#carriesSaved < CARRIES_SAVED_MAX) this.#carriesSaved += CARRIES_PER_COMMAND;
@@ -211,7 +207,7 @@ export class Deduplication {
   }
 
   /** Returns the result of the duplicate that the last `admit` call found. */
-  cachedResult(): RequestResult {
+  cachedResult(): DigestedResult {
     const page = this.#queue.pageAt(this.#duplicateAt);
     const slot = slotOf(this.#duplicateAt);
     return {
@@ -219,7 +215,6 @@ export class Deduplication {
       term: page.term(slot),
       result: page.answer(slot),
       digest: page.digest(slot),
-      isLegacy: page.isLegacy(slot),
     };
   }
 
@@ -241,15 +236,15 @@ export class Deduplication {
   }
 
   /** Results must be restored oldest first. */
-  restoreResult(id: Uint8Array, answer: RequestResult & { readonly sinceMs: LogTimeMs }): void {
+  restoreResult(id: Uint8Array, answer: DigestedResult & { readonly sinceMs: LogTimeMs }): void {
     assert(this.#queue.count < this.limits.idsMax, () => `the table is full: ${this.#queue.count}`);
-    const { index, term, sinceMs, result, digest, isLegacy } = answer;
+    const { index, term, sinceMs, result, digest } = answer;
     const hash = hashRequestId(id, 0);
     // A user-chosen id appears twice if it was reused after the window. The later result wins.
     const slot = this.#find(id, hash);
     if (slot >= 0) this.#index.remove(slot);
-    const record = { hash, index, term, sinceMs, digest, isLegacy, answer: result };
-    this.#index.add(hash, this.#queue.push(id, record));
+    const position = this.#queue.push(id, { hash, index, term, sinceMs, digest, answer: result });
+    this.#index.add(hash, position);
   }
 
   #find(id: Uint8Array, hash: number, offset = 0): number {
@@ -311,7 +306,6 @@ export class Deduplication {
       term: page.term(slot),
       sinceMs: page.sinceMs(slot),
       digest: page.digest(slot),
-      isLegacy: page.isLegacy(slot),
       answer: page.answer(slot),
     };
     const moved = this.#queue.push(page.bytes, record, page.idStart(slot));

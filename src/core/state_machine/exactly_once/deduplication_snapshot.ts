@@ -10,8 +10,7 @@
  *
  * ```
  * flags      1: the result was too large to cache; 2: negative index delta; 4: negative term delta;
- *            8: the record has a command digest (cluster format 2 and later);
- *            16: the command was applied in cluster format 9 or later
+ *            8: the record has a command digest (cluster format 2 and later)
  * index      absolute value of the delta
  * term       absolute value of the delta
  * sinceMs    0 if the id contains a timestamp
@@ -22,7 +21,9 @@
  * Clients that only support format 1 skip these frames when they export the keys from a snapshot.
  * To keep those clients working, digests are marked by a flag and not by a new frame version. For
  * the same reason, the state machine's extra snapshot data (see `takeSnapshotInParts` in
- * hooked_state_machine.ts) is stored unchanged in these frames, after the last result.
+ * hooked_state_machine.ts) is stored unchanged in these frames, after the last result. Later clients
+ * parse the results to reach that data, and reject unknown flags. The layout must therefore not
+ * change, even in a new cluster format.
  *
  * @module
  */
@@ -55,8 +56,7 @@ const FLAG_NOT_STORED = 1;
 const FLAG_INDEX_FALLS = 2;
 const FLAG_TERM_FALLS = 4;
 const FLAG_DIGEST = 8;
-const FLAG_FULL_HASH = 16;
-const FLAGS_MAX = 31;
+const FLAGS_MAX = 15;
 const DIGEST_BYTES = 4;
 
 /**
@@ -91,7 +91,7 @@ function* encodeFrames(
       writer.putInteger(
         (page.isNotStored(slot) ? FLAG_NOT_STORED : 0) |
           (indexDelta < 0 ? FLAG_INDEX_FALLS : 0) | (termDelta < 0 ? FLAG_TERM_FALLS : 0) |
-          (page.digest(slot) === 0 ? 0 : FLAG_DIGEST) | (page.isLegacy(slot) ? 0 : FLAG_FULL_HASH),
+          (page.digest(slot) === 0 ? 0 : FLAG_DIGEST),
       );
       writer.putInteger(Math.abs(indexDelta));
       writer.putInteger(Math.abs(termDelta));
@@ -203,8 +203,7 @@ class Restorer {
     }
     const result = flags & FLAG_NOT_STORED ? null : bytes.subarray(resultStart);
     const digest = flags & FLAG_DIGEST ? getUint32(bytes, COMMAND_ID_BYTES) | 0 : 0;
-    const isLegacy = (flags & FLAG_FULL_HASH) === 0;
-    this.#table.restoreResult(bytes, { index, term, sinceMs, result, digest, isLegacy });
+    this.#table.restoreResult(bytes, { index, term, sinceMs, result, digest });
     this.#index = index;
     this.#term = term;
     return true;

@@ -6,7 +6,7 @@
  *
  * ```
  * record   0  request id                     details  0  length of the result; -1 if not stored
- *          4  hash of the record                      1  high bits of the log index; LEGACY
+ *          4  hash of the record                      1  high 32 bits of the log index
  *          5  digest of the command                   2  term (2 words)
  *          6  low 32 bits of the log index            4  the result, padded with zeros
  *          7  first word of the details               …  sinceMs (2 words), only for a
@@ -22,7 +22,7 @@
  */
 import { getUint32, putUint32 } from "../../../base/bytes.ts";
 import type { Index, LogTimeMs, Term } from "../../../base/types.ts";
-import { hashInteger, hashWithResult } from "../content_hash.ts";
+import { finishHash, hashBytes, hashInteger } from "../content_hash.ts";
 import type { SnapshotFrameWriter } from "../snapshot_frames.ts";
 import { COMMAND_ID_BYTES, requestIssueTimeMs } from "./command_id.ts";
 import { hashRequestId } from "./request_id_index.ts";
@@ -37,8 +37,6 @@ const DETAILS_WORDS_INITIAL = 64;
 const RECORD_WORDS = 8;
 const RECORD_BYTES = 4 * RECORD_WORDS;
 const NOT_STORED = -1;
-/** Marks a result from before format 9. The high word of a log index never has this bit. */
-const LEGACY = 1 << 30;
 const TWO_POW_32 = 4294967296;
 
 // Word offsets within a record.
@@ -67,8 +65,6 @@ export interface ResultRecord {
   sinceMs: LogTimeMs;
   /** The digest of the command, or 0 if it is unknown. */
   digest: number;
-  /** True if the command was applied before format 9, which changes the digest and the hash. */
-  isLegacy: boolean;
   /** Null if the result is too large to store. */
   answer: Uint8Array | null;
 }
@@ -117,17 +113,26 @@ export class ResultPage {
     return this.#records[RECORD_WORDS * slot + CONTENT_HASH]!;
   }
 
+  /** Supplements `contentHash`, which is the same for all empty results. Otherwise 0. */
+  emptyResultHash(slot: number): number {
+    if (this.#details[this.#blockOf(slot) + LENGTH] !== 0) return 0;
+    return hashOf({
+      hash: this.idHash(slot),
+      index: this.index(slot),
+      term: this.term(slot),
+      sinceMs: this.sinceMs(slot),
+      digest: this.digest(slot),
+      answer: null,
+    });
+  }
+
   /** Returns 0 if the digest is unknown. */
   digest(slot: number): number {
     return this.#records[RECORD_WORDS * slot + DIGEST]!;
   }
 
-  isLegacy(slot: number): boolean {
-    return (this.#details[this.#blockOf(slot) + INDEX_HIGH]! & LEGACY) !== 0;
-  }
-
   index(slot: number): Index {
-    const high = this.#details[this.#blockOf(slot) + INDEX_HIGH]! & ~LEGACY;
+    const high = this.#details[this.#blockOf(slot) + INDEX_HIGH]!;
     return high * TWO_POW_32 + (this.#indexLow(slot) >>> 0);
   }
 
@@ -203,7 +208,7 @@ export class ResultPage {
     if (end > this.#details.length) this.#grow(end);
     const details = this.#details;
     details[start + LENGTH] = answer === null ? NOT_STORED : length;
-    details[start + INDEX_HIGH] = highWordOf(index) | (record.isLegacy ? LEGACY : 0);
+    details[start + INDEX_HIGH] = highWordOf(index);
     this.#setInteger(start + TERM, record.term);
     if (answer !== null) copyToWords(answer, details, start + RESULT);
     if (length >= REVISION_END) details[start + RESULT + REVISION_WORD]! -= index | 0;
@@ -265,13 +270,12 @@ function highWordOf(integer: number): number {
   return integer < TWO_POW_32 ? 0 : Math.floor(integer / TWO_POW_32);
 }
 
-function hashOf(record: Readonly<ResultRecord>): number {
-  const { hash: idHash, index, term, sinceMs, digest, isLegacy, answer } = record;
+function hashOf({ hash: idHash, index, term, sinceMs, digest, answer }: ResultRecord): number {
   let hash = hashInteger(idHash, index);
   hash = hashInteger(hash, term);
   hash = hashInteger(hash, sinceMs);
   if (digest !== 0) hash = hashInteger(hash, digest);
-  return hashWithResult(hash, answer, isLegacy);
+  return finishHash(answer === null ? hash : hashBytes(hash, answer));
 }
 
 /** Up to this many bytes, a loop is faster than `set`, which needs a new view. */

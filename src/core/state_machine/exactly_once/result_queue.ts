@@ -35,9 +35,14 @@ export class ResultQueue {
   #count = 0;
   #resultBytes = 0;
   #contentHash = 0;
+  #emptyResultsHash = 0;
 
   get contentHash(): number {
     return this.#contentHash;
+  }
+
+  get emptyResultsHash(): number {
+    return this.#emptyResultsHash;
   }
 
   get count(): number {
@@ -80,6 +85,7 @@ export class ResultQueue {
     const page = this.#pageForPush();
     const slot = page.append(id, offset, record);
     this.#contentHash = (this.#contentHash + page.contentHash(slot)) | 0;
+    this.#emptyResultsHash = (this.#emptyResultsHash + page.emptyResultHash(slot)) | 0;
     this.#count += 1;
     this.#resultBytes += page.resultBytes(slot);
     const number = this.#firstPageNumber + this.#pages.length - 1;
@@ -93,6 +99,7 @@ export class ResultQueue {
     const slot = this.#firstSlot;
     this.#resultBytes -= page.resultBytes(slot);
     this.#contentHash = (this.#contentHash - page.contentHash(slot)) | 0;
+    this.#emptyResultsHash = (this.#emptyResultsHash - page.emptyResultHash(slot)) | 0;
     this.#count -= 1;
     this.#firstSlot = slot + 1;
     if (this.#firstSlot === page.count && this.#pages.length > 1) this.#releaseFirstPage();

@@ -34,13 +34,7 @@ import {
 } from "../../../base/limits.ts";
 import type { Index, LogTimeMs, Term } from "../../../base/types.ts";
 import { fromByteString } from "../byte_string.ts";
-import {
-  finishHash,
-  HASH_SEED,
-  hashByteString,
-  hashInteger,
-  hashWithResult,
-} from "../content_hash.ts";
+import { finishHash, HASH_SEED, hashBytes, hashByteString, hashInteger } from "../content_hash.ts";
 import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/deadline_queue.ts";
 import type { SessionCommandId } from "./command_id.ts";
 import type { DigestedResult } from "./deduplication.ts";
@@ -357,8 +351,9 @@ function hashOfSession(session: Session): number {
   return finishHash(hashInteger(hash, resultsHash));
 }
 
-/** Only the results of format 9 and later have a digest. */
 function hashOfResult(sequence: number, { index, term, result, digest }: DigestedResult): number {
   const hash = hashInteger(hashInteger(hashInteger(HASH_SEED, sequence), index), term);
-  return hashWithResult(digest === 0 ? hash : hashInteger(hash, digest), result, digest === 0);
+  const withResult = finishHash(result === null ? hash : hashBytes(hash, result));
+  // Only the results of format 9 have a digest. They also cover what an empty result hides.
+  return digest === 0 ? withResult : finishHash(hashInteger(hashInteger(hash, digest), withResult));
 }

@@ -16,9 +16,11 @@ import type {
   KvCondition,
   KvLifetime,
   KvOperation,
+  KvPut,
 } from "../../wire/messages/kv_messages.ts";
 import type { DigestKind } from "../command_digest.ts";
 import {
+  finishHash,
   HASH_SEED,
   hashBytes,
   hashByteString,
@@ -34,13 +36,19 @@ const FAST_HASH_BYTES_MIN = 64;
 const TWO_POW_32 = 4294967296;
 
 export function digestOfCommand(command: KvCommand, kind: DigestKind): number {
-  // The legacy digest of a plain put covers both fields, and the table computes it in any case.
-  if (kind === "legacy" || (kind === "quick" && isPlainPutWithValue(command))) {
-    return legacyDigestOfCommand(command);
+  if (kind === "legacy") return legacyDigestOfCommand(command);
+  if (kind === "quick" && isPlainPutWithValue(command)) {
+    return digestOfPlainPut(hashBytes(hashKey(HASH_SEED, command.key), command.value), kind);
   }
   const fields = new FieldHash(kind);
   addCommand(fields, command);
   return toDigest(fields.hash);
+}
+
+/** `hash` is the key table's hash of the key and the value, which must not be empty. */
+export function digestOfPlainPut(hash: number, kind: "legacy" | "quick"): number {
+  // The kinds must differ, or the legacy digest of another command could equal the quick one.
+  return toDigest(kind === "legacy" ? hash : finishHash(hash));
 }
 
 export function hashRules(rules: readonly KvAccessRule[]): number {
@@ -49,7 +57,7 @@ export function hashRules(rules: readonly KvAccessRule[]): number {
   return fields.hash;
 }
 
-function isPlainPutWithValue(command: KvCommand): boolean {
+function isPlainPutWithValue(command: KvCommand): command is KvPut {
   return command.type === "put" && command.value.length > 0 && !command.returnPrevious &&
     command.condition.type === "none" && command.lifetime === undefined;
 }

@@ -36,7 +36,7 @@ import {
 import { NEWER_COMMAND, UNKNOWN_QUERY } from "../../wire/messages/legacy_text.ts";
 import { fromByteString } from "../byte_string.ts";
 import { type DigestKind, digestOfBytes } from "../command_digest.ts";
-import { finishHash, HASH_SEED, hashInteger, hashKey, toDigest } from "../content_hash.ts";
+import { finishHash, HASH_SEED, hashInteger, hashKey } from "../content_hash.ts";
 import {
   COMMANDS_AHEAD_MAX,
   type HookedStateMachine,
@@ -57,7 +57,7 @@ import {
 import { KeyValueRules } from "./key_value_rules.ts";
 import { applyKeyValueCommand } from "./key_value_commands.ts";
 import { invalidResult, type KeyValueData } from "./key_value_data.ts";
-import { digestOfCommand, hashRules } from "./key_value_digest.ts";
+import { digestOfCommand, digestOfPlainPut, hashRules } from "./key_value_digest.ts";
 import type { KeyValueHistory } from "./key_value_history.ts";
 import { encodeHistory } from "./key_value_history_snapshot.ts";
 import { KeyValueLeases } from "./key_value_leases.ts";
@@ -346,7 +346,7 @@ export class KeyValueStore implements HookedStateMachine {
     if (created === null) return null;
     // The table's hash of an empty value does not cover the key.
     this.#lastDigest = valueEnd > valueStart
-      ? toDigest(table.lastPutHash)
+      ? digestOfPlainPut(table.lastPutHash, this.#digestKind)
       : this.digestOf(bytes.subarray(start, end));
     return this.#putResult.encode(this.#revision, created);
   }
@@ -362,7 +362,7 @@ export class KeyValueStore implements HookedStateMachine {
     return command === null ? digestOfBytes(bytes, kind) : digestOfCommand(command, kind);
   }
 
-  get #digestKind(): DigestKind {
+  get #digestKind(): "legacy" | "quick" {
     return this.#format < FULL_HASH_FORMAT ? "legacy" : "quick";
   }
 

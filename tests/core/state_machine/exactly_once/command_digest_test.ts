@@ -346,7 +346,7 @@ describe("state hashes", () => {
       hashAfter([...sampled, ...COMMANDS, transaction], format)
     );
     assert.deepEqual(hashes, [{ tables: 2043509020, machine: { version: 3, value: 3699283222 } }, {
-      tables: 3915038291,
+      tables: 2766162337,
       machine: { version: 4, value: 2216587433 },
     }]);
   });

@@ -97,18 +97,11 @@ function feed(
   const decision: Decision = table.admit(id, logTimeMs);
   if (decision === "new") {
     const term = 1 + Math.floor(index / 10);
-    table.remember(
-      id,
-      { index, term },
-      responseFor(index, answerBytes),
-      digestFor(index),
-      0,
-      index % 2 === 0,
-    );
+    table.remember(id, { index, term }, responseFor(index, answerBytes), digestFor(index));
   }
   if (decision === "duplicate" && table instanceof Deduplication) {
-    const { digest, isLegacy, ...answer } = table.cachedResult();
-    assert.deepEqual([digest, isLegacy], [digestFor(answer.index), answer.index % 2 === 0]);
+    const { digest, ...answer } = table.cachedResult();
+    assert.equal(digest, digestFor(answer.index));
     return answer;
   }
   if (typeof decision === "string") return decision;

@@ -17,7 +17,6 @@ import {
 import { encodePlainPut, encodePutResult } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { fc } from "../../../kit/fast_check.ts";
 
-const COMMON = { hash: 1, term: 3, sinceMs: 7, isLegacy: false };
 const idOf = (number: number) => makeRequestId(7, new Uint8Array(10).fill(number));
 
 /** Returns the concatenated bodies of the frames that `write` produces. */
@@ -36,7 +35,7 @@ describe("ResultPage", () => {
     const first = 2 ** 32 - 100;
     for (let index = first; page.hasSpace; index += 1) {
       const answer = encodePutResult(index + 12_345, false);
-      page.append(idOf(index), 0, { ...COMMON, index, digest: index, answer });
+      page.append(idOf(index), 0, { hash: 1, index, term: 3, sinceMs: 7, digest: index, answer });
     }
     assert.equal(page.count, PAGE_SLOTS);
     assert.ok(page.allocatedBytes <= 33 * PAGE_SLOTS, `${page.allocatedBytes} bytes`);
@@ -50,7 +49,7 @@ describe("ResultPage", () => {
       const page = new ResultPage();
       for (let index = 1; page.hasSpace; index += 1) {
         const answer = new Uint8Array(length).fill(index);
-        page.append(idOf(index), 0, { ...COMMON, index, digest: 1, answer });
+        page.append(idOf(index), 0, { hash: 1, index, term: 3, sinceMs: 7, digest: 1, answer });
       }
       assert.equal(page.allocatedBytes, 32 * PAGE_SLOTS + (16 + length) * page.count);
       assert.deepEqual(page.answer(page.count - 1), new Uint8Array(length).fill(page.count));
@@ -68,7 +67,6 @@ describe("ResultPage", () => {
     const records = fc.array(
       fc.record({
         isChosen: fc.boolean(),
-        isLegacy: fc.boolean(),
         index: integer,
         term: integer,
         sinceMs: integer,
@@ -81,8 +79,7 @@ describe("ResultPage", () => {
       const page = new ResultPage();
       const ids = records.map(({ isChosen }, slot) => idOf(slot).fill(0, 0, isChosen ? 6 : 0));
       records.forEach((record, slot) => page.append(ids[slot]!, 0, { ...record, hash: 1 }));
-      records.forEach(({ isChosen, isLegacy, index, term, sinceMs, answer }, slot) => {
-        assert.equal(page.isLegacy(slot), isLegacy);
+      records.forEach(({ isChosen, index, term, sinceMs, answer }, slot) => {
         assert.deepEqual(
           [page.index(slot), page.term(slot), page.sinceMs(slot), page.answer(slot)],
           [index, term, isChosen ? sinceMs : 7, answer],

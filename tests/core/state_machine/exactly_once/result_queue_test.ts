@@ -38,7 +38,6 @@ function push(queue: ResultQueue, number: number, isChosen: boolean): number {
   const id = idOf(number, isChosen);
   return queue.push(id, {
     hash: hashRequestId(id, 0),
-    isLegacy: false,
     index: 2 ** 40 + number,
     term: termOf(number),
     digest: -1 - number,
