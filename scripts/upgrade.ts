@@ -9,8 +9,8 @@
  * Old clients run throughout, where the old version supports them: a write load, a lease, a lock, a
  * watch and etcdctl. Nodes stop without draining, so that requests see leader changes.
  *
- * Exits with code 0 if no request failed, no acknowledged write was lost, --hold-format kept the
- * old format, and old nodes are rejected after the upgrade while old clients still work. The new
+ * Exits with code 0 if no request failed, no acknowledged write was lost or applied twice,
+ * --hold-format kept the old format, and old nodes are rejected after the upgrade while old clients still work. The new
  * binary is dist/raft; see tests/e2e/kit/run_raft.ts to use another one.
  */
 import assert from "node:assert/strict";
@@ -30,6 +30,7 @@ import {
 import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
 import { TestNode } from "../tests/e2e/kit/test_node.ts";
 import { FORMAT_MAX } from "../src/base/types.ts";
+import type { KeyValueClient } from "../src/client/key_value/key_value_client.ts";
 import { readOptions } from "./command_line.ts";
 
 const { older: binary, witness: hasWitness } = readOptions(import.meta.url, {
@@ -78,6 +79,25 @@ function startOlderLoad(): () => Promise<void> {
   return () => {
     isStopping = true;
     return load;
+  };
+}
+
+/** Starts increments with the new client. Returns a function that stops and verifies them. */
+function startIncrements(store: KeyValueClient): () => Promise<void> {
+  let isStopping = false;
+  const counts = Promise.all(Array.from({ length: WRITES }, async (_, at) => {
+    let count = 0;
+    while (!isStopping) {
+      const { value } = await store.increment(`counter/${at}`, { timeoutMs: 60_000 });
+      assert.equal(value, count += 1, "an increment was lost or applied twice");
+    }
+    return count;
+  }));
+  counts.catch(() => {});
+  return async () => {
+    isStopping = true;
+    const total = (await counts).reduce((sum, count) => sum + count);
+    console.log(`${total} increments were each applied once`);
   };
 }
 
@@ -130,7 +150,13 @@ class OpenPrograms {
       const args = ["--endpoints", this.#etcd.join(","), "--command-timeout", "60s", "get", key];
       assertExit(await runRaft(args, { command: ["etcdctl"] }), 0);
     }
+    // Retry the writes of the first step and the previous step, which other releases have applied.
+    for (const use of new Set([0, Math.max(0, this.#uses - 1), this.#uses])) {
+      await runOlder(["incr", "open/count", "--request-id", `count-${use}`]);
+      await runOlder(["put", `open/empty/${use}`, "", "--request-id", `empty-${use}`]);
+    }
     this.#uses += 1;
+    assert.equal((await runOlder(["get", "open/count"])).stdout.trim(), String(this.#uses));
   }
 
   /** Checks that no client exited and that each watch saw every write, then stops the clients. */
@@ -255,6 +281,7 @@ try {
   const stopLoad = startOlderLoad();
   const { store } = await cluster.client();
   const writer = new KeyWriter(store, { prefix: "newer/", count: WRITES });
+  const stopIncrements = startIncrements(store);
   if (hasWitness) await upgradeToWitness(programs, etcdFlags);
   else {
     console.log("upgrading, with --hold-format");
@@ -269,9 +296,10 @@ try {
   }
   await programs.use();
   await programs.close();
-  await Promise.all([writer.stop(), stopLoad()]);
+  await Promise.all([writer.stop(), stopLoad(), stopIncrements()]);
   await writer.assertKept(store);
   assert.deepEqual([...writer.refused, ...writer.unknown], [], "writes have failed");
+  assert.match((await runOlder(["export"])).stdout, /open\/count/);
   const verified = await runOlder(["bench", "get", "--verify", acknowledged]);
   console.log(`${writer.acknowledged.size} acknowledged writes are there, and none has failed`);
   console.log(`of the older client: ${verified.stdout.trim()}`);
