@@ -9,7 +9,7 @@ import {
   findDuplicateKeys,
   findRoundedNumber,
   sourceOfMember,
-} from "../../src/tools/cli/json_source.ts";
+} from "../../src/base/json_source.ts";
 import { parseCommandLine } from "../../src/tools/cli/line/parser.ts";
 import {
   checkConfigurationFile,

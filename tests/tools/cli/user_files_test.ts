@@ -1,7 +1,7 @@
 /** Duplicate keys in configuration files, `~` in paths, and long numbers in imports. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { findDuplicateKeys } from "../../../src/tools/cli/json_source.ts";
+import { findDuplicateKeys } from "../../../src/base/json_source.ts";
 import { FakeHost } from "./fake_host.ts";
 import { runLine } from "./run_line.ts";
 

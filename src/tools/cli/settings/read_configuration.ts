@@ -8,8 +8,8 @@ import { nearestMatch } from "../../../core/config/nearest_match.ts";
 import { fieldsOf } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import type { UserFiles } from "../../../base/runtime/process.ts";
-import { describeJsonFault } from "../errors/json_fault.ts";
-import { type DuplicateKey, findDuplicateKeys } from "../json_source.ts";
+import { describeJsonFault } from "../../../base/json_fault.ts";
+import { type DuplicateKey, findDuplicateKeys } from "../../../base/json_source.ts";
 import {
   type ConfigurationFile,
   resolveSettings,

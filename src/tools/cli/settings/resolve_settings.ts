@@ -15,7 +15,7 @@ import {
   type SettingValues,
 } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
-import type { DuplicateKey } from "../json_source.ts";
+import type { DuplicateKey } from "../../../base/json_source.ts";
 import { usageLine } from "./usage_line.ts";
 
 export type SettingSource = "flag" | "environment" | "file" | "default" | "unset";

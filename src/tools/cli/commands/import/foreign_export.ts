@@ -8,7 +8,7 @@
 import { joinBytes } from "../../../../base/bytes.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { IMPORT_FRAME_BYTES_MAX, IMPORT_LINE_BYTES_MAX } from "../../../../base/limits.ts";
-import { findRoundedNumber } from "../../json_source.ts";
+import { findRoundedNumber } from "../../../../base/json_source.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 import { bytesOf, checkSizes, type ImportedItem, parseObject } from "./key_line.ts";
 

@@ -9,7 +9,7 @@ import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../../base/lim
 import type { ExportedItem } from "../../../../core/state_machine/key_value/export_key_values.ts";
 import { formatEtcdId, parseEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
 import { fromBase64, keyFields, toBytes, valueFields } from "../../bytes_text.ts";
-import { sourceOfMember } from "../../json_source.ts";
+import { sourceOfMember } from "../../../../base/json_source.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 
 export interface ImportedItem {

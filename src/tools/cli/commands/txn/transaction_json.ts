@@ -26,7 +26,7 @@ import type {
 } from "../../../../core/wire/messages/kv_messages.ts";
 import { toBase64 } from "../../../../base/runtime/base64.ts";
 import { fromBase64, keyFieldsAs, toBytes } from "../../bytes_text.ts";
-import { describeJsonFault } from "../../errors/json_fault.ts";
+import { describeJsonFault } from "../../../../base/json_fault.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 import { lifetimeFields } from "../../key_value_requests.ts";
 

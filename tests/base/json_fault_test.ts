@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { describeJsonFault } from "../../../../src/tools/cli/errors/json_fault.ts";
+import { describeJsonFault } from "../../src/base/json_fault.ts";
 
 const FAULTS = {
   '{\n  "timeout": "3s",\n}': "line 3: trailing comma before }: remove it",

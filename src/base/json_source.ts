@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { tokenAt } from "./errors/json_fault.ts";
+import { tokenAt } from "./json_fault.ts";
 
 export interface JsonToken {
   readonly text: string;
