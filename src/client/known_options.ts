@@ -4,6 +4,7 @@
  *
  * Existing applications must keep working, so an unknown option is ignored with one warning. Only a
  * misspelled `dryRun: true` throws, because such a call would really delete the keys.
+ * transaction.ts also rejects misplaced fields in the steps of a transaction.
  *
  * @module
  */
@@ -189,7 +190,8 @@ export const OPTIONS = {
     ["put", "value", "keepValue", "lifetime", "keepLifetime", "returnPrevious"],
     LIFETIME,
   ),
-  deleteStep: writing("a delete step", ["delete", "deletePrefix", "returnPrevious"]),
+  deleteStep: writing("a delete step", ["delete", "returnPrevious"]),
+  deletePrefixStep: writing("a deletePrefix step", ["deletePrefix", "returnPrevious"]),
   getStep: taking("a get step", ["get", "revision"]),
   listStep: taking(
     "a list step",

@@ -49,6 +49,30 @@ describe("knownOptions", () => {
     ]);
   });
 
+  it("rejects a step that would run without its limit, condition or second operation", async () => {
+    const steps = [
+      { deletePrefix: "p/", limit: 1 },
+      { put: "a", value: "b", revision: 9 },
+      { put: "a", value: "b", revision: 0 },
+      { put: "a", value: "b", exists: false },
+      { put: "a", value: "b", ifUnchanged: null },
+      { put: "a", value: "b", compare: [{ key: "a", exists: false }] },
+      { delete: "a", value: "b" },
+      { delete: "a", deletePrefix: "p/" },
+      { get: "a", delete: "a" },
+      { revision: 9, then: [{ delete: "a" }] },
+    ];
+    for (const step of steps) {
+      const call = store.transaction(js({ else: [{ then: [step] }] }));
+      await assert.rejects(call, { code: "invalid_request" }, JSON.stringify(step));
+    }
+    await assert.rejects(store.transaction(js({ delete: "a" })), { code: "invalid_request" });
+    await warningsOf(async () => {
+      const then = [{ deletePrefix: "p/", limit: 0, revision: undefined }, { get: "a", limit: 1 }];
+      await assert.rejects(store.transaction(js({ then })), SENT);
+    });
+  });
+
   it("treats the option `ifUnchanged: undefined` as an unconditional write, and warns about it once", async () => {
     await assertWarnedOnce([
       [() => store.put("a", "b", js({ ifUnchanged: undefined })), /ifUnchanged is undefined/],

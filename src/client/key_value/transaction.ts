@@ -11,6 +11,7 @@ import {
   checkNumber,
   checkObject,
   invalid,
+  type KnownOptions,
   toBytes,
 } from "../../base/checks.ts";
 import {
@@ -220,10 +221,62 @@ const TARGETS = {
 const RELATIONS = ["=", "!=", "<", ">"];
 const ORDERS = ["key", "version", "createRevision", "revision", "value"];
 
+export const CONDITION_FIX = 'to make a write conditional, add an entry to "compare"';
+
+/** Each step has one operation. A nested transaction has the last three fields. */
+const OPERATION_FIELDS = [
+  "put",
+  "get",
+  "list",
+  "delete",
+  "deletePrefix",
+  "compare",
+  "then",
+  "else",
+];
+
+/** Fields that limit a call elsewhere in the library. A falsy value means no limit. */
+const LIMIT_FIELDS = ["limit", "after", "createRevisionMax", "dryRun"];
+
+/** Fields that are a condition in a comparison or in a single write. */
+const CONDITION_FIELDS = [
+  "ifUnchanged",
+  "condition",
+  "exists",
+  "value",
+  "revision",
+  "createRevision",
+  "version",
+];
+
+/**
+ * Other unknown fields cause only a warning. These throw, because ignoring them would drop an
+ * operation, or run a write without its limit or condition.
+ */
+function checkStepFields(step: object, known: KnownOptions): void {
+  const isRead = known === OPTIONS.getStep || known === OPTIONS.listStep;
+  for (const [name, value] of Object.entries(step)) {
+    if (known.names.has(name) || value === undefined) continue;
+    if (OPERATION_FIELDS.includes(name)) {
+      throw new InvalidRequestError(`Cannot use "${name}" in ${known.call}`, {
+        fix: ["write each operation as its own step, in then or else"],
+      });
+    }
+    const restricts = LIMIT_FIELDS.includes(name)
+      ? Boolean(value)
+      : CONDITION_FIELDS.includes(name);
+    if (isRead || !restricts) continue;
+    throw new InvalidRequestError(`Cannot use "${name}" in ${known.call}: it would be ignored`, {
+      fix: [`expected one of: ${[...known.names].join(", ")}`, CONDITION_FIX],
+    });
+  }
+  checkNames(step, known);
+}
+
 /** Throws an InvalidRequestError if the transaction is malformed. */
 export function encodeTransaction(transaction: Transaction): KvTransaction {
   checkObject("the transaction", transaction, "an object with compare, then and else");
-  checkNames(transaction, OPTIONS.steps);
+  checkStepFields(transaction, OPTIONS.steps);
   const { compare = [], then = [], else: otherwise = [] } = transaction;
   for (const [name, list] of Object.entries({ compare, then, else: otherwise })) {
     if (!Array.isArray(list)) throw invalid(name, list, "an array");
@@ -271,7 +324,7 @@ function encodeStep(step: TransactionStep): KvOperation {
   checkObject("a step", step, "an object such as { put: key, value }");
   if ("put" in step) return encodePut(step);
   if ("get" in step) {
-    checkNames(step, OPTIONS.getStep);
+    checkStepFields(step, OPTIONS.getStep);
     return { ...PLAIN_RANGE, keys: keyRange(toBytes(step.get)), ...asOf(step) };
   }
   if ("list" in step) return encodeList(step);
@@ -282,7 +335,7 @@ function encodeStep(step: TransactionStep): KvOperation {
 }
 
 function encodePut(step: PutStep): KvOperation {
-  checkNames(step, OPTIONS.putStep);
+  checkStepFields(step, OPTIONS.putStep);
   const { value, keepValue = false, lifetime, keepLifetime = false, returnPrevious } = step;
   // Require `keepValue`, so that a value that is undefined by mistake does not keep the old value.
   if ((value === undefined) !== keepValue) {
@@ -304,7 +357,7 @@ function encodePut(step: PutStep): KvOperation {
 }
 
 function encodeDelete(keys: KvKeys, step: DeleteStep | DeletePrefixStep) {
-  checkNames(step, OPTIONS.deleteStep);
+  checkStepFields(step, "delete" in step ? OPTIONS.deleteStep : OPTIONS.deletePrefixStep);
   const { returnPrevious = false } = step;
   return { type: "delete", keys, returnPrevious } as const;
 }
@@ -312,7 +365,7 @@ function encodeDelete(keys: KvKeys, step: DeleteStep | DeletePrefixStep) {
 function encodeList(step: ListStep): KvRange {
   const { order = PLAIN_RANGE.order } = step;
   checkEnum("order.by", order?.by, ORDERS);
-  checkNames(step, OPTIONS.listStep);
+  checkStepFields(step, OPTIONS.listStep);
   checkNames(order, OPTIONS.order);
   return {
     ...PLAIN_RANGE,
