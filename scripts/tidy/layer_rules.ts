@@ -73,6 +73,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 /** Each of these packages may be imported by only the listed files or folders. */
 const packageHomes: readonly { name: string; home: string }[] = [
   { name: "zod", home: "src/server/gateways/api/" },
+  { name: "zod", home: "src/client/key_value/json_schema.ts" },
+  { name: "zod", home: "src/client/key_value/transaction_" },
   { name: "zod", home: "src/core/config/settings.ts" },
   { name: "commander", home: "src/tools/cli/line/parser.ts" },
   { name: "cliffy", home: "src/tools/cli/" },

@@ -21,7 +21,8 @@ export interface DuplicateKey {
 function* tokensOf(json: string): Generator<JsonToken, void> {
   let line = 1;
   for (let at = 0; at < json.length;) {
-    const text = tokenAt(json, at);
+    // White space skips `tokenAt`, which is too slow for megabytes of it.
+    const text = json[at]! <= " " ? json[at]! : tokenAt(json, at);
     if (text === "\n") line += 1;
     else if (text.trim() !== "") yield { text, line };
     at += text.length;

@@ -25,7 +25,7 @@ import {
 } from "../../src/tools/cli/format/json.ts";
 import { splitWords } from "../../src/tools/cli/commands/shell/run_batch.ts";
 import { readAllLines } from "../../src/tools/cli/terminal.ts";
-import { parseTransactionJson } from "../../src/tools/cli/commands/txn/transaction_json.ts";
+import { parseTransactionJson } from "../../src/client/key_value/transaction_parser.ts";
 import { parseTransactionText } from "../../src/tools/cli/commands/txn/transaction_text.ts";
 import { encodeTransaction } from "../../src/client/key_value/transaction.ts";
 import { normalAddress, parseAddressList, parsePeers } from "../../src/core/config/address.ts";

@@ -5,8 +5,7 @@
  *
  * @module
  */
-import { TRANSACTION_PARTS_MAX } from "../../../base/limits.ts";
-import { fromBase64, toBase64 } from "../../../base/runtime/base64.ts";
+import { toBase64 } from "../../../base/runtime/base64.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
 import type {
   DeleteStepResult,
@@ -16,18 +15,15 @@ import type {
   TransactionResult,
   TransactionStep,
 } from "../../../client/key_value/transaction.ts";
+import {
+  parseTransactionJson,
+  TransactionSizeError,
+} from "../../../client/key_value/transaction_parser.ts";
+import { UsageError } from "../../../core/config/usage_error.ts";
 import type { KvItem } from "../../../core/wire/messages/kv_messages.ts";
 import { invalidRequest, Problem } from "./problems.ts";
-import { transaction } from "./schemas.ts";
-import { validate } from "./validation.ts";
 
 type JsonObject = Record<string, unknown>;
-
-const KEY_FIELDS = ["key", "prefix", "put", "get", "list", "delete", "deletePrefix"];
-
-/** These limits bound the time and the stack depth of the validation. */
-const VALUES_MAX = 16 * TRANSACTION_PARTS_MAX;
-const DEPTH_MAX = 300;
 
 export function entryJson(entry: KvItem, withValue: boolean = true): JsonObject {
   const { revision, createRevision, version } = entry;
@@ -44,64 +40,16 @@ export function entryJson(entry: KvItem, withValue: boolean = true): JsonObject 
 
 export function parseTransaction(body: Uint8Array): Transaction {
   const text = toText(body);
-  if (text === null) throw invalidRequest("The body is not UTF-8");
-  checkSize(text);
-  let document: unknown;
+  if (text === null) {
+    throw invalidRequest("The body is not UTF-8", "send UTF-8, and use base64 for binary data");
+  }
   try {
-    document = JSON.parse(text);
+    return parseTransactionJson(text);
   } catch (error) {
-    throw invalidRequest(
-      `The body is not JSON: ${(error as Error).message}`,
-      'send a transaction such as {"then":[{"put":"a","value":"1"}]}',
-    );
+    if (!(error instanceof UsageError)) throw error;
+    const code = error instanceof TransactionSizeError ? "too_large" : "invalid_request";
+    throw new Problem(code, error.message, { fix: [...error.fix] });
   }
-  return decodePart(validate(transaction, document, "field") as JsonObject);
-}
-
-/** Runs before `JSON.parse`, which would block the node for seconds on millions of values. */
-function checkSize(text: string): void {
-  let [count, depth, isInString] = [0, 0, false];
-  for (let at = 0; at < text.length; at += 1) {
-    const character = text[at];
-    if (character === '"') isInString = !isInString;
-    else if (isInString) at += character === "\\" ? 1 : 0;
-    else if (character === "," || character === ":") count += 1;
-    else if (character === "[" || character === "{") depth += 1;
-    else if (character === "]" || character === "}") depth -= 1;
-    if (count <= 2 * VALUES_MAX && depth <= DEPTH_MAX) continue;
-    throw new Problem("too_large", "The transaction has too many parts, or is nested too deeply", {
-      fix: [`send at most ${TRANSACTION_PARTS_MAX} comparisons and steps`],
-    });
-  }
-}
-
-/** Decodes a transaction, a step or a comparison that matches its schema. */
-function decodePart({ keyEncoding, encoding, ...part }: JsonObject): JsonObject {
-  for (const name of ["compare", "then", "else"]) {
-    if (name in part) part[name] = (part[name] as JsonObject[]).map(decodePart);
-  }
-  for (const name of [...KEY_FIELDS, "value"]) {
-    if (!(name in part)) continue;
-    const isBase64 = (name === "value" ? encoding : keyEncoding) !== undefined;
-    part[name] = decodeBytes(part[name] as string, { name, isBase64 });
-  }
-  if (!("put" in part)) return part;
-  const { ttlMs, leaseId, ...put } = part;
-  if (ttlMs !== undefined && leaseId !== undefined) {
-    throw invalidRequest("Cannot use both ttlMs and leaseId in a step");
-  }
-  if (ttlMs !== undefined) return { ...put, lifetime: { type: "ttl", ttlMs } };
-  return leaseId === undefined ? put : { ...put, lifetime: { type: "lease", leaseId } };
-}
-
-function decodeBytes(
-  text: string,
-  { name, isBase64 }: { readonly name: string; readonly isBase64: boolean },
-): Uint8Array {
-  if (!isBase64 && text.isWellFormed()) return new TextEncoder().encode(text);
-  const bytes = isBase64 ? fromBase64(text) : 0;
-  if (typeof bytes !== "number") return bytes;
-  throw invalidRequest(`Invalid field "${name}": expected ${isBase64 ? "base64" : "Unicode text"}`);
 }
 
 export function transactionJson(sent: Transaction, result: TransactionResult): JsonObject {

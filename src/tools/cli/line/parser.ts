@@ -99,15 +99,28 @@ function splitArgs(
   }
 }
 
-/** Parses and validates an argument list that has no command name. */
+/** Parses and validates an argument list that has no command name. A flag takes only one value. */
 export function readFlags<S extends SettingShape>(
   words: readonly string[],
   group: Settings<S>,
 ): { readonly operands: readonly string[]; readonly options: SettingValues<S> } {
   const known = fieldsOf(group);
   rejectFlagAsValue(words, known);
-  const { flags, operands, unknown } = splitArgs(words, known);
+  const collecting = known.map((field) => ({
+    ...field,
+    isList: !field.isSwitch,
+    isVerbatim: true,
+  }));
+  const { flags, operands, unknown } = splitArgs(words, collecting);
   if (unknown[0] !== undefined) throw unknownFlag(unknown[0], "", known);
+  for (const { key, flag } of known) {
+    const values = flags[key];
+    if (!Array.isArray(values)) continue;
+    if (new Set(values).size > 1) {
+      throw new UsageError(`Cannot use --${flag} twice: it takes one value`);
+    }
+    flags[key] = values[0];
+  }
   const options = checkSettings({ group, raw: flags, nameOf: ({ flag }) => `--${flag}` });
   return { operands, options };
 }

@@ -225,6 +225,9 @@ function parseStep([name, ...words]: Words): TransactionStep {
     case "get": {
       const { operands: [key], options } = parseWords(words, GET, "get KEY");
       const revision = options.revision ?? options.rev ?? 0;
+      if (revision !== (options.rev ?? revision)) {
+        throw new UsageError("Cannot use --revision and --rev together");
+      }
       if (options.prefix) return { list: toBytes(key!), revision, limit: options.limit ?? 0 };
       return { get: toBytes(key!), revision };
     }

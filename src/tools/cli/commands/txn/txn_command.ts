@@ -11,6 +11,7 @@ import type {
   TransactionResult,
   TransactionStep,
 } from "../../../../client/key_value/transaction.ts";
+import { parseTransactionJson } from "../../../../client/key_value/transaction_parser.ts";
 import { optional, settings, text } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { Bytes } from "../../../../base/types.ts";
@@ -27,7 +28,6 @@ import {
 } from "../../key_value_requests.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { readAllLines, standardInputOf } from "../../terminal.ts";
-import { parseTransactionJson } from "./transaction_json.ts";
 import { parseTransactionText } from "./transaction_text.ts";
 
 async function readTransaction(context: CommandContext, file: string): Promise<Transaction> {
@@ -135,7 +135,8 @@ export const txn = declareCommand({
     "The input of etcdctl txn is accepted too, with the quoting of etcdctl: an unquoted word " +
     'such as {"a":1} is stored unchanged, and double quotes allow Go escapes such as \\n and ' +
     "\\xff. In that form, a lease id of 16 digits is hexadecimal, as etcdctl prints it, and a " +
-    "shorter id is decimal. The library's JSON format is also accepted.\n\n" +
+    "shorter id is decimal. The JSON format of POST /v1/txn is also accepted. An unknown, " +
+    "misplaced or duplicate field is an error.\n\n" +
     "If a condition is false, the else steps run and the exit code is 4. A transaction can " +
     "write each key only once.",
   examples: {

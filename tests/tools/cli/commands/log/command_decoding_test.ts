@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decodeEntry } from "../../../../../src/tools/cli/commands/log/command_decoding.ts";
-import { parseTransactionJson } from "../../../../../src/tools/cli/commands/txn/transaction_json.ts";
+import { parseTransactionJson } from "../../../../../src/client/key_value/transaction_parser.ts";
 import {
   encodeTransaction,
   type Transaction,

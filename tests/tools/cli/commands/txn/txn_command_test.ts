@@ -52,8 +52,8 @@ describe("raft txn", () => {
     const wrong = [
       ['{"then":[{"put":"a","valeu":"1"}]}', /did you mean "value"/],
       ['{"then":[{"put":"a"}]}', /exactly one of value and keepValue/],
-      ['{"then":{"get":"a"}}', /"then": expected a list/],
-      ['{"then":[{"get":1}]}', /"get": expected a string/],
+      ['{"then":{"get":"a"}}', /"then": expected an array/],
+      ['{"then":[{"get":1}]}', /"then.0.get": expected a string/],
       ['{"then":[7]}', /expected an object/],
       [
         '{"then":',
@@ -64,6 +64,22 @@ describe("raft txn", () => {
       const { exit, errors } = await txn(cluster, [text]);
       assert.deepEqual([exit, reason.test(errors)], [2, true], errors);
     }
+  });
+
+  it("writes nothing if a step has a misplaced or repeated field", async () => {
+    const cluster = new FakeCluster();
+    await txn(cluster, ["then put a old"]);
+    const inputs = [
+      '{"then":[{"deletePrefix":"a","limit":1}]}',
+      '{"compare":[{"key":"a","exists":false}],"then":[{"delete":"a"}],"compare":[]}',
+      "then del a --prefix --limit 1",
+      "then put a new --revision 99",
+      "then put a new --ttl 1h --ttl 1s",
+      "\nput a new --ttl=1h --ttl=1s",
+      "then del a\nthen get b --revision 41 --rev 40",
+    ];
+    for (const input of inputs) assert.equal((await txn(cluster, [input])).exit, 2, input);
+    assert.equal((await txn(cluster, ["then get a"])).output, "a = old\n");
   });
 
   it("rejects empty input", async () => {
