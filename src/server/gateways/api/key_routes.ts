@@ -6,6 +6,7 @@
 import { TTL_MS_MAX } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import { describeResult, encodeTransaction } from "../../../client/key_value/transaction.ts";
+import { transaction } from "../../../client/key_value/transaction_schema.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import {
   isInRange,
@@ -46,7 +47,7 @@ import {
   sendQuery,
   WRITE_PROBLEMS,
 } from "./route.ts";
-import { headers, parameters, results, transaction } from "./schemas.ts";
+import { headers, parameters, results } from "./schemas.ts";
 
 type ResultOf<Type> = Extract<KvResult, { readonly type: Type }>;
 

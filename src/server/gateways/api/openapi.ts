@@ -4,9 +4,10 @@
  * @module
  */
 import * as z from "zod/mini";
+import { metadata } from "../../../client/key_value/json_schema.ts";
 import { PROBLEM_TYPE, type ProblemCode, PROBLEMS } from "./problems.ts";
 import { type Content, RESPONSE_HEADERS, type Route } from "./route.ts";
-import { metadata, results } from "./schemas.ts";
+import { results } from "./schemas.ts";
 import type { Fields } from "./validation.ts";
 
 type JsonObject = Record<string, unknown>;

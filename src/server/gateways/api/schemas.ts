@@ -5,45 +5,26 @@
  * @module
  */
 import * as z from "zod/mini";
-import { LIST_ITEMS_MAX, TTL_MS_MAX } from "../../../base/limits.ts";
+import { LIST_ITEMS_MAX } from "../../../base/limits.ts";
+import {
+  described,
+  fields,
+  flag,
+  integer,
+  list,
+  named,
+  oneOf,
+  optional,
+  text,
+} from "../../../client/key_value/json_schema.ts";
+import { encoding, keyEncoding } from "../../../client/key_value/transaction_schema.ts";
 import { type ProblemCode, PROBLEMS } from "./problems.ts";
-
-/** The descriptions for the OpenAPI document. A schema with an `id` becomes a named component. */
-export const metadata: z.core.$ZodRegistry<{ id?: string; description?: string }> = z.registry();
-
-function described<Schema extends z.ZodMiniType>(schema: Schema, description: string): Schema {
-  metadata.add(schema, { description });
-  return schema;
-}
-
-function named<Schema extends z.ZodMiniType>(id: string, schema: Schema): Schema {
-  metadata.add(schema, { id });
-  return schema;
-}
-
-function optional<Schema extends z.ZodMiniType>(schema: Schema, description: string) {
-  return z.optional(described(schema, description));
-}
-
-function integer(min: number, max: number = Number.MAX_SAFE_INTEGER) {
-  const error = `an integer from ${min} to ${max}`;
-  return z.int({ error }).check(z.gte(min, { error }), z.lte(max, { error }));
-}
 
 function matching(pattern: RegExp, error: string) {
   return z.string({ error }).check(z.regex(pattern, { error }));
 }
 
-function oneOf<const Values extends readonly string[]>(...values: Values) {
-  return z.enum(values, { error: values.map((value) => `"${value}"`).join(" or ") });
-}
-
-const flag = () => z.boolean({ error: "true or false" });
-const text = () => z.string({ error: "a string" });
 const duration = () => matching(/^\d[\w.]*[a-z]$/, "a duration with a unit, such as 30s or 5m");
-const list = <Item extends z.ZodMiniType>(item: Item) => z.array(item, { error: "an array" });
-const fields = <Shape extends z.core.$ZodShape>(shape: Shape) =>
-  z.strictObject(shape, { error: "an object" });
 
 const freshness = {
   consistency: optional(
@@ -115,70 +96,6 @@ export const headers = {
     ),
   }),
 };
-
-const keyEncoding = optional(oneOf("base64"), "Present if the key or prefix is base64, not UTF-8.");
-const encoding = optional(oneOf("base64"), "Present if the value is base64, not UTF-8.");
-const returnPrevious = optional(flag(), "If true, the result includes the previous entries.");
-
-const compare = named(
-  "Compare",
-  fields({
-    key: optional(text(), "The key to check."),
-    prefix: optional(text(), "Checks every key with this prefix. Use it instead of key."),
-    keyEncoding,
-    is: optional(oneOf("=", "!=", "<", ">"), "The operator. Default: =."),
-    exists: z.optional(flag()),
-    value: z.optional(text()),
-    encoding,
-    revision: z.optional(integer(0)),
-    createRevision: z.optional(integer(0)),
-    version: z.optional(integer(0)),
-    leaseId: z.optional(integer(0)),
-  }),
-);
-
-const step: z.ZodMiniType = named(
-  "Step",
-  // Unlike `union`, `xor` reports the issues of all alternatives, from which the best is chosen.
-  z.xor([
-    fields({
-      put: text(),
-      keyEncoding,
-      value: z.optional(text()),
-      encoding,
-      ttlMs: z.optional(integer(1, TTL_MS_MAX)),
-      leaseId: z.optional(integer(1)),
-      keepValue: optional(flag(), "Keeps the current value. Use it instead of value."),
-      keepLifetime: optional(flag(), "Keeps the current time to live or lease."),
-      returnPrevious,
-    }),
-    fields({ get: text(), keyEncoding, revision }),
-    fields({
-      list: text(),
-      keyEncoding,
-      limit: z.optional(integer(0)),
-      withValues: z.optional(flag()),
-      order: z.optional(fields({
-        by: oneOf("key", "version", "createRevision", "revision", "value"),
-        descending: z.optional(flag()),
-      })),
-      createRevisionMax: z.optional(integer(0)),
-      revision,
-    }),
-    fields({ delete: text(), keyEncoding, returnPrevious }),
-    fields({ deletePrefix: text(), keyEncoding, returnPrevious }),
-    z.lazy(() => transaction),
-  ], { error: "an object with put, get, list, delete, deletePrefix or then" }),
-);
-
-export const transaction: z.ZodMiniType = named(
-  "Transaction",
-  fields({
-    compare: optional(list(compare), "The conditions. Each has a key and one property to check."),
-    then: optional(list(step), "The steps to run if all conditions are true."),
-    else: optional(list(step), "The steps to run if any condition is false."),
-  }),
-);
 
 const entryFields = {
   key: text(),

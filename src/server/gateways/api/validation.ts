@@ -66,28 +66,13 @@ export function validate<Schema extends z.ZodMiniType>(
 ): z.output<Schema> {
   const result = schema.safeParse(value);
   if (result.success) return result.data;
-  const issue = innermost(result.error.issues[0]!);
+  const issue = result.error.issues[0]!;
   const path = issue.path.map(String).join(".");
   if (issue.code === "unrecognized_keys") {
     throw invalidRequest(`Unknown ${kind} "${issue.keys[0]}"${path && ` in ${path}`}`);
   }
   const what = path === "" ? "body" : `${kind} "${path}"`;
   throw invalidRequest(`Invalid ${what}: expected ${issue.message}`);
-}
-
-/** For a union, returns the issue of the alternative that knows the most fields of the value. */
-function innermost(issue: z.core.$ZodIssue): z.core.$ZodIssue {
-  if (issue.code !== "invalid_union") return issue;
-  const costOf = (issues: readonly z.core.$ZodIssue[]): number =>
-    issues.reduce(
-      (sum, one) => sum + (one.code === "unrecognized_keys" ? 2 * one.keys.length : 1),
-      0,
-    );
-  const inner = issue.errors.toSorted((one, other) => costOf(one) - costOf(other))[0]?.[0];
-  if (inner === undefined || (inner.code === "invalid_type" && inner.path.length === 0)) {
-    return issue;
-  }
-  return innermost({ ...inner, path: [...issue.path, ...inner.path] });
 }
 
 /** Text that does not have the form of the schema's type is left for the schema to reject. */
