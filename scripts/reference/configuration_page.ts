@@ -41,6 +41,13 @@ Each setting takes its value from the first of these sources that sets it:
 
 An empty variable counts as not set. An unknown \`RAFT_*\` variable causes a warning.
 
+Two flags do more than their variable and file key, which are often shared by many commands:
+
+- A client rejects a cluster with another name only if \`--cluster\` is a flag. Otherwise the name
+  only selects one of several clusters on the same port.
+- A command that runs until it is stopped, such as \`raft watch\` or \`raft top\`, ends after
+  \`--timeout\` only if it is a flag.
+
 ## The --config file
 
 Pass the file with \`--config FILE\`, or set \`RAFT_CONFIG=FILE\`. No file is read by default. The file
@@ -57,7 +64,8 @@ ${codeBlock("sh", "raft config check raft.json\nraft start --config raft.json")}
 - An unknown key is an error (exit code 2). A value of \`null\` counts as not set.
 - If a key occurs twice, the last value is used, and \`raft config check\` reports an error.
 - Relative paths start at the working directory of the process, not at the directory of the file.
-- On \`SIGHUP\`, a node reads \`logLevel\` from the file again. Other changes need a restart.
+- On \`SIGHUP\`, a node reads \`logLevel\` from the file again. If the file sets it, it then overrides
+  the flag and the variable. Other changes need a restart.
 - \`raft config schema\` prints a JSON schema for editors. The file may refer to it in \`$schema\`.
 - \`raft config show -o json\` prints the current settings as a valid configuration file.`;
 
@@ -87,7 +95,7 @@ const UNITS: readonly (readonly string[])[] = [
   ],
   [
     "List",
-    "Values separated by commas. The file also accepts a JSON array",
+    "Values separated by commas. The file also accepts a JSON array. Except for `--find`, the flag can be repeated",
     "`node-1:7238,node-2:7238`",
   ],
   [

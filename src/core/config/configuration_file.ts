@@ -27,6 +27,23 @@ export function configurableGroups(fileKeys: readonly string[]): Settings[] {
     .map(({ key }) => settings({ [key]: shapes[key]! }));
 }
 
+/** The file also accepts null for every setting, and an array for a list. */
+function acceptedValues(field: SettingField): Record<string, unknown> {
+  const { isSwitch, isList, choices, placeholder = "" } = field;
+  if (isSwitch) {
+    const texts = { type: "string", enum: ["0", "1", "true", "false", ""] };
+    return { anyOf: [{ type: "boolean" }, texts, { type: "null" }] };
+  }
+  const type = ["string", "number", "null"];
+  if (isList || placeholder.includes("LIST")) {
+    return { type: [...type, "array"], items: { type: "string" } };
+  }
+  // A duration or a size needs a unit, unless it is 0.
+  if (placeholder === "DUR" || placeholder === "SIZE") return { type, minimum: 0, maximum: 0 };
+  const isClosed = choices !== undefined && field.key !== "consistency";
+  return isClosed ? { type, enum: [...choices, null] } : { type };
+}
+
 /** Returns the JSON Schema of the configuration file, for use in editors. */
 export function configurationJsonSchema(): Record<string, unknown> {
   const shapes: SettingShape = { ...globalSettings.shape, ...startSettings.shape };
@@ -34,9 +51,7 @@ export function configurationJsonSchema(): Record<string, unknown> {
   for (const field of configurableFields()) {
     properties[field.fileKey] = {
       ...jsonSchemaOf(shapes[field.key]!),
-      ...(field.choices === undefined || field.key === "consistency"
-        ? {}
-        : { enum: field.choices }),
+      ...acceptedValues(field),
       ...(field.defaultText === undefined ? {} : { default: field.defaultText }),
     };
   }

@@ -153,7 +153,10 @@ export function texts(metadata: SettingMetadata): Setting<readonly string[]> {
   return setting(schema, { ...metadata, isRest: true, isList: true });
 }
 
-/** An optional flag that can be repeated. Each value is kept unchanged. */
+/**
+ * An optional flag that can be repeated. Each value is kept unchanged. A variable cannot hold such a
+ * list, so a configurable setting needs a comma-separated list, such as `nameList`.
+ */
 export function repeated(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
   const schema: MakeSchema<readonly string[]> = () => z.array(z.string());
   return optional(setting(schema, { ...metadata, isList: true, isVerbatim: true }));
@@ -274,8 +277,13 @@ function list<T>(parse: (text: string) => T, example: string, shown: { placehold
     setting(parsed(parse, example), { ...shown, isList: true, ...metadata });
 }
 
+function parseNames(value: string): readonly string[] {
+  return value.split(",").map((name) => name.trim()).filter((name) => name !== "");
+}
+
 export const addressList = list(parseAddressList, ADDRESS_FORMS, { placeholder: "HOST:PORT,…" });
 export const hostList = list(parseHostList, "node-1.example,10.0.0.1", { placeholder: "HOST,…" });
+export const nameList = list(parseNames, "a.example,b.example", { placeholder: "NAME,…" });
 export const peerList = list(parsePeers, "1=10.0.0.1:7238,2=10.0.0.2:7238", {});
 export const retention = list(parseRetention, "24h,7d,4w", { placeholder: "SPAN,…" });
 

@@ -39,9 +39,9 @@ import {
   configurable,
   duration,
   integer,
+  nameList,
   optional,
   peerList,
-  repeated,
   retention,
   type Setting,
   settings,
@@ -286,12 +286,11 @@ const configurableSettings = configurable({
     summary: "Serve the HTTP API on this address: /v1/kv/KEY, watches and transactions",
     defaultNote: "disabled",
   })),
-  apiAllowHost: repeated({
-    placeholder: "NAME",
-    summary: "With --api and without TLS: also accept this host name in URLs, such as the name " +
-      "of a load balancer. Repeat the flag for several names",
+  apiAllowHost: optional(nameList({
+    summary: "With --api and without TLS: also accept these host names in URLs, such as the name " +
+      "of a load balancer",
     defaultNote: "IP addresses, localhost and the members' names",
-  }),
+  })),
   etcd: optional(address({
     summary: "Serve the etcd v3 API on this address",
     defaultNote: "disabled",

@@ -53,16 +53,21 @@ export const configShow = declareCommand({
   async run(context, { options: { explain } }) {
     const path = context.globals.config ?? readVariable(context.host.environment, "RAFT_CONFIG");
     const resolved = context.resolvedWith(startSettings);
-    const shown = resolved
-      .filter(({ field }) => field.isConfigurable === true && field.isHidden !== true)
-      .map((one) => ({
-        name: one.field.fileKey,
-        value: valueOf(one),
-        source: sourceOf(one, path),
-        variable: one.field.environment,
-      }));
-    // Remove duplicates: `--cluster` is both a global flag and a flag of `raft start`.
-    const rows = [...new Map(shown.map((row) => [row.name, row])).values()];
+    // `--cluster` is both a global flag and a flag of `raft start`. Only the global one has the
+    // value from this command line.
+    const byName = new Map<string, ResolvedField>();
+    for (const one of resolved) {
+      const { fileKey, isConfigurable, isHidden } = one.field;
+      if (isConfigurable && !isHidden && byName.get(fileKey)?.source !== "flag") {
+        byName.set(fileKey, one);
+      }
+    }
+    const rows = [...byName].map(([name, one]) => ({
+      name,
+      value: valueOf(one),
+      source: sourceOf(one, path),
+      variable: one.field.environment,
+    }));
     const width = Math.max(...rows.map(({ name }) => name.length));
     const valueWidth = Math.max(...rows.map(({ value }) => (value ?? "-").length));
     const lines = rows.map(({ name, value, source }) => {

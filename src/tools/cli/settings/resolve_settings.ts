@@ -67,7 +67,9 @@ function resolveField(field: SettingField, sources: SettingSources): ResolvedFie
   }
   const inFile = field.isConfigurable ? sources.file?.values[field.fileKey] : undefined;
   if (inFile !== undefined) {
-    return { field, raw: Array.isArray(inFile) ? inFile.join(",") : inFile, source: "file" };
+    // An array with an object stays unchanged, so that the validation rejects it.
+    const isList = Array.isArray(inFile) && !inFile.some((item) => item instanceof Object);
+    return { field, raw: isList ? inFile.join(",") : inFile, source: "file" };
   }
   const { defaultText } = field;
   return { field, raw: defaultText, source: defaultText === undefined ? "unset" : "default" };

@@ -209,6 +209,8 @@ describe("checkConfigurationFile", () => {
     );
     const bad = parseConfigurationFile("f", '{"id":1,"heartbeat":50}');
     assert.throws(() => checkConfigurationFile(bad), /f: heartbeat: /);
+    const nested = parseConfigurationFile("f", '{"apiAllowHost":[{"name":"a"}]}');
+    assert.throws(() => checkConfigurationFile(nested), /f: apiAllowHost: /);
   });
 });
 
@@ -218,7 +220,7 @@ describe("configurationJsonSchema", () => {
       properties: Record<string, { default?: string; enum?: string[]; description?: string }>;
     };
     assert.equal(schema.properties["timeout"]?.default, "5s");
-    assert.deepEqual(schema.properties["output"]?.enum, ["text", "json", "table"]);
+    assert.deepEqual(schema.properties["output"]?.enum, ["text", "json", "table", null]);
     assert.ok(schema.properties["electionTimeout"]?.description);
     assert.equal(schema.properties["json"], undefined);
   });

@@ -126,7 +126,7 @@ function commonOptions(
     commandLine: commandLineOf(values, context.resolvedWith(startSettings)),
     api: values.api === undefined ? undefined : {
       ...parseAddress(values.api),
-      allowedHosts: values.apiAllowHost?.flatMap((names) => names.split(",")),
+      allowedHosts: values.apiAllowHost,
     },
     etcd: values.etcd === undefined ? undefined : {
       ...parseAddress(values.etcd),

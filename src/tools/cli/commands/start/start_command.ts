@@ -13,11 +13,7 @@ import { checkUsable } from "../../../../core/storage/directory/foreign_files.ts
 import { directoryHolder } from "../../../../core/storage/inspection/directory_contents.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { readConfigurationFile } from "../../settings/read_configuration.ts";
-import {
-  type ConfigurationFile,
-  readVariable,
-  resolveSettings,
-} from "../../settings/resolve_settings.ts";
+import { type ConfigurationFile, resolveSettings } from "../../settings/resolve_settings.ts";
 import { dataPathOf, hasFixedId, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../format/style.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
@@ -68,17 +64,22 @@ function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | nu
 }
 
 async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): Promise<void> {
-  const { host, globals } = context;
-  const path = globals.config ?? readVariable(host.environment, "RAFT_CONFIG");
-  if (path === undefined || path === "") {
+  const { host, configurationFile } = context;
+  if (configurationFile === null) {
     logger.info("SIGHUP: no configuration file to reload");
     return;
   }
   try {
-    const file = await readConfigurationFile(host.files, path);
+    const file = await readConfigurationFile(host.files, configurationFile.path);
     warnOfDuplicateKeys(logger, file);
     const { logLevel } = startSettings.shape;
-    const values = resolveSettings(settings({ logLevel }), { flags: {}, environment: {}, file });
+    // A level in the file overrides the flag and the variable, which cannot change at run time.
+    const start = context.resolvedWith(startSettings).find(({ field }) =>
+      field.key === "logLevel"
+    )!;
+    const keepsLevel = start.source !== "file" && file.values["logLevel"] === undefined;
+    const flags = keepsLevel ? { logLevel: start.raw } : {};
+    const values = resolveSettings(settings({ logLevel }), { flags, environment: {}, file });
     logger.setLevel(values.logLevel);
     logger.info("SIGHUP: reloaded the log level", { logLevel: values.logLevel });
   } catch (error) {
