@@ -52,9 +52,9 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
       fix: ["see the syntax: raft help txn"],
     });
   }
-  return input.trimStart().startsWith("{")
-    ? parseTransactionJson(input)
-    : parseTransactionText(input);
+  // No line of the text format starts like this, and the JSON parser explains these mistakes.
+  const isJson = /^(?:[{[]|\/[/*]|```)/.test(input.trimStart());
+  return isJson ? parseTransactionJson(input) : parseTransactionText(input);
 }
 
 interface StepOutput {

@@ -54,6 +54,8 @@ describe("raft txn", () => {
       ['{"then":[{"put":"a"}]}', /exactly one of value and keepValue/],
       ['{"then":{"get":"a"}}', /"then": expected an array/],
       ['{"then":[{"get":1}]}', /"then.0.get": expected a string/],
+      ["// note\n{}", /JSON does not allow comments/],
+      ['[{"get":"a"}]', /Invalid transaction: expected an object/],
       ['{"then":[7]}', /expected an object/],
       [
         '{"then":',
