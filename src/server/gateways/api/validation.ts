@@ -59,7 +59,7 @@ function namesOf(schema: Fields): readonly (readonly [string, string])[] {
 }
 
 /** `kind` is the word for a member of `value` in an error message. */
-export function validate<Schema extends z.ZodMiniType>(
+function validate<Schema extends z.ZodMiniType>(
   schema: Schema,
   value: unknown,
   kind: "parameter" | "header" | "field",
