@@ -36,10 +36,11 @@ export function tokenAt(text: string, position: number): string {
   }
   for (let at = position + 1;;) {
     STRING_STOP.lastIndex = at;
-    const stop = STRING_STOP.exec(text);
-    if (stop?.[0] === '"') return text.slice(position, stop.index + 1);
-    if (stop?.[0] !== "\\") return '"';
-    at = stop.index + 2;
+    // Unlike `exec`, `test` allocates nothing for each escape sequence.
+    const stop = STRING_STOP.test(text) ? text[STRING_STOP.lastIndex - 1] : undefined;
+    if (stop === '"') return text.slice(position, STRING_STOP.lastIndex);
+    if (stop !== "\\") return '"';
+    at = STRING_STOP.lastIndex + 1;
   }
 }
 

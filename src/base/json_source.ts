@@ -6,6 +6,9 @@
  */
 import { tokenAt } from "./json_fault.ts";
 
+const LINE_END = 10;
+const SPACE = 32;
+
 export interface JsonToken {
   readonly text: string;
   /** Starts at 1. */
@@ -21,10 +24,15 @@ export interface DuplicateKey {
 function* tokensOf(json: string): Generator<JsonToken, void> {
   let line = 1;
   for (let at = 0; at < json.length;) {
+    const code = json.charCodeAt(at);
     // White space skips `tokenAt`, which is too slow for megabytes of it.
-    const text = json[at]! <= " " ? json[at]! : tokenAt(json, at);
-    if (text === "\n") line += 1;
-    else if (text.trim() !== "") yield { text, line };
+    if (code <= SPACE) {
+      if (code === LINE_END) line += 1;
+      at += 1;
+      continue;
+    }
+    const text = tokenAt(json, at);
+    if (text.trim() !== "") yield { text, line };
     at += text.length;
   }
 }
