@@ -128,6 +128,12 @@ function decodePart({ keyEncoding, encoding, ...part }: JsonObject, path: string
     const parts = part[name] as JsonObject[];
     part[name] = parts.map((one, at) => decodePart(one, `${path}${name}.${at}.`));
   }
+  const isKeyOnly = OPERATIONS.some((name) => name !== "put" && name in part);
+  if (isKeyOnly && encoding !== undefined && keyEncoding === undefined) {
+    throw new UsageError(`Cannot use "encoding" in ${path.slice(0, -1)}: the step has no value`, {
+      fix: ['if the key is base64, use "keyEncoding"'],
+    });
+  }
   for (const name of BYTES_FIELDS) {
     if (!(name in part)) continue;
     const isBase64 = (name === "value" ? encoding : keyEncoding) !== undefined;

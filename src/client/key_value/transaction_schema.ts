@@ -25,6 +25,11 @@ export const encoding: Encoding = optional(
 /** Null selects the default. */
 const option = (description: string): z.ZodMiniType => optional(z.nullable(flag()), description);
 
+/** Some programs encode everything, and put both markers on every step. */
+const keyOnly = {
+  keyEncoding,
+  encoding: optional(oneOf("base64"), "Has no effect in this step. It requires keyEncoding."),
+};
 const returnPrevious = option("If true, the result includes the previous entries.");
 const revision = optional(integer(0), "Reads the state at this revision. 0 is the current state.");
 
@@ -63,18 +68,18 @@ export const operations: Readonly<Record<string, z.ZodMiniObject>> = {
     keepLifetime: option("Keeps the current time to live or lease."),
     returnPrevious,
   }),
-  get: fields({ get: text(), keyEncoding, revision }),
+  get: fields({ get: text(), ...keyOnly, revision }),
   list: fields({
     list: text(),
-    keyEncoding,
+    ...keyOnly,
     limit: z.optional(integer(0)),
     withValues: option("If false, the items have no values. Default: true."),
     order: z.optional(order),
     createRevisionMax: z.optional(integer(0)),
     revision,
   }),
-  delete: fields({ delete: text(), keyEncoding, returnPrevious }),
-  deletePrefix: fields({ deletePrefix: text(), keyEncoding, returnPrevious }),
+  delete: fields({ delete: text(), ...keyOnly, returnPrevious }),
+  deletePrefix: fields({ deletePrefix: text(), ...keyOnly, returnPrevious }),
 };
 
 const step: z.ZodMiniType = named(

@@ -32,6 +32,7 @@ const ACCEPTED: readonly (readonly [string, Transaction])[] = [
     step('{"put":"_w","keyEncoding":"base64","value":"YW\\nJj ZA==","encoding":"base64"}'),
     { then: [{ put: Uint8Array.of(255), value: "abcd" }] },
   ],
+  [step('{"get":"YQ==","keyEncoding":"base64","encoding":"base64"}'), { then: [{ get: "a" }] }],
   [step('{"get":"\\udcff","revision":0}'), { then: [{ get: Uint8Array.of(255) }] }],
   [
     step('{"put":"a","value":"{\\"a\\":1,\\"a\\":2}","ttlMs":1e3}'),
