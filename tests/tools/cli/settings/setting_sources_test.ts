@@ -131,13 +131,14 @@ async function runStart(
   });
   const seen: unknown[] = [];
   const original = { start: Raft.start, open: RaftMonitor.open };
-  const { promise: stopped, resolve } = Promise.withResolvers<{ error: null }>();
+  let stop = (): void => {};
+  const stopped = new Promise((resolve) => stop = () => resolve({ error: null }));
   const node = {
     nodeId: 1,
     stopped,
     ready: (kind: string) => Promise.resolve(void seen.push(kind)),
     status: () => ({ members: [] }),
-    stop: () => Promise.resolve(resolve({ error: null })),
+    stop: () => Promise.resolve(stop()),
     renewCertificate: () => Promise.resolve(true),
     addEventListener: () => {},
   };
