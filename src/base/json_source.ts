@@ -4,7 +4,10 @@
  *
  * @module
  */
-import { tokenAt } from "./errors/json_fault.ts";
+import { tokenAt } from "./json_fault.ts";
+
+const LINE_END = 10;
+const SPACE = 32;
 
 export interface JsonToken {
   readonly text: string;
@@ -21,9 +24,15 @@ export interface DuplicateKey {
 function* tokensOf(json: string): Generator<JsonToken, void> {
   let line = 1;
   for (let at = 0; at < json.length;) {
+    const code = json.charCodeAt(at);
+    // White space skips `tokenAt`, which is too slow for megabytes of it.
+    if (code <= SPACE) {
+      if (code === LINE_END) line += 1;
+      at += 1;
+      continue;
+    }
     const text = tokenAt(json, at);
-    if (text === "\n") line += 1;
-    else if (text.trim() !== "") yield { text, line };
+    if (text.trim() !== "") yield { text, line };
     at += text.length;
   }
 }
