@@ -38,9 +38,9 @@ export class TransactionSizeError extends UsageError {}
 export function parseTransactionJson(text: string): Transaction {
   // Windows editors and PowerShell write a byte order mark.
   const document = parseJson(text.replace(/^\ufeff/, ""));
-  const { error } = transaction.safeParse(document, { reportInput: true });
+  const { data, error } = transaction.safeParse(document, { reportInput: true });
   if (error !== undefined) throw explainIssues(error.issues, []);
-  return decodePart(document as JsonObject, "");
+  return decodePart(data, "");
 }
 
 function parseJson(text: string): unknown {

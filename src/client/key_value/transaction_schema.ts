@@ -22,8 +22,11 @@ export const encoding: Encoding = optional(
   "Present if the value is base64, not UTF-8.",
 );
 
-/** Null selects the default. */
-const option = (description: string): z.ZodMiniType => optional(z.nullable(flag()), description);
+/** Null selects the default. Languages without booleans write 0 and 1. */
+function option(description: string): z.ZodMiniType {
+  const fromNumber = z.transform((value) => value === 0 || value === 1 ? value === 1 : value);
+  return optional(z.pipe(fromNumber, z.nullable(flag())), description);
+}
 
 /** Some programs encode everything, and put both markers on every step. */
 const keyOnly = {

@@ -50,6 +50,10 @@ const ACCEPTED: readonly (readonly [string, Transaction])[] = [
     step('{"compare":[{"prefix":"p","leaseId":0}],"else":[{"delete":"a","returnPrevious":null}]}'),
     { then: [{ compare: [{ prefix: "p", leaseId: 0 }], else: [{ delete: "a" }] }] },
   ],
+  [
+    step('{"delete":"a","returnPrevious":1},{"list":"","withValues":0}'),
+    { then: [{ delete: "a", returnPrevious: true }, { list: "", withValues: false }] },
+  ],
 ];
 
 /** Each document has the path of the field that its error must name. */
