@@ -638,8 +638,10 @@ export class RaftClient {
    *
    * The snapshot comes from `options.endpoint` if that is set. Otherwise it comes from the leader,
    * or from any node if `consistency` is `stale`. Unless it is stale, the snapshot contains every
-   * write that was acknowledged before the call.
+   * write that was acknowledged before the call. A stale snapshot contains every write that its
+   * node knows to be committed; see also `source.uncommittedEntries`.
    *
+   * @throws {RefusedError} If the node restarted without a quorum, and cannot apply its log.
    * @throws {RaftError} If no node can provide a snapshot.
    * @example
    * ```ts

@@ -49,13 +49,22 @@ export async function openSnapshot(
   }
 }
 
-/** Returns the leader, or a less loaded server if a stale snapshot is acceptable. */
+/**
+ * Returns the leader. For a stale snapshot, it prefers a healthy follower, which has less load, and
+ * then the server that has applied the most entries.
+ */
 async function chooseSource(call: CallContext, consistency: Consistency): Promise<Address> {
   if (consistency !== "stale") return (await findLeader(call)).reachedAt;
   checkOpen(call.host);
   const nodes = await probeMembers(call, call.timeoutMs);
-  const servers = nodes.filter(({ status }) => status !== null && !isFromWitness(status));
-  const choice = servers.find(({ status }) => status?.role !== "leader") ?? servers[0];
+  const servers = nodes
+    .flatMap(({ address, status }) => status && !isFromWitness(status) ? { address, status } : [])
+    .sort((one, other) => other.status.appliedIndex - one.status.appliedIndex);
+  const healthy = servers.filter(({ status }) =>
+    !status.alarms.some(({ node }) => node === status.nodeId)
+  );
+  const choice = healthy.find(({ status }) => status.role === "follower" && status.leader) ??
+    healthy[0] ?? servers[0];
   if (choice !== undefined) return choice.address;
   const who = nodes.some(({ status }) => status !== null) ? "Only the witness" : "No endpoint";
   throw new UnreachableError(`${who} responded: no server is available to provide a snapshot`);

@@ -5,9 +5,9 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
-import { InternalError } from "../../base/errors.ts";
+import { InternalError, InvalidRequestError } from "../../base/errors.ts";
 import { BACKUP_READS_AHEAD, SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
-import type { DialingRuntime } from "../../base/runtime/runtime.ts";
+import type { Clock, DialingRuntime } from "../../base/runtime/runtime.ts";
 import type {
   Address,
   Bytes,
@@ -21,11 +21,19 @@ import type {
   ClientResponse,
   Consistency,
   ReadSnapshotResponse,
+  StatusResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import { CONNECT_TIMEOUT_MS } from "../connections/client_connection.ts";
 import { Link, type LinkOptions } from "../connections/link.ts";
+import { incompleteStateError } from "./snapshot_advice.ts";
 
 const CHUNK_TIMEOUT_MS = 30_000;
+
+/** The time that a node gets to apply more of its log before the next snapshot is requested. */
+const REPLAY_PAUSE_MS = 1_000;
+
+/** A node reads its clock separately for each duration in its status. */
+const STATUS_SKEW_MS = 10;
 
 export interface SnapshotDownloadOptions extends LinkOptions {
   /** Default: CONNECT_TIMEOUT_MS. */
@@ -49,7 +57,15 @@ export interface SnapshotSource {
   readonly term: Term;
   /** The size of the snapshot file in bytes. */
   readonly totalBytes: number;
+  /**
+   * The number of entries after `index` in the node's log, if the node does not know whether they
+   * are committed. A leader that has since failed may have acknowledged them. Set only for a stale
+   * snapshot, and only if there are such entries.
+   */
+  readonly uncommittedEntries?: number;
 }
+
+type Opened = Omit<SnapshotSource, "address">;
 
 /** A download of one snapshot, which is read chunk by chunk. */
 export class SnapshotDownload {
@@ -74,14 +90,10 @@ export class SnapshotDownload {
   ): Promise<SnapshotDownload> {
     const link = new Link(runtime, options);
     try {
-      const { consistency } = options;
-      const message = { type: "openSnapshot" as const, requestId: 0, consistency };
-      const answer = await link.request(message, {
-        timeoutMs: Infinity,
-        connectTimeoutMs: options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
-      });
-      if (answer.type !== "snapshotOpened") throw unexpected(answer);
-      const { type: _type, requestId: _id, ...opened } = answer;
+      const { consistency, connectTimeoutMs = CONNECT_TIMEOUT_MS } = options;
+      const opened = consistency === "stale"
+        ? await openStale(link, { clock: runtime.clock, connectTimeoutMs })
+        : await requestSnapshot(link, { consistency, connectTimeoutMs });
       return new SnapshotDownload(link, { ...opened, address: options.address });
     } catch (error) {
       link.close();
@@ -136,6 +148,52 @@ export class SnapshotDownload {
     const answer = await this.#link.request(message, { timeoutMs: CHUNK_TIMEOUT_MS });
     if (answer.type !== "snapshotData") throw unexpected(answer);
     return answer;
+  }
+}
+
+async function requestSnapshot(
+  link: Link,
+  { consistency, connectTimeoutMs }: { consistency: Consistency; connectTimeoutMs: number },
+): Promise<Opened> {
+  const message = { type: "openSnapshot" as const, requestId: 0, consistency };
+  const answer = await link.request(message, { timeoutMs: Infinity, connectTimeoutMs });
+  if (answer.type !== "snapshotOpened") throw unexpected(answer);
+  const { type: _type, requestId: _id, ...opened } = answer;
+  return opened;
+}
+
+/**
+ * Opens a stale snapshot, and compares it with the node's log. Nodes before release 0.4.0 send any
+ * state that they have applied, so the client repeats the checks of node/complete_state.ts.
+ */
+async function openStale(
+  link: Link,
+  { clock, connectTimeoutMs }: { clock: Clock; connectTimeoutMs: number },
+): Promise<Opened> {
+  const status = async (): Promise<StatusResponse> => {
+    const limits = { timeoutMs: Infinity, connectTimeoutMs };
+    const answer = await link.request({ type: "status", requestId: 0 }, limits);
+    if (answer.type !== "statusAnswer") throw unexpected(answer);
+    return answer;
+  };
+  const before = await status();
+  for (let previousIndex = -1;;) {
+    const opened = await requestSnapshot(link, { consistency: "stale", connectTimeoutMs })
+      .catch((error) => {
+        const hasAppliedNothing = error instanceof InvalidRequestError && before.appliedIndex === 0;
+        throw hasAppliedNothing && before.lastIndex > 0 ? incompleteStateError(before) : error;
+      });
+    const after = await status();
+    const lastIndex = Math.min(before.lastIndex, after.lastIndex);
+    if (opened.index >= lastIndex) return opened;
+    if (opened.index >= after.commitIndex) {
+      const hasHadLeader = after.leaderContactAgeMs < after.uptimeMs - STATUS_SKEW_MS;
+      if (!hasHadLeader) throw incompleteStateError(after);
+      return { ...opened, uncommittedEntries: lastIndex - opened.index };
+    }
+    if (opened.index === previousIndex) throw incompleteStateError(after);
+    previousIndex = opened.index;
+    await new Promise<void>((resolve) => clock.setTimer(resolve, REPLAY_PAUSE_MS));
   }
 }
 

@@ -67,6 +67,7 @@ import { chooseAddress } from "./cluster/own_address.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
 import { isHoldingUpgrade } from "./cluster/upgrade_holds.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
+import { awaitCompleteState } from "./complete_state.ts";
 import type { Gateway, GatewayOpeners } from "./gateway.ts";
 import { handOverAndDrain } from "./hand_over.ts";
 import { NodeParts } from "./node_parts.ts";
@@ -358,9 +359,10 @@ export class RaftNode implements ServedNode {
    */
   async openSnapshot(consistency: Consistency = "linearizable"): Promise<SnapshotReader> {
     checkFreshness({ consistency });
-    const { driver } = this.#withState();
-    if (consistency !== "stale") await awaitQuery(this, READ_POINT, LINEARIZABLE);
-    return await driver.faults.openNewest();
+    const running = this.#withState();
+    if (consistency === "stale") await awaitCompleteState(this.#node, running);
+    else await awaitQuery(this, READ_POINT, LINEARIZABLE);
+    return await running.driver.faults.openNewest();
   }
 
   /** Resolves when this node could serve a query with this freshness. */

@@ -6,6 +6,7 @@ import {
   DeniedError,
   NoQuorumError,
   OverloadedError,
+  RefusedError,
   ShutdownError,
   UnreachableError,
 } from "../../../src/base/errors.ts";
@@ -212,5 +213,28 @@ describe("SnapshotDownload", () => {
       exchange.reply({ type: "snapshotData", offset: 0, data: new Uint8Array(1) });
     const error = await source.cluster.rejection(source.open());
     assert.match(error.message, /Unexpected response of type "snapshotData"/);
+  });
+});
+
+describe("a stale download from a node that sends any state that it has applied", () => {
+  it("is refused if the node restarted without a quorum and has a longer log", async () => {
+    const source = await Source.start();
+    const restarted = { leaderId: 0, leaderContactAgeMs: 4_000, uptimeMs: 4_001, lastIndex: 95 };
+    source.cluster.node(1).status = { ...restarted, commitIndex: 90, appliedIndex: 90 };
+    await source.cluster.rejectionOf(source.open(), RefusedError);
+    source.cluster.node(1).status = { ...restarted, commitIndex: 0, appliedIndex: 0 };
+    source.onOpen = (exchange) => exchange.refuse("invalidRequest");
+    await source.cluster.rejectionOf(source.open(), RefusedError);
+  });
+
+  it("waits while the node replays its log, and is refused if the replay stalls", async () => {
+    const source = await Source.start();
+    source.cluster.node(1).status = { commitIndex: 92, appliedIndex: 90, lastIndex: 92 };
+    await source.cluster.rejectionOf(source.open(), RefusedError);
+    const ids = { nodeId: 1, snapshotId: "5".repeat(32), clusterId: CLUSTER_ID };
+    let index = 90;
+    source.onOpen = (exchange) =>
+      exchange.reply({ type: "snapshotOpened", ...ids, index: index++, term: 4, totalBytes: 1 });
+    assert.equal((await source.cluster.settle(source.open())).source.index, 92);
   });
 });

@@ -38,6 +38,7 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { interruptible, onStopSignals } from "../../terminal.ts";
 import { destArgument, explainOutage } from "./backup_arguments.ts";
+import { openDownload } from "../snapshot/open_download.ts";
 import { openDestination } from "./open_destination.ts";
 import { alignColumns } from "../../format/style.ts";
 
@@ -62,14 +63,14 @@ function takenResult({ name }: Destination, backup: TakenBackup): CommandResult 
 }
 
 /** The source rejects a snapshot from any cluster other than the one that responds now. */
-async function sourceOf({ globals }: CommandContext, cluster: Cluster): Promise<BackupSource> {
-  const { timeoutMs, consistency: { level: consistency } } = globals;
+async function sourceOf(context: CommandContext, cluster: Cluster): Promise<BackupSource> {
+  const { timeoutMs } = context.globals;
   const { clusterId, clusterName } = await cluster.status({ timeoutMs });
   return {
     clusterId,
     clusterName,
     openSnapshot: async (signal) => {
-      const download = await cluster.openSnapshot({ consistency, timeoutMs, signal });
+      const download = await openDownload(context, { timeoutMs, signal });
       const { address: origin, index, totalBytes } = download.source;
       if (download.source.clusterId !== clusterId) {
         download.close();

@@ -16,6 +16,7 @@ import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
 import { startsWithBytes, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
+import { openDownload } from "../snapshot/open_download.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { type Progress, withProgress } from "../../output/progress_bar.ts";
@@ -66,9 +67,7 @@ async function* stateOf(
 }
 
 async function exportCluster(context: CommandContext, prefix: Uint8Array): Promise<Exported> {
-  const cluster = await context.cluster();
-  const { level: consistency } = context.globals.consistency;
-  const download = await cluster.openSnapshot({ consistency, timeoutMs: context.remainingMs() });
+  const download = await openDownload(context);
   const { source } = download;
   const keys = await withProgress(context, `exporting from ${source.address}`, (progress) => {
     const batches = exportKeyValues(stateOf(download.chunks(), source, progress));
@@ -103,8 +102,8 @@ export const exportKeys = declareCommand({
     'or encoding set to "base64".\n\n' +
     "The export is consistent even during writes. It is read from a snapshot that the leader " +
     "takes, and contains every write acknowledged before the command started. With " +
-    "--consistency stale, any node can supply the snapshot. --snapshot reads a file written by " +
-    "raft snapshot save instead of a cluster.\n\n" +
+    "--consistency stale, any node can supply the snapshot, as for raft snapshot save. " +
+    "--snapshot reads a file written by raft snapshot save instead of a cluster.\n\n" +
     "--timeout limits only the time to find a node.",
   examples: {
     "raft export > all.jsonl": "export all keys",

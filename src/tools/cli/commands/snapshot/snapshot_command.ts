@@ -30,6 +30,7 @@ import {
   machineVersionText,
 } from "../log/command_decoding.ts";
 import { readContents, type SnapshotContents } from "../../../../server/backup/read_contents.ts";
+import { openDownload } from "./open_download.ts";
 import { aboveSetting, restoredResult } from "./restored_result.ts";
 import { readSnapshotFile, snapshotFields } from "./snapshot_contents.ts";
 import { withProgress } from "../../output/progress_bar.ts";
@@ -76,7 +77,7 @@ async function take(
   interrupted.catch(() => {});
   const work = async () => {
     try {
-      download = await Promise.race([open(context), interrupted]);
+      download = await Promise.race([openDownload(context), interrupted]);
       const { source } = download;
       return { source, ...await save(context, { download, target }) };
     } finally {
@@ -90,12 +91,6 @@ async function take(
   });
 }
 
-async function open(context: CommandContext): Promise<SnapshotDownload> {
-  const cluster = await context.cluster();
-  const { level: consistency } = context.globals.consistency;
-  return await cluster.openSnapshot({ consistency, timeoutMs: context.remainingMs() });
-}
-
 export const snapshotSave = declareCommand({
   name: "snapshot save",
   confirms: true,
@@ -103,7 +98,8 @@ export const snapshotSave = declareCommand({
   description: "The leader takes a snapshot and sends it while it keeps serving requests. The " +
     "file contains the state at one index, with every write acknowledged before the command " +
     "started: keys, revisions, leases, sessions and the deduplication cache. With " +
-    "--consistency stale, any node can send the state that it has applied.\n\n" +
+    "--consistency stale, any node can send the writes that it knows to be committed. A node " +
+    "that restarted without a quorum refuses, and the error explains how to save its data.\n\n" +
     "Every byte is verified during the transfer. The file appears only when it is complete. An " +
     "existing file is replaced only with --overwrite. If FILE is -, the snapshot goes to " +
     "standard output. If FILE is a directory, the command creates a file with a timestamped " +

@@ -1,0 +1,52 @@
+/** Advice for a stale snapshot that lacks entries of the log of its node. */
+import { byCommand, shellQuote, type Words } from "../../base/advice.ts";
+import { RefusedError } from "../../base/errors.ts";
+import type { ClusterId, Index, NodeId } from "../../base/types.ts";
+
+interface SourceNode {
+  readonly nodeId: NodeId;
+  readonly clusterId: ClusterId;
+  readonly lastIndex: Index;
+  /** Only the node itself knows the path of its data directory. */
+  readonly dataPath?: string;
+}
+
+/** The copy listens on this address, where no node of the old cluster can reach it. */
+const COPY_ADDRESS = "127.0.0.1:7299";
+
+/** The steps recover a copy of the data directory, so the old cluster can still resume. */
+export function saveWholeLogFix(node: SourceNode): Words[] {
+  const { nodeId, clusterId, lastIndex, dataPath = "DIR" } = node;
+  // The index in the name keeps the steps from reusing an older copy.
+  const copyPath = `raft-copy-${lastIndex}`;
+  const copy = `--data ${copyPath} --id ${nodeId}`;
+  return [
+    "if a majority of the voters can run, start them, and try again",
+    byCommand(
+      `otherwise, to save the whole log, stop node ${nodeId} and copy its data directory`,
+      `cp -a ${shellQuote(dataPath)} ${copyPath}`,
+    ),
+    byCommand("turn the copy into a cluster", `raft recover apply ${copy} --confirm ${clusterId}`),
+    byCommand(
+      "start the copy (with your own state machine and TLS flags, if the node has them)",
+      `raft start ${copy} --listen ${COPY_ADDRESS}`,
+    ),
+    byCommand("save its data", `raft snapshot save FILE -e ${COPY_ADDRESS}`),
+  ];
+}
+
+export function incompleteStateError(
+  node: SourceNode & { readonly appliedIndex: Index; readonly commitIndex: Index },
+): RefusedError {
+  const { nodeId, appliedIndex, commitIndex, lastIndex } = node;
+  return new RefusedError(
+    `Cannot take a snapshot of node ${nodeId}: it could lack acknowledged writes`,
+    [
+      `the node has applied its log up to index ${appliedIndex}, and the log ends at ${lastIndex}`,
+      appliedIndex < commitIndex
+        ? `the entries up to index ${commitIndex} are committed, but the node is not applying them`
+        : "the node has not caught up with a leader since it started",
+    ],
+    { fix: saveWholeLogFix(node) },
+  );
+}

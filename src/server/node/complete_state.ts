@@ -1,0 +1,50 @@
+/**
+ * Decides whether a node can provide a snapshot with stale consistency. Operators use such a
+ * snapshot to rescue data, so it must contain every entry that the node has known to be committed.
+ *
+ * The commit index is not stored. After a restart, any entry in the log may therefore be committed,
+ * until the node has caught up with a leader.
+ *
+ * @module
+ */
+import { ShutdownError } from "../../base/errors.ts";
+import { incompleteStateError } from "../../client/administration/snapshot_advice.ts";
+import type { Running, ThisNode } from "./this_node.ts";
+
+const POLL_MS = 20;
+
+/** How long the node waits without applying an entry. This is enough for an election. */
+const STALLED_ELECTION_TIMEOUTS = 3;
+
+/**
+ * Resolves after the node has applied its whole log. A node that lost its leader after it had caught
+ * up applies only the committed entries, and the client reports the rest.
+ *
+ * @throws {RaftError} If the node cannot apply those entries, or if its state has diverged.
+ */
+export async function awaitCompleteState(node: ThisNode, { driver }: Running): Promise<void> {
+  const { clock, storage: { log }, timing: { electionTimeoutMs } } = node;
+  const requestedIndex = log.lastIndex;
+  let progress = { appliedIndex: -1, atMs: 0 };
+  for (;;) {
+    if (node.stopping.aborted) throw new ShutdownError("Cannot take a snapshot: the node stopped");
+    if (driver.reads.refusal !== null) throw driver.reads.refusal;
+    const { appliedIndex, commitIndex, contact } = driver;
+    const { lastIndex } = log;
+    if (appliedIndex !== progress.appliedIndex || driver.isRestoring) {
+      progress = { appliedIndex, atMs: clock.nowMs() };
+    }
+    const isStalled = clock.nowMs() - progress.atMs > STALLED_ELECTION_TIMEOUTS * electionTimeoutMs;
+    const hasLeader = contact.leader !== null && contact.ageMs < electionTimeoutMs;
+    const isComplete = driver.stateAgeMs === Infinity
+      ? !hasLeader && appliedIndex >= lastIndex
+      : appliedIndex >= Math.min(requestedIndex, hasLeader && !isStalled ? lastIndex : commitIndex);
+    if (isComplete && !driver.isRestoring) return;
+    if (isStalled) {
+      const { identity: { nodeId, clusterId }, directory: { path: dataPath } } = node;
+      const indexes = { appliedIndex, commitIndex, lastIndex };
+      throw incompleteStateError({ nodeId, clusterId, dataPath, ...indexes });
+    }
+    await new Promise<void>((resolve) => clock.setTimer(resolve, POLL_MS));
+  }
+}

@@ -1,0 +1,32 @@
+/**
+ * Opens the snapshot download for `raft export`, `raft snapshot save` and `raft backup`.
+ *
+ * @module
+ */
+import { cliText } from "../../../../base/advice.ts";
+import { saveWholeLogFix } from "../../../../client/administration/snapshot_advice.ts";
+import type { SnapshotDownload } from "../../../../client/administration/snapshot_download.ts";
+import type { CommandContext } from "../../command.ts";
+
+/** Warns if the snapshot lacks log entries of its node that may have been acknowledged. */
+export async function openDownload(
+  context: CommandContext,
+  options?: { readonly timeoutMs: number; readonly signal: AbortSignal },
+): Promise<SnapshotDownload> {
+  const cluster = await context.cluster();
+  const { level: consistency } = context.globals.consistency;
+  const limits = options ?? { timeoutMs: context.remainingMs() };
+  const download = await cluster.openSnapshot({ consistency, ...limits });
+  const { source } = download;
+  if (source.uncommittedEntries !== undefined) {
+    const lastIndex = source.index + source.uncommittedEntries;
+    context.warn(
+      `warning: the data ends at index ${source.index}, but the log of node ${source.nodeId} ends ` +
+        `at ${lastIndex}. The node does not know whether the ` +
+        "remaining entries are committed, so they may contain acknowledged writes",
+    );
+    const steps = saveWholeLogFix({ ...source, lastIndex });
+    for (const step of steps) context.warn(`fix: ${cliText(step)}`);
+  }
+  return download;
+}
