@@ -4,9 +4,10 @@
  *
  * Usage: npm run schema [-- --check]
  *
- * src/core/wire/format/generated gets the union tags, and the layout tables that message_check.ts
- * uses to validate untrusted bytes. tests/core/wire/generated gets the capnpc-ts classes that tests
- * use to decode our messages, adapted to our newer capnp-ts.
+ * src/core/wire/format/generated gets the union tags and the layout tables. The codecs take their
+ * offsets from those tables, and message_check.ts uses them to validate untrusted bytes.
+ * tests/core/wire/generated gets the capnpc-ts classes that tests use to decode our messages,
+ * adapted to our newer capnp-ts.
  *
  * `--check` writes nothing and exits with code 1 if the checked-in files are out of date.
  *
@@ -18,6 +19,7 @@ import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { readOptions } from "./command_line.ts";
+import { fingerprintLine } from "./schema/fingerprint.ts";
 import { printLayouts } from "./schema/print_layouts.ts";
 import type { CodeGeneratorRequest } from "./schema/schema_node.ts";
 
@@ -65,8 +67,9 @@ function generate(schema: Uint8Array): Map<string, string> {
     generated.set(`${TESTS}/${name}`, header + adapt(sources[i]!));
     tags.push(...sources[i]!.match(/^export enum \w+_Which \{[^}]*\}\n/gm) ?? []);
   }
-  generated.set(`${PROGRAM}/layouts.ts`, header + printLayouts(request));
-  generated.set(`${PROGRAM}/tags.ts`, header + tags.join(""));
+  for (const [name, code] of [["layouts", printLayouts(request)], ["tags", tags.join("")]]) {
+    generated.set(`${PROGRAM}/${name}.ts`, header + fingerprintLine(root, code!) + code);
+  }
   return generated;
 }
 

@@ -1,11 +1,14 @@
 /**
- * Generates the layout tables for src/core/wire/format/message_check.ts from a parsed schema.
+ * Generates the layout tables for message_check.ts and struct_codec.ts from a parsed schema.
  *
  * @module
  */
 import type { CodeGeneratorRequest, SchemaField, SchemaNode, SchemaType } from "./schema_node.ts";
 
 const NO_DISCRIMINANT = 65535;
+
+/** Matches a printed field for which every bit pattern is valid. */
+const UNCHECKED = /^\{ kind: "(?:void|bool|uint16|uint32)"/;
 
 /** Prints one exported constant per struct, after the structs that it refers to. */
 export function printLayouts(request: CodeGeneratorRequest): string {
@@ -43,15 +46,15 @@ class LayoutPrinter {
       throw new Error(`Cannot bound the depth of "${name}": it is recursive`);
     }
     this.#open.add(name);
-    const body = this.#body(node, 2);
+    const body = this.#body(node, 0);
     this.#open.delete(name);
     const shortName = node.getDisplayName().slice(node.getDisplayNamePrefixLength());
     const struct = node.getStruct();
     this.#printed.set(
       name,
-      `export const ${name}: StructLayout = {\n  name: "${shortName}",\n` +
-        `  dataWords: ${struct.getDataWordCount()},\n  pointers: ${struct.getPointerCount()},\n` +
-        `  body: ${body},\n};\n`,
+      `export const ${name}: StructLayout = { name: "${shortName}", ` +
+        `dataWords: ${struct.getDataWordCount()}, pointers: ${struct.getPointerCount()}, ` +
+        `body: ${body} };\n`,
     );
     return name;
   }
@@ -61,16 +64,17 @@ class LayoutPrinter {
     const tagCount = struct.getDiscriminantCount();
     const tagByte = tagCount === 0 ? -1 : struct.getDiscriminantOffset() * 2;
     const space = " ".repeat(indent);
-    const fields = struct.getFields().toArray()
-      .map((field) => this.#field(field, indent + 4))
-      .filter((text) => text !== null)
-      .map((text) => `${space}    ${text},\n`);
-    const list = fields.length === 0 ? "[]" : `[\n${fields.join("")}${space}  ]`;
-    return `{\n${space}  tagByte: ${tagByte},\n${space}  tagCount: ${tagCount},\n` +
-      `${space}  fields: ${list},\n${space}}`;
+    const fields = struct.getFields().toArray().map((field) => this.#field(field, indent + 2));
+    const list = (isChecked: boolean): string => {
+      const lines = fields.filter((text) => UNCHECKED.test(text) !== isChecked)
+        .map((text) => `${space}  ${text},\n`);
+      return lines.length === 0 ? "[]" : `[\n${lines.join("")}${space}]`;
+    };
+    return `{ tagByte: ${tagByte}, tagCount: ${tagCount}, fields: ${list(true)}, ` +
+      `unchecked: ${list(false)} }`;
   }
 
-  #field(field: SchemaField, indent: number): string | null {
+  #field(field: SchemaField, indent: number): string {
     const value = field.getDiscriminantValue();
     const tag = value === NO_DISCRIMINANT ? -1 : value;
     const start = `name: "${field.getName()}", tag: ${tag}`;
@@ -87,17 +91,20 @@ class LayoutPrinter {
     return this.#slot(slot.getType(), { start, offset: slot.getOffset() });
   }
 
-  #slot(type: SchemaType, at: { readonly start: string; readonly offset: number }): string | null {
+  #slot(type: SchemaType, at: { readonly start: string; readonly offset: number }): string {
     const { start, offset } = at;
-    if (type.isVoid() || type.isBool()) return null;
-    if (type.isUint8() || type.isUint16() || type.isUint32()) return null;
+    if (type.isVoid()) return `{ kind: "void", ${start}, offset: 0 }`;
+    if (type.isBool()) return `{ kind: "bool", ${start}, offset: ${offset} }`;
+    if (type.isUint16()) return `{ kind: "uint16", ${start}, offset: ${offset * 2} }`;
+    if (type.isUint32()) return `{ kind: "uint32", ${start}, offset: ${offset * 4} }`;
     if (type.isUint64() || type.isInt64()) {
       const signed = type.isInt64();
       return `{ kind: "integer", ${start}, byte: ${offset * 8}, signed: ${signed} }`;
     }
     if (type.isEnum()) {
-      const count = this.#node(type.getEnum().getTypeId()).getEnum().getEnumerants().getLength();
-      return `{ kind: "enum", ${start}, byte: ${offset * 2}, count: ${count} }`;
+      const values = this.#node(type.getEnum().getTypeId()).getEnum().getEnumerants().toArray()
+        .map((value) => `"${value.getName()}"`);
+      return `{ kind: "enum", ${start}, byte: ${offset * 2}, values: [${values.join(", ")}] }`;
     }
     if (type.isText()) return `{ kind: "text", ${start}, slot: ${offset} }`;
     if (type.isData()) return `{ kind: "data", ${start}, slot: ${offset} }`;

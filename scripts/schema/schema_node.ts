@@ -7,7 +7,6 @@
 
 export interface CapnpList<Element> {
   toArray(): Element[];
-  getLength(): number;
 }
 
 export interface CodeGeneratorRequest {
@@ -21,7 +20,7 @@ export interface SchemaNode {
   getDisplayNamePrefixLength(): number;
   isStruct(): boolean;
   isEnum(): boolean;
-  getEnum(): { getEnumerants(): CapnpList<unknown> };
+  getEnum(): { getEnumerants(): CapnpList<{ getName(): string }> };
   getStruct(): SchemaStruct;
 }
 
@@ -47,7 +46,6 @@ export interface SchemaField {
 export interface SchemaType {
   isVoid(): boolean;
   isBool(): boolean;
-  isUint8(): boolean;
   isUint16(): boolean;
   isUint32(): boolean;
   isUint64(): boolean;

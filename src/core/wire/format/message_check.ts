@@ -14,8 +14,8 @@
  * widens short elements incorrectly.
  *
  * The layout tables in generated/layouts.ts are generated from schema/*.capnp. A "body" is the set
- * of fields of a struct, or of a group within a struct. The tables omit fields for which every bit
- * pattern is valid: Bool, Void, and integers of up to 32 bits.
+ * of fields of a struct, or of a group within a struct. The codecs take their offsets from the
+ * same tables (struct_codec.ts).
  *
  * @module
  */
@@ -53,12 +53,12 @@ export type FieldLayout =
     readonly signed: boolean;
   }
   | {
-    /** A 16-bit enum, whose value must be less than `count`. */
+    /** A 16-bit enum, whose value must be an index of `values`. */
     readonly kind: "enum";
     readonly name: string;
     readonly tag: number;
     readonly byte: number;
-    readonly count: number;
+    readonly values: readonly string[];
   }
   | {
     readonly kind: "data" | "text" | "textList";
@@ -82,11 +82,21 @@ export type FieldLayout =
     readonly body: BodyLayout;
   };
 
+/** A field that needs no validation, because every bit pattern is valid. */
+export interface UncheckedField {
+  readonly kind: "void" | "bool" | "uint16" | "uint32";
+  readonly name: string;
+  readonly tag: number;
+  /** Offset in the data section: in bits for a Bool, and otherwise in bytes. */
+  readonly offset: number;
+}
+
 export interface BodyLayout {
   /** Byte offset of the 16-bit union tag in the data section, or -1 if there is no union. */
   readonly tagByte: number;
   readonly tagCount: number;
   readonly fields: readonly FieldLayout[];
+  readonly unchecked: readonly UncheckedField[];
 }
 
 export interface StructLayout {
@@ -189,8 +199,9 @@ class MessageCheck {
         return;
       case "enum": {
         const value = this.#uint16(sections, field.byte);
-        if (value < field.count) return;
-        throw this.#unknown(`its value is ${value}: expected a value below ${field.count}`);
+        const count = field.values.length;
+        if (value < count) return;
+        throw this.#unknown(`its value is ${value}: expected a value below ${count}`);
       }
       case "group":
         this.#checkBody(sections, field.body);

@@ -1,15 +1,20 @@
 /**
- * Builds codecs for Cap'n Proto structs from field tables. Each field is declared once, with its
- * offset or pointer slot from the schema, for both writing (struct_writer.ts) and reading
- * (struct_view.ts).
+ * Builds codecs for Cap'n Proto structs from field tables. A table maps each property of an object
+ * to its encoding, for both writing (struct_writer.ts) and reading (struct_view.ts).
+ *
+ * A property is stored in the schema field of the same name, unless {@linkcode named} selects
+ * another field. Offsets, struct sizes and union tags come from generated/layouts.ts. They are
+ * looked up once, when the module of the table is loaded. That lookup fails if the schema has no
+ * field of that name and type.
  *
  * The order of the fields in a table matters: pointer targets are written in that order.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import { type Format, FORMAT_MIN } from "../../../base/types.ts";
+import { FORMAT_MIN } from "../../../base/types.ts";
 import { bytesToId, bytesToIds, idsToBytes, idToBytes } from "./id_bytes.ts";
+import type { BodyLayout, FieldLayout, StructLayout, UncheckedField } from "./message_check.ts";
 import { enumName, type StructView } from "./struct_view.ts";
 import { enumValue, type StructSize, type StructWriter, wholeMs } from "./struct_writer.ts";
 
@@ -18,26 +23,56 @@ export interface Field<Value> {
   readonly write: (struct: StructWriter, value: Value) => void;
 }
 
-/** A field table: maps each property of `Value` to the field that stores it. */
-export type Fields<Value> = { readonly [Name in keyof Value]-?: Field<Value[Name]> };
-
 /** Converts between a whole struct and a plain object. */
 export interface Codec<Value> extends Field<Value> {
-  readonly size: StructSize;
+  readonly size: StructLayout;
 }
 
-export function structOf<Value>(size: StructSize, fields: Fields<Value>): Codec<Value> {
-  return { size, ...allOf(fields) };
+type SchemaField = FieldLayout | UncheckedField;
+
+/** The schema fields that a table may use: those of a struct, or of one member of its union. */
+type Scope = readonly SchemaField[];
+
+/** Creates the reader and writer for the schema field `name`. */
+export type Encoding<Value> = (scope: Scope, name: string) => Field<Value>;
+
+/** A field table: maps each property of `Value` to its encoding. */
+export type Table<Value> = { readonly [Name in keyof Value]-?: Encoding<Value[Name]> };
+
+function scopeOf({ fields, unchecked }: BodyLayout): Scope {
+  return (fields as Scope).concat(unchecked);
+}
+
+function find<Kind extends SchemaField["kind"]>(
+  scope: Scope,
+  name: string,
+  kind?: Kind,
+): SchemaField & { readonly kind: Kind } {
+  const field = scope.find((one) => one.name === name);
+  const isFound = field !== undefined && (kind === undefined || field.kind === kind);
+  assert(isFound, 'the schema has no {} field "{}"', kind ?? "union", name);
+  return field as SchemaField & { readonly kind: Kind };
+}
+
+export function fieldOf<Value>(
+  layout: StructLayout,
+  name: string,
+  encoding: Encoding<Value>,
+): Field<Value> {
+  return encoding(scopeOf(layout.body), name);
+}
+
+export function structOf<Value>(layout: StructLayout, table: Table<Value>): Codec<Value> {
+  return { size: layout, ...fieldOf(layout, "", group(table)) };
 }
 
 /**
- * Reading omits properties that are undefined. Writing ignores properties that are not in the
- * table.
+ * An object whose properties are stored directly in the enclosing struct. Reading omits properties
+ * that are undefined. Writing ignores properties that are not in the table.
  */
-function allOf<Value>(fields: Fields<Value>): Field<Value> {
-  const entries: readonly (readonly [name: string, field: Field<unknown>])[] = Object.entries(
-    fields,
-  );
+export const group = <Value>(table: Table<Value>): Encoding<Value> => (scope) => {
+  const entries = Object.entries<Encoding<unknown>>(table as Table<Record<string, unknown>>)
+    .map(([name, encoding]) => [name, encoding(scope, name)] as const);
   return {
     read: (struct) => {
       const value: Record<string, unknown> = {};
@@ -52,188 +87,264 @@ function allOf<Value>(fields: Fields<Value>): Field<Value> {
       for (const [name, field] of entries) field.write(struct, values[name]);
     },
   };
-}
+};
+
+/** Stores a property in a schema field with a different name. */
+export const named = <Value>(name: string, encoding: Encoding<Value>): Encoding<Value> => (scope) =>
+  encoding(scope, name);
+
+/** Converts the value after reading and before writing. */
+export const converted = <Stored, Value>(
+  encoding: Encoding<Stored>,
+  decode: (stored: Stored) => Value,
+  encode: (value: Value) => Stored,
+): Encoding<Value> =>
+(scope, name) => {
+  const { read, write } = encoding(scope, name);
+  return {
+    read: (struct) => decode(read(struct)),
+    write: (struct, value) => write(struct, encode(value)),
+  };
+};
+
+/** Validates the value after reading. */
+export const checked = <Value>(
+  encoding: Encoding<Value>,
+  check: (value: Value) => void,
+): Encoding<Value> =>
+  converted(encoding, (value) => {
+    check(value);
+    return value;
+  }, (value) => value);
+
+/** The value `missing` is read as undefined, and written for undefined. */
+export const optional = <Value>(
+  encoding: Encoding<Value>,
+  missing: Value,
+  isMissing: (value: Value) => boolean = (value) => value === missing,
+): Encoding<Value | undefined> =>
+  converted(encoding, (value) => isMissing(value) ? undefined : value, (value) => value ?? missing);
+
+/** An empty value is read as undefined. Unlike {@linkcode optional}, undefined is not written. */
+export const omittable = <Value extends { readonly length: number }>(
+  encoding: Encoding<Value>,
+): Encoding<Value | undefined> =>
+(scope, name) => {
+  const { read, write } = encoding(scope, name);
+  return {
+    read: (struct) => {
+      const value = read(struct);
+      return value.length === 0 ? undefined : value;
+    },
+    write: (struct, value) => value !== undefined && write(struct, value),
+  };
+};
 
 /** A UInt64 field. */
-export const integer = (byte: number): Field<number> => ({
-  read: (struct) => struct.integer(byte),
-  write: (struct, value) => struct.integer(byte, value),
-});
+export const integer: Encoding<number> = (scope, name) => {
+  const { byte, signed } = find(scope, name, "integer");
+  assert(!signed, 'the schema field "{}" is signed', name);
+  return {
+    read: (struct) => struct.integer(byte),
+    write: (struct, value) => struct.integer(byte, value),
+  };
+};
 
-export const signedInteger = (byte: number): Field<number> => ({
-  read: (struct) => struct.signedInteger(byte),
-  write: (struct, value) => struct.signedInteger(byte, value),
-});
+export const signedInteger: Encoding<number> = (scope, name) => {
+  const { byte, signed } = find(scope, name, "integer");
+  assert(signed, 'the schema field "{}" is unsigned', name);
+  return {
+    read: (struct) => struct.signedInteger(byte),
+    write: (struct, value) => struct.signedInteger(byte, value),
+  };
+};
 
 /** A UInt64 field for milliseconds, which are rounded up. */
-export const duration = (byte: number): Field<number> => ({
-  read: (struct) => struct.integer(byte),
-  write: (struct, value) => struct.integer(byte, wholeMs(value)),
-});
+export const duration: Encoding<number> = converted(integer, (ms) => ms, wholeMs);
 
-export const uint32 = (byte: number): Field<number> => ({
-  read: (struct) => struct.uint32(byte),
-  write: (struct, value) => struct.uint32(byte, value),
-});
+export const uint32: Encoding<number> = (scope, name) => {
+  const byte = find(scope, name, "uint32").offset;
+  return {
+    read: (struct) => struct.uint32(byte),
+    write: (struct, value) => struct.uint32(byte, value),
+  };
+};
 
-export const uint16 = (byte: number): Field<number> => ({
+const uint16At = (byte: number): Field<number> => ({
   read: (struct) => struct.uint16(byte),
   write: (struct, value) => struct.uint16(byte, value),
 });
 
+export const uint16: Encoding<number> = (scope, name) =>
+  uint16At(find(scope, name, "uint16").offset);
+
 /** The newest data format that a node supports. Older builds omit it, so 0 means `FORMAT_MIN`. */
-export const formatMax = (byte: number): Field<Format> => ({
-  read: (struct) => struct.uint16(byte) || FORMAT_MIN,
-  write: (struct, value) => struct.uint16(byte, value),
-});
+export const formatMax: Encoding<number> = converted(uint16, (n) => n || FORMAT_MIN, (n) => n);
 
-/**
- * An enum field. `names` lists the values in schema order. Declare that list `as const`, so that
- * the compiler reports a missing name.
- */
-export const choice = <Name extends string>(
-  byte: number,
-  names: readonly Name[],
-): Field<Name> => ({
-  read: (struct) => enumName(names, struct.uint16(byte)),
-  write: (struct, value) => struct.uint16(byte, enumValue(names, value)),
-});
+/** An enum field. `names` must list the values of the schema's enum in order. */
+export const choice =
+  <Name extends string>(names: readonly Name[]): Encoding<Name> => (scope, name) => {
+    const { byte, values } = find(scope, name, "enum");
+    assert(
+      names.join() === values.join(),
+      'the values of "{}" are {}, not {}',
+      name,
+      values,
+      names,
+    );
+    return {
+      read: (struct) => enumName(names, struct.uint16(byte)),
+      write: (struct, value) => struct.uint16(byte, enumValue(names, value)),
+    };
+  };
 
-export const bool = (bit: number): Field<boolean> => ({
-  read: (struct) => struct.bool(bit),
-  write: (struct, value) => struct.bool(bit, value),
-});
+export const bool: Encoding<boolean> = (scope, name) => {
+  const bit = find(scope, name, "bool").offset;
+  return { read: (struct) => struct.bool(bit), write: (struct, value) => struct.bool(bit, value) };
+};
 
-export const text = (slot: number): Field<string> => ({
-  read: (struct) => struct.text(slot),
-  write: (struct, value) => struct.text(slot, value),
-});
+export const text: Encoding<string> = (scope, name) => {
+  const { slot } = find(scope, name, "text");
+  return {
+    read: (struct) => struct.text(slot),
+    write: (struct, value) => struct.text(slot, value),
+  };
+};
 
-export const texts = (slot: number): Field<readonly string[]> => ({
-  read: (struct) => struct.texts(slot),
-  write: (struct, value) => struct.texts(slot, value),
-});
+export const texts: Encoding<readonly string[]> = (scope, name) => {
+  const { slot } = find(scope, name, "textList");
+  return {
+    read: (struct) => struct.texts(slot),
+    write: (struct, value) => struct.texts(slot, value),
+  };
+};
 
 /** Reading returns a view of the message, not a copy. */
-export const data = (slot: number): Field<Uint8Array> => ({
-  read: (struct) => struct.data(slot),
-  write: (struct, value) => struct.data(slot, value),
-});
+export const data: Encoding<Uint8Array> = (scope, name) => {
+  const { slot } = find(scope, name, "data");
+  return {
+    read: (struct) => struct.data(slot),
+    write: (struct, value) => struct.data(slot, value),
+  };
+};
 
 /** A Data field that holds a 16-byte id. An empty field is read as the empty string. */
-export const id = (slot: number): Field<string> => ({
-  read: (struct) => bytesToId(struct.data(slot)),
-  write: (struct, value) => struct.data(slot, idToBytes(value)),
-});
+export const id: Encoding<string> = converted(data, bytesToId, idToBytes);
 
-export const ids = (slot: number): Field<readonly string[]> => ({
-  read: (struct) => bytesToIds(struct.data(slot)),
-  write: (struct, value) => struct.data(slot, idsToBytes(value)),
-});
+export const ids: Encoding<readonly string[]> = converted<Uint8Array, readonly string[]>(
+  data,
+  bytesToIds,
+  idsToBytes,
+);
 
-/** A nested struct. A null pointer is read as a struct with default values. */
-export const structAt = <Value>(slot: number, codec: Codec<Value>): Field<Value> => ({
-  read: (struct) => codec.read(struct.struct(slot)),
-  write: (struct, value) => codec.write(struct.struct(slot, codec.size), value),
-});
+/** Describes a nested struct. Use a codec for a struct that occurs in several places. */
+type Nested<Value> = Codec<Value> | Table<Value>;
+
+function codecFor<Value>(layout: StructLayout, nested: Nested<Value>): Codec<Value> {
+  // Every property of a table is a function.
+  const { size } = nested as Codec<Value>;
+  if (typeof size !== "object") return structOf(layout, nested as Table<Value>);
+  assert(size === layout, "the schema field holds a {}, not a {}", layout.name, size.name);
+  return nested as Codec<Value>;
+}
+
+/**
+ * A nested struct. A null pointer is read as a struct with default values.
+ *
+ * @param sizeOf Returns the size to write, if it can be smaller than in the schema.
+ */
+export const struct =
+  <Value>(nested: Nested<Value>, sizeOf?: (value: Value) => StructSize): Encoding<Value> =>
+  (scope, name) => {
+    const { slot, layout } = find(scope, name, "struct");
+    const { read, write } = codecFor(layout, nested);
+    return {
+      read: (outer) => read(outer.struct(slot)),
+      write: (outer, value) => write(outer.struct(slot, sizeOf?.(value) ?? layout), value),
+    };
+  };
 
 /** A nested struct. A null pointer is read as null. */
-export const nullable = <Value>(slot: number, codec: Codec<Value>): Field<Value | null> => ({
-  read: (struct) => struct.has(slot) ? structAt(slot, codec).read(struct) : null,
-  write: (struct, value) => {
-    if (value !== null) structAt(slot, codec).write(struct, value);
-  },
-});
+export const nullable = <Value>(nested: Nested<Value>): Encoding<Value | null> => (scope, name) => {
+  const { slot } = find(scope, name, "struct");
+  const { read, write } = struct(nested)(scope, name);
+  return {
+    read: (outer) => outer.has(slot) ? read(outer) : null,
+    write: (outer, value) => value !== null && write(outer, value),
+  };
+};
 
 /** A nested struct. A null pointer is read as undefined. */
-export function optionalStruct<Value>(slot: number, codec: Codec<Value>): Field<Value | undefined> {
-  return optional(nullable(slot, codec), null) as Field<Value | undefined>;
+export function optionalStruct<Value>(nested: Nested<Value>): Encoding<Value | undefined> {
+  return optional(nullable(nested), null) as Encoding<Value | undefined>;
 }
 
-export function list<Value>(slot: number, codec: Codec<Value>): Field<readonly Value[]> {
-  const { size, read, write } = codec;
+export const list = <Value>(nested: Nested<Value>): Encoding<readonly Value[]> => (scope, name) => {
+  const { slot, layout } = find(scope, name, "structList");
+  const { size, read, write } = codecFor(layout, nested);
   return {
-    read: (struct) => struct.structs(slot).map(read),
-    write: (struct, values) => struct.structs(slot, { size, values }, write),
+    read: (outer) => outer.structs(slot).map(read),
+    write: (outer, values) => outer.structs(slot, { size, values }, write),
   };
-}
+};
 
-export function listOf<Value>(
-  slot: number,
-  size: StructSize,
-  fields: Fields<Value>,
-): Field<readonly Value[]> {
-  return list(slot, structOf(size, fields));
-}
+/** A list of node ids, stored as a list of `MemberId` structs. */
+export const memberIds: Encoding<readonly number[]> = converted(
+  list({ id: integer }),
+  (members): readonly number[] => members.map(({ id }) => id),
+  (numbers) => numbers.map((id) => ({ id })),
+);
 
-/** A list of numbers, stored as a list of structs with one UInt64 each. */
-export function integers(slot: number, size: StructSize): Field<readonly number[]> {
-  const { read, write } = listOf(slot, size, { value: integer(0) });
-  return {
-    read: (struct) => read(struct).map(({ value }) => value),
-    write: (struct, values) => write(struct, values.map((value) => ({ value }))),
-  };
+/** The tag of the union in a struct. */
+export function tagOf(layout: StructLayout): Field<number> {
+  return uint16At(layout.body.tagByte);
 }
-
-/** The value `missing` is read as undefined, and written for undefined. */
-export const optional = <Value>(
-  { read, write }: Field<Value>,
-  missing: Value,
-  isMissing: (value: Value) => boolean = (value) => value === missing,
-): Field<Value | undefined> => ({
-  read: (struct) => {
-    const value = read(struct);
-    return isMissing(value) ? undefined : value;
-  },
-  write: (struct, value) => write(struct, value ?? missing),
-});
 
 export interface Member<Value> extends Field<Value> {
   readonly tag: number;
 }
 
-/** A union member whose fields are stored directly in the struct that contains the union. */
-export function group<Value>(tag: number, fields: Fields<Value>): Member<Value> {
-  return { tag, ...allOf(fields) };
-}
-
-/** A union member that is stored as a separate struct, referenced by pointer slot 0. */
-export function member<Value>(
-  tag: number,
-  size: StructSize,
-  fields: Fields<Value>,
+/**
+ * One member of the union in a struct. `encoding` may also use the fields outside the union. The
+ * caller writes the tag.
+ */
+export function memberOf<Value>(
+  layout: StructLayout,
+  name: string,
+  encoding: Encoding<Value>,
 ): Member<Value> {
-  return memberOf(tag, structOf(size, fields));
+  const scope = scopeOf(layout.body);
+  const member = find(scope, name);
+  const own = member.kind === "group" ? scopeOf(member.body) : [member];
+  return { tag: member.tag, ...encoding(own.concat(scope.filter(({ tag }) => tag < 0)), name) };
 }
 
-export function memberOf<Value>(tag: number, codec: Codec<Value>): Member<Value> {
-  return { tag, ...structAt(0, codec) };
-}
-
-/** Maps each `type` string of the union `Value` to the codec of that member. */
+/** Maps each `type` string of the union `Value` to the encoding of the member with that name. */
 export type Members<Value extends { readonly type: string }, Common = unknown> = {
-  readonly [Type in Value["type"]]: Member<
+  readonly [Type in Value["type"]]: Encoding<
     Omit<Extract<Value, { readonly type: Type }>, "type" | keyof Common>
   >;
 };
 
 /** The object's `type` property selects the union member. */
 export function unionOf<Value extends { readonly type: string }, Common = unknown>(
-  size: StructSize,
-  union: {
-    readonly tagByte: number;
-    readonly common?: Fields<Common>;
-    readonly members: Members<Value, Common>;
-  },
+  layout: StructLayout,
+  encodings: Members<Value, Common>,
+  commonTable: Table<Common> = {} as Table<Common>,
 ): Codec<Value> {
-  const common = allOf(union.common ?? {} as Fields<Common>);
-  const members = union.members as unknown as Readonly<Record<string, Member<object>>>;
-  const types = new Map(Object.entries(members).map(([type, { tag }]) => [tag, type]));
+  const { tagByte } = layout.body;
+  const common = structOf(layout, commonTable);
+  const members: Record<string, Member<object>> = {};
+  const types: string[] = [];
+  for (const [type, encoding] of Object.entries(encodings)) {
+    members[type] = memberOf(layout, type, encoding as Encoding<object>);
+    types[members[type].tag] = type;
+  }
   return {
-    size,
+    size: layout,
     read: (struct) => {
-      const tag = struct.uint16(union.tagByte);
-      const type = types.get(tag);
+      const tag = struct.uint16(tagByte);
+      const type = types[tag];
       assert(type !== undefined, "the check of messages lets member {} pass", tag);
       // Avoid object spread, which costs microseconds on Node 20.
       const value = Object.assign({ type }, common.read(struct), members[type]!.read(struct));
@@ -241,7 +352,7 @@ export function unionOf<Value extends { readonly type: string }, Common = unknow
     },
     write: (struct, value) => {
       const { tag, write } = members[value.type]!;
-      struct.uint16(union.tagByte, tag);
+      struct.uint16(tagByte, tag);
       common.write(struct, value as unknown as Common);
       write(struct, value);
     },

@@ -6,8 +6,17 @@
  */
 import { ProtocolError } from "../../../base/errors.ts";
 import type { ClusterId, InstanceId, Member } from "../../../base/types.ts";
-import { storageMemberLayout, storageNewcomerLayout } from "../format/generated/layouts.ts";
-import { bool, type Field, id, integer, listOf, structOf, text } from "../format/struct_codec.ts";
+import { storageNewcomerLayout } from "../format/generated/layouts.ts";
+import {
+  bool,
+  checked,
+  type Encoding,
+  id,
+  integer,
+  list,
+  structOf,
+  text,
+} from "../format/struct_codec.ts";
 
 export interface BootstrapState {
   /** The instance id that the node will keep after it is initialized. */
@@ -24,29 +33,25 @@ export interface BootstrapState {
   readonly knownClusterId: ClusterId | "";
 }
 
-const MEMBERS = listOf<Member>(1, storageMemberLayout, {
-  id: integer(0),
-  address: text(0),
-  instanceId: id(1),
+export const MEMBERS: Encoding<readonly Member[]> = list<Member>({
+  id: integer,
+  address: text,
+  instanceId: id,
 });
 
 /** Validates the order of the ids, because a receiver may copy this list into its identity file. */
-const checkedMembers: Field<readonly Member[]> = {
-  write: MEMBERS.write,
-  read(struct) {
-    const founders = MEMBERS.read(struct);
-    const wrong = founders.find(({ id }, at) => id <= (founders[at - 1]?.id ?? 0));
-    if (wrong === undefined) return founders;
-    throw new ProtocolError(
-      `Invalid initial member ${wrong.id}: expected ascending ids, starting at 1 or higher`,
-    );
-  },
-};
+const checkedMembers = checked(MEMBERS, (founders) => {
+  const wrong = founders.find(({ id }, at) => id <= (founders[at - 1]?.id ?? 0));
+  if (wrong === undefined) return;
+  throw new ProtocolError(
+    `Invalid initial member ${wrong.id}: expected ascending ids, starting at 1 or higher`,
+  );
+});
 
 export const BOOTSTRAP_STATE = structOf<BootstrapState>(storageNewcomerLayout, {
-  instanceId: id(0),
+  instanceId: id,
   founders: checkedMembers,
-  isWritten: bool(0),
-  restores: bool(1),
-  knownClusterId: id(2),
+  isWritten: bool,
+  restores: bool,
+  knownClusterId: id,
 });

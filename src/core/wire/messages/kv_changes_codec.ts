@@ -18,11 +18,22 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { putUint32, putUint64 } from "../../../base/bytes.ts";
+import { kvChangeLayout, kvResultLayout } from "../format/generated/layouts.ts";
 import { Result_Which } from "../format/generated/tags.ts";
 import { byteListSize, paddedBytes, structSize } from "../format/hot_frame.ts";
-import { nullable } from "../format/struct_codec.ts";
-import { enumName, type StructView } from "../format/struct_view.ts";
+import {
+  choice,
+  fieldOf,
+  integer,
+  list,
+  nullable,
+  struct,
+  uint16,
+  uint32,
+} from "../format/struct_codec.ts";
+import type { StructView } from "../format/struct_view.ts";
 import type { KvChange, KvChanges, KvEntry } from "./kv_messages.ts";
 import { ENTRY } from "./kv_transaction_codec.ts";
 
@@ -89,19 +100,30 @@ function pointerTo(target: number, pointer: number): number {
   return ((target - pointer - 8) >>> 3) << 2;
 }
 
-const previous = nullable(1, ENTRY);
+const op = fieldOf(kvChangeLayout, "op", choice(OPS));
+const entry = fieldOf(kvChangeLayout, "entry", struct(ENTRY));
+const previous = fieldOf(kvChangeLayout, "previous", nullable(ENTRY));
+const deadlineHigh = fieldOf(kvChangeLayout, "deadlineHigh", uint16);
+const deadlineLow = fieldOf(kvChangeLayout, "deadlineLow", uint32);
+
+const revision = fieldOf(kvResultLayout, "revision", integer);
+const changes = fieldOf(
+  kvResultLayout,
+  "changes",
+  list<KvChange>({
+    size: kvChangeLayout,
+    read: readChange,
+    write: () => assert(false, "changes are written only by encodeKvChanges"),
+  }),
+);
 
 /** Reads from the root of a validated result, in any valid layout. */
 export function readKvChanges(root: StructView): KvChanges {
-  return { type: "changes", revision: root.integer(0), changes: root.structs(0).map(readChange) };
+  return { type: "changes", revision: revision.read(root), changes: changes.read(root) };
 }
 
-function readChange(struct: StructView): KvChange {
-  const change = {
-    op: enumName(OPS, struct.uint16(0)),
-    ...ENTRY.read(struct.struct(0)),
-    previous: previous.read(struct),
-  };
-  const deadlineMs = struct.uint16(2) * 2 ** 32 + struct.uint32(4);
+function readChange(view: StructView): KvChange {
+  const change = { op: op.read(view), ...entry.read(view), previous: previous.read(view) };
+  const deadlineMs = deadlineHigh.read(view) * 2 ** 32 + deadlineLow.read(view);
   return deadlineMs === 0 ? change : { ...change, deadlineMs };
 }

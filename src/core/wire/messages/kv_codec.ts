@@ -54,6 +54,7 @@ import type {
   KvWatch,
 } from "./kv_messages.ts";
 import {
+  COMMAND_TAG,
   COMMANDS,
   isLaterCommand,
   isLaterQuery,
@@ -106,7 +107,7 @@ function sizeOfCommand(command: KvCommand): StructSize {
 export function tagOfKvCommand(bytes: Uint8Array): Command_Which {
   // Plain puts are encoded without a data section, so they have no tag.
   const hasData = bytes.length >= 16 && (bytes[4] !== 0 || bytes[5] !== 0);
-  return hasData ? StructView.at(bytes, 0).uint16(2) : Command_Which.PUT;
+  return hasData ? COMMAND_TAG.read(StructView.at(bytes, 0)) : Command_Which.PUT;
 }
 
 export function encodeKvQuery(query: KvQuery): Uint8Array {
@@ -142,7 +143,8 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
   const plain = readPutResult(bytes) ?? readGetResult(bytes);
   if (plain !== null) return plain;
   const root = viewFlat(bytes, kvResultLayout);
-  return root.uint16(10) === Result_Which.CHANGES ? readKvChanges(root) : RESULTS.read(root);
+  const isChanges = root.uint16(kvResultLayout.body.tagByte) === Result_Which.CHANGES;
+  return isChanges ? readKvChanges(root) : RESULTS.read(root);
 }
 
 // Fast path: hand-written codecs for plain puts and gets.
@@ -156,8 +158,8 @@ const PUT_RESULT_CREATED_SIZE = structSize(2, 0);
 const GET_RESULT_SIZE = structSize(4, 1);
 const GET_RESULT_MISSING_SIZE = structSize(2, 0);
 const GET_RESULT_VALUE_OFFSET = 48;
-/** The 32 bits of a get result with union tag 5 in bits 16 to 31. Bit 0 is the `found` flag. */
-const GET_RESULT_WORD = 5 << 16;
+/** The 32 bits of a get result with its union tag in bits 16 to 31. Bit 0 is the `found` flag. */
+const GET_RESULT_WORD = Result_Which.GET << 16;
 
 /** V8 allocates a typed array up to this size in 0.1 µs, but needs over 1 µs for a larger one. */
 const SMALL_ARRAY_BYTES = 64;

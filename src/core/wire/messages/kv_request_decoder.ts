@@ -24,7 +24,7 @@ import { kvCommandLayout, kvConditionLayout, kvQueryLayout } from "../format/gen
 import { paddedBytes, structSize } from "../format/hot_frame.ts";
 import { checkMessage, type StructLayout, UnknownMemberError } from "../format/message_check.ts";
 import { Command_Which, Query_Which } from "../format/generated/tags.ts";
-import type { Codec } from "../format/struct_codec.ts";
+import { type Codec, tagOf } from "../format/struct_codec.ts";
 import { StructView } from "../format/struct_view.ts";
 import {
   type PlainGet,
@@ -34,7 +34,9 @@ import {
   tagOfKvCommand,
 } from "./kv_codec.ts";
 import { type KvCommand, type KvQuery, NO_CONDITION } from "./kv_messages.ts";
-import { COMMANDS, LATER_COMMANDS, LATER_QUERIES, QUERIES } from "./kv_tables.ts";
+import { COMMAND_TAG, COMMANDS, LATER_COMMANDS, LATER_QUERIES, QUERIES } from "./kv_tables.ts";
+
+const QUERY_TAG = tagOf(kvQueryLayout);
 
 const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
 const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
@@ -90,7 +92,7 @@ export function decodeKvCommand(bytes: Uint8Array): KvCommand {
   }
   checkMessage(bytes, { segmentStart: 0, layout: kvCommandLayout });
   const view = StructView.at(bytes, 0);
-  if (view.uint16(2) >= Command_Which.TRANSACTION) return LATER_COMMANDS.read(view);
+  if (COMMAND_TAG.read(view) >= Command_Which.TRANSACTION) return LATER_COMMANDS.read(view);
   if (isInOrder(bytes)) return COMMANDS.read(view);
   return readByLibrary(bytes, COMMAND, COMMANDS);
 }
@@ -139,13 +141,14 @@ export function decodeKvQuery(bytes: Uint8Array): KvQuery {
   }
   checkMessage(bytes, { segmentStart: 0, layout: kvQueryLayout });
   const view = StructView.at(bytes, 0);
-  if (view.uint16(0) >= Query_Which.RANGE) return LATER_QUERIES.read(view);
+  if (QUERY_TAG.read(view) >= Query_Which.RANGE) return LATER_QUERIES.read(view);
   return readByLibrary(bytes, QUERY, QUERIES);
 }
 
 /** Returns the minimum cluster format that an encoded query requires. */
 export function formatOfKvQuery(bytes: Uint8Array): Format {
-  const isLater = bytes.length >= 16 && StructView.at(bytes, 0).uint16(0) >= Query_Which.RANGE;
+  const isLater = bytes.length >= 16 &&
+    QUERY_TAG.read(StructView.at(bytes, 0)) >= Query_Which.RANGE;
   return isLater ? 3 : FORMAT_MIN;
 }
 

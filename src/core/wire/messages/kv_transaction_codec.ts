@@ -9,30 +9,28 @@
  */
 import { ProtocolError } from "../../../base/errors.ts";
 import { TRANSACTION_STEPS_MAX } from "../../../base/limits.ts";
-import type { Bytes, Index } from "../../../base/types.ts";
+import type { Bytes } from "../../../base/types.ts";
 import {
   kvCompareLayout,
   kvEntryLayout,
-  kvOperationBranchesLayout,
-  kvOperationDeleteLayout,
   kvOperationLayout,
-  kvOperationPutLayout,
   kvOperationResultLayout,
   kvRangeLayout,
 } from "../format/generated/layouts.ts";
-import { Operation_Which, OperationResult_Which } from "../format/generated/tags.ts";
 import {
   bool,
   choice,
   type Codec,
+  converted,
   data,
-  type Field,
+  type Encoding,
+  fieldOf,
   group,
   integer,
   list,
-  member,
-  memberOf,
+  named,
   nullable,
+  struct,
   structOf,
   uint32,
   unionOf,
@@ -57,87 +55,105 @@ import type {
 } from "./kv_messages.ts";
 
 /** The cast is safe because results are never in a SharedArrayBuffer. */
-export const bytes = (slot: number): Field<Bytes> => data(slot) as Field<Bytes>;
+export const bytes = data as Encoding<Bytes>;
 
-export const keysAt = (slot: number): Field<KvKeys> => ({
-  read: (struct) => ({ key: struct.data(slot), end: struct.data(slot + 1) }),
-  write: (struct, { key, end }) => {
-    struct.data(slot, key);
-    if (end.length > 0) struct.data(slot + 1, end);
-  },
-});
+export const keys: Encoding<KvKeys> = (scope) => {
+  const key = data(scope, "key");
+  const end = data(scope, "end");
+  return {
+    read: (struct) => ({ key: key.read(struct), end: end.read(struct) }),
+    write: (struct, value) => {
+      key.write(struct, value.key);
+      if (value.end.length > 0) end.write(struct, value.end);
+    },
+  };
+};
 
 export const ENTRY: Codec<KvEntry> = structOf<KvEntry>(kvEntryLayout, {
-  revision: integer(0),
-  createRevision: integer(8),
-  version: integer(16),
-  leaseId: integer(24),
-  key: bytes(0),
-  value: bytes(1),
+  revision: integer,
+  createRevision: integer,
+  version: integer,
+  leaseId: integer,
+  key: bytes,
+  value: bytes,
 });
 
-const order: Field<KvOrder> = {
-  read: (struct) => ({ by: orderBy.read(struct), descending: struct.bool(112) }),
-  write: (struct, { by, descending }) => {
-    orderBy.write(struct, by);
-    struct.bool(112, descending);
-  },
-};
-const orderBy = choice(12, ["key", "version", "createRevision", "revision", "value"]);
+const order = group<KvOrder>({
+  by: named("orderBy", choice(["key", "version", "createRevision", "revision", "value"])),
+  descending: bool,
+});
 
 export const RANGE: Codec<Omit<KvRange, "type">> = structOf(kvRangeLayout, {
-  keys: keysAt(0),
-  revision: integer(0),
-  limit: uint32(8),
+  keys,
+  revision: integer,
+  limit: uint32,
   order,
-  withValues: bool(113),
-  countOnly: bool(114),
-  withCount: bool(115),
-  revisionMin: integer(16),
-  revisionMax: integer(24),
-  createRevisionMin: integer(32),
-  createRevisionMax: integer(40),
+  withValues: bool,
+  countOnly: bool,
+  withCount: bool,
+  revisionMin: integer,
+  revisionMax: integer,
+  createRevisionMin: integer,
+  createRevisionMax: integer,
 });
 
-const target = choice(0, ["version", "createRevision", "revision", "value", "lease"]);
-const relation = choice(2, ["=", ">", "<", "!="]);
+const RELATIONS = { equal: "=", greater: ">", less: "<", notEqual: "!=" } as const;
+const RELATION_NAMES = { "=": "equal", ">": "greater", "<": "less", "!=": "notEqual" } as const;
+
+const target = fieldOf(
+  kvCompareLayout,
+  "target",
+  choice(["version", "createRevision", "revision", "value", "lease"]),
+);
+const relation = fieldOf(kvCompareLayout, "relation", choice(Object.values(RELATION_NAMES)));
+const comparedValue = fieldOf(kvCompareLayout, "value", data);
+const comparedNumber = fieldOf(kvCompareLayout, "number", integer);
+const comparedKeys = fieldOf(kvCompareLayout, "keys", keys);
 
 const COMPARE: Codec<KvCompare> = {
   size: kvCompareLayout,
   read: (struct) => {
     const what = target.read(struct);
     const operand: KvCompareOperand = what === "value"
-      ? { target: what, operand: struct.data(0) }
-      : { target: what, operand: struct.integer(8) };
-    return { keys: keysAt(1).read(struct), relation: relation.read(struct), ...operand };
+      ? { target: what, operand: comparedValue.read(struct) }
+      : { target: what, operand: comparedNumber.read(struct) };
+    return {
+      keys: comparedKeys.read(struct),
+      relation: RELATIONS[relation.read(struct)],
+      ...operand,
+    };
   },
   write: (struct, compare) => {
     target.write(struct, compare.target);
-    relation.write(struct, compare.relation);
-    if (compare.target === "value") struct.data(0, compare.operand);
-    else struct.integer(8, compare.operand);
-    keysAt(1).write(struct, compare.keys);
+    relation.write(struct, RELATION_NAMES[compare.relation]);
+    if (compare.target === "value") comparedValue.write(struct, compare.operand);
+    else comparedNumber.write(struct, compare.operand);
+    comparedKeys.write(struct, compare.keys);
   },
 };
 
-/** The TTL of a put at offset `byte`, followed by its lease id. Undefined if both are 0. */
-export const lifetimeAt = (byte: number): Field<KvLifetime | undefined> => ({
-  read: (struct) => {
-    const ttlMs = struct.integer(byte);
-    const leaseId = struct.integer(byte + 8);
-    if (ttlMs !== 0 && leaseId !== 0) {
-      throw new ProtocolError(
-        `A put cannot have both a TTL (${ttlMs} ms) and a lease (${leaseId})`,
-      );
-    }
-    if (leaseId !== 0) return { type: "lease", leaseId };
-    return ttlMs === 0 ? undefined : { type: "ttl", ttlMs };
-  },
-  write: (struct, value) => {
-    if (value?.type === "ttl") struct.integer(byte, value.ttlMs);
-    if (value?.type === "lease") struct.integer(byte + 8, value.leaseId);
-  },
-});
+/** The TTL or the lease of a put. Undefined if both are 0. */
+export const lifetime: Encoding<KvLifetime | undefined> = (scope) => {
+  const ttl = integer(scope, "ttlMs");
+  const lease = integer(scope, "leaseId");
+  return {
+    read: (struct) => {
+      const ttlMs = ttl.read(struct);
+      const leaseId = lease.read(struct);
+      if (ttlMs !== 0 && leaseId !== 0) {
+        throw new ProtocolError(
+          `A put cannot have both a TTL (${ttlMs} ms) and a lease (${leaseId})`,
+        );
+      }
+      if (leaseId !== 0) return { type: "lease", leaseId };
+      return ttlMs === 0 ? undefined : { type: "ttl", ttlMs };
+    },
+    write: (struct, value) => {
+      if (value?.type === "ttl") ttl.write(struct, value.ttlMs);
+      if (value?.type === "lease") lease.write(struct, value.leaseId);
+    },
+  };
+};
 
 /** A transaction in the flat list, with the number of comparisons and steps that belong to it. */
 interface Branches {
@@ -148,37 +164,28 @@ interface Branches {
 }
 
 const OPERATION = unionOf<Exclude<KvOperation, KvTransaction> | Branches>(kvOperationLayout, {
-  tagByte: 0,
-  members: {
-    range: memberOf(Operation_Which.RANGE, RANGE),
-    put: member<Omit<KvPutOperation, "type">>(Operation_Which.PUT, kvOperationPutLayout, {
-      key: data(0),
-      value: data(1),
-      returnPrevious: bool(128),
-      keepValue: bool(129),
-      keepLease: bool(130),
-      lifetime: lifetimeAt(0),
-    }),
-    delete: member<Omit<KvDeleteOperation, "type">>(
-      Operation_Which.DELETE,
-      kvOperationDeleteLayout,
-      { keys: keysAt(0), returnPrevious: bool(0) },
-    ),
-    transaction: member(Operation_Which.TRANSACTION, kvOperationBranchesLayout, {
-      compares: uint32(0),
-      then: uint32(4),
-      else: uint32(8),
-    }),
-  },
+  range: struct(RANGE),
+  put: struct<Omit<KvPutOperation, "type">>({
+    key: data,
+    value: data,
+    returnPrevious: bool,
+    keepValue: bool,
+    keepLease: bool,
+    lifetime,
+  }),
+  delete: struct<Omit<KvDeleteOperation, "type">>({ keys, returnPrevious: bool }),
+  transaction: struct({
+    compares: uint32,
+    then: uint32,
+    else: uint32,
+  }),
 });
 
-const compares = list(0, COMPARE);
-const operations = list(1, OPERATION);
-
-export const transaction: Field<Omit<KvTransaction, "type">> = {
-  read: (struct) => {
-    const steps = new ListCursor(operations.read(struct));
-    const conditions = new ListCursor(compares.read(struct));
+export const transaction: Encoding<Omit<KvTransaction, "type">> = converted(
+  group({ compares: list(COMPARE), operations: list(OPERATION) }),
+  ({ compares, operations }): Omit<KvTransaction, "type"> => {
+    const steps = new ListCursor(operations);
+    const conditions = new ListCursor(compares);
     const next = (depth: number): KvOperation => {
       const step = steps.next(depth);
       if (step.type !== "transaction") return step;
@@ -197,7 +204,7 @@ export const transaction: Field<Omit<KvTransaction, "type">> = {
     conditions.end();
     return root;
   },
-  write: (struct, root) => {
+  (root) => {
     const conditions: KvCompare[] = [];
     const steps: (Exclude<KvOperation, KvTransaction> | Branches)[] = [];
     const add = (step: KvOperation): void => {
@@ -215,10 +222,9 @@ export const transaction: Field<Omit<KvTransaction, "type">> = {
       for (const inner of [...step.then, ...step.else]) add(inner);
     };
     add({ ...root, type: "transaction" });
-    compares.write(struct, conditions);
-    operations.write(struct, steps);
+    return { compares: conditions, operations: steps };
   },
-};
+);
 
 export function isWriting({ then, else: otherwise }: KvTransaction): boolean {
   return [...then, ...otherwise].some((step) =>
@@ -242,29 +248,23 @@ type FlatResult =
 
 /** Omits the revision, which all steps share with the transaction. */
 const OPERATION_RESULT = unionOf<FlatResult>(kvOperationResultLayout, {
-  tagByte: 10,
-  members: {
-    range: group(OperationResult_Which.RANGE, {
-      entries: list(0, ENTRY),
-      count: integer(0),
-      more: bool(64),
-    }),
-    put: group(OperationResult_Which.PUT, { created: bool(64), previous: nullable(0, ENTRY) }),
-    delete: group(OperationResult_Which.DELETE, { count: integer(0), previous: list(0, ENTRY) }),
-    transaction: group(OperationResult_Which.TRANSACTION, {
-      succeeded: bool(64),
-      steps: uint32(0),
-    }),
-  },
+  range: group({
+    entries: list(ENTRY),
+    count: integer,
+    more: bool,
+  }),
+  put: group({ created: bool, previous: nullable(ENTRY) }),
+  delete: group({ count: integer, previous: list(ENTRY) }),
+  transaction: group({
+    succeeded: bool,
+    steps: uint32,
+  }),
 });
 
-const revisionOf = integer(0);
-const found = list(0, OPERATION_RESULT);
-
-export const transactionResult: Field<Omit<KvTransactionResult, "type">> = {
-  read: (struct) => {
-    const revision: Index = revisionOf.read(struct);
-    const steps = new ListCursor(found.read(struct));
+export const transactionResult: Encoding<Omit<KvTransactionResult, "type">> = converted(
+  group({ revision: integer, found: named("transaction", list(OPERATION_RESULT)) }),
+  ({ revision, found }): Omit<KvTransactionResult, "type"> => {
+    const steps = new ListCursor(found);
     const next = (depth: number): KvOperationResult => {
       const step = steps.next(depth);
       if (step.type !== "transaction") return { ...step, revision };
@@ -279,7 +279,7 @@ export const transactionResult: Field<Omit<KvTransactionResult, "type">> = {
     steps.end();
     return root;
   },
-  write: (struct, root) => {
+  (root) => {
     const steps: FlatResult[] = [];
     const add = (step: KvOperationResult): void => {
       if (step.type !== "transaction") {
@@ -291,10 +291,9 @@ export const transactionResult: Field<Omit<KvTransactionResult, "type">> = {
       for (const inner of results) add(inner);
     };
     add({ ...root, type: "transaction" });
-    revisionOf.write(struct, root.revision);
-    found.write(struct, steps);
+    return { revision: root.revision, found: steps };
   },
-};
+);
 
 /** A cursor over a flat list, used to rebuild the tree of nested transactions. */
 class ListCursor<Value> {

@@ -17,24 +17,22 @@ import type { Index, Term } from "../../../base/types.ts";
 import { ByteBuilder } from "../format/byte_builder.ts";
 import { sealFrame, verifyFrame } from "../format/frame.ts";
 import * as layouts from "../format/generated/layouts.ts";
-import {
-  AppendEntriesResponse_Which as ResponseWhich,
-  PeerMessage_Which as Which,
-  ReadIndexResponse_Which as ReadWhich,
-} from "../format/generated/tags.ts";
+import { ReadIndexResponse_Which as ReadWhich } from "../format/generated/tags.ts";
 import {
   bool,
+  checked,
   choice,
   type Codec,
   data,
-  type Field,
+  type Encoding,
   group,
   id,
   integer,
-  member,
   memberOf,
+  named,
   optional,
-  structOf,
+  struct,
+  tagOf,
   text,
   uint16,
   uint32,
@@ -104,149 +102,140 @@ const SNAPSHOT_STATUSES = ["receiving", "installed", "refused"] as const;
 
 type Body<Message> = Omit<Message, "type" | "term">;
 
-/** A constant field that selects a union member: writes `tag`, and always reads as `value`. */
-const tagged = <Value>(byte: number, tag: number, value: Value): Field<Value> => ({
+const RESPONSE_LAYOUT = layouts.peerAppendEntriesResponseLayout;
+const RESPONSE_TAG = tagOf(RESPONSE_LAYOUT);
+
+/** A property that the union tag implies. */
+const constant = <Value>(value: Value): Encoding<Value> => () => ({
   read: () => value,
-  write: (struct) => uint16(byte).write(struct, tag),
+  write: () => {},
 });
 
 const RESPONSE_FIELDS = {
-  readSequence: integer(0),
-  session: uint32(20),
-  promiseMs: uint16(18),
-  storageFull: bool(320),
+  readSequence: integer,
+  session: uint32,
+  promiseMs: uint16,
+  storageFull: bool,
 };
-const ACCEPTED = structOf<Body<AppendEntriesAccepted>>(layouts.peerAppendEntriesResponseLayout, {
-  ...RESPONSE_FIELDS,
-  accepted: tagged(16, ResponseWhich.ACCEPTED, true as const),
-  matchIndex: integer(8),
-  ageToken: uint32(24),
-  isApplyBehind: optional(bool(224), false),
-});
-const REJECTED = structOf(layouts.peerAppendEntriesResponseLayout, {
-  ...RESPONSE_FIELDS,
-  accepted: tagged(16, ResponseWhich.REJECTED, false as const),
-  prevLogIndex: integer(8),
-  hintIndex: integer(24),
-  hintTerm: integer(32),
-});
+const ACCEPTED = memberOf(
+  RESPONSE_LAYOUT,
+  "accepted",
+  group<Body<AppendEntriesAccepted>>({
+    ...RESPONSE_FIELDS,
+    accepted: constant(true as const),
+    matchIndex: integer,
+    ageToken: uint32,
+    isApplyBehind: optional(bool, false),
+  }),
+);
+const REJECTED = memberOf(
+  RESPONSE_LAYOUT,
+  "rejected",
+  group({
+    ...RESPONSE_FIELDS,
+    accepted: constant(false as const),
+    prevLogIndex: integer,
+    hintIndex: integer,
+    hintTerm: integer,
+  }),
+);
 const RESPONSE: Codec<Body<AppendEntriesResponse>> = {
-  size: layouts.peerAppendEntriesResponseLayout,
-  read: (struct) => {
-    return (struct.uint16(16) === ResponseWhich.ACCEPTED ? ACCEPTED : REJECTED).read(struct);
-  },
+  size: RESPONSE_LAYOUT,
+  read: (struct) => (RESPONSE_TAG.read(struct) === ACCEPTED.tag ? ACCEPTED : REJECTED).read(struct),
   write: (struct, response) => {
     const message = response as AppendEntriesResponse;
+    RESPONSE_TAG.write(struct, message.accepted ? ACCEPTED.tag : REJECTED.tag);
     if (message.accepted) ACCEPTED.write(struct, message);
     else REJECTED.write(struct, message);
   },
 };
 
-const readIndex: Field<Index | null> = {
-  read: (struct) => struct.uint16(8) === ReadWhich.READ_INDEX ? struct.integer(16) : null,
-  write: (struct, index) => {
-    uint16(8).write(struct, index === null ? ReadWhich.UNAVAILABLE : ReadWhich.READ_INDEX);
-    integer(16).write(struct, index ?? 0);
-  },
+const readIndex: Encoding<Index | null> = (scope, name) => {
+  const tag = tagOf(layouts.peerReadIndexResponseLayout);
+  const { read, write } = integer(scope, name);
+  return {
+    read: (struct) => tag.read(struct) === ReadWhich.READ_INDEX ? read(struct) : null,
+    write: (struct, index) => {
+      tag.write(struct, index === null ? ReadWhich.UNAVAILABLE : ReadWhich.READ_INDEX);
+      write(struct, index ?? 0);
+    },
+  };
 };
 
-const snapshotId: Field<string> = {
-  read: (struct) => {
-    const snapshotId = id(0).read(struct);
-    if (snapshotId === "") throw new ProtocolError("Cannot use a snapshot without an id");
-    return snapshotId;
-  },
-  write: id(0).write,
-};
-
-const KEEPALIVE = structOf(layouts.peerSignOfLifeLayout, {
-  receivedBytes: integer(0),
-  intervalMs: uint32(8),
+const snapshotId = checked(id, (value) => {
+  if (value === "") throw new ProtocolError("Cannot use a snapshot without an id");
 });
+
+const MESSAGE_TAG = tagOf(layouts.peerPeerMessageLayout);
+const KEEPALIVE = memberOf(
+  layouts.peerPeerMessageLayout,
+  "signOfLife",
+  struct({ receivedBytes: integer, intervalMs: uint32 }),
+);
 
 /**
  * The codec for all messages except handshakes and keepalives. It includes the fast-path messages,
  * because another build may send them in a different layout.
  */
 const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLayout, {
-  tagByte: 4,
-  common: { term: integer(8) },
-  members: {
-    requestVoteRequest: member(Which.REQUEST_VOTE_REQUEST, layouts.peerRequestVoteRequestLayout, {
-      lastLogIndex: integer(0),
-      lastLogTerm: integer(8),
-      preVote: bool(128),
-      leadershipTransfer: bool(129),
-    }),
-    requestVoteResponse: member(
-      Which.REQUEST_VOTE_RESPONSE,
-      layouts.peerRequestVoteResponseLayout,
-      { voteGranted: bool(0), preVote: bool(1) },
-    ),
-    appendEntriesRequest: member(
-      Which.APPEND_ENTRIES_REQUEST,
-      layouts.peerAppendEntriesRequestLayout,
-      {
-        prevLogIndex: integer(0),
-        prevLogTerm: integer(8),
-        leaderCommit: integer(16),
-        readSequence: integer(24),
-        session: uint32(36),
-        provenToken: uint32(40),
-        isNotice: bool(352),
-        entryCount: uint32(32),
-        records: data(0),
-      },
-    ),
-    appendEntriesResponse: memberOf(Which.APPEND_ENTRIES_RESPONSE, RESPONSE),
-    readIndexRequest: member(Which.READ_INDEX_REQUEST, layouts.peerReadIndexRequestLayout, {
-      readId: integer(0),
-    }),
-    readIndexResponse: member(Which.READ_INDEX_RESPONSE, layouts.peerReadIndexResponseLayout, {
-      readId: integer(0),
-      readIndex,
-    }),
-    timeoutNow: group(Which.TIMEOUT_NOW, {}),
-    installSnapshotRequest: member(
-      Which.INSTALL_SNAPSHOT_REQUEST,
-      layouts.peerInstallSnapshotRequestLayout,
-      {
-        snapshotId,
-        lastIncludedIndex: integer(0),
-        lastIncludedTerm: integer(8),
-        totalBytes: integer(16),
-        offset: integer(24),
-        dataChecksum: uint32(32),
-        session: uint32(36),
-        data: data(1),
-      },
-    ),
-    installSnapshotResponse: member(
-      Which.INSTALL_SNAPSHOT_RESPONSE,
-      layouts.peerInstallSnapshotResponseLayout,
-      {
-        snapshotId,
-        lastIncludedIndex: integer(0),
-        storedBytes: integer(8),
-        session: uint32(16),
-        status: choice(20, SNAPSHOT_STATUSES),
-      },
-    ),
-    stateHash: member(Which.STATE_HASH, layouts.peerStateHashLayout, {
-      index: integer(0),
-      tables: uint32(8),
-      tablesVersion: uint32(12),
-      machine: uint32(16),
-      machineVersion: uint32(20),
-      deviatesSince: integer(24),
-    }),
-    stuck: member(Which.STUCK, layouts.peerStuckLayout, {
-      index: integer(0),
-      reason: text(0),
-      passedBy: integer(8),
-    }),
-  },
-});
+  requestVoteRequest: struct({
+    lastLogIndex: integer,
+    lastLogTerm: integer,
+    preVote: bool,
+    leadershipTransfer: bool,
+  }),
+  requestVoteResponse: struct({ voteGranted: bool, preVote: bool }),
+  appendEntriesRequest: struct({
+    prevLogIndex: integer,
+    prevLogTerm: integer,
+    leaderCommit: integer,
+    readSequence: integer,
+    session: uint32,
+    provenToken: uint32,
+    isNotice: bool,
+    entryCount: uint32,
+    records: named("entries", data),
+  }),
+  appendEntriesResponse: struct(RESPONSE),
+  readIndexRequest: struct({
+    readId: integer,
+  }),
+  readIndexResponse: struct({
+    readId: integer,
+    readIndex,
+  }),
+  timeoutNow: group({}),
+  installSnapshotRequest: struct({
+    snapshotId,
+    lastIncludedIndex: integer,
+    lastIncludedTerm: integer,
+    totalBytes: integer,
+    offset: integer,
+    dataChecksum: uint32,
+    session: uint32,
+    data: data,
+  }),
+  installSnapshotResponse: struct({
+    snapshotId,
+    lastIncludedIndex: integer,
+    storedBytes: integer,
+    session: uint32,
+    status: choice(SNAPSHOT_STATUSES),
+  }),
+  stateHash: struct({
+    index: integer,
+    tables: uint32,
+    tablesVersion: uint32,
+    machine: uint32,
+    machineVersion: uint32,
+    deviatesSince: integer,
+  }),
+  stuck: struct({
+    index: integer,
+    reason: text,
+    passedBy: integer,
+  }),
+}, { term: integer });
 
 const NO_RECORDS: readonly Uint8Array[] = [];
 
@@ -300,8 +289,8 @@ export function decodePeerFrame(frame: Uint8Array): PeerFrame | Handshake | Keep
 
 function readAnyLayout(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   const root = viewFramed(frame, layouts.peerPeerMessageLayout);
-  if (root.uint16(4) === Which.SIGN_OF_LIFE) {
-    return { type: "signOfLife", ...KEEPALIVE.read(root.struct(0)) };
+  if (MESSAGE_TAG.read(root) === KEEPALIVE.tag) {
+    return { type: "signOfLife", ...KEEPALIVE.read(root) };
   }
   const message = readHandshake(root) ?? MESSAGES.read(root);
   if (message.type === "appendEntriesRequest") return checkedRequest(message);

@@ -4,8 +4,7 @@
  * @module
  */
 import type { ReasonCode, RefusalCode } from "../../../base/reason_codes.ts";
-import type { Field } from "../format/struct_codec.ts";
-import type { StructView } from "../format/struct_view.ts";
+import { type Encoding, text } from "../format/struct_codec.ts";
 
 /** Sent if no code applies, so that an empty field always means a sender without reason codes. */
 const NO_CODE = "other";
@@ -36,17 +35,22 @@ function knownCode(text: string | undefined): RefusalCode | undefined {
 /**
  * An unknown code from a newer version is read as undefined.
  *
- * @param legacy Derives the code from other fields if the sender does not support reason codes.
+ * @param legacy Derives the code from the text in the field `textName` if the sender does not
+ * support reason codes.
  */
 export function reasonCodeField(
-  slot: number,
-  legacy: (struct: StructView) => RefusalCode | undefined,
-): Field<ReasonCode | undefined> {
-  return {
-    read: (struct) => {
-      const sent = struct.text(slot);
-      return sent === "" ? legacy(struct) : knownCode(sent);
-    },
-    write: (struct, code) => struct.text(slot, knownCode(code) ?? NO_CODE),
+  textName: string,
+  legacy: (text: string) => RefusalCode | undefined,
+): Encoding<ReasonCode | undefined> {
+  return (scope, name) => {
+    const code = text(scope, name);
+    const message = text(scope, textName);
+    return {
+      read: (struct) => {
+        const sent = code.read(struct);
+        return sent === "" ? legacy(message.read(struct)) : knownCode(sent);
+      },
+      write: (struct, value) => code.write(struct, knownCode(value) ?? NO_CODE),
+    };
   };
 }

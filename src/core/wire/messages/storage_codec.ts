@@ -29,20 +29,34 @@ import {
   WITNESS_FORMAT,
 } from "../../../base/types.ts";
 import {
-  storageCodeRunLayout,
   storageConfigurationLayout,
   storageHardStateLayout,
   storageIdentityLayout,
-  storageMemberIdLayout,
-  storageMemberLayout,
   storageNewcomerLayout,
   storageSnapshotHeaderLayout,
 } from "../format/generated/layouts.ts";
-import { bytesToId, bytesToIds, idsToBytes, idToBytes } from "../format/id_bytes.ts";
-import { integers } from "../format/struct_codec.ts";
+import {
+  bool,
+  converted,
+  type Encoding,
+  fieldOf,
+  group,
+  id,
+  ids,
+  integer,
+  list,
+  memberIds,
+  omittable,
+  optional,
+  struct,
+  structOf,
+  text,
+  uint16,
+  uint32,
+} from "../format/struct_codec.ts";
 import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructSize, type StructWriter } from "../format/struct_writer.ts";
-import { BOOTSTRAP_STATE, type BootstrapState } from "./bootstrap_state.ts";
+import { BOOTSTRAP_STATE, type BootstrapState, MEMBERS } from "./bootstrap_state.ts";
 
 /**
  * The contents of the identity file. A node writes it when it creates its data directory, and again
@@ -160,97 +174,114 @@ interface HardState {
   readonly votedFor: NodeId;
 }
 
+const members = converted(MEMBERS, checkMembers, (values) => {
+  const { length } = values;
+  assert(length <= MEMBERS_MAX, () => `${length} members are at most ${MEMBERS_MAX}`);
+  for (const [i, { id }] of values.entries()) {
+    assert(i === 0 || id > values[i - 1]!.id, () => `member ${id} is in ascending order`);
+  }
+  return values;
+});
+
+/** A Bool that is read as undefined if it is false. */
+const flag = optional(bool, false) as Encoding<true | undefined>;
+
+const recovery = converted(
+  group({ recoveryClusterId: omittable(id), recoveryInstanceId: omittable(id) }),
+  ({ recoveryClusterId: clusterId = "", recoveryInstanceId: instanceId = "" }) => {
+    if (clusterId === "" && instanceId === "") return null;
+    if (clusterId !== "" && instanceId !== "") return { clusterId, instanceId };
+    throw new ProtocolError(
+      `The recovery record needs both a cluster id and an instance id, but has "${clusterId}" ` +
+        `and "${instanceId}"`,
+    );
+  },
+  (value) => ({ recoveryClusterId: value?.clusterId, recoveryInstanceId: value?.instanceId }),
+);
+
+const promiseMs = converted(
+  group({ promiseMs: uint16, promisesNothing: bool }),
+  (stored) => stored.promiseMs > 0 || stored.promisesNothing ? stored.promiseMs : null,
+  (ms) => {
+    assert(ms === null || ms <= PROMISE_MS_MAX, () => `${ms} ms: 16 bits`);
+    return { promiseMs: ms ?? 0, promisesNothing: ms === 0 };
+  },
+);
+
+const earlierCluster = converted(
+  group({ earlierClusterId: omittable(id), earlierMember: omittable(text) }),
+  ({ earlierClusterId: clusterId, earlierMember: member = "" }) =>
+    clusterId === undefined ? null : { clusterId, member },
+  (value) => ({ earlierClusterId: value?.clusterId, earlierMember: value?.member }),
+);
+
+const IDENTITY = structOf<Identity>(storageIdentityLayout, {
+  formatVersion: uint32,
+  clusterId: id,
+  clusterName: text,
+  nodeId: integer,
+  instanceId: id,
+  born: bool,
+  members,
+  removed: bool,
+  recovery,
+  formerClusterIds: ids,
+  deviatesSince: integer,
+  replaces: ids,
+  joinIndex: integer,
+  promiseMs,
+  renumberTo: integer,
+  codes: omittable(list<CodeRun>({ firstIndex: integer, code: text })),
+  isWitness: flag,
+  isAgreed: flag,
+  keepsDrain: flag,
+  isRetired: flag,
+  automaticOriginId: omittable(id),
+  earlierCluster,
+});
+
+const HARD_STATE = structOf<HardState>(storageHardStateLayout, {
+  currentTerm: integer,
+  votedFor: integer,
+});
+
+/** The fields of a configuration, by the format that added them. */
+const FIRST_FIELDS = structOf(storageConfigurationLayout, {
+  voters: members,
+  votersOld: members,
+  learners: members,
+  promotions: memberIds,
+});
+const FORMAT_FIELDS = structOf(storageConfigurationLayout, {
+  format: uint32,
+  machineVersion: uint16,
+  firstMachineVersion: uint16,
+  drained: memberIds,
+});
+const WITNESS_FIELD = fieldOf(storageConfigurationLayout, "witness", integer);
+const SPARE_FIELDS = structOf(storageConfigurationLayout, { spares: memberIds, lastId: integer });
+
+const SNAPSHOT_HEADER = structOf<SnapshotHeader>(storageSnapshotHeaderLayout, {
+  formatVersion: uint32,
+  clusterId: id,
+  snapshotId: id,
+  lastIncludedIndex: integer,
+  lastIncludedTerm: integer,
+  logTimeMs: integer,
+  configurationIndex: integer,
+  configuration: struct<Configuration>(
+    { size: storageConfigurationLayout, read: readConfiguration, write: writeConfiguration },
+    sizeOf,
+  ),
+  isBase: flag,
+});
+
 export function encodeIdentity(identity: Identity): Uint8Array {
-  const { recovery, promiseMs, earlierCluster, codes, automaticOriginId } = identity;
-  assert(promiseMs === null || promiseMs <= PROMISE_MS_MAX, () => `${promiseMs} ms: 16 bits`);
-  return buildFramed(storageIdentityLayout, (root) => {
-    root.uint32(0, identity.formatVersion);
-    root.data(0, idToBytes(identity.clusterId));
-    root.text(1, identity.clusterName);
-    root.integer(8, identity.nodeId);
-    root.data(2, idToBytes(identity.instanceId));
-    root.bool(32, identity.born);
-    writeMembers(root, 3, identity.members);
-    root.bool(33, identity.removed);
-    if (recovery !== null) {
-      root.data(4, idToBytes(recovery.clusterId));
-      root.data(5, idToBytes(recovery.instanceId));
-    }
-    root.data(6, idsToBytes(identity.formerClusterIds));
-    root.integer(16, identity.deviatesSince);
-    root.data(7, idsToBytes(identity.replaces));
-    root.integer(24, identity.joinIndex);
-    root.bool(34, promiseMs === 0);
-    root.bool(35, identity.isWitness === true);
-    root.bool(36, identity.isAgreed === true);
-    root.bool(37, identity.keepsDrain === true);
-    root.bool(38, identity.isRetired === true);
-    root.uint16(6, promiseMs ?? 0);
-    root.integer(32, identity.renumberTo);
-    if (codes !== undefined) {
-      root.structs(10, { size: storageCodeRunLayout, values: codes }, (element, run) => {
-        element.integer(0, run.firstIndex);
-        element.text(0, run.code);
-      });
-    }
-    if (automaticOriginId !== undefined) root.data(11, idToBytes(automaticOriginId));
-    if (earlierCluster === null) return;
-    root.data(8, idToBytes(earlierCluster.clusterId));
-    root.text(9, earlierCluster.member);
-  });
+  return buildFramed(storageIdentityLayout, (root) => IDENTITY.write(root, identity));
 }
 
 export function decodeIdentity(bytes: Uint8Array): Identity {
-  const root = viewFramed(checkedFrame(bytes), storageIdentityLayout);
-  const codes = root.structs(10).map((run) => ({ firstIndex: run.integer(0), code: run.text(0) }));
-  const automaticOriginId = bytesToId(root.data(11));
-  return {
-    formatVersion: root.uint32(0),
-    clusterId: bytesToId(root.data(0)),
-    clusterName: root.text(1),
-    nodeId: root.integer(8),
-    instanceId: bytesToId(root.data(2)),
-    born: root.bool(32),
-    members: readMembers(root.structs(3)),
-    removed: root.bool(33),
-    recovery: readRecovery(root),
-    formerClusterIds: bytesToIds(root.data(6)),
-    deviatesSince: root.integer(16),
-    replaces: bytesToIds(root.data(7)),
-    joinIndex: root.integer(24),
-    promiseMs: readPromise(root),
-    earlierCluster: readEarlierCluster(root),
-    renumberTo: root.integer(32),
-    ...(codes.length > 0 && { codes }),
-    ...(root.bool(35) && { isWitness: true }),
-    ...(root.bool(36) && { isAgreed: true }),
-    ...(root.bool(37) && { keepsDrain: true }),
-    ...(root.bool(38) && { isRetired: true }),
-    ...(automaticOriginId !== "" && { automaticOriginId }),
-  };
-}
-
-function readPromise(root: StructView): number | null {
-  const promiseMs = root.uint16(6);
-  if (promiseMs > 0) return promiseMs;
-  const promisesNothing = root.bool(34);
-  return promisesNothing ? 0 : null;
-}
-
-function readEarlierCluster(root: StructView): EarlierCluster | null {
-  const clusterId = bytesToId(root.data(8));
-  return clusterId === "" ? null : { clusterId, member: root.text(9) };
-}
-
-function readRecovery(root: StructView): IdentityRecovery | null {
-  const clusterId = bytesToId(root.data(4));
-  const instanceId = bytesToId(root.data(5));
-  if (clusterId === "" && instanceId === "") return null;
-  if (clusterId !== "" && instanceId !== "") return { clusterId, instanceId };
-  throw new ProtocolError(
-    `The recovery record needs both a cluster id and an instance id, but has "${clusterId}" and ` +
-      `"${instanceId}"`,
-  );
+  return IDENTITY.read(viewFramed(checkedFrame(bytes), storageIdentityLayout));
 }
 
 export function encodeStartupState(state: BootstrapState): Uint8Array {
@@ -262,15 +293,11 @@ export function decodeStartupState(bytes: Uint8Array): BootstrapState {
 }
 
 export function encodeHardState(state: HardState): Uint8Array {
-  return buildFramed(storageHardStateLayout, (root) => {
-    root.integer(0, state.currentTerm);
-    root.integer(8, state.votedFor);
-  });
+  return buildFramed(storageHardStateLayout, (root) => HARD_STATE.write(root, state));
 }
 
 export function decodeHardState(bytes: Uint8Array): HardState {
-  const root = viewFramed(checkedFrame(bytes), storageHardStateLayout);
-  return { currentTerm: root.integer(0), votedFor: root.integer(8) };
+  return HARD_STATE.read(viewFramed(checkedFrame(bytes), storageHardStateLayout));
 }
 
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
@@ -289,77 +316,44 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
 }
 
 export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
-  return buildFramed(storageSnapshotHeaderLayout, (root) => {
-    root.uint32(0, header.formatVersion);
-    root.bool(32, header.isBase === true);
-    root.data(0, idToBytes(header.clusterId));
-    root.data(1, idToBytes(header.snapshotId));
-    root.integer(8, header.lastIncludedIndex);
-    root.integer(16, header.lastIncludedTerm);
-    root.integer(24, header.logTimeMs);
-    root.integer(32, header.configurationIndex);
-    const { configuration } = header;
-    writeConfiguration(root.struct(2, sizeOf(configuration)), configuration);
-  });
+  return buildFramed(storageSnapshotHeaderLayout, (root) => SNAPSHOT_HEADER.write(root, header));
 }
 
 export function decodeSnapshotHeader(bytes: Uint8Array): SnapshotHeader {
-  const root = viewFramed(checkedFrame(bytes), storageSnapshotHeaderLayout);
-  return {
-    formatVersion: root.uint32(0),
-    clusterId: bytesToId(root.data(0)),
-    snapshotId: bytesToId(root.data(1)),
-    lastIncludedIndex: root.integer(8),
-    lastIncludedTerm: root.integer(16),
-    logTimeMs: root.integer(24),
-    configurationIndex: root.integer(32),
-    configuration: readConfiguration(root.struct(2)),
-    ...(root.bool(32) && { isBase: true }),
-  };
+  return SNAPSHOT_HEADER.read(viewFramed(checkedFrame(bytes), storageSnapshotHeaderLayout));
 }
 
-function writeConfiguration(struct: StructWriter, configuration: Configuration): void {
-  const { voters, votersOld, learners, promotions, drained, format } = configuration;
-  writeMembers(struct, 0, voters);
-  writeMembers(struct, 1, votersOld);
-  writeMembers(struct, 2, learners);
+function writeConfiguration(root: StructWriter, configuration: Configuration): void {
+  const { learners, promotions, drained, format } = configuration;
   assert(
     promotions.length <= learners.length,
     () => `${promotions.length} promotions are of learners`,
   );
-  integers(3, storageMemberIdLayout).write(struct, promotions);
+  FIRST_FIELDS.write(root, configuration);
   if (format > FORMAT_MIN) {
-    struct.uint32(0, format);
-    struct.uint16(4, configuration.machineVersion ?? 0);
-    struct.uint16(6, configuration.firstMachineVersion ?? 0);
-    integers(4, storageMemberIdLayout).write(struct, drained);
+    const { machineVersion = 0, firstMachineVersion = 0 } = configuration;
+    FORMAT_FIELDS.write(root, { format, machineVersion, firstMachineVersion, drained });
   }
   const { witness = 0 } = configuration;
   assert(witness === 0 || format >= WITNESS_FORMAT, () => `format ${format} has no witness`);
-  if (witness !== 0) struct.integer(8, witness);
+  if (witness !== 0) WITNESS_FIELD.write(root, witness);
   const { spares = [], lastId = 0 } = configuration;
   if (spares.length === 0 && lastId === 0) return;
   assert(format >= SPARE_FORMAT, () => `format ${format} has no spares and no last id`);
-  integers(5, storageMemberIdLayout).write(struct, spares);
-  struct.integer(16, lastId);
+  SPARE_FIELDS.write(root, { spares, lastId });
 }
 
 function readConfiguration(root: StructView): Configuration {
-  const learners = readMembers(root.structs(2));
-  const idsAt = (slot: number) => integers(slot, storageMemberIdLayout).read(root);
-  const promotions = idsAt(3);
-  const format = root.uint32(0) || FORMAT_MIN;
-  const drained = format === FORMAT_MIN ? [] : idsAt(4);
-  const spares = format < SPARE_FORMAT ? [] : idsAt(5);
-  const lastId = format < SPARE_FORMAT ? 0 : root.integer(16);
+  const { voters, votersOld, learners, promotions } = FIRST_FIELDS.read(root);
+  const { machineVersion, firstMachineVersion, ...stored } = FORMAT_FIELDS.read(root);
+  const format = stored.format || FORMAT_MIN;
+  const drained = format === FORMAT_MIN ? [] : stored.drained;
+  const { spares = [], lastId = 0 } = format < SPARE_FORMAT ? {} : SPARE_FIELDS.read(root);
   for (const id of [...promotions, ...drained, ...spares]) {
     if (learners.some((learner) => learner.id === id)) continue;
     throw new ProtocolError(`Cannot promote member ${id}: expected the id of a learner`);
   }
-  const firstMachineVersion = root.uint16(6);
-  const voters = readMembers(root.structs(0));
-  const votersOld = readMembers(root.structs(1));
-  const witness = format < WITNESS_FORMAT ? 0 : root.integer(8);
+  const witness = format < WITNESS_FORMAT ? 0 : WITNESS_FIELD.read(root);
   if (witness !== 0 && ![...voters, ...votersOld, ...learners].some(({ id }) => id === witness)) {
     throw new ProtocolError(`Cannot use the witness ${witness}: expected the id of a member`);
   }
@@ -374,41 +368,22 @@ function readConfiguration(root: StructView): Configuration {
     promotions,
     drained,
     format,
-  }, root.uint16(4));
+  }, machineVersion);
 }
 
-function writeMembers(struct: StructWriter, slot: number, members: readonly Member[]): void {
-  const { length } = members;
-  assert(length <= MEMBERS_MAX, () => `${length} members are at most ${MEMBERS_MAX}`);
-  for (const [i, { id }] of members.entries()) {
-    assert(i === 0 || id > members[i - 1]!.id, () => `member ${id} is in ascending order`);
+function checkMembers(values: readonly Member[]): readonly Member[] {
+  if (values.length > MEMBERS_MAX) {
+    throw new ProtocolError(`Cannot use ${values.length} members: expected at most ${MEMBERS_MAX}`);
   }
-  struct.structs(slot, { size: storageMemberLayout, values: members }, (element, member) => {
-    element.integer(0, member.id);
-    element.text(0, member.address);
-    element.data(1, idToBytes(member.instanceId));
-  });
-}
-
-function readMembers(list: readonly StructView[]): Member[] {
-  if (list.length > MEMBERS_MAX) {
-    throw new ProtocolError(`Cannot use ${list.length} members: expected at most ${MEMBERS_MAX}`);
-  }
-  const members = list.map(readMember);
-  for (let i = 1; i < members.length; i += 1) {
-    if (members[i]!.id <= members[i - 1]!.id) {
-      throw new ProtocolError(
-        `Cannot use member ${members[i]!.id} after ${members[i - 1]!.id}: expected ascending ids`,
-      );
+  let previous = 0;
+  for (const { id } of values) {
+    if (id < 1) throw new ProtocolError(`Cannot use the member id ${id}: expected 1 or higher`);
+    if (id <= previous) {
+      throw new ProtocolError(`Cannot use member ${id} after ${previous}: expected ascending ids`);
     }
+    previous = id;
   }
-  return members;
-}
-
-function readMember(struct: StructView): Member {
-  const id = struct.integer(0);
-  if (id < 1) throw new ProtocolError(`Cannot use the member id ${id}: expected 1 or higher`);
-  return { id, address: struct.text(0), instanceId: bytesToId(struct.data(1)) };
+  return values;
 }
 
 /** Returns `bytes` after checking that they are exactly one single-segment frame. */
