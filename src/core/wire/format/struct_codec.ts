@@ -31,7 +31,7 @@ export interface Codec<Value> extends Field<Value> {
 type SchemaField = FieldLayout | UncheckedField;
 
 /** The schema fields that a table may use: those of a struct, or of one member of its union. */
-type Scope = readonly SchemaField[];
+export type Scope = readonly SchemaField[];
 
 /** Creates the reader and writer for the schema field `name`. */
 export type Encoding<Value> = (scope: Scope, name: string) => Field<Value>;
@@ -70,42 +70,46 @@ export function structOf<Value>(layout: StructLayout, table: Table<Value>): Code
  * An object whose properties are stored directly in the enclosing struct. Reading omits properties
  * that are undefined. Writing ignores properties that are not in the table.
  */
-export const group = <Value>(table: Table<Value>): Encoding<Value> => (scope) => {
-  const entries = Object.entries<Encoding<unknown>>(table as Table<Record<string, unknown>>)
-    .map(([name, encoding]) => [name, encoding(scope, name)] as const);
-  return {
-    read: (struct) => {
-      const value: Record<string, unknown> = {};
-      for (const [name, field] of entries) {
-        const found = field.read(struct);
-        if (found !== undefined) value[name] = found;
-      }
-      return value as Value;
-    },
-    write: (struct, value) => {
-      const values = value as Record<string, unknown>;
-      for (const [name, field] of entries) field.write(struct, values[name]);
-    },
+export function group<Value>(table: Table<Value>): Encoding<Value> {
+  return (scope) => {
+    const entries = Object.entries<Encoding<unknown>>(table as Table<Record<string, unknown>>)
+      .map(([name, encoding]) => [name, encoding(scope, name)] as const);
+    return {
+      read: (struct) => {
+        const value: Record<string, unknown> = {};
+        for (const [name, field] of entries) {
+          const found = field.read(struct);
+          if (found !== undefined) value[name] = found;
+        }
+        return value as Value;
+      },
+      write: (struct, value) => {
+        const values = value as Record<string, unknown>;
+        for (const [name, field] of entries) field.write(struct, values[name]);
+      },
+    };
   };
-};
+}
 
 /** Stores a property in a schema field with a different name. */
-export const named = <Value>(name: string, encoding: Encoding<Value>): Encoding<Value> => (scope) =>
-  encoding(scope, name);
+export function named<Value>(name: string, encoding: Encoding<Value>): Encoding<Value> {
+  return (scope) => encoding(scope, name);
+}
 
 /** Converts the value after reading and before writing. */
-export const converted = <Stored, Value>(
+export function converted<Stored, Value>(
   encoding: Encoding<Stored>,
   decode: (stored: Stored) => Value,
   encode: (value: Value) => Stored,
-): Encoding<Value> =>
-(scope, name) => {
-  const { read, write } = encoding(scope, name);
-  return {
-    read: (struct) => decode(read(struct)),
-    write: (struct, value) => write(struct, encode(value)),
+): Encoding<Value> {
+  return (scope, name) => {
+    const { read, write } = encoding(scope, name);
+    return {
+      read: (struct) => decode(read(struct)),
+      write: (struct, value) => write(struct, encode(value)),
+    };
   };
-};
+}
 
 /** Validates the value after reading. */
 export const checked = <Value>(
@@ -126,57 +130,59 @@ export const optional = <Value>(
   converted(encoding, (value) => isMissing(value) ? undefined : value, (value) => value ?? missing);
 
 /** An empty value is read as undefined. Unlike {@linkcode optional}, undefined is not written. */
-export const omittable = <Value extends { readonly length: number }>(
+export function omittable<Value extends { readonly length: number }>(
   encoding: Encoding<Value>,
-): Encoding<Value | undefined> =>
-(scope, name) => {
-  const { read, write } = encoding(scope, name);
-  return {
-    read: (struct) => {
-      const value = read(struct);
-      return value.length === 0 ? undefined : value;
-    },
-    write: (struct, value) => value !== undefined && write(struct, value),
+): Encoding<Value | undefined> {
+  return (scope, name) => {
+    const { read, write } = encoding(scope, name);
+    return {
+      read: (struct) => {
+        const value = read(struct);
+        return value.length === 0 ? undefined : value;
+      },
+      write: (struct, value) => value !== undefined && write(struct, value),
+    };
   };
-};
+}
 
 /** A UInt64 field. */
-export const integer: Encoding<number> = (scope, name) => {
+export function integer(scope: Scope, name: string): Field<number> {
   const { byte, signed } = find(scope, name, "integer");
   assert(!signed, 'the schema field "{}" is signed', name);
   return {
     read: (struct) => struct.integer(byte),
     write: (struct, value) => struct.integer(byte, value),
   };
-};
+}
 
-export const signedInteger: Encoding<number> = (scope, name) => {
+export function signedInteger(scope: Scope, name: string): Field<number> {
   const { byte, signed } = find(scope, name, "integer");
   assert(signed, 'the schema field "{}" is unsigned', name);
   return {
     read: (struct) => struct.signedInteger(byte),
     write: (struct, value) => struct.signedInteger(byte, value),
   };
-};
+}
 
 /** A UInt64 field for milliseconds, which are rounded up. */
 export const duration: Encoding<number> = converted(integer, (ms) => ms, wholeMs);
 
-export const uint32: Encoding<number> = (scope, name) => {
+export function uint32(scope: Scope, name: string): Field<number> {
   const byte = find(scope, name, "uint32").offset;
   return {
     read: (struct) => struct.uint32(byte),
     write: (struct, value) => struct.uint32(byte, value),
   };
-};
+}
 
 const uint16At = (byte: number): Field<number> => ({
   read: (struct) => struct.uint16(byte),
   write: (struct, value) => struct.uint16(byte, value),
 });
 
-export const uint16: Encoding<number> = (scope, name) =>
-  uint16At(find(scope, name, "uint16").offset);
+export function uint16(scope: Scope, name: string): Field<number> {
+  return uint16At(find(scope, name, "uint16").offset);
+}
 
 /** The newest data format that a node supports. Older builds omit it, so 0 means `FORMAT_MIN`. */
 export const formatMax: Encoding<number> = converted(uint16, (n) => n || FORMAT_MIN, (n) => n);
@@ -198,35 +204,35 @@ export const choice =
     };
   };
 
-export const bool: Encoding<boolean> = (scope, name) => {
+export function bool(scope: Scope, name: string): Field<boolean> {
   const bit = find(scope, name, "bool").offset;
   return { read: (struct) => struct.bool(bit), write: (struct, value) => struct.bool(bit, value) };
-};
+}
 
-export const text: Encoding<string> = (scope, name) => {
+export function text(scope: Scope, name: string): Field<string> {
   const { slot } = find(scope, name, "text");
   return {
     read: (struct) => struct.text(slot),
     write: (struct, value) => struct.text(slot, value),
   };
-};
+}
 
-export const texts: Encoding<readonly string[]> = (scope, name) => {
+export function texts(scope: Scope, name: string): Field<readonly string[]> {
   const { slot } = find(scope, name, "textList");
   return {
     read: (struct) => struct.texts(slot),
     write: (struct, value) => struct.texts(slot, value),
   };
-};
+}
 
 /** Reading returns a view of the message, not a copy. */
-export const data: Encoding<Uint8Array> = (scope, name) => {
+export function data(scope: Scope, name: string): Field<Uint8Array> {
   const { slot } = find(scope, name, "data");
   return {
     read: (struct) => struct.data(slot),
     write: (struct, value) => struct.data(slot, value),
   };
-};
+}
 
 /** A Data field that holds a 16-byte id. An empty field is read as the empty string. */
 export const id: Encoding<string> = converted(data, bytesToId, idToBytes);
@@ -265,28 +271,32 @@ export const struct =
   };
 
 /** A nested struct. A null pointer is read as null. */
-export const nullable = <Value>(nested: Nested<Value>): Encoding<Value | null> => (scope, name) => {
-  const { slot } = find(scope, name, "struct");
-  const { read, write } = struct(nested)(scope, name);
-  return {
-    read: (outer) => outer.has(slot) ? read(outer) : null,
-    write: (outer, value) => value !== null && write(outer, value),
+export function nullable<Value>(nested: Nested<Value>): Encoding<Value | null> {
+  return (scope, name) => {
+    const { slot } = find(scope, name, "struct");
+    const { read, write } = struct(nested)(scope, name);
+    return {
+      read: (outer) => outer.has(slot) ? read(outer) : null,
+      write: (outer, value) => value !== null && write(outer, value),
+    };
   };
-};
+}
 
 /** A nested struct. A null pointer is read as undefined. */
 export function optionalStruct<Value>(nested: Nested<Value>): Encoding<Value | undefined> {
   return optional(nullable(nested), null) as Encoding<Value | undefined>;
 }
 
-export const list = <Value>(nested: Nested<Value>): Encoding<readonly Value[]> => (scope, name) => {
-  const { slot, layout } = find(scope, name, "structList");
-  const { size, read, write } = codecFor(layout, nested);
-  return {
-    read: (outer) => outer.structs(slot).map(read),
-    write: (outer, values) => outer.structs(slot, { size, values }, write),
+export function list<Value>(nested: Nested<Value>): Encoding<readonly Value[]> {
+  return (scope, name) => {
+    const { slot, layout } = find(scope, name, "structList");
+    const { size, read, write } = codecFor(layout, nested);
+    return {
+      read: (outer) => outer.structs(slot).map(read),
+      write: (outer, values) => outer.structs(slot, { size, values }, write),
+    };
   };
-};
+}
 
 /** A list of node ids, stored as a list of `MemberId` structs. */
 export const memberIds: Encoding<readonly number[]> = converted(

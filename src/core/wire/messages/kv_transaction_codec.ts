@@ -24,12 +24,14 @@ import {
   converted,
   data,
   type Encoding,
+  type Field,
   fieldOf,
   group,
   integer,
   list,
   named,
   nullable,
+  type Scope,
   struct,
   structOf,
   uint32,
@@ -57,7 +59,7 @@ import type {
 /** The cast is safe because results are never in a SharedArrayBuffer. */
 export const bytes = data as Encoding<Bytes>;
 
-export const keys: Encoding<KvKeys> = (scope) => {
+export function keys(scope: Scope): Field<KvKeys> {
   const key = data(scope, "key");
   const end = data(scope, "end");
   return {
@@ -67,7 +69,7 @@ export const keys: Encoding<KvKeys> = (scope) => {
       if (value.end.length > 0) end.write(struct, value.end);
     },
   };
-};
+}
 
 export const ENTRY: Codec<KvEntry> = structOf<KvEntry>(kvEntryLayout, {
   revision: integer,
@@ -103,7 +105,7 @@ const RELATION_NAMES = { "=": "equal", ">": "greater", "<": "less", "!=": "notEq
 const target = fieldOf(
   kvCompareLayout,
   "target",
-  choice(["version", "createRevision", "revision", "value", "lease"]),
+  choice(["version", "createRevision", "revision", "value", "lease"] as const),
 );
 const relation = fieldOf(kvCompareLayout, "relation", choice(Object.values(RELATION_NAMES)));
 const comparedValue = fieldOf(kvCompareLayout, "value", data);
@@ -133,7 +135,7 @@ const COMPARE: Codec<KvCompare> = {
 };
 
 /** The TTL or the lease of a put. Undefined if both are 0. */
-export const lifetime: Encoding<KvLifetime | undefined> = (scope) => {
+export function lifetime(scope: Scope): Field<KvLifetime | undefined> {
   const ttl = integer(scope, "ttlMs");
   const lease = integer(scope, "leaseId");
   return {
@@ -153,7 +155,7 @@ export const lifetime: Encoding<KvLifetime | undefined> = (scope) => {
       if (value?.type === "lease") lease.write(struct, value.leaseId);
     },
   };
-};
+}
 
 /** A transaction in the flat list, with the number of comparisons and steps that belong to it. */
 interface Branches {

@@ -86,7 +86,7 @@ describe("KeyValueStore.formatOf", () => {
   for (let format = 1; format <= FORMAT_MAX; format += 1) {
     it(`allows exactly the pinned commands and fields in format ${format}`, () => {
       const allowed = (lines: readonly string[]): string[] =>
-        lines.filter((line) => parseInt(line) <= format).sort();
+        lines.filter((line) => parseInt(line) <= format).sort((a, b) => a.localeCompare(b));
       assert.deepEqual(allowed(actual), allowed(pinned));
     });
   }
