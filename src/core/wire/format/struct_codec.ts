@@ -4,8 +4,8 @@
  *
  * A property is stored in the schema field of the same name, unless {@linkcode named} selects
  * another field. Offsets, struct sizes and union tags come from generated/layouts.ts. They are
- * looked up once, when the module of the table is loaded. That lookup fails if the schema has no
- * field of that name and type.
+ * looked up when a message type is first used, because looking up all of them would delay the start
+ * of every CLI command by 3 ms. The lookup fails if the schema has no field of that name and type.
  *
  * The order of the fields in a table matters: pointer targets are written in that order.
  *
@@ -26,6 +26,7 @@ export interface Field<Value> {
 /** Converts between a whole struct and a plain object. */
 export interface Codec<Value> extends Field<Value> {
   readonly size: StructLayout;
+  readonly table?: Table<Value>;
 }
 
 type SchemaField = FieldLayout | UncheckedField;
@@ -63,7 +64,17 @@ export function fieldOf<Value>(
 }
 
 export function structOf<Value>(layout: StructLayout, table: Table<Value>): Codec<Value> {
-  return { size: layout, ...fieldOf(layout, "", group(table)) };
+  let field: Field<Value> | undefined;
+  return {
+    size: layout,
+    table,
+    read: (struct) => (field ??= bindTable(layout, table)).read(struct),
+    write: (struct, value) => (field ??= bindTable(layout, table)).write(struct, value),
+  };
+}
+
+function bindTable<Value>(layout: StructLayout, table: Table<Value>): Field<Value> {
+  return fieldOf(layout, "", group(table));
 }
 
 /**
@@ -246,12 +257,14 @@ export const ids: Encoding<readonly string[]> = converted<Uint8Array, readonly s
 /** Describes a nested struct. Use a codec for a struct that occurs in several places. */
 type Nested<Value> = Codec<Value> | Table<Value>;
 
-function codecFor<Value>(layout: StructLayout, nested: Nested<Value>): Codec<Value> {
+/** Binds a nested table at once, so that its mistakes are found even if the struct is absent. */
+function bindNested<Value>(layout: StructLayout, nested: Nested<Value>): Field<Value> {
+  const codec = nested as Codec<Value>;
+  const { size, table } = codec;
   // Every property of a table is a function.
-  const { size } = nested as Codec<Value>;
-  if (typeof size !== "object") return structOf(layout, nested as Table<Value>);
+  if (typeof size !== "object") return bindTable(layout, nested as Table<Value>);
   assert(size === layout, "the schema field holds a {}, not a {}", layout.name, size.name);
-  return nested as Codec<Value>;
+  return table === undefined ? codec : bindTable(layout, table);
 }
 
 /**
@@ -263,7 +276,7 @@ export const struct =
   <Value>(nested: Nested<Value>, sizeOf?: (value: Value) => StructSize): Encoding<Value> =>
   (scope, name) => {
     const { slot, layout } = find(scope, name, "struct");
-    const { read, write } = codecFor(layout, nested);
+    const { read, write } = bindNested(layout, nested);
     return {
       read: (outer) => read(outer.struct(slot)),
       write: (outer, value) => write(outer.struct(slot, sizeOf?.(value) ?? layout), value),
@@ -290,10 +303,10 @@ export function optionalStruct<Value>(nested: Nested<Value>): Encoding<Value | u
 export function list<Value>(nested: Nested<Value>): Encoding<readonly Value[]> {
   return (scope, name) => {
     const { slot, layout } = find(scope, name, "structList");
-    const { size, read, write } = codecFor(layout, nested);
+    const { read, write } = bindNested(layout, nested);
     return {
       read: (outer) => outer.structs(slot).map(read),
-      write: (outer, values) => outer.structs(slot, { size, values }, write),
+      write: (outer, values) => outer.structs(slot, { size: layout, values }, write),
     };
   };
 }
@@ -346,22 +359,23 @@ export function unionOf<Value extends { readonly type: string }, Common = unknow
   const common = structOf(layout, commonTable);
   const members: Record<string, Member<object>> = {};
   const types: string[] = [];
-  for (const [type, encoding] of Object.entries(encodings)) {
-    members[type] = memberOf(layout, type, encoding as Encoding<object>);
-    types[members[type].tag] = type;
-  }
+  const bind = (type: string): Member<object> => {
+    const encoding = (encodings as unknown as Record<string, Encoding<object>>)[type];
+    assert(encoding !== undefined, 'the table has no member "{}"', type);
+    return members[type] = memberOf(layout, type, encoding);
+  };
   return {
     size: layout,
     read: (struct) => {
       const tag = struct.uint16(tagByte);
-      const type = types[tag];
-      assert(type !== undefined, "the check of messages lets member {} pass", tag);
+      const type = types[tag] ??= scopeOf(layout.body).find((one) => one.tag === tag)?.name ?? "";
+      const member = members[type] ?? bind(type);
       // Avoid object spread, which costs microseconds on Node 20.
-      const value = Object.assign({ type }, common.read(struct), members[type]!.read(struct));
+      const value = Object.assign({ type }, common.read(struct), member.read(struct));
       return value as unknown as Value;
     },
     write: (struct, value) => {
-      const { tag, write } = members[value.type]!;
+      const { tag, write } = members[value.type] ?? bind(value.type);
       struct.uint16(tagByte, tag);
       common.write(struct, value as unknown as Common);
       write(struct, value);

@@ -13,6 +13,7 @@ import {
 import {
   choice,
   data,
+  fieldOf,
   group,
   integer,
   list,
@@ -38,14 +39,14 @@ describe("a field table", () => {
   });
 
   const mistakes: Record<string, () => unknown> = {
-    "an unknown field": () => structOf(kvItemLayout, { name: data }),
-    "a field of another type": () => structOf(kvItemLayout, { key: text }),
+    "an unknown field": () => fieldOf(kvItemLayout, "name", data),
+    "a field of another type": () => fieldOf(kvItemLayout, "key", text),
     "a signed field as unsigned": () =>
       memberOf(kvCommandLayout, "increment", group({ amount: integer })),
     "an unknown union member": () => memberOf(kvCommandLayout, "append", group({})),
     "a field of another union member": () =>
       memberOf(kvCommandLayout, "delete", group({ value: data })),
-    "swapped enum values": () => structOf(kvAccessRuleLayout, { may: choice(["write", "read"]) }),
+    "swapped enum values": () => fieldOf(kvAccessRuleLayout, "may", choice(["write", "read"])),
     "the codec of another struct": () =>
       memberOf(kvCommandLayout, "setAccess", group({ rules: list(structOf(kvItemLayout, {})) })),
   };
