@@ -6,13 +6,14 @@
  */
 import { ProtocolError } from "../../../base/errors.ts";
 import type { ClusterId, Format, InstanceId, Member } from "../../../base/types.ts";
-import { storageMemberLayout, storageNewcomerLayout } from "../format/generated/layouts.ts";
+import { storageNewcomerLayout } from "../format/generated/layouts.ts";
 import {
   bool,
-  type Field,
+  checked,
+  type Encoding,
   id,
   integer,
-  listOf,
+  list,
   optional,
   structOf,
   text,
@@ -41,31 +42,27 @@ export interface BootstrapState {
   readonly firstFormat?: Format | undefined;
 }
 
-const MEMBERS = listOf<Member>(1, storageMemberLayout, {
-  id: integer(0),
-  address: text(0),
-  instanceId: id(1),
+export const MEMBERS: Encoding<readonly Member[]> = list<Member>({
+  id: integer,
+  address: text,
+  instanceId: id,
 });
 
 /** Validates the order of the ids, because a receiver may copy this list into its identity file. */
-const checkedMembers: Field<readonly Member[]> = {
-  write: MEMBERS.write,
-  read(struct) {
-    const founders = MEMBERS.read(struct);
-    const wrong = founders.find(({ id }, at) => id <= (founders[at - 1]?.id ?? 0));
-    if (wrong === undefined) return founders;
-    throw new ProtocolError(
-      `Invalid initial member ${wrong.id}: expected ascending ids, starting at 1 or higher`,
-    );
-  },
-};
+const checkedMembers = checked(MEMBERS, (founders) => {
+  const wrong = founders.find(({ id }, at) => id <= (founders[at - 1]?.id ?? 0));
+  if (wrong === undefined) return;
+  throw new ProtocolError(
+    `Invalid initial member ${wrong.id}: expected ascending ids, starting at 1 or higher`,
+  );
+});
 
 export const BOOTSTRAP_STATE = structOf<BootstrapState>(storageNewcomerLayout, {
-  instanceId: id(0),
+  instanceId: id,
   founders: checkedMembers,
-  isWritten: bool(0),
-  restores: bool(1),
-  knownClusterId: id(2),
-  formatMax: optional(uint16(2), 0),
-  firstFormat: optional(uint16(4), 0),
+  isWritten: bool,
+  restores: bool,
+  knownClusterId: id,
+  formatMax: optional(uint16, 0),
+  firstFormat: optional(uint16, 0),
 });
