@@ -11,6 +11,7 @@ import { disasterMutations } from "./disaster_mutations.ts";
 import { healthMutations } from "./health_mutations.ts";
 import type { Mutation } from "./mutation.ts";
 import { nodeMutations } from "./node_mutations.ts";
+import { retryMutations } from "./retry_mutations.ts";
 import { storeMutations } from "./store_mutations.ts";
 import { versionMutations } from "./version_mutations.ts";
 import { witnessMutations } from "./witness_mutations.ts";
@@ -21,6 +22,7 @@ export const catalogue: readonly Mutation[] = [
   ...consensusMutations,
   ...witnessMutations,
   ...nodeMutations,
+  ...retryMutations,
   ...witnessNodeMutations,
   ...autopilotMutations,
   ...disasterMutations,

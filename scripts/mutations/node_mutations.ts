@@ -130,31 +130,6 @@ const commands: readonly Mutation[] = [
     find: "this.#table.remember(bytes, context, result, digest, start);",
     replace: "",
   },
-  {
-    name: "retry_with_new_id",
-    fault: "a client retries a command of unknown outcome with a new request id",
-    trap: 53,
-    file: "src/client/operations/propose_operation.ts",
-    find: "if (!this.#hasId && this.host.finder.leader !== null) this.#renewId(nowMs);",
-    replace: "if (this.host.finder.leader !== null) this.#renewId(nowMs);",
-  },
-  {
-    name: "unknown_outcome_forgotten",
-    fault: "a client reports a command as not applied, although an earlier attempt may be applied",
-    trap: 53,
-    file: "src/client/operations/propose_operation.ts",
-    find: "if (failure.sent) this.#isUnknown = true;",
-    replace: "",
-  },
-  {
-    name: "retry_reported_not_applied",
-    fault: "a client reports a failed retry as not applied, although the first attempt is applied",
-    trap: 53,
-    file: "src/client/operations/propose_operation.ts",
-    kinds: ["power_loss_of_all", "kill", "partition"],
-    find: "this.#isRetry = options.isRetry;",
-    replace: "this.#isRetry = false;",
-  },
 ];
 
 const snapshots: readonly Mutation[] = [

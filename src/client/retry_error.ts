@@ -1,9 +1,8 @@
 /**
  * Builds the error for a command that the caller sent with an explicit command id.
  *
- * Such a command is a retry, so its outcome starts as unknown. A rejection of this attempt proves
- * nothing about an earlier attempt, which may be in the log of a node. If the error reported
- * `applied: "no"`, the caller would send a new command, and the cluster could apply both.
+ * Such a command is a retry, so its outcome starts as unknown (see retry_rule.ts). If the error
+ * reported `applied: "no"`, the caller would send a new command, and the cluster could apply both.
  *
  * @module
  */
@@ -18,10 +17,7 @@ import {
   UnknownOutcomeError,
 } from "../base/errors.ts";
 import { codedReasonOf } from "../base/reason_codes.ts";
-import {
-  isSessionCommand,
-  readSessionCommandId,
-} from "../core/state_machine/exactly_once/command_id.ts";
+import { CommandAttempts } from "./retry_rule.ts";
 
 /**
  * An internal option of `RaftClient.propose`. If true, an error describes only this attempt.
@@ -34,22 +30,23 @@ export interface AttemptOptions {
   readonly [reportsAttemptOnly]?: boolean;
 }
 
-export interface Retry {
+interface Retry {
   readonly commandId: Uint8Array;
   readonly signal?: AbortSignal | null | undefined;
 }
 
 /** Converts the error of one attempt into an error that also accounts for the earlier attempts. */
-export function retryError(error: RaftError, { commandId, signal }: Retry): RaftError {
-  if (error.applied !== "no") return error;
-  // If the id is malformed or belongs to another command, the earlier attempts were rejected too.
-  const isMalformed = isSessionCommand(commandId) && readSessionCommandId(commandId) === null;
-  if (isMalformed || error.reasonCode === "request_id_reused") return error;
-  return ofCommand(withUnknownOutcome(error, signal), commandId);
+export function retryError(
+  error: RaftError,
+  { attempts, signal }: { readonly attempts: CommandAttempts; readonly signal: Retry["signal"] },
+): RaftError {
+  if (attempts.outcomeOf(error) === error.applied) return error;
+  return ofCommand(withUnknownOutcome(error, signal), attempts.id!);
 }
 
-export function throwRetryError(thrown: unknown, retry: Retry): never {
-  throw thrown instanceof RaftError ? retryError(thrown, retry) : thrown;
+export function throwRetryError(thrown: unknown, { commandId, signal }: Retry): never {
+  if (!(thrown instanceof RaftError)) throw thrown;
+  throw retryError(thrown, { attempts: new CommandAttempts(commandId), signal });
 }
 
 /** Preserves the error class if the caller needs it to decide how to continue. */

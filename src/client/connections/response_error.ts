@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  AnswerForgottenError,
   DeniedError,
   InternalError,
   InvalidRequestError,
@@ -11,11 +12,13 @@ import {
   type RaftError,
   type RaftErrorOptions,
   RefusedError,
+  RequestExpiredError,
   SessionExpiredError,
   TooLargeError,
 } from "../../base/errors.ts";
 import { codedReasonOf } from "../../base/reason_codes.ts";
 import type { ErrorResponse } from "../../core/wire/messages/client_messages.ts";
+import { isTemporary } from "../retry_rule.ts";
 
 /**
  * Returns null if a retry may succeed, either later or on another node.
@@ -26,9 +29,10 @@ export function responseError(
   answer: ErrorResponse,
   causedBy: () => ErrorOptions,
 ): RaftError | null {
-  const { message, fix } = answer;
+  const { code, message, fix } = answer;
+  if (isTemporary(code)) return null;
   const options = (): RaftErrorOptions => ({ ...causedBy(), ...codedReasonOf(answer), fix });
-  switch (answer.code) {
+  switch (code) {
     case "tooLarge":
       return new TooLargeError(message, options());
     case "invalidRequest":
@@ -49,15 +53,9 @@ export function responseError(
       );
     case "internal":
       return new InternalError(message, answer.applied, options());
-    case "changeInProgress":
-    case "notLeader":
-    case "overloaded":
-    case "noQuorum":
-    case "leadershipLost":
     case "requestExpired":
-    case "shutdown":
-    case "tooStale":
+      return new RequestExpiredError(message, options());
     case "answerForgotten":
-      return null;
+      return new AnswerForgottenError(message, options());
   }
 }

@@ -1,46 +1,29 @@
 /**
  * Sends the requests of one HTTP connection to the cluster, with the permissions of the client's
- * certificate. The local node serves reads and watches, and forwards writes to the leader.
- *
- * A request is retried during an election or an overload, for up to `API_REQUEST_MS_MAX`. A write
- * keeps its id across these retries, so it is applied at most once.
+ * certificate. Each request is retried for up to `API_REQUEST_MS_MAX` (see retry_loop.ts). Several
+ * requests may be pending at once.
  *
  * @module
  */
-import type { RaftError } from "../../../base/errors.ts";
 import { API_REQUEST_MS_MAX, WATCH_PROGRESS_MS } from "../../../base/limits.ts";
-import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { LogTimeMs } from "../../../base/types.ts";
-import { EarliestTimer } from "../../../client/pending/earliest_timer.ts";
-import type { Authorizer, Requests, WatchSink } from "../../../core/driver/requests/requests.ts";
+import type { Requests, WatchSink } from "../../../core/driver/requests/requests.ts";
 import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
-import {
-  formatRequestId,
-  type RequestIds,
-} from "../../../core/state_machine/exactly_once/command_id.ts";
+import { formatRequestId } from "../../../core/state_machine/exactly_once/command_id.ts";
 import type {
   ProposalOutcome,
   QueryFreshness,
   QueryOutcome,
 } from "../../../core/wire/messages/client_messages.ts";
-import { ForwardedError } from "../../node/clients/forwarder.ts";
-import { Problem, type ProblemCode, problemOf } from "./problems.ts";
+import {
+  type ClusterAccess,
+  type Failure,
+  type GatewayProtocol,
+  RetryLoop,
+} from "../retry_loop.ts";
+import { Problem, problemOf } from "./problems.ts";
 
-/** The retry delay doubles up to the maximum. */
-const RETRY_MS = 20;
-const RETRY_MS_MAX = 160;
-
-const TEMPORARY: readonly ProblemCode[] = ["no_quorum", "unknown_outcome", "overloaded"];
-
-export interface ClusterCallsOptions {
-  readonly clock: Clock;
+export interface ClusterCallsOptions extends ClusterAccess {
   readonly requests: Pick<Requests, "queryTo" | "watchTo" | "cancelWatch" | "logTimeMs">;
-  readonly forwarder: Pick<Requests, "proposeTo">;
-  readonly commandIds: RequestIds;
-  /** Null if the client may do everything. */
-  readonly judge: Authorizer | null;
-  /** The certificate name or the address, for per-client limits. */
-  readonly clientName: string;
   readonly line: WatchConnection;
 }
 
@@ -54,90 +37,45 @@ export interface WatchListener {
   failed(problem: Problem): void;
 }
 
-/** Makes one attempt, and calls one of the two functions. */
-type Attempt<Result> = (
-  succeed: (result: Result) => void,
-  fail: (problem: Problem) => void,
-) => void;
+/** Settles the promise of one request. The type of the result depends on the request. */
+interface Caller {
+  resolve(result?: unknown): void;
+  reject(problem: Problem): void;
+}
+
+const PROTOCOL: GatewayProtocol<Caller> = {
+  timeoutMs: API_REQUEST_MS_MAX,
+  waitsIfTooStale: false,
+  applied: (caller, { index, term, duplicate, result }) =>
+    caller.resolve({ index, term, duplicate, result: result.slice() }),
+  answered: (caller, { result, servedBy, index, ageMs }) =>
+    caller.resolve({ result: result.slice(), servedBy, index, ageMs }),
+  failed: (caller, failure) => caller.reject(failureProblem(failure)),
+};
 
 export class ClusterCalls {
   readonly #options: ClusterCallsOptions;
-  /** New command ids need the leader's log time, because the local one is old after a partition. */
-  #leaderLogTimeMs: LogTimeMs = 0;
-  /** Fails the pending request. A connection has at most one. */
-  #abort: (problem: Problem) => void = () => {};
+  readonly #loop: RetryLoop<Caller>;
   #isClosed = false;
-  /** Infinity while no request is pending. */
-  #deadlineMs = Infinity;
-  /** The error of the pending request's last failed attempt. */
-  #last: Problem | null = null;
-  /** One timer serves many requests, because setting a timer for each is slow. */
-  readonly #timer: EarliestTimer;
 
   constructor(options: ClusterCallsOptions) {
     this.#options = options;
-    this.#timer = new EarliestTimer(options.clock, () => {
-      if (options.clock.nowMs() >= this.#deadlineMs) this.#abort(this.#last ?? timedOut());
-      else if (this.#deadlineMs < Infinity) this.#timer.arm(this.#deadlineMs);
-    });
+    this.#loop = new RetryLoop(options, PROTOCOL);
   }
 
   /** `givenId` is the id from the client's `Idempotency-Key`, or null. */
-  async propose(command: Uint8Array, givenId: Uint8Array | null): Promise<ProposalOutcome> {
-    const { forwarder, judge, clientName } = this.#options;
-    let id = givenId ?? this.#newId();
-    let isPending = false;
-    let isInDoubt = false;
-    const attempt: Attempt<ProposalOutcome> = (succeed, fail) => {
-      isPending = true;
-      forwarder.proposeTo(id, command, {
-        client: this,
-        judge,
-        clientName,
-        proposalApplied: (_, { index, term, duplicate, result }) =>
-          succeed({ index, term, duplicate, result: result.slice() }),
-        proposalFailed: (_, error) => {
-          isPending = false;
-          const problem = this.#problemOf(error);
-          if (problem.code === "request_expired" && givenId === null && !isInDoubt) {
-            // No attempt with the old id was applied, so a new id is safe.
-            id = this.#newId();
-            return fail(new Problem("no_quorum", "This node is not up to date with the leader"));
-          }
-          isInDoubt ||= error.applied === "unknown";
-          fail(problem);
-        },
-      }, 0);
-    };
-    try {
-      return await this.#retry(attempt);
-    } catch (error) {
-      const problem = error as Problem;
-      const isSettled = problem.options.applied === "yes" || problem.code === "request_id_reused";
-      if (isSettled || !(isPending || isInDoubt)) throw problem;
-      const options = {
-        applied: "unknown" as const,
-        ...(givenId === null && { idempotencyKey: formatRequestId(id) }),
-      };
-      if (!TEMPORARY.includes(problem.code)) throw problem.with(options);
-      throw new Problem("unknown_outcome", "The write was sent, but not confirmed in time", {
-        ...options,
-        why: [problem.message],
-      });
-    }
+  propose(command: Uint8Array, givenId: Uint8Array | null): Promise<ProposalOutcome> {
+    return new Promise((resolve, reject) => {
+      if (this.#isClosed) throw closedProblem();
+      this.#loop.propose(command, givenId, { resolve, reject });
+    });
   }
 
   query(query: Uint8Array, freshness: QueryFreshness): Promise<QueryOutcome> {
-    const { requests, judge } = this.#options;
-    return this.#retry((succeed, fail) =>
-      requests.queryTo(query, freshness, {
-        client: this,
-        judge,
-        queryAnswered: (_, { result, servedBy, index, ageMs }) =>
-          succeed({ result: result.slice(), servedBy, index, ageMs }),
-        queryFailed: (_, error) => fail(this.#problemOf(error)),
-      }, 0)
-    );
+    return new Promise((resolve, reject) => {
+      if (this.#isClosed) throw closedProblem();
+      this.#loop.query(query, freshness, { resolve, reject });
+    });
   }
 
   /** `started` resolves after the first notification. The caller must call `cancel` in any case. */
@@ -152,8 +90,11 @@ export class ClusterCalls {
       listener.keepAlive();
     };
     let timer = clock.setTimer(keepAlive, WATCH_PROGRESS_MS);
-    const started = this.#retry<void>((succeed, fail) => {
+    const loop = this.#loop;
+    const started = new Promise<void>((resolve, reject) => {
+      if (this.#isClosed) throw closedProblem();
       let hasStarted = false;
+      let requestId = 0;
       const sink: WatchSink = {
         judge,
         clientName,
@@ -162,14 +103,21 @@ export class ClusterCalls {
           return listener.takesMore;
         },
         watchEvent: (_, result) => {
-          if (!hasStarted) succeed();
+          if (!hasStarted) loop.take(requestId)?.resolve();
           hasStarted = true;
           listener.notify(result);
         },
-        watchFailed: (_, error) => (hasStarted ? listener.failed : fail)(problemOf(error)),
+        watchFailed: (_, error) =>
+          hasStarted ? listener.failed(problemOf(error)) : loop.queryFailed(requestId, error),
       };
-      cancel = () => requests.cancelWatch(sink, null);
-      requests.watchTo(request.watch, request.freshness, sink, 0);
+      cancel = () => {
+        loop.take(requestId)?.reject(new Problem("shutdown", "The watch was cancelled"));
+        requests.cancelWatch(sink, null);
+      };
+      loop.read((id) => {
+        requestId = id;
+        requests.watchTo(request.watch, request.freshness, sink, 0);
+      }, { resolve, reject });
     });
     return {
       started,
@@ -180,67 +128,29 @@ export class ClusterCalls {
     };
   }
 
-  /** Stops retrying the pending request, after the connection has closed. */
+  /** Fails the pending requests and all later ones, after the connection has closed. */
   close(): void {
     this.#isClosed = true;
-    this.#timer.clear();
-    if (this.#deadlineMs < Infinity) this.#abort(closedProblem());
+    this.#loop.close();
   }
+}
 
-  #retry<Result>(attempt: Attempt<Result>): Promise<Result> {
-    const { clock } = this.#options;
-    if (this.#isClosed) return Promise.reject(closedProblem());
-    return new Promise((resolve, reject) => {
-      let isOver = false;
-      let delayMs = RETRY_MS;
-      let retryTimer: TimerHandle | null = null;
-      const end = (): void => {
-        // A late result must not affect the connection's next request.
-        if (isOver) return;
-        isOver = true;
-        this.#deadlineMs = Infinity;
-        if (retryTimer !== null) clock.clearTimer(retryTimer);
-      };
-      const abort = (problem: Problem): void => {
-        end();
-        reject(problem);
-      };
-      const succeed = (result: Result): void => {
-        end();
-        resolve(result);
-      };
-      const fail = (problem: Problem): void => {
-        if (isOver) return;
-        if (!TEMPORARY.includes(problem.code)) return abort(problem);
-        this.#last = problem;
-        retryTimer = clock.setTimer(() => attempt(succeed, fail), delayMs);
-        delayMs = Math.min(2 * delayMs, RETRY_MS_MAX);
-      };
-      this.#last = null;
-      this.#deadlineMs = clock.nowMs() + API_REQUEST_MS_MAX;
-      this.#timer.arm(this.#deadlineMs);
-      this.#abort = abort;
-      attempt(succeed, fail);
-    });
-  }
-
-  #problemOf(error: RaftError): Problem {
-    if (error instanceof ForwardedError) {
-      this.#leaderLogTimeMs = Math.max(this.#leaderLogTimeMs, error.answer.logTimeMs);
-    }
-    return problemOf(error);
-  }
-
-  #newId(): Uint8Array {
-    const { commandIds, requests } = this.#options;
-    return commandIds.next(Math.max(requests.logTimeMs, this.#leaderLogTimeMs));
-  }
+function failureProblem({ error, isTimeout, applied, attempts }: Failure): Problem {
+  const problem = error === null
+    ? new Problem("no_quorum", `The cluster did not respond within ${API_REQUEST_MS_MAX} ms`)
+    : problemOf(error);
+  if (applied !== "unknown" || attempts?.isInDoubt !== true) return problem.with({ applied });
+  const options = {
+    applied,
+    ...(!attempts.isIdGiven && { idempotencyKey: formatRequestId(attempts.id!) }),
+  };
+  if (!isTimeout) return problem.with(options);
+  return new Problem("unknown_outcome", "The write was sent, but not confirmed in time", {
+    ...options,
+    why: [problem.message],
+  });
 }
 
 function closedProblem(): Problem {
   return new Problem("shutdown", "The connection was closed");
-}
-
-function timedOut(): Problem {
-  return new Problem("no_quorum", `The cluster did not respond within ${API_REQUEST_MS_MAX} ms`);
 }

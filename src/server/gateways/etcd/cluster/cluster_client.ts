@@ -3,30 +3,17 @@
  * permissions of the client's certificate.
  *
  * etcd clients do not look for the leader, and they treat an error as final. This module therefore
- * retries each request for as long as etcd would wait before timing out. A command keeps its id
- * across retries, so it is applied only once even if the leader changes.
+ * retries each request for as long as etcd would wait before timing out (see retry_loop.ts).
  *
  * @module
  */
-import { RequestWindow } from "../../../../base/collections/request_window.ts";
-import type {
-  Authorizer,
-  ProposalSink,
-  QuerySink,
-  Requests,
-  WatchSink,
-} from "../../../../core/driver/requests/requests.ts";
+import type { Authorizer, Requests, WatchSink } from "../../../../core/driver/requests/requests.ts";
 import type { WatchConnection } from "../../../../core/driver/requests/unread_events.ts";
-import type { RaftError } from "../../../../base/errors.ts";
-import type { Random, TimerHandle } from "../../../../base/runtime/runtime.ts";
+import type { Random } from "../../../../base/runtime/runtime.ts";
 import { RequestIds } from "../../../../core/state_machine/exactly_once/command_id.ts";
-import type { Index, LogTimeMs } from "../../../../base/types.ts";
+import type { Index } from "../../../../base/types.ts";
 import type { ResponseHeader } from "../../../../core/wire/etcd/key_value_messages.ts";
-import type {
-  ProposalOutcome,
-  QueryFreshness,
-  QueryOutcome,
-} from "../../../../core/wire/messages/client_messages.ts";
+import type { QueryFreshness } from "../../../../core/wire/messages/client_messages.ts";
 import {
   decodeKvResult,
   encodeKvCommand,
@@ -39,8 +26,8 @@ import type {
   KvResult,
   KvWatch,
 } from "../../../../core/wire/messages/kv_messages.ts";
-import { ForwardedError } from "../../../node/clients/forwarder.ts";
-import { type EtcdError, etcdError } from "../etcd_error.ts";
+import { RetryLoop } from "../../retry_loop.ts";
+import { etcdError } from "../etcd_error.ts";
 import type {
   Abortable,
   EtcdClient,
@@ -51,14 +38,10 @@ import type {
 } from "./etcd_client.ts";
 import type { EtcdNode } from "./etcd_node.ts";
 import type { NodeAdministration } from "./node_administration.ts";
-import { invalidError, type Refusal, refusalOf } from "./refusal.ts";
+import { invalidError, refusalOf } from "./refusal.ts";
 
-const TICK_MS = 500;
 /** Matches the request timeout of etcd. */
-const TIMEOUT_TICKS = 14;
-/** The retry delay doubles until a request succeeds. */
-const RETRY_MS = 20;
-const RETRY_MS_MAX = 320;
+const TIMEOUT_MS = 7_000;
 
 const LINEARIZABLE: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
 const STALE: QueryFreshness = { consistency: "stale", maxAgeMs: 0 };
@@ -89,54 +72,35 @@ export interface ClusterClientOptions {
   readonly line?: WatchConnection;
 }
 
-interface Pending {
-  /** The encoded command or query. */
-  readonly bytes: Uint8Array;
-  /** Null for a query. */
-  commandId: Uint8Array | null;
-  readonly freshness: QueryFreshness;
-  /** The tick at which the request started. */
-  readonly tick: number;
-  readonly sink: ResultSink;
-  /** True if an earlier attempt may have been applied. */
-  isInDoubt: boolean;
-  /** The error from the last attempt, or null while an attempt is in progress. */
-  refusal: EtcdError | null;
-}
-
-export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
+export class ClusterClient implements EtcdClient {
   readonly node: EtcdNode;
   readonly administration: NodeAdministration | undefined;
-  readonly judge: Authorizer | null;
-  readonly clientName: string | undefined;
   readonly #requests: Requests;
-  readonly #proposer: Pick<Requests, "proposeTo">;
-  readonly #commandIds: RequestIds;
   readonly #line: WatchConnection | undefined;
-  /** In the order in which the requests started. */
-  readonly #pending = new RequestWindow<Pending>();
-  #toRetry: number[] = [];
-  #retryMs = RETRY_MS;
-  #retryTimer: TimerHandle | null = null;
-  /** A coarse clock, which is cheaper than reading the real clock for every request. */
-  #tick = 0;
-  #tickTimer: TimerHandle | null = null;
-  /**
-   * The highest log time that a leader has reported. New command ids need it, because the local log
-   * time is stale after a partition.
-   */
-  #leaderLogTimeMs: LogTimeMs = 0;
+  readonly #loop: RetryLoop<ResultSink>;
   knownIndex: Index = 0;
 
   constructor(options: ClusterClientOptions) {
-    this.node = options.node;
+    const { node, requests, forwarder = requests, judge, clientName } = options;
+    this.node = node;
     this.administration = options.administration;
-    this.judge = options.judge;
-    this.clientName = options.clientName;
     this.#line = options.line;
-    this.#requests = options.requests;
-    this.#proposer = options.forwarder ?? options.requests;
-    this.#commandIds = new RequestIds(options.random);
+    this.#requests = requests;
+    const commandIds = new RequestIds(options.random);
+    const access = { clock: node.clock, requests, forwarder, commandIds, judge, clientName };
+    this.#loop = new RetryLoop<ResultSink>(access, {
+      timeoutMs: TIMEOUT_MS,
+      waitsIfTooStale: true,
+      applied: (sink, { index, result }) => {
+        this.knownIndex = Math.max(this.knownIndex, index);
+        sink.succeeded(result);
+      },
+      answered: (sink, { result }) => sink.succeeded(result),
+      // A timeout is the only error of etcd that leaves the outcome open.
+      failed: (sink, { error, applied }) =>
+        sink.failed(error !== null && applied === "no" ? refusalOf(error) : etcdError("timedOut")),
+      isGone: (sink) => sink.isGone === true,
+    });
   }
 
   command(command: KvCommand, wait?: Abortable): Promise<ValidResult> {
@@ -154,23 +118,23 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     const isSettled = query.type === "range" && query.revision > 0 &&
       query.revision <= this.node.lastChange;
     const isLocal = isSerializable && (isSettled || !this.#isBehind);
-    return resultOf((sink) => this.#begin(bytes, null, isLocal ? STALE : LINEARIZABLE, sink));
+    return resultOf((sink) => this.#loop.query(bytes, isLocal ? STALE : LINEARIZABLE, sink));
   }
 
   propose(command: Uint8Array, sink: ResultSink): void {
     const { maxRequestBytes } = this.node;
     if (command.length > maxRequestBytes) return sink.failed(etcdError("requestTooLarge"));
-    this.#begin(command, this.#newCommandId(), LINEARIZABLE, sink);
+    this.#loop.propose(command, null, sink);
   }
 
   ask(query: Uint8Array, isSerializable: boolean, sink: ResultSink): void {
-    this.#begin(query, null, isSerializable && !this.#isBehind ? STALE : LINEARIZABLE, sink);
+    this.#loop.query(query, isSerializable && !this.#isBehind ? STALE : LINEARIZABLE, sink);
   }
 
   watch(watch: KvWatch, listener: WatchListener): OpenWatch {
     const sink: WatchSink = {
-      judge: this.judge,
-      clientName: this.clientName,
+      judge: this.#loop.judge,
+      clientName: this.#loop.clientName,
       line: this.#line,
       get takesMore(): boolean {
         return listener.takesMore;
@@ -180,7 +144,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
         if (result.type === "invalid") listener.failed(invalidError(result.message));
         else listener.notify(result);
       },
-      watchFailed: (_, error) => listener.failed(refusalOf(error).error),
+      watchFailed: (_, error) => listener.failed(refusalOf(error)),
     };
     // A watch with a start revision gets the same events on every node, so it can start locally. A
     // watch that starts "now" needs a linearizable read to find the current revision. If there is
@@ -201,38 +165,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
 
   /** Fails all pending requests and stops retrying. Called after the client disconnects. */
   close(): void {
-    for (const requestId of this.#pending.requestIds()) this.#fail(requestId, etcdError("stopped"));
-    const { clock } = this.node;
-    if (this.#retryTimer !== null) clock.clearTimer(this.#retryTimer);
-    if (this.#tickTimer !== null) clock.clearTimer(this.#tickTimer);
-  }
-
-  proposalApplied(requestId: number, { index, result }: ProposalOutcome): void {
-    this.knownIndex = Math.max(this.knownIndex, index);
-    this.#complete(requestId, result);
-  }
-
-  proposalFailed(requestId: number, error: RaftError): void {
-    const pending = this.#pending.get(requestId);
-    if (pending === null) return;
-    if (error instanceof ForwardedError) {
-      this.#leaderLogTimeMs = Math.max(this.#leaderLogTimeMs, error.answer.logTimeMs);
-    }
-    const refusal = refusalOf(error);
-    if (!this.#mayTryAgain(pending, refusal)) return this.#fail(requestId, refusal.error);
-    pending.refusal = refusal.error;
-    this.#toRetry.push(requestId);
-    if (this.#retryTimer !== null) return;
-    this.#retryTimer = this.node.clock.setTimer(() => this.#retry(), this.#retryMs);
-    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
-  }
-
-  queryAnswered(requestId: number, { result }: QueryOutcome<Uint8Array>): void {
-    this.#complete(requestId, result);
-  }
-
-  queryFailed(requestId: number, error: RaftError): void {
-    this.proposalFailed(requestId, error);
+    this.#loop.close();
   }
 
   /**
@@ -241,86 +174,6 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
    */
   get #isBehind(): boolean {
     return this.node.appliedIndex < this.knownIndex;
-  }
-
-  /** Takes positional parameters to avoid allocating an options object for every request. */
-  #begin(
-    bytes: Uint8Array,
-    commandId: Uint8Array | null,
-    freshness: QueryFreshness,
-    sink: ResultSink,
-  ): void {
-    const requestId = this.#pending.next;
-    this.#pending.add({
-      bytes,
-      commandId,
-      freshness,
-      tick: this.#tick,
-      sink,
-      isInDoubt: false,
-      refusal: null,
-    });
-    if (this.#tickTimer === null) this.#armTick();
-    this.#try(requestId);
-  }
-
-  #try(requestId: number): void {
-    const pending = this.#pending.get(requestId);
-    if (pending === null) return;
-    pending.refusal = null;
-    const { bytes, commandId, freshness } = pending;
-    if (commandId === null) this.#requests.queryTo(bytes, freshness, this, requestId);
-    else this.#proposer.proposeTo(commandId, bytes, this, requestId);
-  }
-
-  /** Ignores a late result for a request that has already completed or timed out. */
-  #complete(requestId: number, bytes: Uint8Array): void {
-    const pending = this.#pending.take(requestId);
-    if (pending === null) return;
-    this.#retryMs = RETRY_MS;
-    pending.sink.succeeded(bytes);
-  }
-
-  #fail(requestId: number, error: EtcdError): void {
-    const pending = this.#pending.take(requestId);
-    // If an attempt may have been applied, report a timeout and not a definite failure.
-    pending?.sink.failed(pending.isInDoubt ? etcdError("timedOut") : error);
-  }
-
-  #mayTryAgain(pending: Pending, { next, isInDoubt }: Refusal): boolean {
-    if (next === "renew") {
-      // The command id has expired. A new id is safe only if no earlier attempt may have been
-      // applied.
-      if (pending.isInDoubt) return false;
-      pending.commandId = this.#newCommandId();
-    }
-    if (pending.commandId !== null && isInDoubt) pending.isInDoubt = true;
-    return next !== "fail" && pending.sink.isGone !== true;
-  }
-
-  #retry(): void {
-    this.#retryTimer = null;
-    const held = this.#toRetry;
-    this.#toRetry = [];
-    for (const requestId of held) this.#try(requestId);
-  }
-
-  #armTick(): void {
-    this.#tickTimer = this.node.clock.setTimer(() => {
-      this.#tickTimer = null;
-      this.#tick += 1;
-      for (const requestId of this.#pending.requestIds()) {
-        const pending = this.#pending.get(requestId);
-        if (pending === null) continue;
-        if (this.#tick - pending.tick <= TIMEOUT_TICKS) break;
-        this.#fail(requestId, pending.refusal ?? etcdError("timedOut"));
-      }
-      if (this.#pending.size > 0) this.#armTick();
-    }, TICK_MS);
-  }
-
-  #newCommandId(): Uint8Array {
-    return this.#commandIds.next(Math.max(this.#requests.logTimeMs, this.#leaderLogTimeMs));
   }
 }
 

@@ -1,0 +1,259 @@
+/**
+ * Sends the requests of one gateway connection to the cluster, and retries them during an election
+ * or an overload. The local node serves reads, and forwards commands to the leader. Commands follow
+ * the retry rule in client/retry_rule.ts.
+ *
+ * Any number of requests may be pending. They share one deadline timer and one retry timer, because
+ * setting a timer for each request is slow.
+ *
+ * @module
+ */
+import { RequestWindow } from "../../base/collections/request_window.ts";
+import { type Applied, type RaftError, ShutdownError } from "../../base/errors.ts";
+import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
+import type { LogTimeMs } from "../../base/types.ts";
+import { EarliestTimer } from "../../client/pending/earliest_timer.ts";
+import { CommandAttempts, isTemporary } from "../../client/retry_rule.ts";
+import type {
+  Authorizer,
+  ProposalSink,
+  QuerySink,
+  Requests,
+} from "../../core/driver/requests/requests.ts";
+import type { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
+import type {
+  ProposalOutcome,
+  QueryFreshness,
+  QueryOutcome,
+} from "../../core/wire/messages/client_messages.ts";
+import { errorCodeOf } from "../node/clients/error_code.ts";
+import { ForwardedError } from "../node/clients/forwarder.ts";
+
+/** The retry delay doubles up to the maximum, until a request succeeds. */
+const RETRY_MS = 20;
+const RETRY_MS_MAX = 160;
+
+/** The gateway's route to the cluster, and the identity of its client. */
+export interface ClusterAccess {
+  readonly clock: Clock;
+  readonly requests: Pick<Requests, "queryTo" | "logTimeMs">;
+  readonly forwarder: Pick<Requests, "proposeTo">;
+  readonly commandIds: RequestIds;
+  /** Null if the client may do everything. */
+  readonly judge: Authorizer | null;
+  /** The certificate name or the address, for per-client limits. */
+  readonly clientName: string | undefined;
+}
+
+export interface Failure {
+  /** The last error. Null if the request timed out before any attempt had failed. */
+  readonly error: RaftError | null;
+  readonly isTimeout: boolean;
+  readonly applied: Applied;
+  /** Null unless the request is a command. */
+  readonly attempts: CommandAttempts | null;
+}
+
+/**
+ * The part of the loop that differs between gateways. A `Caller` is the gateway's record of one
+ * request. The loop reports one outcome for each caller, and may reuse the result bytes afterwards.
+ */
+export interface GatewayProtocol<Caller> {
+  readonly timeoutMs: number;
+  /** If true, a stale read waits until the local node has caught up, instead of failing. */
+  readonly waitsIfTooStale: boolean;
+  applied(caller: Caller, outcome: ProposalOutcome, attempts: CommandAttempts): void;
+  answered(caller: Caller, outcome: QueryOutcome<Uint8Array>): void;
+  failed(caller: Caller, failure: Failure): void;
+  /** True if the caller has stopped waiting. The request is then not retried. */
+  isGone?(caller: Caller): boolean;
+}
+
+interface Pending<Caller> {
+  readonly caller: Caller;
+  /** An encoded command or query, or a function that makes one attempt. */
+  readonly request: Uint8Array | ((requestId: number) => void);
+  /** Null unless the request is a command. */
+  readonly attempts: CommandAttempts | null;
+  /** Null unless the request is a query. */
+  readonly freshness: QueryFreshness | null;
+  readonly deadlineMs: number;
+  isInFlight: boolean;
+  lastError: RaftError | null;
+}
+
+export class RetryLoop<Caller> implements ProposalSink, QuerySink {
+  readonly judge: Authorizer | null;
+  readonly clientName: string | undefined;
+  readonly #access: ClusterAccess;
+  readonly #protocol: GatewayProtocol<Caller>;
+  /** In the order in which the requests started, which is also the order of their deadlines. */
+  readonly #pending = new RequestWindow<Pending<Caller>>();
+  readonly #deadlineTimer: EarliestTimer;
+  #toRetry: number[] = [];
+  #retryMs = RETRY_MS;
+  #retryTimer: TimerHandle | null = null;
+  /** New command ids need the leader's log time, because the local one is old after a partition. */
+  #leaderLogTimeMs: LogTimeMs = 0;
+
+  constructor(access: ClusterAccess, protocol: GatewayProtocol<Caller>) {
+    this.judge = access.judge;
+    this.clientName = access.clientName;
+    this.#access = access;
+    this.#protocol = protocol;
+    this.#deadlineTimer = new EarliestTimer(access.clock, () => this.#expire());
+  }
+
+  /** Takes positional parameters to avoid allocating an options object for every request. */
+  propose(command: Uint8Array, givenId: Uint8Array | null, caller: Caller): void {
+    this.#begin(command, new CommandAttempts(givenId), null, caller);
+  }
+
+  query(query: Uint8Array, freshness: QueryFreshness, caller: Caller): void {
+    this.#begin(query, null, freshness, caller);
+  }
+
+  /**
+   * Runs another kind of read, such as the start of a watch. Each attempt must end with a call of
+   * `take` or `queryFailed`.
+   */
+  read(attempt: (requestId: number) => void, caller: Caller): void {
+    this.#begin(attempt, null, null, caller);
+  }
+
+  /** Ends a read without reporting an outcome. Returns null if the read has already ended. */
+  take(requestId: number): Caller | null {
+    return this.#succeed(requestId)?.caller ?? null;
+  }
+
+  /** Fails all pending requests. Later requests may still clean up after the client. */
+  close(): void {
+    this.#deadlineTimer.clear();
+    if (this.#retryTimer !== null) this.#access.clock.clearTimer(this.#retryTimer);
+    this.#retryTimer = null;
+    for (const requestId of this.#pending.requestIds()) {
+      this.#fail(requestId, new ShutdownError("The connection was closed"));
+    }
+  }
+
+  proposalApplied(requestId: number, outcome: ProposalOutcome): void {
+    const pending = this.#succeed(requestId);
+    if (pending !== null) this.#protocol.applied(pending.caller, outcome, pending.attempts!);
+  }
+
+  queryAnswered(requestId: number, outcome: QueryOutcome<Uint8Array>): void {
+    const pending = this.#succeed(requestId);
+    if (pending !== null) this.#protocol.answered(pending.caller, outcome);
+  }
+
+  proposalFailed(requestId: number, error: RaftError): void {
+    const pending = this.#pending.get(requestId);
+    if (pending === null) return;
+    pending.isInFlight = false;
+    pending.lastError = error;
+    if (!this.#mayRetry(pending, error)) return this.#fail(requestId, error);
+    this.#toRetry.push(requestId);
+    if (this.#retryTimer !== null) return;
+    this.#retryTimer = this.#access.clock.setTimer(() => this.#retry(), this.#retryMs);
+    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
+  }
+
+  queryFailed(requestId: number, error: RaftError): void {
+    this.proposalFailed(requestId, error);
+  }
+
+  #begin(
+    request: Pending<Caller>["request"],
+    attempts: CommandAttempts | null,
+    freshness: QueryFreshness | null,
+    caller: Caller,
+  ): void {
+    const requestId = this.#pending.next;
+    const deadlineMs = this.#access.clock.nowMs() + this.#protocol.timeoutMs;
+    const pending: Pending<Caller> = {
+      caller,
+      request,
+      attempts,
+      freshness,
+      deadlineMs,
+      isInFlight: false,
+      lastError: null,
+    };
+    this.#pending.add(pending);
+    this.#deadlineTimer.arm(deadlineMs);
+    this.#attempt(requestId, pending);
+  }
+
+  #attempt(requestId: number, pending: Pending<Caller>): void {
+    const { request, attempts, freshness, lastError } = pending;
+    const { requests, forwarder, commandIds } = this.#access;
+    pending.isInFlight = true;
+    if (typeof request === "function") return request(requestId);
+    if (attempts === null) return requests.queryTo(request, freshness!, this, requestId);
+    if (attempts.needsId) {
+      const logTimeMs = lastError === null
+        ? Math.max(requests.logTimeMs, this.#leaderLogTimeMs)
+        : this.#logTimeOf(lastError);
+      attempts.useId(commandIds.next(logTimeMs));
+    }
+    forwarder.proposeTo(attempts.id!, request, this, requestId);
+  }
+
+  #mayRetry({ attempts }: Pending<Caller>, error: RaftError): boolean {
+    const isForwarded = error instanceof ForwardedError;
+    const code = isForwarded ? error.answer.code : errorCodeOf(error);
+    const logTimeMs = this.#logTimeOf(error);
+    if (isForwarded) this.#leaderLogTimeMs = logTimeMs;
+    const mayRetry = attempts === null
+      ? isTemporary(code)
+      : attempts.rejected({ code, applied: error.applied, logTimeMs }) !== "fail";
+    // Another leader replaces a remote leader that stops. If the local node stops, the client must
+    // switch to another node.
+    if (code === "shutdown" && !isForwarded) return false;
+    return mayRetry && (code !== "tooStale" || this.#protocol.waitsIfTooStale);
+  }
+
+  /** Returns the log time of the node that reported the error. */
+  #logTimeOf(error: RaftError): LogTimeMs {
+    return (error instanceof ForwardedError ? error.answer : this.#access.requests).logTimeMs;
+  }
+
+  #retry(): void {
+    this.#retryTimer = null;
+    const requestIds = this.#toRetry;
+    this.#toRetry = [];
+    for (const requestId of requestIds) {
+      const pending = this.#pending.get(requestId);
+      if (pending === null) continue;
+      if (this.#protocol.isGone?.(pending.caller)) this.#fail(requestId, null);
+      else this.#attempt(requestId, pending);
+    }
+  }
+
+  #expire(): void {
+    const nowMs = this.#access.clock.nowMs();
+    for (const requestId of this.#pending.requestIds()) {
+      const deadlineMs = this.#pending.get(requestId)?.deadlineMs ?? 0;
+      if (deadlineMs > nowMs) return this.#deadlineTimer.arm(deadlineMs);
+      this.#fail(requestId, null);
+    }
+  }
+
+  /** Returns null for a late result of a request that has already failed. */
+  #succeed(requestId: number): Pending<Caller> | null {
+    this.#retryMs = RETRY_MS;
+    return this.#pending.take(requestId);
+  }
+
+  /** `finalError` is null after a timeout. */
+  #fail(requestId: number, finalError: RaftError | null): void {
+    const pending = this.#pending.take(requestId);
+    if (pending === null) return;
+    const { caller, attempts } = pending;
+    if (pending.isInFlight) attempts?.lost();
+    const error = finalError ?? pending.lastError;
+    const reason = error instanceof ForwardedError ? error.answer : error;
+    const applied = attempts?.outcomeOf(reason ?? { applied: "no" }) ?? "no";
+    this.#protocol.failed(caller, { error, isTimeout: finalError === null, applied, attempts });
+  }
+}
