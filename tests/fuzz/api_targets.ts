@@ -37,11 +37,11 @@ async function serve(input: Uint8Array): Promise<void> {
     clock,
     requests: {
       logTimeMs: 1,
-      queryTo: (...[, , sink]) => sink.queryFailed(0, stopped),
+      queryTo: (...[, , sink, id]) => sink.queryFailed(id, stopped),
       watchTo: (...[, , sink]) => sink.watchFailed(0, stopped),
       cancelWatch: () => {},
     },
-    forwarder: { proposeTo: (...[, , sink]) => sink.proposalFailed(0, stopped) },
+    forwarder: { proposeTo: (...[, , sink, id]) => sink.proposalFailed(id, stopped) },
     commandIds,
     judge: null,
     clientName: "fuzzer",

@@ -11,7 +11,7 @@ import type { ClusterCalls } from "./cluster_calls.ts";
 import { keyRoutes } from "./key_routes.ts";
 import { machineRoutes } from "./machine_routes.ts";
 import { openApiDocument } from "./openapi.ts";
-import { invalidRequest, Problem, PROBLEM_TYPE, type ProblemCode, problemOf } from "./problems.ts";
+import { invalidRequest, Problem, PROBLEM_TYPE, problemOf } from "./problems.ts";
 import { percentDecode } from "./request_text.ts";
 import { JSON_MEDIA, jsonReply, type Reply, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
@@ -48,16 +48,6 @@ for (const one of ROUTES) {
   BY_PATH.set(path, [...BY_PATH.get(path) ?? [], one]);
 }
 
-/** After these errors, an earlier attempt with the same `Idempotency-Key` may still apply. */
-const UNCHECKED: readonly ProblemCode[] = [
-  "denied",
-  "overloaded",
-  "no_quorum",
-  "shutdown",
-  "refused",
-  "no_space",
-];
-
 /** Never rejects. */
 export async function handleRequest(
   exchange: Http1Exchange,
@@ -65,9 +55,11 @@ export async function handleRequest(
 ): Promise<void> {
   const responseHeaders: Record<string, string> = {};
   exchange.addHeaders(responseHeaders, PASSIVE_HEADER_LINES);
+  let isAdmitted = false;
   try {
     const cluster = context.cluster();
     checkNotFromPage(exchange, context.knownHosts);
+    isAdmitted = true;
     const { found, key } = findRoute(exchange, responseHeaders);
     if ((found.machine ?? context.machine) !== context.machine) throw wrongMachine(context.machine);
     if (found.body !== undefined) checkBodyIsPlain(exchange);
@@ -83,9 +75,10 @@ export async function handleRequest(
     if (reply !== null) exchange.respond(reply.status, reply.contentType, reply.body);
   } catch (error) {
     let problem = problemOf(error);
-    const { method } = exchange;
-    const isKeyed = method !== "GET" && exchange.header("idempotency-key") !== null;
-    if (isKeyed && UNCHECKED.includes(problem.code)) problem = problem.with({ applied: "unknown" });
+    // This node refused the client, but another node may have applied an earlier attempt.
+    if (!isAdmitted && exchange.method !== "GET" && exchange.header("idempotency-key") !== null) {
+      problem = problem.with({ applied: "unknown" });
+    }
     if (problem.status === 429 || problem.status === 503) responseHeaders["retry-after"] = "1";
     exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
   }

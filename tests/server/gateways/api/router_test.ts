@@ -91,13 +91,14 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
     requests: {
       logTimeMs: node.logTimeMs,
       cancelWatch: (sink) => nodes.keyValue.cancelWatch(sink, null),
-      queryTo: (...args) => attempt((e) => args[2].queryFailed(0, e), () => node.queryTo(...args)),
+      queryTo: (...args) =>
+        attempt((e) => args[2].queryFailed(args[3], e), () => node.queryTo(...args)),
       watchTo: (...args) =>
         attempt((e) => args[2].watchFailed(0, e), () => nodes.keyValue.watchTo(...args)),
     },
     forwarder: {
       proposeTo: (...args) =>
-        attempt((e) => args[2].proposalFailed(0, e), () => node.proposeTo(...args)),
+        attempt((e) => args[2].proposalFailed(args[3], e), () => node.proposeTo(...args)),
     },
     commandIds: new RequestIds(runtime.random),
     judge: null,
