@@ -146,6 +146,7 @@ export class ApiConnection implements Holder, WatchConnection {
       judge: access.authorizerOf(caller, certificate),
       clientName: this.clientName,
       line: this,
+      appliedIndex: () => node.running?.driver.appliedIndex ?? 0,
     });
   }
 }

@@ -6,6 +6,7 @@
  * @module
  */
 import { API_REQUEST_MS_MAX, WATCH_PROGRESS_MS } from "../../../base/limits.ts";
+import type { Index } from "../../../base/types.ts";
 import type { Requests, WatchSink } from "../../../core/driver/requests/requests.ts";
 import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
 import { formatRequestId } from "../../../core/state_machine/exactly_once/command_id.ts";
@@ -25,6 +26,16 @@ import { Problem, problemOf } from "./problems.ts";
 export interface ClusterCallsOptions extends ClusterAccess {
   readonly requests: Pick<Requests, "queryTo" | "watchTo" | "cancelWatch" | "logTimeMs">;
   readonly line: WatchConnection;
+  /** Returns the index of the last entry that the local node has applied. Default: 0. */
+  readonly appliedIndex?: () => Index;
+}
+
+export interface WriteOutcome extends ProposalOutcome {
+  /**
+   * True if an earlier request with the same id is known to have produced the result. In contrast,
+   * `duplicate` is also true if one of this request's own attempts produced it.
+   */
+  readonly isReplayed: boolean;
 }
 
 export interface WatchListener {
@@ -41,13 +52,19 @@ export interface WatchListener {
 interface Caller {
   resolve(result?: unknown): void;
   reject(problem: Problem): void;
+  /** For a command with a given id: the local applied index before the first attempt. */
+  readonly startIndex?: Index;
 }
 
 const PROTOCOL: GatewayProtocol<Caller> = {
   timeoutMs: API_REQUEST_MS_MAX,
   waitsIfTooStale: false,
-  applied: (caller, { index, term, duplicate, result }) =>
-    caller.resolve({ index, term, duplicate, result: result.slice() }),
+  applied: ({ resolve, startIndex = 0 }, { index, term, duplicate, result }, attempts) => {
+    // An attempt in doubt may have produced the result, unless the result is older than the request.
+    const isReplayed = duplicate && attempts.isIdGiven &&
+      (!attempts.isInDoubt || index <= startIndex);
+    resolve({ index, term, duplicate, isReplayed, result: result.slice() } satisfies WriteOutcome);
+  },
   answered: (caller, { result, servedBy, index, ageMs }) =>
     caller.resolve({ result: result.slice(), servedBy, index, ageMs }),
   failed: (caller, failure) => caller.reject(failureProblem(failure)),
@@ -64,10 +81,11 @@ export class ClusterCalls {
   }
 
   /** `givenId` is the id from the client's `Idempotency-Key`, or null. */
-  propose(command: Uint8Array, givenId: Uint8Array | null): Promise<ProposalOutcome> {
+  propose(command: Uint8Array, givenId: Uint8Array | null): Promise<WriteOutcome> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw closedProblem();
-      this.#loop.propose(command, givenId, { resolve, reject });
+      const startIndex = givenId === null ? 0 : this.#options.appliedIndex?.() ?? 0;
+      this.#loop.propose(command, givenId, { resolve, reject, startIndex });
     });
   }
 

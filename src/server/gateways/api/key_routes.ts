@@ -239,8 +239,12 @@ const transact = route({
     const sent = parseTransaction(call.body);
     const command = encodeTransaction(sent);
     const isWrite = isWriting(command);
-    const result = await (isWrite ? write(call, command) : read(call, command));
-    if ("idempotent-replayed" in call.responseHeaders && hasOtherKeys(result, command)) {
+    const outcome = isWrite ? await sendCommand(call, encodeKvCommand(command)) : null;
+    const result = outcome === null
+      ? await read(call, command)
+      : expect(outcome.result, "transaction");
+    // Check every cached result, because Idempotent-Replayed is absent if its origin is uncertain.
+    if (outcome?.duplicate && hasOtherKeys(result, command)) {
       delete call.responseHeaders["idempotent-replayed"];
       throw new Problem(
         "request_id_reused",

@@ -28,7 +28,7 @@ export const RESPONSE_HEADERS = {
   "Raft-Version": "The number of writes to the key since it was created.",
   "Raft-Index": "The log index of the command, or the applied index at which the query ran.",
   "Raft-Age-Ms": "For a stale read: the age of the node's state in milliseconds.",
-  "Idempotent-Replayed": "true if an earlier attempt with this Idempotency-Key was applied.",
+  "Idempotent-Replayed": "true if this is the result of an earlier request with the same key.",
 } as const;
 
 export interface Call<Parameters = unknown, Headers = unknown> {
@@ -152,6 +152,6 @@ export async function sendCommand(
 ): Promise<ProposalOutcome> {
   const key = call.headers["Idempotency-Key"];
   const outcome = await call.cluster.propose(command, key === undefined ? null : commandIdOf(key));
-  if (outcome.duplicate && key !== undefined) call.responseHeaders["idempotent-replayed"] = "true";
+  if (outcome.isReplayed) call.responseHeaders["idempotent-replayed"] = "true";
   return outcome;
 }

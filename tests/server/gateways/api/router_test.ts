@@ -42,6 +42,10 @@ import {
 interface SendOptions extends RequestParts {
   /** The errors of successive attempts. The last one repeats, and null lets an attempt through. */
   readonly faults?: readonly (errors.RaftError | null)[];
+  /** If true, the first attempt of a write reaches the node, but its response is lost. */
+  readonly losesResponse?: boolean;
+  /** If true, the gateway's node has not applied any earlier request. */
+  readonly isBehind?: boolean;
   readonly machine?: "keyValue" | "custom";
   /** For a watch: disconnects after the stream contains this text. */
   readonly until?: string;
@@ -97,13 +101,22 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
         attempt((e) => args[2].watchFailed(0, e), () => nodes.keyValue.watchTo(...args)),
     },
     forwarder: {
-      proposeTo: (...args) =>
-        attempt((e) => args[2].proposalFailed(args[3], e), () => node.proposeTo(...args)),
+      proposeTo: (id, command, sink, requestId) => {
+        const fail = (error: errors.RaftError) => sink.proposalFailed(requestId, error);
+        const lose = () => {
+          fail(new errors.LeadershipLostError("lost"));
+          queueMicrotask(() => clock.advance(clock.nowMs() + 500));
+        };
+        const isLost = sent.losesResponse && attempts === 0;
+        const receiver = isLost ? { proposalApplied: lose, proposalFailed: lose } : sink;
+        attempt(fail, () => node.proposeTo(id, command, receiver, requestId));
+      },
     },
     commandIds: new RequestIds(runtime.random),
     judge: null,
     clientName: "test",
     line: { unreadBytes: 0 },
+    appliedIndex: () => sent.isBehind ? 0 : node.status().appliedIndex,
   });
   const stream = new ManualStream();
   const chunks: Uint8Array[] = [];
@@ -238,20 +251,45 @@ describe("HTTP API routes", () => {
     assert.equal(await codeOf("POST /v1/increment/n", { headers }), "request_id_reused");
   });
 
+  it("sends Idempotent-Replayed only if the client itself repeated the request", async () => {
+    const increment = async (sent: SendOptions) => {
+      const headers = { "idempotency-key": "own retry" };
+      const answer = await send("POST /v1/increment/replayed", { ...sent, headers });
+      return [answer.json.value, answer.headers["idempotent-replayed"]];
+    };
+    assert.deepEqual(await increment({ losesResponse: true }), [1, undefined]);
+    assert.deepEqual(await increment({ losesResponse: true }), [1, "true"]);
+    assert.deepEqual(await increment({ isBehind: true }), [1, "true"]);
+    const headers = { "idempotency-key": "failed condition", "if-none-match": "*" };
+    for (const replayed of [undefined, "true"]) {
+      const answer = await send("PUT /v1/kv/replayed", { headers, losesResponse: true });
+      assert.deepEqual([answer.status, answer.headers["idempotent-replayed"]], [412, replayed]);
+    }
+  });
+
   it("does not replay what another transaction with the same key and writes has read", async () => {
     await store.put("r/secret", "secret");
     const headers = { "idempotency-key": "shared" };
-    const reading = (step: object) =>
-      transact({ then: [{ put: "r/open", value: "" }, { then: [step] }] }, { headers });
+    const reading = (step: object, sent: SendOptions = {}) =>
+      transact({ then: [{ put: "r/open", value: "" }, { then: [step] }] }, { ...sent, headers });
     const first = await reading({ get: "r/secret" });
     assert.equal((await reading({ get: "r/secret" })).body, first.body);
     for (const step of [{ get: "r/open" }, { list: "r/o" }]) {
-      const { json, headers } = await reading(step);
-      assert.deepEqual([json.code, headers["idempotent-replayed"]], [
-        "request_id_reused",
-        undefined,
-      ]);
+      for (const sent of [{}, { losesResponse: true, isBehind: true }]) {
+        const { json, headers } = await reading(step, sent);
+        assert.deepEqual([json.code, headers["idempotent-replayed"]], [
+          "request_id_reused",
+          undefined,
+        ]);
+      }
     }
+  });
+
+  it("reports an unknown outcome for a write with a key if the node rejects the client", async () => {
+    const appliedOf = async (headers: Record<string, string>) =>
+      (await send("PUT /v1/kv/a", { headers: { host: "page.example", ...headers } })).json.applied;
+    assert.equal(await appliedOf({}), "no");
+    assert.equal(await appliedOf({ "idempotency-key": "rejected" }), "unknown");
   });
 
   it("retries during an election, and reports an unknown outcome with a usable key", async () => {
