@@ -7,6 +7,7 @@ import type { Mutation } from "./mutation.ts";
 
 const RULE = "src/client/retry_rule.ts";
 const CLIENT = "src/client/operations/propose_operation.ts";
+const LOOP = "src/server/gateways/retry_loop.ts";
 
 export const retryMutations: readonly Mutation[] = [
   {
@@ -33,5 +34,45 @@ export const retryMutations: readonly Mutation[] = [
     kinds: ["power_loss_of_all", "kill", "partition"],
     find: "this.#isRetry = isRetry;",
     replace: "this.#isRetry = false;",
+  },
+  {
+    name: "id_replaced_in_doubt",
+    fault: "an expired request id is replaced, although an attempt with it may be applied",
+    trap: 53,
+    file: RULE,
+    find: "return !this.isIdGiven && !this.#isInDoubt;",
+    replace: "return !this.isIdGiven;",
+  },
+  {
+    name: "expired_id_renewed_in_doubt",
+    fault: "the rejection of an expired request id erases the doubt about earlier attempts",
+    trap: 53,
+    file: RULE,
+    find: "if (!this.mayReplaceId || this.#renewals",
+    replace: "if (this.isIdGiven || this.#renewals",
+  },
+  {
+    name: "doubt_reported_not_applied",
+    fault: "a command is reported as not applied, although an attempt is in doubt",
+    trap: 53,
+    file: RULE,
+    find: 'if (this.#isInDoubt) return "unknown";',
+    replace: "",
+  },
+  {
+    name: "gateway_retries_with_new_id",
+    fault: "a gateway generates a new request id for each attempt",
+    trap: 53,
+    file: LOOP,
+    find: "if (attempts.needsId) {",
+    replace: "if (!attempts.isIdGiven) {",
+  },
+  {
+    name: "gateway_forgets_attempt_in_flight",
+    fault: "a gateway reports a write as not applied, although it timed out in flight",
+    trap: 53,
+    file: LOOP,
+    find: "if (pending.isInFlight) attempts?.lost();",
+    replace: "",
   },
 ];

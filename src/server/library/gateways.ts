@@ -13,16 +13,20 @@ let etcdPort: typeof EtcdPort | null = null;
 let apiPort: typeof ApiPort | null = null;
 
 /**
- * Simulations import the gateway in advance, because a real import would never finish under a
+ * Simulations import the gateways in advance, because a real import would never finish under a
  * simulated clock.
  */
 export async function preloadEtcdPort(): Promise<void> {
   etcdPort ??= (await import("../gateways/etcd/etcd_port.ts")).EtcdPort;
 }
 
-export async function openApiPort(port: Port, api: ApiOptions): Promise<Gateway> {
+export async function preloadApiPort(): Promise<void> {
   apiPort ??= (await import("../gateways/api/api_port.ts")).ApiPort;
-  return await apiPort.open(port, api);
+}
+
+export async function openApiPort(port: Port, api: ApiOptions): Promise<Gateway> {
+  if (apiPort === null) await preloadApiPort();
+  return await apiPort!.open(port, api);
 }
 
 export async function openEtcdPort(port: Port, etcd: EtcdOptions): Promise<Gateway> {

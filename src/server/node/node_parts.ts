@@ -8,6 +8,7 @@ import type { BlackBox } from "../../core/black_box/black_box.ts";
 import { NOTHING_APPLIED } from "../../core/driver/apply/apply_loop.ts";
 import type { AppliedPosition } from "../../core/driver/inbox.ts";
 import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
+import { DEDUPLICATION_LIMITS } from "../../core/state_machine/exactly_once/deduplication.ts";
 import { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { InboundConnection } from "../../core/transport/transport.ts";
@@ -80,7 +81,8 @@ export class NodeParts {
     this.stateMachine = options.stateMachine ??
       Object.assign(new KeyValueStore(), { dropsState: true });
     this.store = this.stateMachine instanceof KeyValueStore ? this.stateMachine : null;
-    this.gate = new CommandGate(this.stateMachine);
+    const idsMax = options.requestIdsMax ?? DEDUPLICATION_LIMITS.idsMax;
+    this.gate = new CommandGate(this.stateMachine, { limits: { ...DEDUPLICATION_LIMITS, idsMax } });
     const storeQuota = this.store && new QuotaWatch(node, this.store);
     this.usage = new UsageMeter(node, this.store);
     const members = new Members(node);

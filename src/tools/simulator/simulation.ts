@@ -7,7 +7,7 @@ import { checkEnum, checkNumber } from "../../base/checks.ts";
 import { counted } from "../../base/counted.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
-import { preloadEtcdPort } from "../../server/library/gateways.ts";
+import { preloadApiPort, preloadEtcdPort } from "../../server/library/gateways.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
 import { mixedWorkload } from "./clients/mixed_workload.ts";
 import { SimulatedClients } from "./clients/simulated_clients.ts";
@@ -55,7 +55,7 @@ export async function simulate(
   hooks: SimulationHooks = {},
 ): Promise<SimulationReport> {
   checkSimulationOptions(options);
-  await preloadEtcdPort();
+  await Promise.all([preloadApiPort(), preloadEtcdPort()]);
   const subjects: SimulationSubject[] = [];
   let report: SimulationReport;
   try {
@@ -116,12 +116,15 @@ class Simulation {
       (plan.parties === null ? undefined : mixedWorkload({ ...plan.parties, clocksAgree }));
     if (subject !== undefined) subjects.push(subject);
     const own = subject === undefined ? {} : { ...subject, mustAgree: true };
-    // Only the key-value store serves the etcd API.
-    const answersEtcd = hooks.subject === undefined && (plan.parties?.etcdWatcherCount ?? 0) > 0;
+    // The additional clients need the key-value store.
+    const parties = hooks.subject === undefined ? plan.parties : null;
+    const answersApi = (parties?.gatewayWriterCount ?? 0) > 0;
     const cluster = new SimulatedCluster({
       ...plan,
       ...own,
-      answersEtcd,
+      answersApi,
+      answersEtcd: answersApi || (parties?.etcdWatcherCount ?? 0) > 0,
+      requestIdsMax: parties?.requestIdsMax,
       world,
       timeline,
       tracer,

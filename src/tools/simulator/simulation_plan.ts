@@ -41,6 +41,10 @@ export interface PartyPlan {
   /** These clients run multi-key transactions and read earlier revisions. */
   readonly transactionCount: number;
   readonly holderCount: number;
+  /** These clients write through the HTTP API and the etcd gateway. Default: 0. */
+  readonly gatewayWriterCount?: number;
+  /** Set only in runs whose deduplication cache is so small that request ids expire. */
+  readonly requestIdsMax?: number;
   /** The history retention as a number of changes, or null for the default. */
   readonly historyMax: number | null;
   /** A quota that the clients set and later remove, or null. */
@@ -189,6 +193,8 @@ function drawParties(prng: Prng): PartyPlan | null {
     historyMax: prng.pick([null, null, 20, 100]),
     quotaBytes: prng.pick([null, 1_000, 4_000]),
     etcdWatcherCount: prng.pick([0, 1, 2]),
+    gatewayWriterCount: prng.pick([0, 2, 3]),
+    ...(prng.chance(0.5) && { requestIdsMax: prng.pick([2, 8]) }),
   };
 }
 

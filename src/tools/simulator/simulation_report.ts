@@ -190,6 +190,8 @@ export function describePlan(plan: SimulationPlan): string[] {
     ...(parties === null ? [] : [
       `${counted(parties.watcherCount, "watcher")}, ${parties.etcdWatcherCount} using the etcd ` +
       `API, ${parties.transactionCount} with transactions, ${parties.holderCount} with locks, ` +
+      `${parties.gatewayWriterCount ?? 0} writing through gateways, ` +
+      (parties.requestIdsMax === undefined ? "" : `${parties.requestIdsMax} request ids and `) +
       `${historyText(parties.historyMax)} retained, ` +
       `${
         parties.quotaBytes === null ? "no quota" : `quota ${counted(parties.quotaBytes, "byte")}`

@@ -77,6 +77,7 @@ const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   unreceivedBytesMax: { min: 0 },
   blackBoxBytes: { min: 0, max: BLACK_BOX_BYTES_MAX, isInteger: true },
   formatMax: { min: FORMAT_MIN, isInteger: true },
+  requestIdsMax: { min: 1, isInteger: true },
 };
 
 const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> = {

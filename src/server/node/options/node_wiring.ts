@@ -34,6 +34,13 @@ export interface NodeWiring {
    */
   readonly formatMax?: number;
   /**
+   * The capacity of the deduplication cache. The simulator lowers it so that request ids expire.
+   * Replicas diverge unless all nodes have the same value.
+   *
+   * @ignore
+   */
+  readonly requestIdsMax?: number;
+  /**
    * A fingerprint of the state machine code, used instead of `version` to detect code changes.
    *
    * @ignore

@@ -1,7 +1,7 @@
 /**
- * A workload that adds watches, transactions, reads at older revisions and locks to the basic
- * key-value clients. The nodes run the normal key-value store, extended to forward each applied
- * entry to a reference model.
+ * A workload that adds watches, transactions, reads at older revisions, locks and writes through
+ * the gateways to the basic key-value clients. The nodes run the normal key-value store, extended
+ * to forward each applied entry to a reference model.
  *
  * @module
  */
@@ -22,6 +22,7 @@ import { describeChange } from "../checkers/watch_rule.ts";
 import { SimulatedClients } from "./simulated_clients.ts";
 import { GUARDED, LOCKS, SimulatedHolder } from "./simulated_holders.ts";
 import { SimulatedEtcdWatcher } from "./simulated_etcd_watchers.ts";
+import { SimulatedGatewayWriter } from "./simulated_gateway_writers.ts";
 import { SimulatedTransactions } from "./simulated_transactions.ts";
 import { SimulatedWatcher } from "./simulated_watchers.ts";
 import type { PartyPlan } from "../simulation_plan.ts";
@@ -29,7 +30,7 @@ import type { MixedOptions, SimulationSubject, Workload, WorkloadOptions } from 
 
 const CHANGES_SHOWN = 30;
 /** Matches the violations that only the additional clients of this workload can detect. */
-const OWN_VIOLATIONS = /^(?:Watch|Transaction|Older revisions|Lock|Fencing):/;
+const OWN_VIOLATIONS = /^(?:Watch|Transaction|Older revisions|Lock|Fencing|Gateway):/;
 
 export function mixedWorkload(
   plan: PartyPlan & Pick<MixedOptions, "clocksAgree">,
@@ -114,7 +115,8 @@ class MixedClients implements Workload {
   readonly #watchers: readonly (SimulatedWatcher | SimulatedEtcdWatcher)[];
   /** These clients and `#others` stop at the end of a run, while the watchers keep running. */
   readonly #clients: SimulatedClients;
-  readonly #others: readonly (SimulatedTransactions | SimulatedHolder)[];
+  readonly #others: readonly (SimulatedTransactions | SimulatedHolder | SimulatedGatewayWriter)[];
+  readonly #writers: readonly SimulatedGatewayWriter[];
 
   constructor(
     workload: WorkloadOptions,
@@ -133,7 +135,11 @@ class MixedClients implements Workload {
         new SimulatedEtcdWatcher(name, options)
       ),
     ];
+    this.#writers = names("gateway-writer", plan.gatewayWriterCount ?? 0).map((name) =>
+      new SimulatedGatewayWriter(name, options)
+    );
     this.#others = [
+      ...this.#writers,
       ...names("transactions", plan.transactionCount).map((name) =>
         new SimulatedTransactions(name, options)
       ),
@@ -176,6 +182,7 @@ class MixedClients implements Workload {
     const { tornRead } = this.#chronicle;
     if (tornRead !== null) throw new PropertyViolation("Whole entries", tornRead);
     for (const lock of LOCKS) checkFencing(this.#chronicle, lock, GUARDED + lock);
+    for (const writer of this.#writers) writer.check();
     return this.#clients.check();
   }
 

@@ -102,6 +102,18 @@ export interface SimulatedClusterOptions {
   readonly upgradeAtMs?: number | null;
   /** If true, the nodes serve the etcd API. Await `preloadEtcdPort` before you start them. */
   readonly answersEtcd?: boolean;
+  /**
+   * If true, the nodes serve the HTTP API. Await `preloadApiPort` before you start them.
+   *
+   * @ignore
+   */
+  readonly answersApi?: boolean;
+  /**
+   * The capacity of the deduplication cache. Default: the same as in production.
+   *
+   * @ignore
+   */
+  readonly requestIdsMax?: number | undefined;
   /** Creates the state machine for a node. Default: the key-value store. */
   readonly createMachine?: (id: NodeId) => StateMachine;
   /**
@@ -146,6 +158,8 @@ export interface SimulatedClusterOptions {
 const PORT = 7238;
 
 export const ETCD_PORT = 2379;
+
+export const API_PORT = 8238;
 
 const ETCD_WATCH_PROGRESS_MS = 1_000;
 
@@ -520,6 +534,7 @@ export class SimulatedCluster {
 
   #roleOptions(node: SimulatedNode): Partial<NodeOptions> {
     const { createMachine, holdsVersion, answersEtcd, witnessStoreBytes } = this.#options;
+    const { answersApi, requestIdsMax } = this.#options;
     if (node === this.witness) {
       return { witness: true, ...(witnessStoreBytes === undefined ? {} : { witnessStoreBytes }) };
     }
@@ -527,6 +542,8 @@ export class SimulatedCluster {
       ...(createMachine === undefined ? {} : { stateMachine: createMachine(node.id) }),
       holdVersion: holdsVersion?.(node.id) ?? false,
       ...(answersEtcd ? { etcd: etcdOptions(node.id) } : {}),
+      ...(answersApi ? { api: { host: machineName(node.id), port: API_PORT } } : {}),
+      ...(requestIdsMax === undefined ? {} : { requestIdsMax }),
     };
   }
 
