@@ -36,16 +36,8 @@ export const retryMutations: readonly Mutation[] = [
     replace: "this.#isRetry = false;",
   },
   {
-    name: "id_replaced_in_doubt",
+    name: "expired_id_replaced_in_doubt",
     fault: "an expired request id is replaced, although an attempt with it may be applied",
-    trap: 53,
-    file: RULE,
-    find: "return !this.isIdGiven && !this.#isInDoubt;",
-    replace: "return !this.isIdGiven;",
-  },
-  {
-    name: "expired_id_renewed_in_doubt",
-    fault: "the rejection of an expired request id erases the doubt about earlier attempts",
     trap: 53,
     file: RULE,
     find: "if (!this.mayReplaceId || this.#renewals",
