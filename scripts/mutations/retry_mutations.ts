@@ -64,6 +64,7 @@ export const retryMutations: readonly Mutation[] = [
     fault: "a gateway reports a write as not applied, although it timed out in flight",
     trap: 53,
     file: LOOP,
+    kinds: ["disk_stall", "pause"],
     find: "if (pending.isInFlight) attempts?.lost();",
     replace: "",
   },
