@@ -12,7 +12,6 @@ import { RequestWindow } from "../../base/collections/request_window.ts";
 import { type Applied, type RaftError, ShutdownError } from "../../base/errors.ts";
 import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 import type { LogTimeMs } from "../../base/types.ts";
-import { EarliestTimer } from "../../client/pending/earliest_timer.ts";
 import { CommandAttempts, isTemporary } from "../../client/retry_rule.ts";
 import type {
   Authorizer,
@@ -29,6 +28,8 @@ import type {
 import { errorCodeOf } from "../node/clients/error_code.ts";
 import { ForwardedError } from "../node/clients/forwarder.ts";
 
+/** Deadlines are counted in ticks, because reading the clock for every request is slow. */
+const TICK_MS = 250;
 /** The retry delay doubles up to the maximum, until a request succeeds. */
 const RETRY_MS = 20;
 const RETRY_MS_MAX = 160;
@@ -59,6 +60,7 @@ export interface Failure {
  * request. The loop reports one outcome for each caller, and may reuse the result bytes afterwards.
  */
 export interface GatewayProtocol<Caller> {
+  /** A request times out at most one tick later than this. */
   readonly timeoutMs: number;
   /** If true, a stale read waits until the local node has caught up, instead of failing. */
   readonly waitsIfTooStale: boolean;
@@ -77,7 +79,7 @@ interface Pending<Caller> {
   readonly attempts: CommandAttempts | null;
   /** Null unless the request is a query. */
   readonly freshness: QueryFreshness | null;
-  readonly deadlineMs: number;
+  readonly deadlineTick: number;
   isInFlight: boolean;
   lastError: RaftError | null;
 }
@@ -89,7 +91,9 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   readonly #protocol: GatewayProtocol<Caller>;
   /** In the order in which the requests started, which is also the order of their deadlines. */
   readonly #pending = new RequestWindow<Pending<Caller>>();
-  readonly #deadlineTimer: EarliestTimer;
+  readonly #timeoutTicks: number;
+  #tick = 0;
+  #tickTimer: TimerHandle | null = null;
   #toRetry: number[] = [];
   #retryMs = RETRY_MS;
   #retryTimer: TimerHandle | null = null;
@@ -101,7 +105,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     this.clientName = access.clientName;
     this.#access = access;
     this.#protocol = protocol;
-    this.#deadlineTimer = new EarliestTimer(access.clock, () => this.#expire());
+    this.#timeoutTicks = Math.ceil(protocol.timeoutMs / TICK_MS);
   }
 
   /** Takes positional parameters to avoid allocating an options object for every request. */
@@ -128,7 +132,8 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
 
   /** Fails all pending requests. Later requests may still clean up after the client. */
   close(): void {
-    this.#deadlineTimer.clear();
+    if (this.#tickTimer !== null) this.#access.clock.clearTimer(this.#tickTimer);
+    this.#tickTimer = null;
     if (this.#retryTimer !== null) this.#access.clock.clearTimer(this.#retryTimer);
     this.#retryTimer = null;
     for (const requestId of this.#pending.requestIds()) {
@@ -169,18 +174,19 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     caller: Caller,
   ): void {
     const requestId = this.#pending.next;
-    const deadlineMs = this.#access.clock.nowMs() + this.#protocol.timeoutMs;
+    // A tick that has already begun does not count.
+    const deadlineTick = this.#tick + this.#timeoutTicks + (this.#tickTimer === null ? 0 : 1);
     const pending: Pending<Caller> = {
       caller,
       request,
       attempts,
       freshness,
-      deadlineMs,
+      deadlineTick,
       isInFlight: false,
       lastError: null,
     };
     this.#pending.add(pending);
-    this.#deadlineTimer.arm(deadlineMs);
+    if (this.#tickTimer === null) this.#armTick();
     this.#attempt(requestId, pending);
   }
 
@@ -230,13 +236,16 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     }
   }
 
-  #expire(): void {
-    const nowMs = this.#access.clock.nowMs();
-    for (const requestId of this.#pending.requestIds()) {
-      const deadlineMs = this.#pending.get(requestId)?.deadlineMs ?? 0;
-      if (deadlineMs > nowMs) return this.#deadlineTimer.arm(deadlineMs);
-      this.#fail(requestId, null);
-    }
+  #armTick(): void {
+    this.#tickTimer = this.#access.clock.setTimer(() => {
+      this.#tick += 1;
+      this.#tickTimer = null;
+      if (this.#pending.size > 0) this.#armTick();
+      for (const requestId of this.#pending.requestIds()) {
+        if ((this.#pending.get(requestId)?.deadlineTick ?? 0) > this.#tick) break;
+        this.#fail(requestId, null);
+      }
+    }, TICK_MS);
   }
 
   /** Returns null for a late result of a request that has already failed. */

@@ -187,7 +187,7 @@ describe("RetryLoop", () => {
     clock.advance(7_000);
     const { sink, requestId } = requests.taken[1]!;
     sink.queryAnswered(requestId, { ...OUTCOME, servedBy: 1, ageMs: 0 });
-    clock.advance(8_000);
+    clock.advance(8_500);
     assert.deepEqual(await Promise.all([write, ...reads]), ["unknown_outcome", "no_quorum", "ok"]);
     assert.equal(clock.waiting, 0);
   });
