@@ -82,8 +82,12 @@ export function checkLockName(name: unknown): void {
   warnOnce(`lock ${text}`, () => message);
 }
 
-/** The key is made well-formed, so that it equals the key that is read back from the store. */
-function queueKey(name: string, leaseId: Index): string {
+/**
+ * The key is made well-formed, so that it equals the key that is read back from the store.
+ *
+ * @ignore
+ */
+export function queueKey(name: string, leaseId: Index): string {
   return `${name}/${leaseId.toString(16)}`.toWellFormed();
 }
 
@@ -162,6 +166,25 @@ async function* queueBackwards(
     if (!more || last === undefined) return;
     bound = { createRevisionMax: last.createRevision - 1 };
   }
+}
+
+/**
+ * Reads the entry with this key and token, and its predecessor. An entry without a predecessor
+ * holds the lock.
+ *
+ * @returns Null if the entry no longer exists.
+ *
+ * @ignore
+ */
+export async function queuePosition(
+  store: LockStore,
+  name: string,
+  { key, ...options }: QueryOptions & Pick<LockPlace, "key" | "token">,
+): Promise<{ readonly own: LockPlace; readonly ahead: LockPlace | null } | null> {
+  // A small page is usually enough: this entry, its predecessor, and possibly an unrelated key.
+  const queue = queueBackwards(store, name, { ...options, limit: 3 });
+  const { value: own } = await queue.next();
+  return own?.key === key ? { own, ahead: (await queue.next()).value ?? null } : null;
 }
 
 /**
@@ -311,11 +334,9 @@ async function queueUp(
   });
   if (isBlocking) request.timeout = { timeoutMs: Infinity };
   for (;;) {
-    // A small page is usually enough: this entry, its predecessor, and possibly an unrelated key.
-    const queue = queueBackwards(store, name, { token, limit: 3, signal, ...request.timeout });
-    const { value: own } = await queue.next();
-    if (own?.key !== key) return "late";
-    const { value: ahead } = await queue.next();
+    const position = await queuePosition(store, name, { key, token, signal, ...request.timeout });
+    if (position === null) return "late";
+    const { own, ahead } = position;
     if (!ahead) return lease.isFresh ? own : "late";
     if (!isBlocking) return null;
     await untilDeleted(store, ahead.key, signal);
