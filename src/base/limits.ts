@@ -619,6 +619,10 @@ export const HTTP_HEADERS_BYTES_MAX = 32 * KIB;
 
 /** How long the HTTP API waits for a result, including its retries during an election. */
 export const API_REQUEST_MS_MAX = 5_000;
+/** How long one request of the HTTP API may wait for a lock. */
+export const API_LOCK_WAIT_MS_MAX = 24 * 60 * 60 * 1000;
+/** How long a node tries to remove the queue entry of an HTTP client that has disconnected. */
+export const API_LOCK_CLEANUP_MS_MAX = 60_000;
 
 /** Data that an HTTP/1.1 client may pipeline while its previous request is being handled. */
 export const HTTP_AHEAD_BYTES_MAX = 64 * KIB;

@@ -1,0 +1,230 @@
+/**
+ * One HTTP request to acquire a lock. The queue is that of client/recipes/lock.ts.
+ *
+ * A client repeats its request on any node, so several attempts can share one queue entry, and no
+ * node knows which of them the client still reads. An attempt that gives up must delete the entry,
+ * but never after another attempt has returned the token. Three rules ensure this:
+ *
+ * 1. Each attempt writes the entry when it starts. It deletes the entry only if no other attempt
+ *    has written the entry since.
+ * 2. An attempt returns the token only if it was the last writer while the entry was first in the
+ *    queue. If necessary, it writes again. By rule 1, earlier attempts then cannot delete the entry.
+ * 3. An attempt deletes the entry only if it created the entry or has seen a predecessor. An attempt
+ *    that starts after the token was returned does neither.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../../base/bytes.ts";
+import { toBytes } from "../../../base/checks.ts";
+import { API_LOCK_CLEANUP_MS_MAX } from "../../../base/limits.ts";
+import type { Index } from "../../../base/types.ts";
+import type { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
+import { ConditionFailedError } from "../../../client/key_value/key_value_response.ts";
+import { type LockPlace, queueKey, queuePosition } from "../../../client/recipes/lock.ts";
+import { prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { decodeKvResult, encodeKvWatch } from "../../../core/wire/messages/kv_codec.ts";
+import { invalidRequest, Problem, PROBLEM_TYPE, type ProblemCode, problemOf } from "./problems.ts";
+import { type Call, freshnessOf } from "./route.ts";
+
+interface LockAttemptOptions {
+  readonly store: KeyValueClient;
+  readonly name: string;
+  readonly leaseId: Index;
+  readonly value: Uint8Array;
+  readonly waitMs: number;
+}
+
+/** After these errors the entry keeps its position, because the client retries on another node. */
+const UNAVAILABLE: readonly ProblemCode[] = ["no_quorum", "unknown_outcome", "shutdown"];
+
+export class LockAttempt {
+  readonly #call: Call;
+  readonly #options: LockAttemptOptions;
+  readonly #key: string;
+  #token: Index = 0;
+  /** The revision of this attempt's write to the entry. */
+  #revision: Index = 0;
+  #mayDelete = false;
+  #isTimedOut: boolean;
+  /** True if the node has responded with 503 because it is stopping. */
+  #isStopping = false;
+  /** Ends the current `#untilDeleted`. */
+  #wake: () => void = () => {};
+
+  constructor(call: Call, options: LockAttemptOptions) {
+    this.#call = call;
+    this.#options = options;
+    this.#key = queueKey(options.name, options.leaseId);
+    this.#isTimedOut = options.waitMs === 0;
+  }
+
+  /** Resolves if the lease holds the lock. Continues after a disconnect, to leave the queue. */
+  async acquire(): Promise<LockPlace> {
+    const { clock, exchange } = this.#call;
+    // A request without a wait ends by itself.
+    exchange.isEndless = !this.#isTimedOut;
+    exchange.listen({
+      stopping: (reason) => {
+        this.#isStopping = true;
+        const problem = stillQueued(new Problem("shutdown", reason));
+        exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
+      },
+      cancelled: () => this.#wake(),
+      drained: () => {},
+    });
+    const timer = clock.setTimer(() => {
+      this.#isTimedOut = true;
+      this.#wake();
+    }, this.#options.waitMs);
+    try {
+      await this.#join();
+      return await this.#untilFirst().catch((error) => this.#giveUp(error));
+    } finally {
+      clock.clearTimer(timer);
+    }
+  }
+
+  get #isCancelled(): boolean {
+    return this.#call.exchange.state !== "waits";
+  }
+
+  async #join(): Promise<void> {
+    const { store, leaseId, value } = this.#options;
+    const lifetime = { type: "lease", leaseId } as const;
+    do {
+      try {
+        const put = await store.put(this.#key, value, { condition: { type: "absent" }, lifetime });
+        this.#token = this.#revision = put.revision;
+        this.#mayDelete = true;
+        return;
+      } catch (error) {
+        if (!(error instanceof ConditionFailedError)) throw error;
+        this.#token = error.current!.createRevision;
+      }
+    } while (!await this.#rewrite());
+  }
+
+  /** Makes this attempt the last writer of the entry. Returns false if the entry was deleted. */
+  async #rewrite(): Promise<boolean> {
+    const { store, leaseId } = this.#options;
+    const key = this.#key;
+    const result = await store.transaction({
+      compare: [{ key, createRevision: this.#token }, { key, leaseId }],
+      then: [{ put: key, keepValue: true, keepLifetime: true }],
+      else: [{ get: key }],
+    });
+    this.#mayDelete = false;
+    if (result.succeeded) this.#revision = result.revision;
+    else if (result.results[0]?.createRevision === this.#token) {
+      throw invalidRequest(
+        `Cannot join the queue of the lock: the key "${key}" exists, and is not attached to the lease`,
+        "use a new lease, or a lock name that is not a prefix of other keys",
+      );
+    }
+    return result.succeeded;
+  }
+
+  async #untilFirst(): Promise<LockPlace> {
+    const { store, name, leaseId } = this.#options;
+    for (;;) {
+      const position = await queuePosition(store, name, { key: this.#key, token: this.#token });
+      if (position === null) break;
+      const { own, ahead } = position;
+      this.#mayDelete ||= ahead !== null;
+      if (ahead === null) {
+        const isLastWriter = (await store.getItem(this.#key))?.revision === this.#revision;
+        if (this.#isCancelled) throw cancelled();
+        if (isLastWriter || await this.#rewrite()) return own;
+        break;
+      }
+      if (this.#isTimedOut) {
+        throw new Problem("lock_not_acquired", "Another client holds the lock");
+      }
+      if (!this.#isCancelled) await this.#untilDeleted(ahead);
+      if (this.#isCancelled) throw cancelled();
+    }
+    this.#mayDelete = false;
+    // Throws if the lease has ended, which is the usual reason.
+    await store.lease(leaseId, { limit: 1 });
+    throw new Problem("lock_not_acquired", "Another request has removed the lease from the queue");
+  }
+
+  /** Waits until the predecessor or this entry is deleted. May return earlier. */
+  async #untilDeleted(ahead: LockPlace): Promise<void> {
+    const { store, name } = this.#options;
+    const entries = [ahead, { key: this.#key, token: this.#token }];
+    const keys = entries.map(({ key }) => toBytes(key));
+    const woken = new Promise<void>((resolve) => this.#wake = resolve);
+    const wake = this.#wake;
+    // One watch covers both keys, so that a waiter uses as many watches as `raft lock`.
+    const watch = encodeKvWatch({
+      keys: prefixRange(toBytes(`${name}/`)),
+      from: 0,
+      withPrevious: false,
+      withoutPuts: true,
+      withoutDeletes: false,
+    });
+    const { started, cancel } = this.#call.cluster.watch({ watch, freshness: freshnessOf({}) }, {
+      takesMore: true,
+      notify(bytes) {
+        const result = decodeKvResult(bytes);
+        if (result.type !== "changes") return wake();
+        if (result.changes.some(({ key }) => keys.some((one) => isSameBytes(one, key)))) wake();
+      },
+      keepAlive: () => {},
+      failed: wake,
+    });
+    try {
+      await started;
+      // An entry may have been deleted before the watch started.
+      const compare = entries.map(({ key, token }) => ({ key, createRevision: token }));
+      if ((await store.transaction({ compare })).succeeded) await woken;
+    } finally {
+      cancel();
+    }
+  }
+
+  async #giveUp(error: unknown): Promise<never> {
+    const problem = problemOf(error);
+    const isRetried = UNAVAILABLE.includes(problem.code) && !this.#isCancelled;
+    if (isRetried || this.#isStopping) throw stillQueued(problem);
+    if (this.#mayDelete) await this.#leave();
+    throw error;
+  }
+
+  async #leave(): Promise<void> {
+    const { clock } = this.#call;
+    const deadlineMs = clock.nowMs() + API_LOCK_CLEANUP_MS_MAX;
+    const condition = { type: "revision", revision: this.#revision } as const;
+    for (;;) {
+      try {
+        return void await this.#options.store.delete(this.#key, { condition });
+      } catch (error) {
+        if (error instanceof ConditionFailedError) {
+          if (error.current === null) return;
+          const detail = "Another request with the same lease is waiting for the lock, or holds it";
+          throw stillQueued(new Problem("unknown_outcome", detail));
+        }
+        // A connected client receives the error. For any other client, only this node can clean up.
+        const problem = problemOf(error);
+        const isOutage = problem.code === "no_quorum" || problem.code === "unknown_outcome";
+        if (!isOutage || !this.#isCancelled || clock.nowMs() >= deadlineMs) {
+          throw stillQueued(problem);
+        }
+      }
+    }
+  }
+}
+
+/** No client receives this error. */
+function cancelled(): Problem {
+  return new Problem("shutdown", "The connection was closed");
+}
+
+function stillQueued({ code, message }: Problem): Problem {
+  return new Problem(code, message, {
+    applied: "unknown",
+    why: ["the lease may still be in the queue of the lock, and can acquire it"],
+    fix: ["repeat the request with the same lease on any node, or revoke the lease"],
+  });
+}
