@@ -47,7 +47,12 @@ async function serve(input: Uint8Array): Promise<void> {
     clientName: "fuzzer",
     line: { unreadBytes: 0 },
   });
-  const context = { machine: "keyValue", knownHosts: () => ["a"], cluster: () => cluster } as const;
+  const context = {
+    clock,
+    machine: "keyValue",
+    knownHosts: () => ["a"],
+    cluster: () => cluster,
+  } as const;
   const stream = new ManualStream();
   let handled = Promise.resolve();
   const connection = new Http1Connection(stream, {

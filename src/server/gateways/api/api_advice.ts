@@ -13,4 +13,4 @@ export const NO_CUSTOM_MACHINE_FIX =
 
 export const DENIED_FIX = "see raft help access";
 
-export const LEASE_FIX = "grant a new lease: raft lease grant";
+export const LEASE_FIX = "grant a new lease: POST /v1/leases?ttl=10s";

@@ -23,7 +23,7 @@ import { Problem, PROBLEM_TYPE, protocolProblem } from "./problems.ts";
 import { handleRequest, type RouterContext } from "./router.ts";
 
 /** The state that all connections share after the node has started. */
-export interface ServedApi extends Omit<RouterContext, "cluster"> {
+export interface ServedApi extends Omit<RouterContext, "cluster" | "clock"> {
   readonly host: ServingNode;
   readonly forwarders: Forwarders;
   readonly commandIds: RequestIds;
@@ -47,6 +47,8 @@ export class ApiConnection implements Holder, WatchConnection {
   /** Created for the first request, because the client's certificate is not known earlier. */
   #cluster: ClusterCalls | null = null;
   #release: () => void = () => {};
+  /** The latest lock request. It needs the cluster after a disconnect, to leave the lock's queue. */
+  #waiting: Promise<void> | null = null;
   /** Closes the connection of a rejected client that does not complete a request. */
   #refusedTimer: TimerHandle | null = null;
 
@@ -56,6 +58,7 @@ export class ApiConnection implements Holder, WatchConnection {
     this.stream = stream;
     this.#options = options;
     this.#context = {
+      clock,
       machine: served?.machine ?? "keyValue",
       knownHosts: served?.knownHosts ?? (() => []),
       cluster: () => this.#cluster ??= this.#admit(),
@@ -75,8 +78,12 @@ export class ApiConnection implements Holder, WatchConnection {
         this.#refusedTimer ??= clock.setTimer(() => this.cut(), HANDSHAKE_TIMEOUT_MS);
       },
       closed: (fault) => {
-        this.#cluster?.close();
-        this.#release();
+        const close = (): void => {
+          this.#cluster?.close();
+          this.#release();
+        };
+        if (this.#waiting === null) close();
+        else void this.#waiting.then(close);
         if (this.#refusedTimer !== null) clock.clearTimer(this.#refusedTimer);
         const reason = fault ?? stream.refusal ?? null;
         if (reason !== null) port.logOnce(stream, reason);
@@ -113,7 +120,10 @@ export class ApiConnection implements Holder, WatchConnection {
 
   #handle(exchange: HttpExchange): void {
     assert(exchange instanceof Http1Exchange, "the API accepts only HTTP/1.1");
-    void handleRequest(exchange, this.#context);
+    const handled = handleRequest(exchange, this.#context);
+    if (exchange.method === "POST" && exchange.path.startsWith("/v1/locks/")) {
+      this.#waiting = handled;
+    }
   }
 
   #refusal(): Problem | null {

@@ -108,9 +108,12 @@ const put = route({
     200: { description: "Replaced.", media: JSON_MEDIA, schema: results.put, headers: WRITTEN },
     201: { description: "Created.", media: JSON_MEDIA, schema: results.put, headers: WRITTEN },
   },
-  problems: [...WRITE_PROBLEMS, "condition_failed"],
+  problems: [...WRITE_PROBLEMS, "condition_failed", "lease_not_found"],
   async handle(call) {
-    const { key, body: value, parameters: { ttl } } = call;
+    const { key, body: value, parameters: { ttl, lease } } = call;
+    if (lease !== undefined && ttl !== undefined) {
+      throw invalidRequest("Cannot use both ttl and lease");
+    }
     const fault = valueFault(value);
     if (fault !== null) throw new Problem("too_large", fault);
     const ttlMs = ttl === undefined ? 0 : durationOf(ttl, { name: "ttl", min: 1, max: TTL_MS_MAX });
@@ -121,6 +124,7 @@ const put = route({
       condition: conditionOf(call.headers),
       returnPrevious: false,
       ...(ttlMs > 0 && { lifetime: { type: "ttl", ttlMs } }),
+      ...(lease !== undefined && { lifetime: { type: "lease", leaseId: lease } }),
     });
     call.responseHeaders.etag = entityTag(revision);
     return jsonReply({ revision, created }, created ? 201 : 200);

@@ -13,13 +13,19 @@ type JsonObject = Record<string, unknown>;
 
 const COMMON_PROBLEMS: readonly ProblemCode[] = ["invalid_request", "denied", "shutdown"];
 
-const KEY_PARAMETER = {
-  name: "key",
-  in: "path",
-  required: true,
-  description: "The percent-encoded bytes of the key. Slashes need no encoding.",
-  schema: { type: "string", minLength: 1 },
-};
+const PATH_PARAMETERS = [
+  {
+    name: "key",
+    description: "The percent-encoded bytes of the key. Slashes need no encoding.",
+    schema: { type: "string", minLength: 1 },
+  },
+  {
+    name: "name",
+    description: "The percent-encoded name of the lock. Slashes need no encoding.",
+    schema: { type: "string", minLength: 1 },
+  },
+  { name: "id", description: "The id of the lease.", schema: { type: "integer", minimum: 1 } },
+].map((parameter) => ({ ...parameter, in: "path", required: true }));
 
 export function openApiDocument(routes: readonly Route[]): JsonObject {
   const paths: Record<string, JsonObject> = {};
@@ -70,7 +76,7 @@ function operationOf(route: Route): JsonObject {
     operationId,
     summary,
     parameters: [
-      ...route.path.endsWith("{key}") ? [KEY_PARAMETER] : [],
+      ...PATH_PARAMETERS.filter(({ name }) => route.path.endsWith(`{${name}}`)),
       ...parametersOf(route.parameters, "query"),
       ...parametersOf(route.headers, "header"),
     ],
@@ -80,10 +86,16 @@ function operationOf(route: Route): JsonObject {
 }
 
 function parametersOf(fields: Fields, place: "query" | "header"): JsonObject[] {
-  const { properties = {} } = z.toJSONSchema(fields, { metadata, io: "input" });
+  const { properties = {}, required = [] } = z.toJSONSchema(fields, { metadata, io: "input" });
   return Object.entries(properties).map(([name, property]) => {
     const { description, ...schema } = property as JsonObject;
-    return { name, in: place, description, schema };
+    return {
+      name,
+      in: place,
+      description,
+      schema,
+      ...(required.includes(name) && { required: true }),
+    };
   });
 }
 

@@ -23,6 +23,12 @@ const TABLE = [
   ["method_not_allowed", 405, "Method not allowed", "use a method from the Allow header"],
   ["lease_not_found", 409, "Lease not found", LEASE_FIX],
   [
+    "lock_not_acquired",
+    409,
+    "The lock was not acquired",
+    "try again, with a parameter such as wait=30s",
+  ],
+  [
     "request_expired",
     409,
     "The request id has expired",

@@ -5,6 +5,7 @@
  * @module
  */
 import type * as z from "zod/mini";
+import type { Clock } from "../../../base/runtime/runtime.ts";
 import { parseDuration, type QuantityRange } from "../../../core/config/units.ts";
 import type {
   Consistency,
@@ -38,6 +39,7 @@ export interface Call<Parameters = unknown, Headers = unknown> {
   readonly headers: Headers;
   readonly body: Uint8Array;
   readonly cluster: ClusterCalls;
+  readonly clock: Clock;
   readonly exchange: Http1Exchange;
   /** The handler may add response headers, with names in lower case. */
   readonly responseHeaders: Record<string, string>;
@@ -61,7 +63,7 @@ export interface Route<Parameters extends Fields = Fields, Headers extends Field
   readonly operationId: string;
   /** A GET route also serves HEAD. */
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** A final `{key}` matches the rest of the path. */
+  /** A final `{key}`, `{name}` or `{id}` matches the rest of the path, and becomes `Call.key`. */
   readonly path: string;
   readonly summary: string;
   /** The state machine that the route needs. Default: any. */

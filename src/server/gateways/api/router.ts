@@ -3,12 +3,15 @@
  *
  * @module
  */
+import type { Clock } from "../../../base/runtime/runtime.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
 import { checkNotFromPage, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { keyRoutes } from "./key_routes.ts";
+import { leaseRoutes } from "./lease_routes.ts";
+import { lockRoutes } from "./lock_routes.ts";
 import { machineRoutes } from "./machine_routes.ts";
 import { openApiDocument } from "./openapi.ts";
 import { invalidRequest, Problem, PROBLEM_TYPE, type ProblemCode, problemOf } from "./problems.ts";
@@ -19,6 +22,7 @@ import { readHeaders, readParameters } from "./validation.ts";
 import { watchRoutes } from "./watch_routes.ts";
 
 export interface RouterContext {
+  readonly clock: Clock;
   readonly machine: NonNullable<Route["machine"]>;
   readonly knownHosts: () => readonly string[];
   /** @throws {Problem} If the node does not serve this client. */
@@ -39,12 +43,19 @@ const describe = route({
   handle: () => Promise.resolve(document ??= jsonReply(openApiDocument(ROUTES))),
 });
 
-const ROUTES: readonly Route[] = [...keyRoutes, ...watchRoutes, ...machineRoutes, describe];
+const ROUTES: readonly Route[] = [
+  ...keyRoutes,
+  ...watchRoutes,
+  ...leaseRoutes,
+  ...lockRoutes,
+  ...machineRoutes,
+  describe,
+];
 
 /** The routes of each path. A path that takes a key ends with the slash before the key. */
 const BY_PATH = new Map<string, Route[]>();
 for (const one of ROUTES) {
-  const path = one.path.replace("{key}", "");
+  const path = one.path.replace(/\{\w+\}$/, "");
   BY_PATH.set(path, [...BY_PATH.get(path) ?? [], one]);
 }
 
@@ -77,6 +88,7 @@ export async function handleRequest(
       headers: readHeaders(found.headers, exchange),
       body: checkBody(await exchange.body(), found),
       cluster,
+      clock: context.clock,
       exchange,
       responseHeaders,
     });
@@ -112,7 +124,7 @@ function findRoute(
   }
   if (keyAt === path.length && path.endsWith("/")) {
     throw invalidRequest(
-      "Cannot use an empty key",
+      `Cannot use an empty ${found.path.slice(keyAt + 1, -1)}`,
       "in a script, check for an empty variable; to list the keys: GET /v1/kv?prefix=PREFIX",
     );
   }

@@ -11,21 +11,27 @@ import { type ProblemCode, PROBLEMS } from "./problems.ts";
 /** The descriptions for the OpenAPI document. A schema with an `id` becomes a named component. */
 export const metadata: z.core.$ZodRegistry<{ id?: string; description?: string }> = z.registry();
 
-function described<Schema extends z.ZodMiniType>(schema: Schema, description: string): Schema {
+export function described<Schema extends z.ZodMiniType>(
+  schema: Schema,
+  description: string,
+): Schema {
   metadata.add(schema, { description });
   return schema;
 }
 
-function named<Schema extends z.ZodMiniType>(id: string, schema: Schema): Schema {
+export function named<Schema extends z.ZodMiniType>(id: string, schema: Schema): Schema {
   metadata.add(schema, { id });
   return schema;
 }
 
-function optional<Schema extends z.ZodMiniType>(schema: Schema, description: string) {
+export function optional<Schema extends z.ZodMiniType>(
+  schema: Schema,
+  description: string,
+): z.ZodMiniOptional<Schema> {
   return z.optional(described(schema, description));
 }
 
-function integer(min: number, max: number = Number.MAX_SAFE_INTEGER) {
+export function integer(min: number, max: number = Number.MAX_SAFE_INTEGER): z.ZodMiniInt {
   const error = `an integer from ${min} to ${max}`;
   return z.int({ error }).check(z.gte(min, { error }), z.lte(max, { error }));
 }
@@ -38,12 +44,15 @@ function oneOf<const Values extends readonly string[]>(...values: Values) {
   return z.enum(values, { error: values.map((value) => `"${value}"`).join(" or ") });
 }
 
-const flag = () => z.boolean({ error: "true or false" });
-const text = () => z.string({ error: "a string" });
-const duration = () => matching(/^\d[\w.]*[a-z]$/, "a duration with a unit, such as 30s or 5m");
-const list = <Item extends z.ZodMiniType>(item: Item) => z.array(item, { error: "an array" });
-const fields = <Shape extends z.core.$ZodShape>(shape: Shape) =>
-  z.strictObject(shape, { error: "an object" });
+export const flag = (): z.ZodMiniBoolean<boolean> => z.boolean({ error: "true or false" });
+export const text = (): z.ZodMiniString<string> => z.string({ error: "a string" });
+export const duration = (): z.ZodMiniString<string> =>
+  matching(/^\d[\w.]*[a-z]$/, "a duration with a unit, such as 30s or 5m");
+export const list = <Item extends z.ZodMiniType>(item: Item): z.ZodMiniArray<Item> =>
+  z.array(item, { error: "an array" });
+export const fields = <Shape extends z.core.$ZodShape>(
+  shape: Shape,
+): z.ZodMiniObject<Shape, z.core.$strict> => z.strictObject(shape, { error: "an object" });
 
 const freshness = {
   consistency: optional(
@@ -65,7 +74,10 @@ export const parameters = {
   none: fields({}),
   read: fields(freshness),
   get: fields({ revision, ...freshness }),
-  put: fields({ ttl: optional(duration(), "The time to live, such as 30s. Default: no expiry.") }),
+  put: fields({
+    ttl: optional(duration(), "The time to live, such as 30s. Default: no expiry."),
+    lease: optional(integer(1), "Deletes the key when this lease ends. Use it instead of ttl."),
+  }),
   increment: fields({
     by: optional(integer(Number.MIN_SAFE_INTEGER), "The amount to add. Default: 1."),
   }),
@@ -116,8 +128,11 @@ export const headers = {
   }),
 };
 
-const keyEncoding = optional(oneOf("base64"), "Present if the key or prefix is base64, not UTF-8.");
-const encoding = optional(oneOf("base64"), "Present if the value is base64, not UTF-8.");
+const keyEncoding = optional(
+  oneOf("base64"),
+  "Present if the key or prefix is base64, not UTF-8.",
+);
+export const encoding = optional(oneOf("base64"), "Present if the value is base64, not UTF-8.");
 const returnPrevious = optional(flag(), "If true, the result includes the previous entries.");
 
 const compare = named(

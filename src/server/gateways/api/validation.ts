@@ -92,7 +92,7 @@ function innermost(issue: z.core.$ZodIssue): z.core.$ZodIssue {
 
 /** Text that does not have the form of the schema's type is left for the schema to reject. */
 function typedValue(schema: z.core.$ZodType, text: string): unknown {
-  const { type } = (schema as z.ZodMiniOptional).def.innerType._zod.def;
+  const { type } = ((schema as z.ZodMiniOptional).def.innerType ?? schema)._zod.def;
   if (type === "number" && /^-?\d+$/.test(text)) return Number(text);
   if (type === "boolean" && (text === "true" || text === "false")) return text === "true";
   return text;

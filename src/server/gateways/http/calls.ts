@@ -69,7 +69,10 @@ export interface GrpcListener {
   drained(): void;
 }
 
-export type ExchangeListener = Pick<GrpcListener, "cancelled" | "drained">;
+export interface ExchangeListener extends Pick<GrpcListener, "cancelled" | "drained"> {
+  /** Called before the node ends an HTTP/1.1 request to close the connection. It may respond. */
+  stopping?(reason: string): void;
+}
 
 /** A list of chunks avoids concatenating a large body. */
 export type ResponseBody = BytesOrText | readonly Uint8Array[];

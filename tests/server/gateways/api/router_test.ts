@@ -107,7 +107,7 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
   const stream = new ManualStream();
   const chunks: Uint8Array[] = [];
   await new Promise<void>((resolve) => {
-    const context = { machine, knownHosts: () => ["Node1"], cluster: () => cluster };
+    const context = { clock, machine, knownHosts: () => ["Node1"], cluster: () => cluster };
     const connection = new Http1Connection(stream, {
       clock,
       handler: { http: (one) => void handleRequest(one, context).then(resolve) },
@@ -129,7 +129,8 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
 async function send(line: string, sent: SendOptions = {}): Promise<Answer> {
   const answer = await exchange(line, sent);
   const [method = "", path = ""] = line.split(/[ ?]/);
-  const template = path.replace(/^(\/v1\/\w+\/).*/, "$1{key}");
+  const start = path.replace(/^(\/v1\/\w+\/).*/, "$1{");
+  const template = Object.keys(document.paths).find((one) => one.replace(/\w+\}$/, "") === start)!;
   const operation = document.paths[template]?.[method.toLowerCase()];
   if (operation === undefined) return answer;
   const { status, headers, json } = answer;
@@ -154,6 +155,9 @@ function transact(transaction: unknown, sent: SendOptions = {}): Promise<Answer>
 
 const READS = ["GET /v1/kv/a", "GET /v1/kv", "GET /v1/watch/a", "GET /v1/watch", "POST /v1/query"];
 const WRITES = ["PUT /v1/kv/a", "DELETE /v1/kv/a", "POST /v1/increment/a", "POST /v1/propose"];
+READS.push("GET /v1/leases/1", "GET /v1/locks/a");
+WRITES.push("POST /v1/leases", "POST /v1/leases/1", "DELETE /v1/leases/1");
+WRITES.push("POST /v1/locks/a?lease=1", "DELETE /v1/locks/a?lease=1&token=1");
 const WRITING = { body: '{"then":[{"delete":"a"}]}' };
 
 describe("HTTP API routes", () => {
@@ -435,6 +439,23 @@ describe("HTTP API routes", () => {
     assert.equal((await transact({ then: [{ get: "a", revision: 1 }] })).json.code, "compacted");
   });
 
+  // lock_routes_test.ts covers the behavior of these routes.
+  it("serves leases and locks as the OpenAPI document describes them", async () => {
+    const grant = async () => (await send("POST /v1/leases?ttl=1h")).json.id;
+    const [own, other] = [await grant(), await grant()];
+    const { token } = (await send(`POST /v1/locks/job?lease=${own}`, { body: "\xff" })).json;
+    assert.equal(await codeOf(`POST /v1/locks/job?lease=${other}`), "lock_not_acquired");
+    const ofLease = [`GET /v1/leases/${own}`, `POST /v1/leases/${own}`];
+    const ending = [`DELETE /v1/locks/job?lease=${own}&token=${token}`, `DELETE /v1/leases/${own}`];
+    for (const line of [...ofLease, "GET /v1/locks/job", ...ending]) {
+      assert.equal((await send(line)).status, 200, line);
+    }
+    assert.equal(await codeOf("GET /v1/locks/job"), "not_found");
+    for (const line of [...ofLease, `POST /v1/locks/a?lease=${own}`, `PUT /v1/kv/a?lease=${own}`]) {
+      assert.equal(await codeOf(line), "lease_not_found", line);
+    }
+  });
+
   it("maps the errors of the cluster on every route", async () => {
     const common = [
       ["overloaded", new errors.OverloadedError("a")],
@@ -453,6 +474,8 @@ describe("HTTP API routes", () => {
     const headers = { "idempotency-key": "faulty" };
     for (const line of [...WRITES, "POST /v1/txn"]) {
       for (const [code, fault] of [...common, ...ofWrites]) {
+        // A renewal and an acquisition ignore the Idempotency-Key.
+        if (/^POST .v1.(?:leases|locks)\//.test(line) && code.startsWith("request_")) continue;
         const sent = { ...(line.endsWith("txn") && WRITING), headers, faults: [fault] };
         assert.equal(await codeOf(line, sent), code, line);
       }

@@ -192,6 +192,7 @@ export class Http1Exchange implements HttpExchange {
 
   /** Responds with 503, or ends a streaming response. Also cancels the handler. */
   refuse(reason: string): void {
+    if (this.#owner.isStopping) this.#listener.stopping?.(reason);
     this.respondError(503, reason);
     this.end();
     this.#body.fail(reason);
