@@ -1,0 +1,191 @@
+"""A distributed lock over the HTTP API, with only Python's standard library.
+
+    python3 http_lock.py NAME URL... [--tls DIRECTORY]
+
+The program acquires the lock NAME, makes one fenced write, and releases the lock. To use the lock
+in your own program, import Cluster and Lock.
+"""
+
+import argparse
+import http.client
+import json
+import os
+import socket
+import ssl
+import threading
+import time
+import urllib.parse
+import uuid
+
+
+class ApiError(Exception):
+    """An error response that a retry cannot fix. `code` is its error code."""
+
+    def __init__(self, problem):
+        super().__init__(f"{problem['code']}: {problem['detail']}")
+        self.code = problem["code"]
+
+
+def now():
+    """Seconds on a monotonic clock. On Linux, it also counts while the host is suspended."""
+    if hasattr(time, "CLOCK_BOOTTIME"):
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    return time.monotonic()
+
+
+class Cluster:
+    """Sends requests to any node. `tls` is a directory that `raft tls client` has created."""
+
+    def __init__(self, urls, tls=None):
+        self.urls = [urllib.parse.urlsplit(url) for url in urls]
+        self.preferred = 0
+        self.context = None
+        if tls is not None:
+            if any(url.scheme != "https" for url in self.urls):
+                raise ValueError("With TLS, every URL must start with https://")
+            self.context = ssl.create_default_context(cafile=f"{tls}/ca.crt")
+            self.context.load_cert_chain(f"{tls}/client.crt", f"{tls}/client.key")
+
+    def send(self, method, path, body=None, timeout=6, retry_for=30):
+        """Returns the JSON response. Tries each node for `timeout` seconds, and then the next."""
+        headers = {"Idempotency-Key": str(uuid.uuid4())}  # All attempts are applied once.
+        deadline, at, unanswered = now() + retry_for, self.preferred, []
+        try:
+            while True:
+                connection = self._connection(self.urls[at], timeout)
+                try:
+                    connection.request(method, path, body, headers)
+                    response = connection.getresponse()
+                    text = response.read()
+                    if response.status not in (408, 429, 502, 503, 504):
+                        self.preferred = at
+                        if response.status >= 400:
+                            raise ApiError(json.loads(text))
+                        return json.loads(text)
+                    failure = text.decode(errors="replace").strip()
+                except ssl.SSLCertVerificationError:
+                    raise
+                except socket.timeout:
+                    failure = "no response"
+                    # A disconnect gives up the queue position of a lock request. The connection
+                    # therefore stays open until the other nodes have received the request.
+                    unanswered.append(connection)
+                    if len(unanswered) > len(self.urls):
+                        unanswered.pop(0).close()
+                except (OSError, http.client.HTTPException) as error:
+                    failure = repr(error)
+                finally:
+                    if connection not in unanswered:
+                        connection.close()
+                if now() >= deadline:
+                    raise TimeoutError(f"{method} {path}: the outcome is unknown: {failure}")
+                at = (at + 1) % len(self.urls)
+                time.sleep(0.1)
+        finally:
+            for connection in unanswered:
+                connection.close()
+
+    def _connection(self, url, timeout):
+        if url.scheme == "https":
+            return http.client.HTTPSConnection(url.netloc, timeout=timeout, context=self.context)
+        return http.client.HTTPConnection(url.netloc, timeout=timeout)
+
+
+class Lock:
+    """Holds a lock in a `with` block. `ttl` and `wait` are in seconds.
+
+    Raises TimeoutError if the lock is not acquired within `wait`.
+    Check `held()` before each step of your work, and fence each write with `token`.
+    """
+
+    def __init__(self, cluster, name, ttl=10, wait=3600):
+        self.cluster, self.name, self.ttl, self.wait = cluster, name, ttl, wait
+        self.lease = self.key = self.token = None
+
+    def __enter__(self):
+        # Each acquisition has its own lease. Revoking it also cancels any delayed request.
+        self.lease = self.cluster.send("POST", f"/v1/leases?ttl={round(self.ttl * 1000)}ms")["id"]
+        self._ended = threading.Event()
+        self._valid_until = 0
+        threading.Thread(target=self._keep_alive, daemon=True).start()
+        try:
+            entry = self._acquire()
+            self.key, self.token = entry["key"], entry["token"]
+            # After a long wait, the last renewal may be too old to start work.
+            if not self.held():
+                self._renew(retry_for=30)
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self._ended.set()
+        self.key = self.token = None
+        try:
+            self.cluster.send("DELETE", f"/v1/leases/{self.lease}", timeout=self.ttl / 4)
+        except TimeoutError:
+            pass  # The lease expires by itself.
+
+    def held(self):
+        """True if no other client can acquire the lock for another third of the TTL."""
+        return not self._ended.is_set() and now() < self._valid_until - self.ttl / 3
+
+    def put(self, key, value):
+        """Writes a key only if this lock is still held. Returns False otherwise."""
+        return self._transact([], [{"put": key, "value": value}])
+
+    def _transact(self, compare, then, **options):
+        is_held = {"key": self.key, "createRevision": self.token}
+        body = json.dumps({"compare": [is_held, *compare], "then": then})
+        return self.cluster.send("POST", "/v1/txn", body, **options)["succeeded"]
+
+    def _acquire(self):
+        path = f"/v1/locks/{urllib.parse.quote(self.name, safe='')}?lease={self.lease}"
+        holder = f"process {os.getpid()} on {socket.gethostname()}".encode()
+        path += f"&wait={round(self.wait * 1000)}ms"
+        try:
+            # A node that hangs looks like a long wait, so the request moves on after each TTL.
+            return self.cluster.send("POST", path, holder, timeout=self.ttl, retry_for=self.wait)
+        except ApiError as error:
+            if error.code == "lock_not_acquired":
+                raise TimeoutError(str(error)) from None
+            raise
+
+    def _renew(self, retry_for):
+        sent = now()  # The TTL counts from before the request, and not from the response.
+        path = f"/v1/leases/{self.lease}"
+        self.cluster.send("POST", path, timeout=self.ttl / 8, retry_for=retry_for)
+        self._valid_until = max(self._valid_until, sent + self.ttl)
+
+    def _keep_alive(self):
+        ended, delay = self._ended, 0
+        while not ended.wait(delay):
+            try:
+                self._renew(retry_for=self.ttl / 4)
+                delay = self.ttl / 4
+                # `raft lock break` requests a release with this key.
+                not_broken = {"key": f"{self.key}/break", "exists": False}
+                if self.token and not self._transact([not_broken], [], timeout=delay, retry_for=0):
+                    ended.set()
+            except TimeoutError:
+                delay = 0  # A lease does not expire while the cluster has no leader.
+            except ApiError:
+                ended.set()
+
+
+def main():
+    parser = argparse.ArgumentParser(description="Makes one fenced write under a lock.")
+    parser.add_argument("name", help="the name of the lock")
+    parser.add_argument("urls", nargs="+", help="the HTTP API of each node")
+    parser.add_argument("--tls", help="a directory with ca.crt, client.crt and client.key")
+    args = parser.parse_args()
+    with Lock(Cluster(args.urls, args.tls), args.name) as lock:
+        print("acquired with token", lock.token)
+        if not (lock.held() and lock.put(f"{args.name}/result", "written by Python")):
+            raise SystemExit("the lock was lost")
+        print("written")
+
+
+if __name__ == "__main__":
+    main()
