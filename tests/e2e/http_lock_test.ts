@@ -119,7 +119,10 @@ with Lock(cluster, "job", ttl=12) as lock:
 assert not late.put("last", "late")
 `);
   try {
-    const look = async () => (await lockPlaces(store, "job"))[0] ?? null;
+    const look = async () => {
+      if (!holder.isRunning) assert.fail((await resultOf(holder, [])).stderr);
+      return (await lockPlaces(store, "job"))[0] ?? null;
+    };
     const { leaseId } = await eventually({ what: "the holder", look });
     await cluster.node(1).kill();
     let lastMs = Infinity;
