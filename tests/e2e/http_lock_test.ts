@@ -32,7 +32,9 @@ async function startWithApi(cluster: TestCluster) {
   const tls = tlsOption.tls?.directory;
   const urls = apis.map((api) => `${tls === undefined ? "http" : "https"}://${api}`);
   const head = "import os, time\nfrom http_lock import *\n" +
-    `cluster = Cluster(${JSON.stringify(urls)}, ${JSON.stringify(tls) ?? "None"})\n`;
+    `cluster = Cluster(${JSON.stringify(urls)}, ${JSON.stringify(tls) ?? "None"})\n` +
+    // Unlike those of `raft tls`, the certificates of E2E_TLS fail Python 3.13's strict checks.
+    "if cluster.context: cluster.context.verify_flags &= ~ssl.VERIFY_X509_STRICT\n";
   return { start, python: (script: string) => startPython(["-c", head + script], cluster.folder) };
 }
 
