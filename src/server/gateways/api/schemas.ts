@@ -24,7 +24,8 @@ function matching(pattern: RegExp, error: string) {
   return z.string({ error }).check(z.regex(pattern, { error }));
 }
 
-const duration = () => matching(/^\d[\w.]*[a-z]$/, "a duration with a unit, such as 30s or 5m");
+export const duration = (): z.ZodMiniString<string> =>
+  matching(/^\d[\w.]*[a-z]$/, "a duration with a unit, such as 30s or 5m");
 
 const freshness = {
   consistency: optional(
@@ -46,7 +47,10 @@ export const parameters = {
   none: fields({}),
   read: fields(freshness),
   get: fields({ revision, ...freshness }),
-  put: fields({ ttl: optional(duration(), "The time to live, such as 30s. Default: no expiry.") }),
+  put: fields({
+    ttl: optional(duration(), "The time to live, such as 30s. Default: no expiry."),
+    lease: optional(integer(1), "Deletes the key when this lease ends. Use it instead of ttl."),
+  }),
   increment: fields({
     by: optional(integer(Number.MIN_SAFE_INTEGER), "The amount to add. Default: 1."),
   }),
