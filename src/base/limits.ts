@@ -595,8 +595,6 @@ export const HTTP_REQUEST_BYTES_MAX = 8 * KIB;
 
 export const HTTP_REQUEST_MS_MAX = 5_000;
 
-export const HTTP_UNREAD_MS_MAX = 20_000;
-
 /** Recent events that a node retains for `raft events`. */
 export const EVENTS_KEPT = 1_000;
 

@@ -280,9 +280,14 @@ export interface ByteStreamHandler {
    */
   data(chunk: Uint8Array): void;
   /**
+   * Called if the peer of an accepted connection has closed its sending side. The stream stays
+   * writable until the handler closes it. If this method is absent, or if the `Network` does not
+   * support half-closed connections, the stream ends instead.
+   */
+  halfClosed?(): void;
+  /**
    * Called exactly once, as the last event of the stream. `error` is null if either side closed the
-   * connection normally. Half-open connections are not supported: the stream ends when the peer
-   * stops sending.
+   * connection normally.
    */
   closed(error: Error | null): void;
 }
@@ -326,7 +331,7 @@ export interface ByteStream {
   /**
    * Flushes the written data, then closes the connection. Incoming data is discarded. The `closed`
    * callback runs after the peer has also closed, or after about 2 s. Data that the peer has not
-   * accepted by then is lost.
+   * accepted by then is lost. An accepted connection waits longer while its peer keeps reading.
    */
   close(): void;
   /**

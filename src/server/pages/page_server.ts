@@ -19,7 +19,6 @@ import {
   HTTP_CONNECTIONS_MAX,
   HTTP_REQUEST_BYTES_MAX,
   HTTP_REQUEST_MS_MAX,
-  HTTP_UNREAD_MS_MAX,
 } from "../../base/limits.ts";
 import type { Opened } from "../node/port/named_listener.ts";
 import { afterExpiry } from "../../base/runtime/after_expiry.ts";
@@ -147,12 +146,14 @@ export async function servePages(at: HostAndPort, options: PageServerOptions): P
  * 2. Any connection that has received a response.
  * 3. The oldest connection that has not sent a request. Otherwise such connections could lock out
  *    all other clients.
+ * 4. A connection that is still sending a response.
  */
 function firstToEvict(connections: ReadonlySet<PageConnection>): PageConnection | undefined {
-  const all = [...connections];
+  const all = [...connections].filter(({ isSending }) => !isSending);
   return all.find(({ hasResponded, isWaiting }) => hasResponded && !isWaiting) ??
     all.find(({ hasResponded }) => hasResponded) ??
-    all.find(({ isWaiting }) => !isWaiting);
+    all.find(({ isWaiting }) => !isWaiting) ??
+    [...connections].find(({ isSending }) => isSending);
 }
 
 interface PageConnectionOptions extends PageServerOptions {
@@ -180,8 +181,17 @@ class PageConnection implements ByteStreamHandler {
     stream.start(this);
   }
 
+  get isSending(): boolean {
+    return this.#stream.writeBufferedBytes > 0;
+  }
+
   data(chunk: Uint8Array): void {
     (this.#http ??= this.#begin()).data(chunk);
+  }
+
+  halfClosed(): void {
+    if (this.#http !== null) this.#http.halfClosed();
+    else this.#stream.close();
   }
 
   closed(error: Error | null): void {
@@ -191,6 +201,8 @@ class PageConnection implements ByteStreamHandler {
 
   cut(): void {
     this.#leave();
+    // After `close`, the kernel still delivers the part of a response that it has accepted.
+    if (this.hasResponded) this.#stream.close();
     this.#stream.destroy();
   }
 
@@ -267,20 +279,13 @@ class PageConnection implements ByteStreamHandler {
     };
   }
 
-  /** Starts the idle timer, which is extended while the client is still reading a response. */
+  /**
+   * Starts the idle timer, which restarts while a response is being sent. The runtime disconnects a
+   * client that has stopped reading.
+   */
   #awaitRequest(): void {
-    const { clock } = this.#options;
-    let unsentBytes = Infinity;
-    let movedMs = clock.nowMs();
-    const check = (): void => {
-      const { writeBufferedBytes } = this.#stream;
-      if (writeBufferedBytes === 0) return this.#stream.close();
-      if (writeBufferedBytes < unsentBytes) movedMs = clock.nowMs();
-      unsentBytes = writeBufferedBytes;
-      if (clock.nowMs() - movedMs >= HTTP_UNREAD_MS_MAX) return this.cut();
-      this.#timer = clock.setTimer(check, HTTP_REQUEST_MS_MAX);
-    };
-    this.#timer = clock.setTimer(check, HTTP_REQUEST_MS_MAX);
+    const check = (): void => this.isSending ? this.#awaitRequest() : this.#stream.close();
+    this.#timer = this.#options.clock.setTimer(check, HTTP_REQUEST_MS_MAX);
   }
 
   #stopTimer(): void {

@@ -319,19 +319,15 @@ export const streamEndContract: readonly ContractTest[] = [
     });
   }),
 
-  contractTest("close ends a stream whose other side has stopped reading", async (harness) => {
-    const stalled = async (closing: "client" | "server", reading: "client" | "server") => {
-      await withOnePair(harness, async (pair) => {
-        pair[reading].stream.pause();
-        pair[closing].stream.write(patternBytes(32 * MIB));
-        assert.ok(pair[closing].stream.writeBufferedBytes > 0, "the kernels took everything");
-        pair[closing].stream.close();
-        await pair[closing].ended();
-        assert.equal(pair[closing].closedError, null);
-      });
-    };
-    // Run both concurrently, because each waits for the full linger timeout.
-    await Promise.all([stalled("client", "server"), stalled("server", "client")]);
+  contractTest("close ends an outbound stream whose other side has stopped reading", (harness) => {
+    return withOnePair(harness, async ({ client, server }) => {
+      server.stream.pause();
+      client.stream.write(patternBytes(32 * MIB));
+      assert.ok(client.stream.writeBufferedBytes > 0, "the kernels took everything");
+      client.stream.close();
+      await client.ended();
+      assert.equal(client.closedError, null);
+    });
   }),
 
   barrierTest(

@@ -6,7 +6,6 @@ import {
   HTTP_CONNECTIONS_MAX,
   HTTP_REQUEST_BYTES_MAX,
   HTTP_REQUEST_MS_MAX,
-  HTTP_UNREAD_MS_MAX,
 } from "../../../src/base/limits.ts";
 import type { Opened } from "../../../src/server/node/port/named_listener.ts";
 import { type Page, type PageRequest, servePages } from "../../../src/server/pages/page_server.ts";
@@ -307,15 +306,14 @@ describe("a connection of servePages", () => {
     assert.deepEqual([waiting.length, stream.isClosed], [1, false]);
   });
 
-  it("stays open while the client reads slowly, and is closed if it stops reading", async () => {
+  it("is not idle until its response has been sent", async () => {
     const { stream, clock, send, answer } = await connect();
-    send(GET.replace("Host", "Connection: close\r\nHost"));
+    send(GET);
     stream.writeBufferedBytes = 1_000;
     await answer();
-    await clock.pass(HTTP_UNREAD_MS_MAX);
-    stream.writeBufferedBytes -= 1;
-    await clock.pass(HTTP_UNREAD_MS_MAX);
+    await clock.pass(20 * HTTP_REQUEST_MS_MAX);
     assert.equal(stream.isClosed, false);
+    stream.writeBufferedBytes = 0;
     await clock.pass(HTTP_REQUEST_MS_MAX);
     assert.equal(stream.isClosed, true);
   });

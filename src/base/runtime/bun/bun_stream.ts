@@ -4,18 +4,17 @@
  *
  * @module
  */
-import { clearTimeout, setTimeout } from "node:timers";
 import { joinAddress } from "../../address.ts";
 import { plainBytes } from "../../bytes.ts";
 import { KEEP_ALIVE_MS } from "../../limits.ts";
 import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../runtime.ts";
-import { LINGER_MS } from "../shared/socket_stream.ts";
-import { watchSocket } from "../shared/stalled_connections.ts";
+import { Linger } from "../shared/linger.ts";
+import { type AcceptedConnection, acceptedConnections, watchSocket } from "../shared/stalled_connections.ts";
 import { networkError } from "../shared/system_error.ts";
 
 interface BunStreamOptions {
   readonly certificate?: PeerCertificate | null;
-  /** True if outbound. Only inbound connections are reset and monitored for stalls. */
+  /** True if outbound. Only inbound connections can be half-closed, and are monitored for stalls. */
   readonly isDialed?: boolean;
 }
 
@@ -23,7 +22,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
   readonly remoteAddress: string;
   readonly certificate: PeerCertificate | null;
   readonly #socket: BunSocket;
-  readonly #isDialed: boolean;
+  readonly #accepted: AcceptedConnection | null;
   /** The chunks that the kernel has not accepted yet. */
   readonly #queue: Uint8Array[] = [];
   #queuedBytes = 0;
@@ -33,10 +32,10 @@ export class BunStream implements ByteStream, BunSocketEvents {
   /** True after `close` or `destroy` was called. No more data is written or delivered. */
   #closing = false;
   #isClosed = false;
+  #hasRemoteEnded = false;
   /** True if the FIN has been sent, or will be sent after the queued data. */
   #finishing = false;
-  #lingerTimer: ReturnType<typeof setTimeout> | null = null;
-  readonly #unwatch: () => void;
+  #lingering: Linger | null = null;
   /** The chunks that arrived before `start`. Reading is paused until they are delivered. */
   readonly #early: Uint8Array[] = [];
   /** Stores how the stream ended, in case no handler is attached yet. */
@@ -44,13 +43,12 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   constructor(socket: BunSocket, { certificate = null, isDialed = false }: BunStreamOptions = {}) {
     this.#socket = socket;
-    this.#isDialed = isDialed;
     socket.data = this;
     this.certificate = certificate;
     this.remoteAddress = remoteAddressOf(socket);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
-    this.#unwatch = isDialed ? () => {} : watchSocket(socket, () => this.destroy());
+    this.#accepted = isDialed ? null : watchSocket(socket, this);
   }
 
   get writeBufferedBytes(): number {
@@ -58,13 +56,15 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   start(handler: ByteStreamHandler): void {
-    if (this.#early.length === 0 && this.#ending === null) return void (this.#handler = handler);
+    const hasEvents = this.#early.length > 0 || this.#ending !== null || this.#hasRemoteEnded;
+    if (!hasEvents) return void (this.#handler = handler);
     // The handler must not be called before `start` returns.
     queueMicrotask(() => {
       this.#handler = handler;
       this.resume();
       for (const chunk of this.#early.splice(0)) this.received(chunk);
       if (this.#ending !== null) this.#end(this.#ending.error);
+      else if (this.#hasRemoteEnded) this.#onRemoteEnd();
     });
   }
 
@@ -101,14 +101,17 @@ export class BunStream implements ByteStream, BunSocketEvents {
   destroy(): void {
     this.#closing = true;
     if (this.#isClosed) return;
-    // Close an outbound connection normally, as node:net does. A reset would discard the kernel's
-    // send buffer.
-    if (this.#isDialed) this.#socket.close();
+    // A reset would discard the kernel's send buffer, which can hold the end of a response.
+    const isFinished = this.#finishing && this.#queue.length === 0;
+    if (this.#accepted === null || isFinished) this.#socket.close();
     else this.#socket.terminate();
   }
 
   received(chunk: Uint8Array): void {
-    if (this.#closing || this.#ended) return;
+    if (this.#closing || this.#ended) {
+      if (this.#lingering !== null) this.#lingering.hasReceived = true;
+      return;
+    }
     if (this.#handler !== null) return this.#handler.data(plainBytes(chunk));
     this.#early.push(chunk);
     this.pause();
@@ -129,8 +132,18 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   remoteEnded(): void {
+    this.#hasRemoteEnded = true;
+    if (this.#handler !== null || this.#accepted === null) this.#onRemoteEnd();
+  }
+
+  #onRemoteEnd(): void {
+    const isAccepted = this.#accepted !== null;
+    if (isAccepted && !this.#closing && this.#handler?.halfClosed !== undefined) {
+      return this.#handler.halfClosed();
+    }
     this.#linger();
-    this.#end(null);
+    if (isAccepted && this.#queue.length > 0) this.#closing = true;
+    else this.#end(null);
     this.#finish();
   }
 
@@ -140,24 +153,14 @@ export class BunStream implements ByteStream, BunSocketEvents {
     if (this.#queue.length === 0) this.#socket.shutdown();
   }
 
-  /**
-   * Limits the time for flushing the queue and for the peer to close its side. If the queue is
-   * empty by then, the socket is closed without a reset, so that the kernel can still deliver its
-   * send buffer.
-   */
   #linger(): void {
-    if (this.#lingerTimer !== null || this.#isClosed) return;
-    this.#lingerTimer = setTimeout(() => {
-      this.#closing = true;
-      if (this.#queue.length === 0) this.#socket.close();
-      this.destroy();
-    }, LINGER_MS);
+    if (!this.#isClosed) this.#lingering ??= new Linger(this.#accepted, () => this.destroy());
   }
 
   closed(error: Error | null): void {
-    this.#unwatch();
+    if (this.#accepted !== null) acceptedConnections.remove(this.#accepted);
     this.#isClosed = true;
-    if (this.#lingerTimer !== null) clearTimeout(this.#lingerTimer);
+    this.#lingering?.cancel();
     const failure = error === null
       ? null
       : networkError(`Connection to "${this.remoteAddress}" failed`, error);

@@ -19,7 +19,7 @@ import {
   type PeerCertificate,
 } from "../runtime.ts";
 import type { TlsFailure } from "./tls_reasons.ts";
-import { LINGER_MS } from "./socket_stream.ts";
+import { LINGER_MS } from "./linger.ts";
 
 export const TLS_REQUIRED: TlsFailure = {
   code: "ETLSPLAIN",

@@ -25,7 +25,7 @@ import { cannotConnect, superviseAttempt } from "./connection_attempt.ts";
 import { ipFamily } from "./ip_family.ts";
 import { type DialAddress, NameDialer } from "./name_dialer.ts";
 import { NameResolver } from "./name_resolver.ts";
-import { type Dialing, SocketStream, watchAccepted } from "./socket_stream.ts";
+import { type Dialing, SocketStream } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
 import { type LookUp, lookUpBySystem } from "./system_look_up.ts";
 import { openFilesMax } from "./system_machine.ts";
@@ -59,8 +59,7 @@ export class SocketNetwork implements Network {
     return await new Promise((resolve, reject) => {
       const server = net.createServer((socket) => {
         if (tls !== null) return tls.accept(socket);
-        watchAccepted(socket);
-        onConnection(new SocketStream(socket));
+        onConnection(new SocketStream(socket, { isAccepted: true }));
       });
       // Later errors come from connections that cannot be accepted, for example because too many
       // files are open. They can be ignored, because the server keeps listening.

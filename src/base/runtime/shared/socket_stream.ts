@@ -3,28 +3,26 @@
  *
  * A stream ends in one of two ways:
  *
- * - If the peer's FIN arrives, the handler gets `closed(null)` immediately. Data that was already
- *   written is still sent, followed by this side's FIN.
+ * - If the peer's FIN arrives, data that was already written is still sent, followed by this side's
+ *   FIN. The handler gets `closed(null)` immediately, except on an accepted connection with unsent
+ *   data, which must still count towards the server's limits. On an accepted connection, a handler
+ *   with the method `halfClosed` can keep writing instead.
  * - A local `close` sends the written data and a FIN, then discards incoming data until the peer's
  *   FIN arrives. Closing a socket with unread data would make the kernel send a reset, which
  *   destroys data that the peer has not read yet.
  *
- * In both cases the socket is destroyed after {@linkcode LINGER_MS}, so that a peer that has
- * stopped reading cannot keep this process alive.
+ * In both cases linger.ts limits the wait.
  *
  * @module
  */
 import type * as net from "node:net";
-import { clearTimeout, setTimeout } from "node:timers";
 import { joinAddress } from "../../address.ts";
 import { plainBytes } from "../../bytes.ts";
 import { KEEP_ALIVE_MS } from "../../limits.ts";
 import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../runtime.ts";
-import { watchSocket } from "./stalled_connections.ts";
+import { Linger } from "./linger.ts";
+import { type AcceptedConnection, acceptedConnections, watchSocket } from "./stalled_connections.ts";
 import { networkError } from "./system_error.ts";
-
-/** How long a closing socket may take to flush its data and receive the peer's FIN. */
-export const LINGER_MS = 2_000;
 
 export interface Dialing {
   readonly socket: net.Socket;
@@ -34,8 +32,10 @@ export interface Dialing {
   readonly open: () => ByteStream;
 }
 
-export function watchAccepted(socket: net.Socket): void {
-  socket.once("close", watchSocket(socket, () => void socket.destroy()));
+export interface SocketStreamOptions {
+  readonly certificate?: PeerCertificate | null;
+  /** True if inbound. Only inbound connections can be half-closed, and are monitored for stalls. */
+  readonly isAccepted?: boolean;
 }
 
 export class SocketStream implements ByteStream {
@@ -49,10 +49,14 @@ export class SocketStream implements ByteStream {
   #ended = false;
   /** True after `close` or `destroy` was called. No more data is written or delivered. */
   #closing = false;
-  #lingerTimer: ReturnType<typeof setTimeout> | null = null;
+  readonly #accepted: AcceptedConnection | null;
+  #lingering: Linger | null = null;
 
-  constructor(socket: net.Socket, certificate: PeerCertificate | null = null) {
+  constructor(socket: net.Socket, options: SocketStreamOptions = {}) {
+    const { certificate = null, isAccepted = false } = options;
     this.#socket = socket;
+    this.#accepted = isAccepted ? watchSocket(socket, this) : null;
+    socket.allowHalfOpen = isAccepted;
     this.certificate = certificate;
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
@@ -64,12 +68,19 @@ export class SocketStream implements ByteStream {
       this.#end(networkError(`Connection to "${this.remoteAddress}" failed`, error));
     });
     socket.on("end", () => {
-      this.#end(null);
-      this.#linger();
+      if (!isAccepted) {
+        this.#end(null);
+        this.#linger();
+      } else if (!this.#closing && this.#handler?.halfClosed !== undefined) this.#handler.halfClosed();
+      else {
+        if (socket.writableLength === 0) this.#end(null);
+        this.close();
+      }
     });
     socket.on("close", () => {
       this.#end(null);
-      if (this.#lingerTimer !== null) clearTimeout(this.#lingerTimer);
+      this.#lingering?.cancel();
+      if (this.#accepted !== null) acceptedConnections.remove(this.#accepted);
     });
   }
 
@@ -87,6 +98,7 @@ export class SocketStream implements ByteStream {
     }
     this.#socket.on("data", (chunk: Uint8Array) => {
       if (!this.#closing && !this.#ended) handler.data(plainBytes(chunk));
+      else if (this.#lingering !== null) this.#lingering.hasReceived = true;
     });
   }
 
@@ -134,7 +146,7 @@ export class SocketStream implements ByteStream {
   }
 
   #linger(): void {
-    if (this.#lingerTimer !== null || this.#socket.destroyed) return;
-    this.#lingerTimer = setTimeout(() => this.#socket.destroy(), LINGER_MS);
+    if (this.#socket.destroyed) return;
+    this.#lingering ??= new Linger(this.#accepted, () => this.#socket.destroy());
   }
 }

@@ -5,7 +5,8 @@
  * 15 minutes to a dead host, and waits forever for a peer that has stopped reading. The process
  * does not notice, because a response usually fits into the kernel's send buffer.
  *
- * The watchdog periodically reads /proc/self/net/tcp, so it works only on Linux.
+ * The watchdog periodically reads /proc/self/net/tcp. On systems other than Linux, it sees only the
+ * data that the kernel has not accepted yet.
  *
  * @module
  */
@@ -13,6 +14,7 @@ import type { Socket } from "node:net";
 import { clearInterval, setInterval } from "node:timers";
 import { UNACKED_MS_MAX, UNREAD_MS_MAX } from "../../limits.ts";
 import { fs } from "../lazy_builtins.ts";
+import type { ByteStream } from "../runtime.ts";
 
 /** A stalled connection may be closed up to this much later than its timeout. */
 const CHECK_MS = UNACKED_MS_MAX / 3;
@@ -33,6 +35,10 @@ export interface AcceptedConnection {
   readonly remotePort: number;
   /** Approximate. It is used only to detect whether more data has been written. */
   readonly writtenBytes: number;
+  /** The bytes that the kernel has not accepted yet. */
+  readonly unsentBytes: number;
+  /** If true, the watchdog closes the connection after the peer has acknowledged all data. */
+  isClosing: boolean;
   destroy(): void;
 }
 
@@ -70,22 +76,18 @@ export class StalledConnections {
 
   /** Closes the connections that have been stalled for too long, and returns their number. */
   check(tables: string, nowMs: number): number {
-    const lines = [...tables.matchAll(UNACKNOWLEDGED)];
     const before = this.#findings;
     this.#findings = new Map();
-    // Fast path: usually all data is acknowledged.
-    if (lines.length === 0) return 0;
-    const connections = new Map<string, AcceptedConnection>();
-    for (const connection of this.#connections) connections.set(keyOf(connection), connection);
-    for (const [, port = "", host = "", remotePort = "", bytes = "", again = "", probes] of lines) {
-      const ports = `${Number.parseInt(port, 16)} ${Number.parseInt(remotePort, 16)}`;
-      const connection = connections.get(`${ports} ${hostOf(host)}`);
-      if (connection === undefined) continue;
-      const finding = {
-        unacknowledgedBytes: Number.parseInt(bytes, 16),
-        writtenBytes: connection.writtenBytes,
-        unansweredTries: Number.parseInt(again, 16) + Number(probes),
-      };
+    const rows = readRows(tables);
+    for (const connection of this.#connections) {
+      const { writtenBytes, unsentBytes } = connection;
+      // Fast path: usually all data is acknowledged.
+      const row = rows.size === 0 ? undefined : rows.get(keyOf(connection));
+      if (row === undefined && unsentBytes === 0) {
+        if (connection.isClosing) connection.destroy();
+        continue;
+      }
+      const finding = { unacknowledgedBytes: unsentBytes, unansweredTries: 0, ...row, writtenBytes };
       const last = before.get(connection);
       const sinceMs = last !== undefined && isStalled(last, finding) ? last.sinceMs : nowMs;
       this.#findings.set(connection, { ...finding, sinceMs });
@@ -102,23 +104,38 @@ export class StalledConnections {
 
 export const acceptedConnections = new StalledConnections();
 
-/** Returns a function that stops the monitoring. */
+/** The caller must remove the result from `acceptedConnections` after the socket has closed. */
 export function watchSocket(
   socket: Pick<Socket, "localPort" | "remoteAddress" | "remotePort" | "bytesWritten">,
-  destroy: () => void,
-): () => void {
+  stream: Pick<ByteStream, "writeBufferedBytes" | "destroy">,
+): AcceptedConnection {
   const { localPort = 0, remoteAddress = "", remotePort = 0 } = socket;
   const connection: AcceptedConnection = {
-    destroy,
+    destroy: () => stream.destroy(),
+    isClosing: false,
     localPort,
     remoteHost: remoteAddress,
     remotePort,
     get writtenBytes() {
       return socket.bytesWritten;
     },
+    get unsentBytes() {
+      return stream.writeBufferedBytes;
+    },
   };
   acceptedConnections.add(connection);
-  return () => acceptedConnections.remove(connection);
+  return connection;
+}
+
+/** Returns the connections with unacknowledged data, by {@linkcode keyOf}. */
+function readRows(tables: string): Map<string, Omit<Finding, "writtenBytes" | "sinceMs">> {
+  return new Map([...tables.matchAll(UNACKNOWLEDGED)].map((row) => {
+    const [, port = "", host = "", remotePort = "", bytes = "", again = "", probes] = row;
+    return [`${Number.parseInt(port, 16)} ${Number.parseInt(remotePort, 16)} ${hostOf(host)}`, {
+      unacknowledgedBytes: Number.parseInt(bytes, 16),
+      unansweredTries: Number.parseInt(again, 16) + Number(probes),
+    }];
+  }));
 }
 
 /** True if the host stayed unresponsive between two checks, or accepted no data. */

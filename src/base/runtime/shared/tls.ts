@@ -27,7 +27,7 @@ import type {
 } from "../runtime.ts";
 import { beginsWithTls } from "../tls_start.ts";
 import { OpeningStream, TLS_REQUIRED } from "./opening_stream.ts";
-import { type Dialing, SocketStream, watchAccepted } from "./socket_stream.ts";
+import { type Dialing, SocketStream, type SocketStreamOptions } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
 import { readAuthorities, readTlsFacts } from "./tls_facts.ts";
 import { checkHandshake, type Handshake, isFailure, type TlsFailure } from "./tls_reasons.ts";
@@ -80,8 +80,8 @@ class EncryptedStream extends SocketStream {
   readonly #source: Handle | null = null;
   #isPaused = false;
 
-  constructor(socket: Socket, certificate: PeerCertificate | null) {
-    super(socket, certificate);
+  constructor(socket: Socket, options: SocketStreamOptions) {
+    super(socket, options);
     const { _handle } = socket as { readonly _handle?: Handle | null };
     if ("Deno" in globalThis) this.#source = _handle?._parent ?? null;
   }
@@ -120,10 +120,11 @@ export class TlsAcceptor {
     const check = (socket: tls.TLSSocket): PeerCertificate | TlsFailure =>
       checkSocket(socket, { side: "dialer", authorities: this.#authorities });
     this.#server.on("secureConnection", function (this: ServerView, socket) {
-      watchAccepted(socket);
       const result = check(socket);
-      if (isFailure(result)) this.opening.refuse(new EncryptedStream(socket, null), result);
-      else this.opening.attach(new EncryptedStream(socket, result));
+      const certificate = isFailure(result) ? null : result;
+      const stream = new EncryptedStream(socket, { certificate, isAccepted: true });
+      if (isFailure(result)) this.opening.refuse(stream, result);
+      else this.opening.attach(stream);
     });
     this.#server.on("tlsClientError", function (this: ServerView, error, socket) {
       const { remoteAddress } = this.opening;
@@ -154,9 +155,9 @@ export class TlsAcceptor {
         if (beforeHandshake === undefined) return this.#encrypt(socket, opening);
         return void beforeHandshake().then(() => this.#encrypt(socket, opening));
       }
-      watchAccepted(socket);
-      if (this.#options.isTlsOptional === true) opening.attach(new SocketStream(socket));
-      else opening.refuse(new SocketStream(socket), TLS_REQUIRED, first);
+      const stream = new SocketStream(socket, { isAccepted: true });
+      if (this.#options.isTlsOptional === true) opening.attach(stream);
+      else opening.refuse(stream, TLS_REQUIRED, first);
     });
     this.#options.onConnection(opening);
   }
@@ -194,7 +195,7 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
     const socket = tls.connect(secure);
     const open = (): ByteStream => {
       const result = checkSocket(socket, { side: "listener", authorities, host: serverName });
-      if (!isFailure(result)) return new EncryptedStream(socket, result);
+      if (!isFailure(result)) return new EncryptedStream(socket, { certificate: result });
       const { code, reason, reasonCode } = result;
       const stream = new SocketStream(socket);
       stream.start({ data: () => {}, closed: () => {} });

@@ -87,7 +87,7 @@ async function stream(
       exchange.write(eventText("problem", { data: problem.toJson() }));
       resolve(null);
     };
-    exchange.listen({ cancelled: () => resolve(null), drained: () => {} });
+    exchange.listen({ cancelled: () => resolve(null), drained: () => {}, filler: COMMENT });
     const opened = cluster.watch({ watch, freshness }, {
       get takesMore(): boolean {
         return exchange.takesMore;

@@ -29,7 +29,8 @@ interface Incoming {
   readonly takesMore: boolean;
   /**
    * The handler sets this if the response may never end, as with a watch. `dismiss` does not wait
-   * for such a request.
+   * for such a request. The request is also cancelled if the client closes its sending side, unless
+   * the listener has a `filler`, because that looks the same as a disconnect.
    */
   isEndless?: boolean;
 }
@@ -69,7 +70,13 @@ export interface GrpcListener {
   drained(): void;
 }
 
-export type ExchangeListener = Pick<GrpcListener, "cancelled" | "drained">;
+export interface ExchangeListener extends Pick<GrpcListener, "cancelled" | "drained"> {
+  /**
+   * Text that clients ignore between the writes of a streaming response. HTTP/1.1 sends it to a
+   * client that has closed its sending side, because only a write reveals a disconnect then.
+   */
+  readonly filler?: string;
+}
 
 /** A list of chunks avoids concatenating a large body. */
 export type ResponseBody = BytesOrText | readonly Uint8Array[];
@@ -135,6 +142,8 @@ export interface HttpProtocol extends ByteStreamHandler {
   readonly heldBytes: number;
   /** The part of `heldBytes` that is unread data of streaming responses. */
   readonly unreadBytes: number;
+  /** Responds to the complete requests that have arrived, and then closes the connection. */
+  halfClosed(): void;
   /**
    * Stops accepting requests, completes the pending responses, and closes the connection.
    * Bidirectional streams end with status 14 (UNAVAILABLE).

@@ -74,6 +74,11 @@ export class HttpConnection implements ByteStreamHandler {
     this.#protocol.data(bytes);
   }
 
+  halfClosed(): void {
+    if (this.#protocol !== null) this.#protocol.halfClosed();
+    else this.#close();
+  }
+
   closed(error: Error | null): void {
     this.#options.gone?.();
     if (this.#protocol !== null) return this.#protocol.closed(error);

@@ -10,6 +10,8 @@ import type { GrpcListener, ResponseBody } from "./calls.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
+export const HALF_CLOSED = "The client has closed its side of the connection";
+
 export const NO_LISTENER: GrpcListener = {
   message: () => {},
   ended: () => {},

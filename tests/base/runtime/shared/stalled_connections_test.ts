@@ -35,12 +35,14 @@ function line(ends: string, unacknowledgedBytes: number, retransmissions: number
 
 function connection(
   remoteHost: string,
-): AcceptedConnection & { writtenBytes: number; ended: boolean } {
+): AcceptedConnection & { writtenBytes: number; unsentBytes: number; ended: boolean } {
   return {
     localPort: 7238,
     remoteHost,
     remotePort: 40000,
     writtenBytes: 100,
+    unsentBytes: 0,
+    isClosing: false,
     ended: false,
     destroy() {
       this.ended = true;
@@ -63,6 +65,30 @@ describe("StalledConnections", () => {
       connections.remove(one);
     });
   }
+
+  it("closes a closing connection only after all its data is acknowledged", () => {
+    const one = { ...connection(IPV4.remoteHost), isClosing: true, unsentBytes: 10 };
+    const connections = new StalledConnections();
+    connections.add(one);
+    connections.check(HEAD, 0);
+    one.unsentBytes = 0;
+    connections.check(line(IPV4.ends, 50, 0), 1);
+    assert.equal(one.ended, false);
+    connections.check(HEAD, 2);
+    assert.equal(one.ended, true);
+    connections.remove(one);
+  });
+
+  it("closes a connection whose write buffer does not shrink, on a system without tables", () => {
+    const one = { ...connection(IPV4.remoteHost), unsentBytes: 10 };
+    const connections = new StalledConnections();
+    connections.add(one);
+    connections.check("", 0);
+    one.unsentBytes = 9;
+    assert.equal(connections.check("", UNREAD_MS_MAX), 0);
+    assert.equal(connections.check("", 2 * UNREAD_MS_MAX), 1);
+    connections.remove(one);
+  });
 
   it("keeps a slow connection open while data is acknowledged", () => {
     const one = connection(IPV4.remoteHost);

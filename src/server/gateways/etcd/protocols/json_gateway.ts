@@ -178,6 +178,7 @@ class StreamHandler implements ResponseStream<unknown> {
     this.#exchange.listen({
       cancelled: () => this.#abandon(),
       drained: () => this.#requests?.drained(),
+      filler: " ",
     });
     try {
       const request = await readRequest(this.#exchange, this.#stream.request);

@@ -16,12 +16,14 @@ import {
 import type { ByteStream, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
-import { closeWhenSent } from "../close_when_sent.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";
 import { Http1Error, type RequestHead, type RequestPart, RequestReader } from "./request_reader.ts";
 
 /** A `ByteStream` has no drain event, so a full write buffer is polled. */
 const DRAIN_CHECK_MS = 50;
+
+/** How often an endless request is checked after the client has closed its sending side. */
+const HALF_CLOSED_CHECK_MS = 500;
 
 const CONTINUE = new TextEncoder().encode("HTTP/1.1 100 Continue\r\n\r\n");
 
@@ -53,11 +55,12 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #isReading = false;
   #isFull = false;
   #isStopping = false;
-  #isDismissed = false;
+  #isHalfClosed = false;
   #isClosed = false;
   #headTimer: TimerHandle | null = null;
   /** Limits how long a draining connection waits for the client's last request. */
   #drainTimer: TimerHandle | null = null;
+  #halfClosedTimer: TimerHandle | null = null;
   #fault: string | null = null;
 
   constructor(stream: ByteStream, options: Http1Options) {
@@ -101,6 +104,12 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#read();
   }
 
+  halfClosed(): void {
+    this.#isHalfClosed = true;
+    this.#read();
+    this.#checkHalfClosed();
+  }
+
   closed(_error: Error | null): void {
     this.#end();
   }
@@ -137,7 +146,6 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   dismissSoon(): void {
-    this.#isDismissed = true;
     this.#isStopping = true;
   }
 
@@ -175,6 +183,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     } finally {
       this.#isReading = false;
     }
+    const needsInput = this.#exchange === null ? !this.#isFull : !this.#isComplete;
+    if (this.#isHalfClosed && needsInput) this.#close();
     this.#limitHead();
   }
 
@@ -190,6 +200,14 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
       if (part.expectsContinue) this.#stream.write(CONTINUE);
       this.#options.handler.http(this.#exchange);
     }
+  }
+
+  /** Repeats, because a handler can mark its request as endless at any time. */
+  #checkHalfClosed(): void {
+    if (this.#exchange?.isEndless) this.#exchange.halfClosed();
+    if (this.#isClosed) return;
+    const { clock } = this.#options;
+    this.#halfClosedTimer = clock.setTimer(() => this.#checkHalfClosed(), HALF_CLOSED_CHECK_MS);
   }
 
   /** Starts or cancels the timeout for receiving the headers of a started request. */
@@ -238,8 +256,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   #close(): void {
     if (this.#isClosed) return;
-    if (this.#isDismissed) closeWhenSent(this.#stream, this.#options.clock);
-    else this.#stream.close();
+    this.#stream.close();
     this.#end();
   }
 
@@ -247,7 +264,9 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#limitHead();
-    if (this.#drainTimer !== null) this.#options.clock.clearTimer(this.#drainTimer);
+    for (const timer of [this.#drainTimer, this.#halfClosedTimer]) {
+      if (timer !== null) this.#options.clock.clearTimer(timer);
+    }
     this.#exchange?.cancelled("The client disconnected");
     this.#exchange = null;
     this.#options.closed(this.#fault);

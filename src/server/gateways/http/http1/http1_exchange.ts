@@ -12,7 +12,7 @@ import type {
   HttpOptions,
   ResponseBody,
 } from "../calls.ts";
-import { bodyChunks, lengthOf, NO_LISTENER, RequestBody } from "../exchange.ts";
+import { bodyChunks, HALF_CLOSED, lengthOf, NO_LISTENER, RequestBody } from "../exchange.ts";
 import type { RequestHead } from "./request_reader.ts";
 
 const encoder = new TextEncoder();
@@ -196,6 +196,13 @@ export class Http1Exchange implements HttpExchange {
     this.end();
     this.#body.fail(reason);
     this.#listener.cancelled();
+  }
+
+  /** See `isEndless` and `filler`. */
+  halfClosed(): void {
+    const { filler } = this.#listener;
+    if (filler === undefined) this.refuse(HALF_CLOSED);
+    else if (this.takesMore) this.write(filler);
   }
 
   /** Abandons the exchange after a disconnect or an invalid request. Sends nothing. */

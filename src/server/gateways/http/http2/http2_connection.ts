@@ -29,7 +29,7 @@ import {
 import type { LimitName } from "../../../../core/observability/limit_reports.ts";
 import type { ByteStream, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
-import { closeWhenSent } from "../close_when_sent.ts";
+import { HALF_CLOSED } from "../exchange.ts";
 import { GRPC_STATUS } from "../grpc_status.ts";
 import { ExchangeStream } from "./exchange_stream.ts";
 import { checkFrame, Flag, type Frame, FrameReader, FrameType, PREFACE, unpad } from "./frames.ts";
@@ -97,7 +97,6 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #idleCount = 0;
   #tooIdleAtMs: number;
   #isStopping = false;
-  #isDismissed = false;
   /**
    * Set while the connection is being drained. The timer limits the wait for the PING
    * acknowledgement.
@@ -162,6 +161,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
+  halfClosed(): void {
+    this.dismiss(HALF_CLOSED);
+  }
+
   closed(_error: Error | null): void {
     this.#end(null);
   }
@@ -195,7 +198,6 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   dismiss(reason: string): void {
     if (this.#isClosed || this.#isStopping) return;
     this.#isStopping = true;
-    this.#isDismissed = true;
     // Send GOAWAY before ending any stream, so that the client retries on another connection.
     this.#sendGoAway(ErrorCode.noError, reason);
     for (const stream of [...this.#streams.values()]) {
@@ -563,8 +565,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #close(fault: string | null): void {
     if (this.#isClosed) return;
     this.sender.flush();
-    if (this.#isDismissed) closeWhenSent(this.#stream, this.#options.clock);
-    else this.#stream.close();
+    this.#stream.close();
     this.#end(fault);
   }
 

@@ -1,0 +1,55 @@
+/**
+ * Limits how long a closing socket stays open to send its data and receive the peer's FIN.
+ *
+ * An outbound socket gets {@linkcode LINGER_MS}, so that a server cannot keep a client process
+ * alive. An accepted socket stays open longer in two cases:
+ *
+ * - The client is still receiving a large response. The watchdog in stalled_connections.ts closes
+ *   the socket after the client has received everything, or has stopped reading.
+ * - The client is still sending, for example a request that was rejected early. Closing the socket
+ *   would reset the connection before the client reads the response.
+ *
+ * @module
+ */
+import { clearTimeout, setTimeout } from "node:timers";
+import type { AcceptedConnection } from "./stalled_connections.ts";
+
+export const LINGER_MS = 2_000;
+
+/** Incoming data extends the wait only up to this time. */
+const RECEIVING_MS_MAX = 30_000;
+
+/** This much fits into the peer's receive buffer, so it arrives even if the peer reads slowly. */
+const SMALL_BYTES = 64 * 1024;
+
+export class Linger {
+  /** The stream sets this whenever it discards incoming data. */
+  hasReceived = false;
+  readonly #accepted: AcceptedConnection | null;
+  readonly #close: () => void;
+  #timer: ReturnType<typeof setTimeout>;
+  #waitedMs = 0;
+
+  /** `accepted` is null for an outbound socket. */
+  constructor(accepted: AcceptedConnection | null, close: () => void) {
+    this.#accepted = accepted;
+    this.#close = close;
+    this.#timer = setTimeout(() => this.#check(), LINGER_MS);
+  }
+
+  cancel(): void {
+    clearTimeout(this.#timer);
+  }
+
+  #check(): void {
+    const accepted = this.#accepted;
+    if (accepted === null) return this.#close();
+    this.#waitedMs += LINGER_MS;
+    if (this.hasReceived && this.#waitedMs < RECEIVING_MS_MAX) {
+      this.hasReceived = false;
+      this.#timer = setTimeout(() => this.#check(), LINGER_MS);
+    } else if (accepted.unsentBytes > 0 || accepted.writtenBytes > SMALL_BYTES) {
+      accepted.isClosing = true;
+    } else this.#close();
+  }
+}
