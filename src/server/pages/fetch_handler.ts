@@ -6,6 +6,7 @@
  */
 import { TEXT_TYPE } from "../gateways/http/calls.ts";
 import {
+  authorizationOf,
   failurePage,
   originFields,
   type Page,
@@ -37,7 +38,7 @@ async function pageFor(request: Request, { answer, basePath }: FetchOptions): Pr
     const body = `Not found. The pages of this node are under ${basePath}/\n`;
     return { status: 404, contentType: TEXT_TYPE, body };
   }
-  const authorization = request.headers.get("authorization") ?? "";
+  const authorization = authorizationOf((name) => request.headers.get(name));
   return await answer(pathname.slice(basePath.length), {
     authorization,
     query: search.slice(1),

@@ -3,7 +3,8 @@
  * is accepted if it has either of these:
  *
  * - A TLS client certificate with the role `operator`, or without a role.
- * - The token, as `Authorization: Bearer TOKEN` or as the password of HTTP Basic authentication.
+ * - The token, as `Authorization: Bearer TOKEN`, as `Raft-Token: TOKEN`, or as the password of HTTP
+ *   Basic authentication.
  *
  * The token file is read for each request, so a new token takes effect immediately.
  *

@@ -36,7 +36,7 @@ import { hostProblem } from "../../core/transport/node_identity.ts";
 import { securedNetwork } from "../../core/transport/secured_network.ts";
 
 export interface PageRequest {
-  /** The `Authorization` header, or "" if it is missing. */
+  /** See {@linkcode authorizationOf}. */
   readonly authorization: string;
   /** The query string, without the `?`. */
   readonly query?: string;
@@ -48,6 +48,15 @@ export interface PageRequest {
   readonly isCrossOrigin?: true;
   /** Set if the request has a certificate, but names a host that may not be this server. */
   readonly hostProblem?: string;
+}
+
+/**
+ * Returns the `Authorization` header, or "" if it is missing. A `Raft-Token` header takes its place
+ * as a bearer token, because a proxy may need `Authorization` for its own password.
+ */
+export function authorizationOf(header: (name: string) => string | null): string {
+  const token = header("raft-token");
+  return token === null ? header("authorization") ?? "" : `Bearer ${token}`;
 }
 
 /** Browsers send no `Origin` header with a GET request to the page's own origin. */
@@ -249,7 +258,7 @@ class PageConnection implements ByteStreamHandler {
       return { status: 400, contentType: TEXT_TYPE, body: TLS_WANTED };
     }
     if (method !== "GET" && method !== "HEAD") return WRONG_METHOD;
-    const authorization = exchange.header("authorization") ?? "";
+    const authorization = authorizationOf((name) => exchange.header(name));
     const certificate = refusal ? { reason: refusal } : this.#stream.certificate;
     try {
       return await this.#options.answer(path, {
@@ -274,7 +283,6 @@ class PageConnection implements ByteStreamHandler {
   #headersOf(page: Page): Record<string, string> {
     return {
       ...pageHeaders(page),
-      date: new Date(this.#options.clock.wallMs()).toUTCString(),
       ...!this.#http!.isStopping && { "keep-alive": `timeout=${HTTP_REQUEST_MS_MAX / 1000}` },
     };
   }

@@ -1,6 +1,9 @@
 /** Opens the key browser of a real node that has 100,000 keys, some with hostile names. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
+import { createServer, get } from "node:http";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after } from "node:test";
@@ -93,6 +96,28 @@ async function check(page: Page, name: string): Promise<void> {
 
 describeInBrowser("the key browser", (test) => {
   after(async () => await (await served)?.close());
+
+  test("works behind a proxy with a password", async (browser) => {
+    const { origin } = await (served ??= serve());
+    const proxy = createServer(({ url, headers }, response) => {
+      if (headers.authorization !== `Basic ${btoa("alice:secret")}`) {
+        return void response.writeHead(401, { "www-authenticate": 'Basic realm="proxy"' }).end();
+      }
+      get(`${origin}${url}`, { headers }, (from) => {
+        from.pipe(response.writeHead(from.statusCode!, from.headers));
+      }).on("error", () => response.destroy());
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    try {
+      const host = `alice:secret@127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+      const { page, close } = await openLink(browser, `http://${host}/#token=${TOKEN}&view=keys`);
+      await page.getByRole("link", { name: "orders/", exact: true }).waitFor();
+      await close();
+    } finally {
+      proxy.closeAllConnections();
+      proxy.close();
+    }
+  });
 
   for (const viewport of SCREENS) {
     test(`navigates 100,000 keys at ${viewport.width} px`, async (browser) => {

@@ -184,9 +184,9 @@ describeInBrowser("the live page", (test) => {
     const cluster = new MockCluster();
     const { page, close } = await openLive(browser, cluster, {
       fragment: "",
-      answers(path, { authorization }) {
+      answers(path, headers) {
         if (path !== "/live") return cluster.respond(path);
-        if (authorization === "Bearer open sesame") return cluster.view();
+        if (headers["raft-token"] === "open sesame") return cluster.view();
         const refusal = "This page requires the token from --http-token";
         return { ...cluster.view(), events: null, changes: null, refusal, takesToken: true };
       },

@@ -5,6 +5,7 @@
  * @module
  */
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
+import { fetchFromNode } from "./fetch_from_node.ts";
 
 /** The delay before the next request after a failure or an unchanged view. */
 const PAUSE_MS = 250;
@@ -49,10 +50,9 @@ async function fetchView(
   { address, token, signal }: FollowViewOptions,
   look: number,
 ): Promise<LiveView> {
-  const response = await fetch(`${address}?after=${look}`, {
+  const response = await fetchFromNode(`${address}?after=${look}`, {
     signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
-    cache: "no-store",
-    headers: token === "" ? {} : { authorization: `Bearer ${token}` },
+    token,
   });
   if (!response.ok) throw new Error(`The server responded with status ${response.status}`);
   return await response.json();

@@ -10,6 +10,7 @@ import { Panel } from "../parts/panel.tsx";
 import { Chart } from "./chart.tsx";
 import { untilVisible } from "./feed.ts";
 import { countOf, latencyText, rateText } from "./sampler.ts";
+import { fetchFromNode } from "./fetch_from_node.ts";
 
 const POLL_MS = 5_000;
 const SPAN = { minMs: 60_000, maxMs: 3_600_000 };
@@ -54,7 +55,7 @@ function useLoad(): LiveLoad | null {
       while (!end.signal.aborted) {
         const signal = AbortSignal.any([end.signal, AbortSignal.timeout(POLL_MS)]);
         try {
-          const response = await fetch("live/load", { signal, cache: "no-store" });
+          const response = await fetchFromNode("live/load", { token: "", signal });
           if (response.ok) setLoad(await response.json());
         } catch {
           // The headline reports an unreachable server, and the charts keep their last data.

@@ -11,6 +11,7 @@ import { Notice } from "../../parts/notice.tsx";
 import { timeOf, TokenForm } from "../event_panels.tsx";
 import { linkTo, type Route } from "../route.ts";
 import { Name, PrefixForm } from "./navigation.tsx";
+import { fetchFromNode } from "../fetch_from_node.ts";
 import "./keys.css";
 
 export interface KeysProps {
@@ -80,10 +81,9 @@ async function fetchDocument<Document>(
   signal: AbortSignal,
 ): Promise<Document | KeysFailure> {
   try {
-    const response = await fetch(address, {
+    const response = await fetchFromNode(address, {
       signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
-      cache: "no-store",
-      headers: token === "" ? {} : { authorization: `Bearer ${token}` },
+      token,
     });
     if (response.headers.get("content-type")?.includes("json")) return await response.json();
     return { code: "unavailable", message: `The server responded with status ${response.status}` };
