@@ -615,6 +615,9 @@ export const MESSAGE_ITEMS_MAX = 256 * KIB;
 /** Per request, after decompression. */
 export const HTTP_HEADERS_BYTES_MAX = 32 * KIB;
 
+/** In the `If-Match` or `If-None-Match` header of a write. */
+export const ENTITY_TAGS_MAX = 64;
+
 /** How long the HTTP API waits for a result, including its retries during an election. */
 export const API_REQUEST_MS_MAX = 5_000;
 

@@ -25,7 +25,7 @@ import type { KeysFailure } from "../../core/wire/messages/live_keys.ts";
 import type { LiveLoad, LiveView } from "../../core/wire/messages/live_view.ts";
 import { maySeeChanges, viewerOf } from "./keys/key_access.ts";
 import { KeyPages } from "./keys/key_pages.ts";
-import { STARTING } from "./node_pages.ts";
+import { STARTING } from "../gateways/probe_pages.ts";
 import { TOKEN_NAME } from "./page_advice.ts";
 import type { PageGuard } from "./page_guard.ts";
 import type { Page, PageRequest } from "./page_server.ts";

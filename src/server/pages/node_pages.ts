@@ -2,28 +2,27 @@
  * The HTTP endpoints of a node. `/metrics`, `/health` and `/status` are public, and `/events` is
  * protected by `PageGuard`. Any page that reveals more than the public ones must also be protected.
  *
- * The status code of `/health` is for load balancers: 200 if this node serves clients, otherwise
- * 503. A witness never serves clients. The body is the cluster's health as this node sees it.
- *
- * `/readyz` and `/livez` are for orchestrators. They do not require a leader, because starting the
- * nodes one after another would deadlock, and because a restart does not restore a quorum.
- *
- * A node is ready if it accepts connections, is not stuck, and has its cluster's data (see
- * node/status/catch_up.ts). A node that waits for the first bootstrap is ready, because there is no
- * data yet.
+ * gateways/probe_pages.ts defines `/health` and `/readyz`. In addition, a node that waits for the
+ * first bootstrap is ready, because there is no data yet.
  *
  * A node is live from before it reads its disk until it has stopped, even while it repairs its data
- * directory.
+ * directory. `/livez` does not require a leader, because a restart does not restore a quorum.
  *
  * @module
  */
 import { viewWitness, witnessFields } from "../../client/administration/witness_view.ts";
-import { liveLeader } from "../../client/connections/live_leader.ts";
 import type { Presence } from "../../client/health/cluster_state.ts";
-import { assessFromNode, unknownVerdict } from "../../client/health/verdict.ts";
-import { type VerdictFields, verdictFields } from "../../client/health/verdict_text.ts";
-import { type HttpResponse, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
+import { assessFromNode } from "../../client/health/verdict.ts";
+import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { MetricsPage } from "../gateways/metrics_page.ts";
+import {
+  healthPage,
+  jsonPage,
+  type ProbedNode,
+  probePage,
+  readinessPage,
+  STARTING,
+} from "../gateways/probe_pages.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { Address, JsonObject, NodeId } from "../../base/types.ts";
@@ -57,11 +56,6 @@ export interface NodePagesOptions {
 
 const ANONYMOUS: PageRequest = { authorization: "" };
 
-export const STARTING = "the node is starting: it is loading its data from disk";
-
-const RESTORING = "the node is restoring a snapshot from the leader";
-const WITNESS = "this node is a witness and does not serve clients";
-
 export class NodePages {
   readonly #options: NodePagesOptions;
   readonly #guard: PageGuard;
@@ -78,11 +72,11 @@ export class NodePages {
       case "/metrics":
         return await this.#metricsPage();
       case "/health":
-        return this.#healthPage();
+        return healthPage(this.#probed);
       case "/readyz":
-        return this.#probePage(this.#unready);
+        return this.#stoppedPage() ?? this.#readinessPage();
       case "/livez":
-        return this.#probePage(null);
+        return this.#stoppedPage() ?? probePage(null);
       case "/status":
         return this.#statusPage();
       case "/events":
@@ -102,14 +96,8 @@ export class NodePages {
     return this.#options.waiting?.() ?? STARTING;
   }
 
-  get #unready(): string | null {
-    const readings = this.#options.readings();
-    if (readings === null) return this.#options.isUninitialized?.() ? null : this.#starting;
-    if (readings.lacksData) return "the node has not caught up with its cluster yet";
-    return readings.raft?.isStuck
-      ? "the node is stuck at a log entry that it cannot apply: see " +
-        "/health"
-      : null;
+  get #probed(): ProbedNode {
+    return this.#options.readings() ?? this.#starting;
   }
 
   async #metricsPage(): Promise<HttpResponse> {
@@ -120,21 +108,19 @@ export class NodePages {
     return await this.#metrics.render(readings);
   }
 
-  #healthPage(): HttpResponse {
-    const readings = this.#options.readings();
-    if (readings === null) return json(503, verdictFields(unknownVerdict(this.#starting, [])));
-    return json(isServing(readings) ? 200 : 503, healthDocument(readings));
+  #readinessPage(): HttpResponse {
+    const node = this.#probed;
+    const isWaiting = typeof node === "string" && this.#options.isUninitialized?.();
+    return isWaiting ? probePage(null) : readinessPage(node);
   }
 
-  #probePage(objection: string | null): HttpResponse {
-    const reason = this.#options.hasStopped?.() === true ? "the node has stopped" : objection;
-    const body = `${reason ?? "ok"}\n`;
-    return { status: reason === null ? 200 : 503, contentType: TEXT_TYPE, body };
+  #stoppedPage(): HttpResponse | null {
+    return this.#options.hasStopped?.() ? probePage("the node has stopped") : null;
   }
 
   async #eventsPage(): Promise<HttpResponse> {
     const events = await this.#options.events?.() ?? [];
-    return json(200, {
+    return jsonPage(200, {
       events: events.map(({ number, ageMs, name, message, details }) => {
         return { ...JSON.parse(details), number, ageMs, event: name, message };
       }),
@@ -144,30 +130,9 @@ export class NodePages {
   #statusPage(): HttpResponse {
     const readings = this.#options.readings();
     return readings === null
-      ? json(503, { error: this.#starting })
-      : json(200, statusDocument(readings.status));
+      ? jsonPage(503, { error: this.#starting })
+      : jsonPage(200, statusDocument(readings.status));
   }
-}
-
-function json(status: number, document: unknown): HttpResponse {
-  return { status, contentType: JSON_TYPE, body: `${JSON.stringify(document)}\n` };
-}
-
-function isServing({ status, raft }: NodeReadings): boolean {
-  return raft !== null && liveLeader(status) !== 0 && !isFromWitness(status) && !raft.deviates &&
-    !raft.isStuck && !raft.isRestoring;
-}
-
-/** Adds this node's own reasons for not serving clients to the cluster's health. */
-function healthDocument({ status, raft }: NodeReadings): VerdictFields {
-  const fields = verdictFields(assessFromNode(status));
-  const own = [...raft?.isRestoring ? [RESTORING] : [], ...isFromWitness(status) ? [WITNESS] : []];
-  const isDegraded = fields.status === "healthy" && raft?.isRestoring;
-  return {
-    ...fields,
-    status: isDegraded ? "degraded" : fields.status,
-    reasons: [...fields.reasons, ...own],
-  };
 }
 
 /** Uses the format of `raft status -o json`, but queries no other nodes. */

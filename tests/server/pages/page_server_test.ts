@@ -321,7 +321,7 @@ describe("a connection of servePages", () => {
   it("is closed after the response to a request with a body", async () => {
     const { stream, send, answer } = await connect();
     send(GET.replace("Host", "Content-Length: 100\r\nHost"));
-    assert.match(await answer(), /GMT\r\nconnection: close\r\n\r\npage$/);
+    assert.match(await answer(), /nosniff\r\nconnection: close\r\n\r\npage$/);
     assert.equal(stream.isClosed, true);
   });
 });

@@ -9,7 +9,11 @@ import { plainBytes } from "../../bytes.ts";
 import { KEEP_ALIVE_MS } from "../../limits.ts";
 import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../runtime.ts";
 import { Linger } from "../shared/linger.ts";
-import { type AcceptedConnection, acceptedConnections, watchSocket } from "../shared/stalled_connections.ts";
+import {
+  type AcceptedConnection,
+  acceptedConnections,
+  watchSocket,
+} from "../shared/stalled_connections.ts";
 import { networkError } from "../shared/system_error.ts";
 
 interface BunStreamOptions {

@@ -21,7 +21,11 @@ import { plainBytes } from "../../bytes.ts";
 import { KEEP_ALIVE_MS } from "../../limits.ts";
 import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../runtime.ts";
 import { Linger } from "./linger.ts";
-import { type AcceptedConnection, acceptedConnections, watchSocket } from "./stalled_connections.ts";
+import {
+  type AcceptedConnection,
+  acceptedConnections,
+  watchSocket,
+} from "./stalled_connections.ts";
 import { networkError } from "./system_error.ts";
 
 export interface Dialing {
@@ -71,8 +75,9 @@ export class SocketStream implements ByteStream {
       if (!isAccepted) {
         this.#end(null);
         this.#linger();
-      } else if (!this.#closing && this.#handler?.halfClosed !== undefined) this.#handler.halfClosed();
-      else {
+      } else if (!this.#closing && this.#handler?.halfClosed !== undefined) {
+        this.#handler.halfClosed();
+      } else {
         if (socket.writableLength === 0) this.#end(null);
         this.close();
       }

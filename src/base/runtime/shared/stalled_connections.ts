@@ -87,7 +87,12 @@ export class StalledConnections {
         if (connection.isClosing) connection.destroy();
         continue;
       }
-      const finding = { unacknowledgedBytes: unsentBytes, unansweredTries: 0, ...row, writtenBytes };
+      const finding = {
+        unacknowledgedBytes: unsentBytes,
+        unansweredTries: 0,
+        ...row,
+        writtenBytes,
+      };
       const last = before.get(connection);
       const sinceMs = last !== undefined && isStalled(last, finding) ? last.sinceMs : nowMs;
       this.#findings.set(connection, { ...finding, sinceMs });

@@ -14,11 +14,14 @@ import type { Forwarders } from "../../node/clients/forwarder.ts";
 import type { ServingNode } from "../../node/gateway.ts";
 import type { Holder } from "../../node/port/memory_limit.ts";
 import type { Port } from "../../node/port/port.ts";
-import type { HttpExchange } from "../http/calls.ts";
+import type { HttpExchange, HttpResponse } from "../http/calls.ts";
 import { HttpConnection } from "../http/connection.ts";
 import { Http1Exchange } from "../http/http1/http1_exchange.ts";
+import { STARTING } from "../probe_pages.ts";
 import { TLS_FIX } from "./api_advice.ts";
 import { ClusterCalls } from "./cluster_calls.ts";
+import { EVENTS_MEDIA, rejectionStream } from "./event_source.ts";
+import { PROBES, serveProbe } from "./probes.ts";
 import { Problem, PROBLEM_TYPE, protocolProblem } from "./problems.ts";
 import { handleRequest, type RouterContext } from "./router.ts";
 
@@ -49,6 +52,8 @@ export class ApiConnection implements Holder, WatchConnection {
   #release: () => void = () => {};
   /** Closes the connection of a rejected client that does not complete a request. */
   #refusedTimer: TimerHandle | null = null;
+  /** True after a probe, which is not rejected for a missing certificate. */
+  #isProbe = false;
 
   constructor(stream: ByteStream, options: ApiConnectionOptions) {
     const { port, served, gone } = options;
@@ -65,10 +70,7 @@ export class ApiConnection implements Holder, WatchConnection {
       limitReports: port.limitReports,
       handler: { grpc: () => {}, http: (exchange) => this.#handle(exchange) },
       takesCalls: () => false,
-      errorPage: (status, reason) => ({
-        contentType: PROBLEM_TYPE,
-        body: `${protocolProblem(status, reason).toJson()}\n`,
-      }),
+      errorPage,
       received: () => {
         port.memory.begin();
         if (this.#cluster !== null || this.#refusal() === null) return;
@@ -78,7 +80,7 @@ export class ApiConnection implements Holder, WatchConnection {
         this.#cluster?.close();
         this.#release();
         if (this.#refusedTimer !== null) clock.clearTimer(this.#refusedTimer);
-        const reason = fault ?? stream.refusal ?? null;
+        const reason = fault ?? (this.#isProbe ? null : stream.refusal ?? null);
         if (reason !== null) port.logOnce(stream, reason);
       },
       gone,
@@ -113,7 +115,13 @@ export class ApiConnection implements Holder, WatchConnection {
 
   #handle(exchange: HttpExchange): void {
     assert(exchange instanceof Http1Exchange, "the API accepts only HTTP/1.1");
-    void handleRequest(exchange, this.#context);
+    const probe = PROBES.get(exchange.path);
+    if (probe === undefined || this.stream.refusalCode === "tls_required") {
+      return void handleRequest(exchange, this.#context);
+    }
+    this.#isProbe = true;
+    if (this.#refusal() !== null) this.stop();
+    serveProbe(exchange, probe.page(this.#options.served?.host.requests.readings() ?? STARTING));
   }
 
   #refusal(): Problem | null {
@@ -148,4 +156,11 @@ export class ApiConnection implements Holder, WatchConnection {
       line: this,
     });
   }
+}
+
+function errorPage(status: number, reason: string, request: HttpExchange): HttpResponse {
+  const problem = protocolProblem(status, reason);
+  const events = rejectionStream(request, problem);
+  if (events !== null) return { status: 200, contentType: EVENTS_MEDIA, body: events };
+  return { status, contentType: PROBLEM_TYPE, body: `${problem.toJson()}\n` };
 }

@@ -13,8 +13,11 @@ import type { HttpExchange } from "../http/calls.ts";
 import { HOST_FIX } from "./api_advice.ts";
 import { Problem } from "./problems.ts";
 
-/** A browser never runs, embeds or caches a response with these headers. */
-export const PASSIVE_HEADER_LINES: string = "cache-control: no-store\r\n" +
+/**
+ * A browser never runs, embeds or caches a response with these headers. `no-transform` asks proxies
+ * not to compress the response, which would change or remove its ETag.
+ */
+export const PASSIVE_HEADER_LINES: string = "cache-control: no-store, no-transform\r\n" +
   "x-content-type-options: nosniff\r\n" +
   "content-security-policy: default-src 'none'; frame-ancestors 'none'; sandbox\r\n" +
   "cross-origin-resource-policy: same-origin\r\n";

@@ -20,7 +20,6 @@ import {
 } from "../../../core/wire/messages/kv_codec.ts";
 import {
   type KvCommand,
-  type KvCondition,
   type KvItem,
   type KvOperation,
   type KvOperationResult,
@@ -32,7 +31,7 @@ import {
 import { isWriting } from "../../../core/wire/messages/kv_transaction_codec.ts";
 import { entryJson, parseTransaction, transactionJson } from "./json_forms.ts";
 import { compactedProblem, invalidRequest, Problem } from "./problems.ts";
-import { entityTag, matchesRevision, percentEncode, revisionOfTag } from "./request_text.ts";
+import { entityTag, matchesRevision, percentEncode } from "./request_text.ts";
 import {
   BYTES_MEDIA,
   bytesReply,
@@ -47,6 +46,7 @@ import {
   WRITE_PROBLEMS,
 } from "./route.ts";
 import { headers, parameters, results, transaction } from "./schemas.ts";
+import { conditionOf, guardedWrite, type RevisionSet } from "./write_condition.ts";
 
 type ResultOf<Type> = Extract<KvResult, { readonly type: Type }>;
 
@@ -114,14 +114,18 @@ const put = route({
     const fault = valueFault(value);
     if (fault !== null) throw new Problem("too_large", fault);
     const ttlMs = ttl === undefined ? 0 : durationOf(ttl, { name: "ttl", min: 1, max: TTL_MS_MAX });
-    const { revision, created } = await write(call, {
+    const condition = conditionOf(call.headers);
+    const command = {
       type: "put",
       key,
       value,
-      condition: conditionOf(call.headers),
+      condition: "revisions" in condition ? NO_CONDITION : condition,
       returnPrevious: false,
-      ...(ttlMs > 0 && { lifetime: { type: "ttl", ttlMs } }),
-    });
+      ...(ttlMs > 0 && { lifetime: { type: "ttl", ttlMs } as const }),
+    } as const;
+    const { revision, created } = await ("revisions" in condition
+      ? writeIf(call, { ...command, keepValue: false, keepLease: false }, condition)
+      : write(call, command));
     call.responseHeaders.etag = entityTag(revision);
     return jsonReply({ revision, created }, created ? 201 : 200);
   },
@@ -145,8 +149,11 @@ const remove = route({
   },
   problems: [...WRITE_PROBLEMS, "condition_failed"],
   async handle(call) {
+    const { key } = call;
     const condition = conditionOf(call.headers);
-    const { revision, count } = await write(call, { type: "delete", key: call.key, condition });
+    const { revision, count } = await ("revisions" in condition
+      ? writeIf(call, { type: "delete", keys: keyRange(key), returnPrevious: false }, condition)
+      : write(call, { type: "delete", key, condition }));
     return jsonReply({ revision, deleted: count });
   },
 });
@@ -271,6 +278,16 @@ async function write<Command extends KvCommand>(
   );
 }
 
+async function writeIf<Step extends KvOperation>(
+  call: Parameters<typeof sendCommand>[0],
+  step: Step,
+  condition: RevisionSet,
+): Promise<ResultOf<Step["type"]>> {
+  const [result] = (await write(call, guardedWrite(step, { ...condition, key: call.key }))).results;
+  if (result!.type === "range") throw conditionFailed(result!.entries[0]?.revision ?? 0);
+  return result as ResultOf<Step["type"]>;
+}
+
 function expect<Type extends string>(bytes: Uint8Array, type: Type): ResultOf<Type> {
   const result = decodeKvResult(bytes);
   if (result.type === type) return result as ResultOf<Type>;
@@ -313,17 +330,6 @@ function hasOtherKeys(result: KvOperationResult, step: KvOperation | undefined):
 function conditionFailed(revision: Index): Problem {
   const state = revision === 0 ? "the key does not exist" : `the revision is ${revision}`;
   return new Problem("condition_failed", `The condition does not hold: ${state}`, { revision });
-}
-
-function conditionOf(
-  { "If-Match": tag, "If-None-Match": absent }: Readonly<Record<string, string | undefined>>,
-): KvCondition {
-  if (tag === undefined) return absent === undefined ? NO_CONDITION : { type: "absent" };
-  if (absent !== undefined) throw invalidRequest("Cannot use both If-Match and If-None-Match");
-  if (tag === "*") return { type: "present" };
-  const revision = revisionOfTag(tag);
-  if (Number.isSafeInteger(revision)) return { type: "revision", revision };
-  throw invalidRequest(`Invalid header "If-Match": ${tag} is too large for a revision`);
 }
 
 function nextPage(given: Readonly<Record<string, unknown>>, lastKey: Uint8Array): string {

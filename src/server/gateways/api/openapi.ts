@@ -4,6 +4,7 @@
  * @module
  */
 import * as z from "zod/mini";
+import { PROBES } from "./probes.ts";
 import { PROBLEM_TYPE, type ProblemCode, PROBLEMS } from "./problems.ts";
 import { type Content, RESPONSE_HEADERS, type Route } from "./route.ts";
 import { metadata, results } from "./schemas.ts";
@@ -25,6 +26,11 @@ export function openApiDocument(routes: readonly Route[]): JsonObject {
   const paths: Record<string, JsonObject> = {};
   for (const route of routes) {
     (paths[route.path] ??= {})[route.method.toLowerCase()] = operationOf(route);
+  }
+  for (const [path, { operationId, summary, responses }] of PROBES) {
+    paths[path] = {
+      get: { operationId, summary, security: [], responses: responsesOf(responses) },
+    };
   }
   const { schemas } = z.toJSONSchema(metadata, { metadata, uri: referenceTo, io: "input" });
   const components = Object.entries(schemas).map(([name, { $schema: _, $id: __, ...schema }]) => {
@@ -54,10 +60,7 @@ function referenceTo(id: string): string {
 
 function operationOf(route: Route): JsonObject {
   const { operationId, summary, body } = route;
-  const responses: JsonObject = {};
-  for (const [status, content] of Object.entries(route.responses)) {
-    responses[status] = contentOf(content);
-  }
+  const responses = responsesOf(route.responses);
   const problem = { media: PROBLEM_TYPE, schema: results.problem };
   const codes = [...COMMON_PROBLEMS, ...route.problems];
   for (const status of new Set(codes.map((code) => PROBLEMS[code].status))) {
@@ -77,6 +80,12 @@ function operationOf(route: Route): JsonObject {
     ...(body && { requestBody: { ...contentOf(body), required: body.schema !== undefined } }),
     responses,
   };
+}
+
+function responsesOf(responses: Route["responses"]): JsonObject {
+  return Object.fromEntries(
+    Object.entries(responses).map(([status, content]) => [status, contentOf(content)]),
+  );
 }
 
 function parametersOf(fields: Fields, place: "query" | "header"): JsonObject[] {

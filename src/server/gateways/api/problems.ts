@@ -124,7 +124,7 @@ export function compactedProblem(keptFrom: Index): Problem {
 /** Converts an error that the HTTP layer reports before a request reaches its route. */
 export function protocolProblem(status: number, detail: string): Problem {
   if (status === 503) return new Problem("shutdown", detail);
-  if (status === 413 || status === 431) return new Problem("too_large", detail, { status });
+  if ([413, 414, 431].includes(status)) return new Problem("too_large", detail, { status });
   const fix = status === 408
     ? RETRY
     : "send HTTP/1.1, and percent-encode spaces and non-ASCII characters in the URL";

@@ -15,6 +15,7 @@ import {
 } from "../../../core/state_machine/exactly_once/command_id.ts";
 import { invalidRequest } from "./problems.ts";
 
+const REVISION_TAG = /^(?:W\/)?"?([1-9]\d*)(?:-(?:gzip|deflate|br|zstd))?"?$/;
 const UNRESERVED = /[\w.~/-]/;
 /** The part of a user-chosen request id that precedes the digest. See command_id.ts. */
 const USER_ID_PREFIX = formatRequestId(new Uint8Array(16)).slice(0, -20);
@@ -58,15 +59,22 @@ export function entityTag(revision: Index): string {
   return `"${revision}"`;
 }
 
-/** Also accepts a tag without quotes, because shells often remove them. */
-export function revisionOfTag(tag: string): Index {
-  return Number(tag.replaceAll('"', ""));
+/**
+ * Returns the revisions in a list of entity tags. It skips tags that this API never issues, because
+ * they match no key.
+ *
+ * A compressing proxy marks a tag as weak or appends the encoding, but the revision still identifies
+ * the stored value. The quotes are optional, because shells often remove them.
+ */
+export function revisionsOfTags(tags: string): Index[] {
+  return (tags.match(/(?:W\/)?"[^"]*"|[^\s,]+/g) ?? [])
+    .map((tag) => Number(REVISION_TAG.exec(tag)?.[1]))
+    .filter(Number.isSafeInteger);
 }
 
 /** Implements the comparison of `If-Match` and `If-None-Match` for a key that exists. */
 export function matchesRevision(tags: string, revision: Index): boolean {
-  return tags === "*" ||
-    tags.split(",").some((tag) => revisionOfTag(tag.trim().replace(/^W\//, "")) === revision);
+  return tags === "*" || revisionsOfTags(tags).includes(revision);
 }
 
 /**

@@ -8,6 +8,7 @@ import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
 import { checkNotFromPage, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
+import { EVENTS_MEDIA, REJECTION_MS, rejectionStream } from "./event_source.ts";
 import { keyRoutes } from "./key_routes.ts";
 import { machineRoutes } from "./machine_routes.ts";
 import { openApiDocument } from "./openapi.ts";
@@ -86,6 +87,13 @@ export async function handleRequest(
     const { method } = exchange;
     const isKeyed = method !== "GET" && exchange.header("idempotency-key") !== null;
     if (isKeyed && UNCHECKED.includes(problem.code)) problem = problem.with({ applied: "unknown" });
+    const events = rejectionStream(exchange, problem);
+    if (events !== null) {
+      exchange.begin(200, EVENTS_MEDIA);
+      exchange.write(events);
+      return exchange.endAfter(REJECTION_MS);
+    }
+    if (problem.status === 415) responseHeaders["accept-encoding"] = "identity";
     if (problem.status === 429 || problem.status === 503) responseHeaders["retry-after"] = "1";
     exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
   }
@@ -128,7 +136,7 @@ function checkBodyIsPlain(exchange: Http1Exchange): void {
   throw invalidRequest(
     "The header Content-Encoding is not supported",
     "send the body uncompressed, or omit the header to store the compressed bytes",
-  );
+  ).with({ status: 415 });
 }
 
 function checkBody(bytes: Uint8Array, { body, method, path }: Route): Uint8Array {

@@ -5,7 +5,7 @@
  * @module
  */
 import * as z from "zod/mini";
-import { LIST_ITEMS_MAX, TTL_MS_MAX } from "../../../base/limits.ts";
+import { ENTITY_TAGS_MAX, LIST_ITEMS_MAX, TTL_MS_MAX } from "../../../base/limits.ts";
 import { type ProblemCode, PROBLEMS } from "./problems.ts";
 
 /** The descriptions for the OpenAPI document. A schema with an `id` becomes a named component. */
@@ -89,19 +89,27 @@ const idempotency = {
   ),
 };
 
+/** An entity tag, or a revision without quotes. The tag "0" is a mistake, because no key has it. */
+const TAG = /(?:(?:W\/)?"(?!0")[^"\s]+"|(?:W\/)?[1-9]\d{0,15})/.source;
+const tags = () =>
+  matching(
+    new RegExp(
+      `^(?:\\*|[ \\t,]*${TAG}(?:[ \\t]*,[ \\t,]*${TAG}){0,${ENTITY_TAGS_MAX - 1}}[ \\t,]*)$`,
+    ),
+    `*, or up to ${ENTITY_TAGS_MAX} ETags such as "12"; use If-None-Match: * for a key that must ` +
+      "not exist",
+  );
+
 /** The request headers of each kind of request. */
 export const headers = {
   none: fields({}),
   write: fields(idempotency),
   conditionalWrite: fields({
-    "If-Match": optional(
-      matching(
-        /^(?:\*|"[1-9]\d{0,15}"|[1-9]\d{0,15})$/,
-        'one ETag such as "12", or *; use If-None-Match: * for a key that must not exist',
-      ),
-      "The ETag that the key must have, or * if the key must exist.",
+    "If-Match": optional(tags(), "The key must have one of these ETags, or must exist for *."),
+    "If-None-Match": optional(
+      tags(),
+      "The key must have none of these ETags, or must not exist for *.",
     ),
-    "If-None-Match": optional(oneOf("*"), "The key must not exist."),
     ...idempotency,
   }),
   conditionalRead: fields({

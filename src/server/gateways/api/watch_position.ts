@@ -12,14 +12,13 @@ import type { KvChange, KvChanges } from "../../../core/wire/messages/kv_message
 import { entryJson } from "./json_forms.ts";
 import { invalidRequest } from "./problems.ts";
 
-/** Clients ignore this line. */
-export const COMMENT = ":\n\n";
-
 export class WatchPosition {
   /** The revision from which the node must send changes. 0 means only future changes. */
   readonly from: Index;
   /** The revision in the client's last event id, or 0. */
   readonly resumedAfter: Index;
+  /** True if that id is in the middle of its revision. */
+  readonly resumesWithin: boolean;
   /** The first revision that was not sent completely, and the count of its changes so far. */
   #revision: Index;
   #count = 0;
@@ -35,6 +34,7 @@ export class WatchPosition {
     }
     this.from = this.#revision = lastEventId === "" ? from : resumed;
     this.resumedAfter = revision;
+    this.resumesWithin = count > 0;
     this.#skipCount = count;
   }
 
@@ -53,11 +53,12 @@ export class WatchPosition {
       });
     }
     if (text !== "") return text;
-    const isWithin = this.#revision > complete &&
-      (this.#count > 0 || (this.#revision === this.from && this.#skipCount > 0));
-    // A progress event would move the client's position back to the start of the revision.
-    if (isWithin) return COMMENT;
-    return eventText("progress", { id: `${complete}`, data: `{"revision":${complete}}` });
+    const count = Math.max(this.#count, this.#revision === this.from ? this.#skipCount : 0);
+    // The id must not move the client's position back to the start of a revision.
+    const id = this.#revision > complete && count > 0
+      ? `${this.#revision}.${count}`
+      : `${complete}`;
+    return eventText("progress", { id, data: `{"revision":${complete}}` });
   }
 }
 

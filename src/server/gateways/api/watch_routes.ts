@@ -7,7 +7,7 @@
  * @module
  */
 import type * as z from "zod/mini";
-import { type Index, INTEGER_MAX } from "../../../base/types.ts";
+import type { Index } from "../../../base/types.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import { keyRange, prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
 import {
@@ -15,14 +15,17 @@ import {
   encodeKvQuery,
   encodeKvWatch,
 } from "../../../core/wire/messages/kv_codec.ts";
+import type { QueryFreshness } from "../../../core/wire/messages/client_messages.ts";
 import { type KvKeys, PLAIN_RANGE } from "../../../core/wire/messages/kv_messages.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
+import { EVENTS_MEDIA } from "./event_source.ts";
 import { compactedProblem, invalidRequest, Problem } from "./problems.ts";
 import { type Call, freshnessOf, READ_PROBLEMS, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
-import { COMMENT, eventText, WatchPosition } from "./watch_position.ts";
+import { eventText, WatchPosition } from "./watch_position.ts";
 
-const EVENTS_MEDIA = "text/event-stream";
+/** Clients ignore this line. */
+const COMMENT = ":\n\n";
 
 const common = {
   method: "GET",
@@ -31,7 +34,8 @@ const common = {
   responses: {
     200: {
       description: "Server-Sent Events. The data of put, delete and expire is a Change. A " +
-        "progress event only advances the id. A problem event has a Problem, and ends the stream.",
+        "progress event only advances the id. A problem event has a Problem, and ends the stream. " +
+        "With Last-Event-ID or Accept: text/event-stream, it replaces the statuses 429 and 503.",
       media: EVENTS_MEDIA,
     },
   },
@@ -65,10 +69,9 @@ async function stream(
   const { cluster, exchange, parameters: { from = 0, previous = false } } = call;
   const position = new WatchPosition(call.headers["Last-Event-ID"] ?? "", from);
   const freshness = freshnessOf(call.parameters);
-  // A stale node may be behind the id, and a future `from` produces ids in the future.
-  if (position.from > from && freshness.consistency !== "stale") {
-    const revision = await currentRevision(cluster, keys);
-    if (position.resumedAfter > revision) throw unknownIdProblem(revision);
+  // A future `from` produces ids in the future.
+  if (position.from > from || position.resumesWithin) {
+    await checkEventId(cluster, { position, keys, freshness });
   }
   const watch = encodeKvWatch({
     keys,
@@ -116,17 +119,39 @@ async function stream(
   });
 }
 
-/** The store rejects a read in the future with its current revision, and reads no keys. */
-async function currentRevision(cluster: ClusterCalls, keys: KvKeys): Promise<Index> {
-  const query = encodeKvQuery({ ...PLAIN_RANGE, keys, revision: INTEGER_MAX });
-  const result = decodeKvResult((await cluster.query(query, freshnessOf({}))).result);
-  return result.type === "futureRevision" ? result.revision : INTEGER_MAX;
+/** Throws unless this cluster's history has the revision of the client's last event. */
+async function checkEventId(
+  cluster: ClusterCalls,
+  { position, keys, freshness }: {
+    readonly position: WatchPosition;
+    readonly keys: KvKeys;
+    readonly freshness: QueryFreshness;
+  },
+): Promise<void> {
+  // The store rejects a read at a revision that is in the future or that a restore has discarded.
+  const query = encodeKvQuery({
+    ...PLAIN_RANGE,
+    // The client may read the first key of its watch. A key cannot be empty.
+    keys: keyRange(keys.key.length > 0 ? keys.key : Uint8Array.of(0)),
+    revision: position.resumedAfter,
+    withValues: false,
+  });
+  let result = decodeKvResult((await cluster.query(query, freshness)).result);
+  if (result.type === "futureRevision" && freshness.consistency === "stale") {
+    // This node may only be behind.
+    result = decodeKvResult((await cluster.query(query, freshnessOf({}))).result);
+  }
+  if (result.type === "futureRevision") throw unknownIdProblem(result.revision);
+  // The store checks the revision before a watch's first one, which covers the other ids.
+  if (result.type === "compacted" && position.resumesWithin) {
+    throw compactedProblem(result.keptFrom);
+  }
 }
 
 /** Without this error, the watch would skip all changes until the cluster reaches the id. */
 function unknownIdProblem(revision: Index): Problem {
   const detail = `The Last-Event-ID is not from this cluster, which is at revision ${revision}`;
   return new Problem("compacted", detail, {
-    why: ["the id is from another cluster, or the cluster was created again"],
+    why: ["the id is from another cluster, or the cluster was restored or created again"],
   });
 }

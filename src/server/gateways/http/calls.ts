@@ -131,7 +131,7 @@ export interface HttpOptions {
    */
   readonly takesCalls?: () => boolean;
   /** Formats the errors that HTTP/1.1 reports without the handler. Default: plain text. */
-  readonly errorPage?: (status: number, reason: string) => Omit<HttpResponse, "status">;
+  readonly errorPage?: (status: number, reason: string, request: HttpExchange) => HttpResponse;
   /** Called when the socket has closed, which can be some time after `closed`. */
   readonly gone?: () => void;
 }

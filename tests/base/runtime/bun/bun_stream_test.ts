@@ -31,6 +31,8 @@ async function readLate(own: TlsOptions | null): Promise<number> {
       const data = (): void => {
         stream.write(new Uint8Array(REPLY_BYTES));
         stream.close();
+        // A stopping node does this to its closing connections.
+        stream.destroy();
       };
       stream.start({ data, closed });
     },

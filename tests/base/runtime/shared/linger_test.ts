@@ -53,7 +53,12 @@ async function request(isSecure: boolean, { bytes, server, client }: Case) {
     if (server !== "awaits FIN") return stream.start({ data: respond, closed });
     stream.start({ data: () => {}, halfClosed: () => void elapse(20).then(respond), closed });
   };
-  const listener = await network.listen({ host, port: 0, onConnection, ...isSecure && { tls: own } });
+  const listener = await network.listen({
+    host,
+    port: 0,
+    onConnection,
+    ...isSecure && { tls: own },
+  });
   const to = { host, port: listener.port, allowHalfOpen: true };
   const socket = isSecure
     ? tls.connect({ ...to, ca: own.ca, cert: own.certificate, key: own.key })

@@ -9,8 +9,10 @@ import {
   KeyValueClient,
   Raft,
   RaftClient,
+  restoreBackup,
   type StartOptions,
   type TlsOptions,
+  verifyBackups,
 } from "../../../../mod.ts";
 import { splitAtPort } from "../../../../src/base/address.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
@@ -19,6 +21,7 @@ import { encodePlainPut, readPutResult } from "../../../../src/core/wire/message
 import { ApiPort } from "../../../../src/server/gateways/api/api_port.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
 import { TestAuthority } from "../../../e2e/kit/certificates.ts";
+import { eventually } from "../../../e2e/kit/eventually.ts";
 import {
   type Answer,
   parseAnswer,
@@ -35,6 +38,8 @@ interface SendOptions extends RequestParts {
 
 const runtime = await detectRuntime();
 const LOOPBACK = { host: "127.0.0.1", port: 0 };
+const PROBES = ["GET /health", "HEAD /health", "GET /readyz?from=balancer"];
+const EVENT_SOURCE = { headers: { accept: "text/event-stream" } };
 
 async function send(address: string | null, line: string, sent: SendOptions = {}): Promise<Answer> {
   const { host, port } = splitAtPort(address!)!;
@@ -141,6 +146,13 @@ describe("HTTP API port", () => {
     for (const sent of [{}, { tls: { ...stranger, ca: tls.ca } }]) {
       assert.equal((await send(other.apiAddress, "GET /v1/kv/alice/a", sent)).json.code, "denied");
     }
+    for (const line of PROBES) {
+      const untrusted = { tls: { ...stranger, ca: tls.ca } };
+      assert.equal((await send(leader.apiAddress, line, untrusted)).status, 200);
+    }
+    const listed = { tls, headers: { "if-match": '"1", "2"' } };
+    assert.equal((await send(other.apiAddress, "PUT /v1/kv/alice/a", listed)).status, 412);
+    assert.equal((await send(other.apiAddress, "PUT /v1/kv/b", listed)).status, 403);
     const started = () => void store.setAccess({ rules: [{ ...rules[0], name: "bob" }], revision });
     const watch = await send(other.apiAddress, "GET /v1/watch?prefix=alice/", { tls, started });
     assert.equal(parseEvents(watch.body).at(-1)!.data.code, "denied");
@@ -155,8 +167,10 @@ describe("HTTP API port", () => {
     assert.deepEqual([status, body.includes("--api")], [400, true]);
     await new Promise<void>((resolve, reject) => {
       const started = () =>
-        send(node.apiAddress, "GET /v1/kv").then(({ json }) => {
+        send(node.apiAddress, "GET /v1/kv").then(async ({ json }) => {
           assert.equal(json.code, "overloaded");
+          const { body } = await send(node.apiAddress, "GET /v1/watch", EVENT_SOURCE);
+          assert.equal(parseEvents(body)[0]!.data.code, "overloaded");
           return node.stop({ handOver: false });
         }).then(resolve, reject);
       send(node.apiAddress, "GET /v1/watch", { started }).catch(reject);
@@ -167,9 +181,71 @@ describe("HTTP API port", () => {
     const port = new Port(runtime, { nodeId: 1, listen: LOOPBACK });
     const api = await ApiPort.open(port, LOOPBACK);
     const { status, json } = await send(api.address, "GET /v1/openapi.json");
+    const probes = await Promise.all(PROBES.map((line) => send(api.address, line)));
+    const watch = await send(api.address, "GET /v1/watch", EVENT_SOURCE);
     api.stop();
     await port.close();
     assert.deepEqual([status, json.code, json.applied], [503, "shutdown", "no"]);
+    assert.deepEqual(probes.map(({ status }) => status), [503, 503, 503]);
+    assert.deepEqual([watch.status, parseEvents(watch.body)[0]!.data.code], [200, "shutdown"]);
+  });
+
+  it("is ready but not healthy without a quorum", async () => {
+    await using first = await start(8);
+    await using second = await start(9, { formation: { ...joining(first), learner: false } });
+    const status = async (line: string) =>
+      (await send(first.apiAddress, line, { headers: { host: "balancer.example" } })).status;
+    assert.deepEqual(await Promise.all([...PROBES, "PUT /health"].map(status)), [
+      200,
+      200,
+      200,
+      405,
+    ]);
+    const hasTwoVoters = () => first.status().members.every(({ voter }) => voter) || null;
+    await eventually({ what: "the promotion", look: hasTwoVoters });
+    await second.stop({ handOver: false });
+    await eventually({
+      what: "503",
+      look: async () => await status("GET /health") === 503 || null,
+    });
+    assert.equal(await status("GET /readyz"), 200);
+  });
+
+  it("never resumes a watch from an event that a restore has discarded", async () => {
+    const destination = mkdtempSync(join(folder, "backups-"));
+    const write = async (node: Raft) => {
+      const then = ["a", "b"].map((put) => ({ put, value: "" }));
+      return (await new KeyValueClient(node).transaction({ then })).revision;
+    };
+    await using old = await start(10, {
+      clusterName: "shop",
+      backup: { destination, everyMs: 1_000 },
+    });
+    const kept = await write(old);
+    const { file } = await eventually({
+      what: "a backup of the first write",
+      look: async () =>
+        (await verifyBackups({ destination }).catch(() => [])).find(({ index }) => index >= kept) ??
+          null,
+    });
+    const lost = [await write(old), await write(old)];
+    await old.stop();
+    const dataPath = join(folder, "restored");
+    await restoreBackup({ destination, file, nodeId: 10, dataPath });
+    await using node = await start(10, { dataPath, formation: { kind: "existing" } });
+    for (const _ of ["before the first write", "after it"]) {
+      for (const query of ["", "?consistency=stale", `?from=${lost[0]}`]) {
+        const resume = async (id: string) => {
+          const headers = { "last-event-id": id };
+          return (await send(node.apiAddress, `HEAD /v1/watch${query}`, { headers })).status;
+        };
+        for (const id of lost.flatMap((revision) => [`${revision}.1`, `${revision}`])) {
+          assert.equal(await resume(id), 410, `${id} ${query}`);
+        }
+        for (const id of [`${kept}.1`, `${kept}`]) assert.equal(await resume(id), 200, id);
+      }
+      await write(node);
+    }
   });
 
   it("fails before writing data if the options cannot work", async () => {

@@ -37,6 +37,7 @@ import {
   parseEvents,
   requestBytes,
   type RequestParts,
+  type ServerEvent,
 } from "./api_messages.ts";
 
 interface SendOptions extends RequestParts {
@@ -223,6 +224,57 @@ describe("HTTP API routes", () => {
     assert.equal((await when("DELETE", "If-Match", `${second.json.revision}`)).json.deleted, 1);
   });
 
+  it("accepts lists of ETags, and ETags that a compressing proxy has changed", async () => {
+    // `N` is the key's revision. The last two columns are for a key that exists and a missing key.
+    const cases: readonly (readonly [string | null, string | null, boolean, boolean])[] = [
+      ['W/"N"', null, true, false],
+      ['"N-gzip"', null, true, false],
+      ['"1", "other,N", W/"N"', null, true, false],
+      ['"1", "2"', null, false, false],
+      ['"other,N"', null, false, false],
+      [null, '"1"', true, true],
+      [null, '"1", W/"N"', false, true],
+      ["*", '"1"', true, false],
+      ["*", '"N"', false, false],
+      ["*", "*", false, false],
+      ['"1", "N"', '"N"', false, false],
+    ];
+    for (const [match, noneMatch, ...outcomes] of cases) {
+      for (const [method, exists] of [["PUT", true], ["DELETE", true], ["PUT", false]] as const) {
+        const { revision } = await store.put("tags", "old");
+        if (!exists) await store.delete("tags");
+        const headers = {
+          ...match && { "if-match": match.replaceAll("N", `${revision}`) },
+          ...noneMatch && { "if-none-match": noneMatch.replaceAll("N", `${revision}`) },
+        };
+        const { status, json } = await send(`${method} /v1/kv/tags`, { headers });
+        const now = (await store.get("tags"))?.revision ?? 0;
+        const before = exists ? revision : 0;
+        assert.deepEqual(
+          [status, now],
+          !outcomes[exists ? 0 : 1]
+            ? [412, before]
+            : [exists ? 200 : 201, method === "PUT" ? json.revision : 0],
+          `${method} ${exists} ${JSON.stringify(headers)}`,
+        );
+        if (status === 412) assert.equal(json.revision, before);
+      }
+    }
+  });
+
+  it("applies one of two racing writes with a list of ETags, and replays its result", async () => {
+    const { revision } = await store.put("race", "old");
+    const put = (body: string) =>
+      send("PUT /v1/kv/race?ttl=1h", {
+        body,
+        headers: { "if-match": `"1", "${revision}"`, "idempotency-key": `race ${body}` },
+      });
+    const first = await Promise.all([put("a"), put("b")]);
+    assert.deepEqual(first.map(({ status }) => status), [200, 412]);
+    assert.deepEqual((await put("a")).json, first[0].json);
+    assert.equal(await store.getText("race"), "a");
+  });
+
   it("applies a write with an Idempotency-Key once, also for other kinds of client", async () => {
     const headers = { "idempotency-key": '"once"' };
     const first = await send("POST /v1/increment/n?by=-5", { headers });
@@ -343,7 +395,31 @@ describe("HTTP API routes", () => {
     assert.equal((await resume("", later)).status, 410);
     assert.equal((await resume("", revision)).status, 200);
     assert.equal((await resume(`?from=${later + 1}`, later)).status, 200);
-    assert.equal((await resume("?consistency=stale", later)).status, 200);
+    assert.equal((await resume("?consistency=stale", later)).status, 410);
+  });
+
+  it("sends temporary errors to an EventSource as events, and others as a status", async () => {
+    const faults = [
+      ["overloaded", new errors.OverloadedError("a")],
+      ["no_quorum", new errors.NoQuorumError("a")],
+      ["shutdown", new errors.ShutdownError("a")],
+      ["too_stale", new errors.StaleReadError("a")],
+    ] as const;
+    for (const headers of [{ accept: "text/event-stream" }, { "last-event-id": "2.1" }]) {
+      for (const [code, fault] of faults) {
+        const sent = { headers, faults: [fault], until: "retry: " };
+        const { status, body } = await send("GET /v1/watch/a", sent);
+        const [{ event, id, data }] = parseEvents(body) as [ServerEvent];
+        assert.deepEqual([status, event, data.code], [200, "problem", code]);
+        assert.equal(id, headers["last-event-id"]);
+      }
+      const denied = await send("GET /v1/watch", {
+        headers,
+        faults: [new errors.DeniedError("a")],
+      });
+      assert.equal(denied.status, 403);
+      assert.equal((await send("GET /v1/kv", { headers, faults: [faults[2][1]] })).status, 503);
+    }
   });
 
   it("passes commands and queries to a custom state machine", async () => {
@@ -386,9 +462,8 @@ describe("HTTP API routes", () => {
         .map((end) => [`PUT /v1/kv/${end}`] as const),
       ...["limit=0", "limit=1.5", "values=no", "consistency=weak", "maxAge=1s"]
         .map((query) => [`GET /v1/kv?${query}`] as const),
-      ...['W/"1"', '"0"', '"1", "2"', "9999999999999999", ""]
+      ...['"0"', '"1" "2"', '*, "1"', "abc", "", '"1",'.repeat(65)]
         .map((tag) => ["PUT /v1/kv/a", { headers: { "if-match": tag } }] as const),
-      ["PUT /v1/kv/a", { headers: { "if-match": "*", "if-none-match": "*" } }],
       ["PUT /v1/kv/a", { headers: { "idempotency-key": "" } }],
       ["POST /v1/increment/a", { headers: { "if-match": '"1"' } }],
       ["POST /v1/increment/a", { body: "5" }],
@@ -415,13 +490,18 @@ describe("HTTP API routes", () => {
     const headers of [
       { "idempotency-key": '""' },
       { "content-range": "bytes 5-5/6" },
-      { "content-encoding": "gzip" },
     ]
   ) {
     it(`rejects a write with ${JSON.stringify(headers)}`, async () => {
       assert.equal(await codeOf("PUT /v1/kv/a", { headers, body: "v" }), "invalid_request");
     });
   }
+
+  it("rejects a compressed body with 415", async () => {
+    const sent = { headers: { "content-encoding": "gzip" }, body: "v" };
+    const { status, headers } = await exchange("PUT /v1/kv/a", sent);
+    assert.deepEqual([status, headers["accept-encoding"]], [415, "identity"]);
+  });
 
   it("reports revisions that are compacted or in the future", async () => {
     await store.compactHistory((await store.put("a", "1")).revision);
@@ -476,8 +556,9 @@ describe("HTTP API routes", () => {
   });
 
   it("has produced every response and error in the OpenAPI document", () => {
-    // api_port_test.ts covers this response of a node that is starting.
+    // api_port_test.ts covers the probes, and the responses of a node that is starting.
     seen.add("getOpenApi 503 shutdown");
+    for (const id of ["getHealth", "getReadiness"]) seen.add(`${id} 200`).add(`${id} 503`);
     const expected = new Set<string>();
     for (const path of Object.values<object>(document.paths)) {
       for (const { operationId, responses: { default: _, ...responses } } of Object.values(path)) {

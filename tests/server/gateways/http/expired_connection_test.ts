@@ -52,19 +52,27 @@ describe("an HTTP/2 connection whose client certificate expires", () => {
   });
 });
 
+describe("an HTTP/2 connection that the client half-closes", () => {
+  it("ends its endless calls, and closes after the other responses", async () => {
+    const peer = openPeer();
+    peer.call(1, "/watch", "").call.isEndless = true;
+    const { call } = peer.call(3, "/put", "");
+    peer.stream.halfClose();
+    assert.match((await peer.read())[1]!, /^1 headers .*grpc-status=14/);
+    call.finish(0);
+    assert.match((await peer.read())[0]!, /^3 headers .*grpc-status=0/);
+    assert.equal(peer.stream.isClosed, true);
+  });
+});
+
 describe("an HTTP/1.1 connection whose client certificate expires", () => {
   it("closes after the in-flight response is sent", async () => {
     const peer = withCert(new Http1Peer());
     const exchange = peer.send(post("first"));
     await peer.clock.pass(LEFT_MS);
     peer.send(post("second"));
-    peer.stream.writeBufferedBytes = 1;
     exchange.respond(200, "text/plain", bytesOf("done"));
     assert.match(peer.read(), /^HTTP\/1.1 200 [^]*connection: close[^]*done$/);
-    await peer.clock.pass(5_000);
-    assert.equal(peer.stream.isClosed, false);
-    peer.stream.writeBufferedBytes = 0;
-    await peer.clock.pass(100);
     assert.deepEqual([peer.stream.isClosed, peer.exchanges.length], [true, 1]);
   });
 

@@ -33,6 +33,60 @@ describe("Http1Connection", () => {
     assert.equal(peer.closeError, undefined);
   });
 
+  it("sends the current time as the Date header", async () => {
+    const peer = new Http1Peer((exchange) => exchange.respond(200, "text/plain", ""));
+    for (const laterMs of [0, 10, 1_000]) {
+      await peer.clock.pass(laterMs);
+      peer.send(GET);
+      const line = `\r\ndate: ${new Date(peer.clock.wallMs()).toUTCString()}\r\n`;
+      assert.ok(new TextDecoder().decode(peer.stream.take()).includes(line));
+    }
+  });
+
+  it("responds with 414 to a URL that is too long", () => {
+    const peer = new Http1Peer();
+    peer.send(GET.replace("version", "v".repeat(40_000)));
+    assert.match(peer.read(), /^HTTP\/1.1 414 /);
+  });
+
+  it("responds to the complete requests of a half-closed client, and then closes", async () => {
+    const peer = new Http1Peer();
+    peer.send(GET + GET + post("incomplete").slice(0, -1));
+    peer.stream.halfClose();
+    await peer.clock.pass(5_000);
+    for (const at of [0, 1]) peer.exchanges[at]!.respond(200, "text/plain", `<${at}>`);
+    assert.match(peer.read(), /<0>[^]*<1>$/);
+    await assert.rejects(peer.exchanges[2]!.body());
+    assert.deepEqual([peer.stream.isClosed, peer.closeError], [true, null]);
+  });
+
+  it("cancels an endless request of a half-closed client, also if it is marked later", async () => {
+    for (const isLate of [false, true]) {
+      const peer = new Http1Peer();
+      const exchange = peer.send(GET);
+      let isCancelled = false;
+      exchange.listen({ cancelled: () => isCancelled = true, drained: () => {} });
+      exchange.isEndless = !isLate;
+      peer.stream.halfClose();
+      assert.equal(isCancelled, !isLate);
+      exchange.isEndless = true;
+      await peer.clock.pass(1_000);
+      assert.deepEqual([isCancelled, peer.stream.isClosed], [true, true]);
+    }
+  });
+
+  it("continues a stream to a half-closed client, and writes the filler to probe it", () => {
+    const peer = new Http1Peer();
+    const exchange = peer.send(GET);
+    exchange.isEndless = true;
+    exchange.listen({ cancelled: () => {}, drained: () => {}, filler: "~" });
+    exchange.begin(200, "text/plain");
+    peer.stream.halfClose();
+    exchange.write("event");
+    assert.match(peer.read(), /~[^]*event\r\n$/);
+    assert.equal(peer.stream.isClosed, false);
+  });
+
   it("parses requests that arrive byte by byte, and chunked bodies", async () => {
     const peer = new Http1Peer();
     const chunks = "3\r\nabc\r\nA;note=1\r\n0123456789\r\n0\r\nLast: header\r\n\r\n";

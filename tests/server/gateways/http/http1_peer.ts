@@ -42,8 +42,8 @@ export class Http1Peer {
     return this.exchanges.at(-1)!;
   }
 
-  /** Returns the server's output since the last call. */
+  /** Returns the server's output since the last call, without `Date` headers. */
   read(): string {
-    return decoder.decode(this.stream.take());
+    return decoder.decode(this.stream.take()).replace(/^date: .*\r\n/gm, "");
   }
 }

@@ -44,6 +44,11 @@ export class ManualStream implements ByteStream {
     if (!this.isClosed) this.#handler!.data(bytes);
   }
 
+  /** Simulates a FIN from a client that may still be reading. */
+  halfClose(): void {
+    this.#handler!.halfClosed!();
+  }
+
   /** Simulates a remote disconnect. */
   end(): void {
     this.#handler!.closed(null);

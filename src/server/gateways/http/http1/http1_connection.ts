@@ -13,7 +13,7 @@ import {
   STOP_GRACE_MS,
   WATCH_UNREAD_BYTES_MAX,
 } from "../../../../base/limits.ts";
-import type { ByteStream, TimerHandle } from "../../../../base/runtime/runtime.ts";
+import type { ByteStream, Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";
@@ -73,6 +73,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   get isStopping(): boolean {
     return this.#isStopping;
+  }
+
+  get clock(): Clock {
+    return this.#options.clock;
   }
 
   get errorPage(): HttpOptions["errorPage"] {

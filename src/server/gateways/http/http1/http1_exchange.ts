@@ -4,6 +4,7 @@
  * @module
  */
 import { toBytes } from "../../../../base/checks.ts";
+import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
 import type {
   ExchangeListener,
@@ -34,6 +35,8 @@ const REASONS: Readonly<Record<number, string>> = {
   410: "Gone",
   412: "Precondition Failed",
   413: "Content Too Large",
+  414: "URI Too Long",
+  415: "Unsupported Media Type",
   422: "Unprocessable Content",
   429: "Too Many Requests",
   431: "Request Header Fields Too Large",
@@ -43,11 +46,23 @@ const REASONS: Readonly<Record<number, string>> = {
   507: "Insufficient Storage",
 };
 
+/** The `Date` header, which is formatted once per second. */
+let date = { second: NaN, line: "" };
+
+function dateLine(wallMs: number): string {
+  const second = Math.floor(wallMs / 1000);
+  if (second !== date.second) {
+    date = { second, line: `date: ${new Date(wallMs).toUTCString()}\r\n` };
+  }
+  return date.line;
+}
+
 /** A response is also over if the client has disconnected. */
 type ResponseState = "waits" | "goes on" | "is over";
 
 export interface ExchangeOwner {
   readonly client: HttpClient;
+  readonly clock: Clock;
   readonly takesMore: boolean;
   /** True if the connection closes after the current response. */
   readonly isStopping: boolean;
@@ -141,8 +156,9 @@ export class Http1Exchange implements HttpExchange {
   }
 
   respondError(status: number, reason: string): void {
-    const page = this.#owner.errorPage?.(status, reason);
-    this.respond(status, page?.contentType ?? "text/plain", page?.body ?? `${reason}\n`);
+    const page = this.#owner.errorPage?.(status, reason, this) ??
+      { status, contentType: "text/plain", body: `${reason}\n` };
+    this.respond(page.status, page.contentType, page.body);
   }
 
   begin(status: number, contentType: string): void {
@@ -168,6 +184,14 @@ export class Http1Exchange implements HttpExchange {
     if (this.#state !== "goes on") return;
     if (!this.#head.isHttp10 && this.method !== "HEAD") this.#builder.append(LAST_CHUNK);
     this.#finish();
+  }
+
+  /** Ends a streaming response after a delay, unless it is cancelled earlier. */
+  endAfter(delayMs: number): void {
+    if (this.#state !== "goes on") return;
+    const { clock } = this.#owner;
+    const timer = clock.setTimer(() => this.end(), delayMs);
+    this.listen({ cancelled: () => clock.clearTimer(timer), drained: () => {} });
   }
 
   listen(listener: ExchangeListener): void {
@@ -225,7 +249,7 @@ export class Http1Exchange implements HttpExchange {
     // The length in a 304 response would describe the omitted body.
     if (!endsByClosing && status !== 304) head += `${length}\r\n`;
     const more = this.#moreHeaders;
-    head += this.#fixedLines;
+    head += this.#fixedLines + dateLine(this.#owner.clock.wallMs());
     for (const name of Object.keys(more)) head += `${name}: ${more[name]}\r\n`;
     this.#endsConnection = endsByClosing || !isKeptAlive || this.#owner.isStopping;
     if (this.#endsConnection) head += "connection: close\r\n";

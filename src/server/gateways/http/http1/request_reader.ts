@@ -146,6 +146,9 @@ export class RequestReader {
     const length = (end < 0 ? this.#bytes.length : end + 1) - this.#at;
     if (this.#lineBytes + length > bytesMax) {
       if (isOfBody) throw new Http1Error(400, "The chunk size line is too long");
+      if (this.#state === "line") {
+        throw new Http1Error(414, `The URL has more than ${bytesMax} bytes`);
+      }
       throw new Http1Error(431, `The headers have more than ${bytesMax} bytes`);
     }
     if (end < 0) return null;

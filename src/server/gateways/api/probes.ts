@@ -1,0 +1,51 @@
+/**
+ * The probes of the API port. They reveal no keys, so they need no certificate and no known host
+ * name, and a node also serves them while it starts.
+ *
+ * @module
+ */
+import type { HttpResponse } from "../http/calls.ts";
+import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
+import { healthPage, type ProbedNode, readinessPage } from "../probe_pages.ts";
+import { PASSIVE_HEADER_LINES } from "./browser_guard.ts";
+import { Problem, PROBLEM_TYPE } from "./problems.ts";
+import { type Content, JSON_MEDIA } from "./route.ts";
+
+export interface Probe {
+  readonly operationId: string;
+  readonly summary: string;
+  readonly responses: Readonly<Record<number, Content>>;
+  readonly page: (node: ProbedNode) => HttpResponse;
+}
+
+/** The probes by their path. */
+export const PROBES: ReadonlyMap<string, Probe> = new Map([
+  ["/health", {
+    operationId: "getHealth",
+    summary: "Check whether this node serves clients, for a load balancer",
+    responses: {
+      200: { description: "The node serves clients.", media: JSON_MEDIA },
+      503: { description: "The node cannot serve clients.", media: JSON_MEDIA },
+    },
+    page: healthPage,
+  }],
+  ["/readyz", {
+    operationId: "getReadiness",
+    summary: "Check whether this node has started and caught up, with or without a leader",
+    responses: {
+      200: { description: "The node is ready.", media: "text/plain" },
+      503: { description: "The reason why the node is not ready.", media: "text/plain" },
+    },
+    page: readinessPage,
+  }],
+]);
+
+export function serveProbe(exchange: Http1Exchange, page: HttpResponse): void {
+  const { method, path } = exchange;
+  const isAllowed = method === "GET" || method === "HEAD";
+  exchange.dropBody();
+  exchange.addHeaders(isAllowed ? {} : { allow: "GET, HEAD" }, PASSIVE_HEADER_LINES);
+  if (isAllowed) return exchange.respond(page.status, page.contentType, page.body);
+  const problem = new Problem("method_not_allowed", `Cannot use ${method} on ${path}`);
+  exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
+}
