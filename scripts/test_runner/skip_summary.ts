@@ -21,6 +21,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   ip: "iproute2",
   "mkfs.ext4": "e2fsprogs",
   mount: "mount",
+  nginx: "nginx",
   openssl: "openssl",
   promtool: "prometheus",
   python3: "python3",

@@ -1,0 +1,140 @@
+/** The nginx configuration of the HTTP API guide, with only its addresses replaced. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { type IncomingMessage, request } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { it } from "node:test";
+import { gunzipSync } from "node:zlib";
+import { VALUE_BYTES_MAX } from "../../src/base/limits.ts";
+import { needsTool } from "../kit/tools.ts";
+import { parseEvents } from "../server/gateways/api/api_messages.ts";
+import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { findFreePorts } from "./kit/free_ports.ts";
+import { OwnProcess } from "./kit/own_process.ts";
+import { cleanEnvironment, raftCommand } from "./kit/run_raft.ts";
+import { plainVariables } from "./kit/tls_everywhere.ts";
+
+const HOST = "raft.example.com";
+
+interface Sent {
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array;
+}
+
+/** `ports` has the API ports of the three nodes, and then the port of nginx. */
+function startNginx(folder: string, ports: readonly number[]): OwnProcess {
+  const guide = readFileSync(new URL("../../docs/guides/http-api.md", import.meta.url), "utf8");
+  const site = /```nginx\n([^]*?)```/.exec(guide)![1]!
+    .replace(/10\.0\.0\.(\d):8238/g, (_, id) => `127.0.0.1:${ports[Math.min(id - 1, 3)]}`);
+  const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+    .map((name) => `${name}_temp_path ${name};`).join(" ");
+  const config = join(folder, "nginx.conf");
+  writeFileSync(
+    config,
+    `daemon off; master_process off; pid nginx.pid; error_log stderr; events {}
+     http { access_log off; ${paths}\n${site} }`,
+  );
+  const command = ["nginx", "-p", folder, "-e", "stderr", "-c", config];
+  return new OwnProcess({ command, logPath: join(folder, "nginx.log") });
+}
+
+it("serves the HTTP API through nginx with the guide's configuration", {
+  skip: needsTool("nginx"),
+  timeout: TEST_TIMEOUT_MS,
+}, async () => {
+  const folder = mkdtempSync(join(tmpdir(), "raft-nginx-"));
+  const ports = await findFreePorts(7);
+  const addresses = ports.map((port) => `127.0.0.1:${port}`);
+  const peers = addresses.slice(4).map((address, at) => `${at + 1}=${address}`).join(",");
+  const nodes = [0, 1, 2].map((at) =>
+    new OwnProcess({
+      command: [
+        ...[...raftCommand, "start", "--id", `${at + 1}`, "--data", join(folder, `${at}`)],
+        ...["--listen", addresses[4 + at]!, "--peers", peers, "--stop-with-input"],
+        ...["--api", addresses[at]!, "--api-allow-host", HOST],
+      ],
+      logPath: join(folder, `${at}.log`),
+      environment: { ...cleanEnvironment(), ...plainVariables },
+    })
+  );
+  const nginx = startNginx(folder, ports);
+
+  /** Unlike `fetch`, this neither normalizes the path nor decompresses the body. */
+  async function open(line: string, { headers, body }: Sent = {}): Promise<IncomingMessage> {
+    const [method, path] = line.split(" ");
+    const to = { host: "127.0.0.1", port: ports[3], agent: false };
+    const sent = request({ ...to, method, path, headers: { host: HOST, ...headers } });
+    return (await once(sent.end(body), "response"))[0];
+  }
+
+  async function send(line: string, sent?: Sent) {
+    const response = await open(line, sent);
+    const body = Buffer.concat(await response.toArray());
+    return { status: response.statusCode, headers: response.headers, body };
+  }
+
+  /** Reads an open watch up to its first put. */
+  async function nextPut(watch: IncomingMessage) {
+    let text = "";
+    for await (const chunk of watch) {
+      const put = parseEvents(text += chunk).find(({ event }) => event === "put");
+      if (put !== undefined) return put;
+    }
+    assert.fail(`The watch ended after: ${text}`);
+  }
+
+  /** Three successes in a row reach every running node. */
+  function untilHealthy(): Promise<true> {
+    let count = 0;
+    const look = async () => {
+      count = (await send("GET /health").catch(() => null))?.status === 200 ? count + 1 : 0;
+      return count >= 3 || null;
+    };
+    return eventually({ what: "healthy nodes behind nginx", look });
+  }
+
+  try {
+    await untilHealthy();
+    assert.equal((await send("GET /v1/kv", { headers: { host: "other.example" } })).status, 403);
+
+    const gzip = { "accept-encoding": "gzip" };
+    const large = randomBytes(VALUE_BYTES_MAX);
+    assert.equal((await send("PUT /v1/kv/large", { body: large })).status, 201);
+    const read = await send("GET /v1/kv/large", { headers: gzip });
+    assert.ok(gunzipSync(read.body).equals(large));
+    assert.match(read.headers.etag!, /^W\//);
+    const swap = { headers: { "if-match": read.headers.etag! }, body: "new" };
+    for (const status of [200, 412]) {
+      assert.equal((await send("PUT /v1/kv/large", swap)).status, status);
+    }
+
+    const keys = ["k/../x", "k//a", "k/%25%20%3F%23+", "k/%2F%C3%A9", `k/${"z".repeat(20_000)}`];
+    for (const key of keys) assert.equal((await send(`PUT /v1/kv/${key}`)).status, 201);
+    const { items } = JSON.parse(`${(await send("GET /v1/kv?prefix=k/")).body}`);
+    assert.deepEqual(
+      items.map(({ key }: { key: string }) => key),
+      keys.map(decodeURIComponent).sort(),
+    );
+
+    const watch = await open("GET /v1/watch/flag", { headers: gzip });
+    await send("PUT /v1/kv/flag", { body: "before" });
+    const resume = { headers: { "last-event-id": (await nextPut(watch)).id! } };
+
+    await nodes[0]!.kill();
+    for (const body of ["after", "second", "third"]) {
+      assert.equal((await send("PUT /v1/kv/flag", { body })).status, 200);
+    }
+    assert.equal((await nextPut(await open("GET /v1/watch/flag", resume))).data.value, "after");
+
+    await Promise.all(nodes.map((node) => node.kill()));
+    const { status, headers } = await send("GET /v1/watch/page.html", resume);
+    assert.deepEqual([status, headers["content-type"]], [200, "text/event-stream"]);
+  } finally {
+    await Promise.all([nginx, ...nodes].map((one) => one.kill()));
+    rmSync(folder, { recursive: true });
+  }
+});
