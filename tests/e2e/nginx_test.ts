@@ -112,12 +112,12 @@ it("serves the HTTP API through nginx with the guide's configuration", {
       assert.equal((await send("PUT /v1/kv/large", swap)).status, status);
     }
 
-    const keys = ["k/../x", "k//a", "k/%25%20%3F%23+", "k/%2F%C3%A9", `k/${"z".repeat(20_000)}`];
+    const keys = ["k/%25%20%3F%23+", "k/../x", "k//a", "k/%2F%C3%A9", `k/${"z".repeat(20_000)}`];
     for (const key of keys) assert.equal((await send(`PUT /v1/kv/${key}`)).status, 201);
     const { items } = JSON.parse(`${(await send("GET /v1/kv?prefix=k/")).body}`);
     assert.deepEqual(
       items.map(({ key }: { key: string }) => key),
-      keys.map(decodeURIComponent).sort(),
+      keys.map(decodeURIComponent),
     );
 
     const watch = await open("GET /v1/watch/flag", { headers: gzip });

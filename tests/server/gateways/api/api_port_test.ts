@@ -217,7 +217,8 @@ describe("HTTP API port", () => {
       const then = ["a", "b"].map((put) => ({ put, value: "" }));
       return (await new KeyValueClient(node).transaction({ then })).revision;
     };
-    await using old = await start(10, {
+    await using old = await Raft.start({
+      ...optionsOf(10),
       clusterName: "shop",
       backup: { destination, everyMs: 1_000 },
     });
