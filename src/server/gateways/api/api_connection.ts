@@ -115,7 +115,7 @@ export class ApiConnection implements Holder, WatchConnection {
 
   #handle(exchange: HttpExchange): void {
     assert(exchange instanceof Http1Exchange, "the API accepts only HTTP/1.1");
-    const probe = PROBES.get(exchange.path);
+    const probe = exchange.path.startsWith("/v1/") ? undefined : PROBES.get(exchange.path);
     if (probe === undefined || this.stream.refusalCode === "tls_required") {
       return void handleRequest(exchange, this.#context);
     }

@@ -46,16 +46,16 @@ const REASONS: Readonly<Record<number, string>> = {
   507: "Insufficient Storage",
 };
 
-/** The `Date` header, which is formatted once per second. */
-let date = { second: NaN, line: "" };
-
-function dateLine(wallMs: number): string {
-  const second = Math.floor(wallMs / 1000);
-  if (second !== date.second) {
-    date = { second, line: `date: ${new Date(wallMs).toUTCString()}\r\n` };
-  }
-  return date.line;
+/** The encoded status line and the headers that rarely change, which include `Date`. */
+interface HeadStart {
+  readonly contentType: string;
+  readonly fixedLines: string;
+  readonly second: number;
+  readonly bytes: Uint8Array;
 }
+
+/** The most recent one for each status. */
+const headStarts = new Map<number, HeadStart>();
 
 /** A response is also over if the client has disconnected. */
 type ResponseState = "waits" | "goes on" | "is over";
@@ -144,7 +144,7 @@ export class Http1Exchange implements HttpExchange {
   respond(status: number, contentType: string, body: ResponseBody): void {
     if (this.#state !== "waits") return;
     const chunks = bodyChunks(body);
-    this.#appendText(this.#headText(status, contentType, `content-length: ${lengthOf(chunks)}`));
+    this.#appendHead(status, contentType, `content-length: ${lengthOf(chunks)}`);
     if (this.method !== "HEAD") {
       for (const [index, chunk] of chunks.entries()) {
         // A body has several chunks only if it is large, so flush between chunks.
@@ -164,7 +164,7 @@ export class Http1Exchange implements HttpExchange {
   begin(status: number, contentType: string): void {
     if (this.#state !== "waits") return;
     this.#state = "goes on";
-    this.#appendText(this.#headText(status, contentType, "transfer-encoding: chunked"));
+    this.#appendHead(status, contentType, "transfer-encoding: chunked");
     this.#owner.flush();
   }
 
@@ -241,20 +241,37 @@ export class Http1Exchange implements HttpExchange {
     if (this.#state !== "is over") this.#listener.drained();
   }
 
-  #headText(status: number, contentType: string, length: string): string {
+  #headStart(status: number, contentType: string): Uint8Array {
+    const fixedLines = this.#fixedLines;
+    const second = Math.floor(this.#owner.clock.wallMs() / 1000);
+    const last = headStarts.get(status);
+    if (
+      last?.second === second && last.contentType === contentType && last.fixedLines === fixedLines
+    ) {
+      return last.bytes;
+    }
+    const bytes = encoder.encode(
+      `HTTP/1.1 ${status} ${REASONS[status] ?? ""}\r\ncontent-type: ${contentType}\r\n` +
+        `${fixedLines}date: ${new Date(1000 * second).toUTCString()}\r\n`,
+    );
+    headStarts.set(status, { contentType, fixedLines, second, bytes });
+    return bytes;
+  }
+
+  #appendHead(status: number, contentType: string, length: string): void {
     const { isHttp10, isKeptAlive } = this.#head;
-    let head = `HTTP/1.1 ${status} ${REASONS[status] ?? ""}\r\ncontent-type: ${contentType}\r\n`;
+    this.#builder.append(this.#headStart(status, contentType));
+    let head = "";
     // HTTP/1.0 has no chunked encoding, so a streaming response ends by closing the connection.
     const endsByClosing = isHttp10 && this.#state === "goes on";
     // The length in a 304 response would describe the omitted body.
     if (!endsByClosing && status !== 304) head += `${length}\r\n`;
     const more = this.#moreHeaders;
-    head += this.#fixedLines + dateLine(this.#owner.clock.wallMs());
     for (const name of Object.keys(more)) head += `${name}: ${more[name]}\r\n`;
     this.#endsConnection = endsByClosing || !isKeptAlive || this.#owner.isStopping;
     if (this.#endsConnection) head += "connection: close\r\n";
     else if (isHttp10 || "keep-alive" in more) head += "connection: keep-alive\r\n";
-    return `${head}\r\n`;
+    this.#appendText(`${head}\r\n`);
   }
 
   /** Avoids a typed array for each short text, which would cost more than the encoding. */

@@ -190,7 +190,7 @@ export class RequestReader {
     this.#lineBytes = 0;
     this.#bodyBytes = 0;
     this.#beginBody(headers.get("content-length"), headers.get("transfer-encoding"));
-    const connection = (headers.get("connection") ?? "").toLowerCase().split(/[ \t]*,[ \t]*/);
+    const connection = headers.get("connection")?.toLowerCase().split(/[ \t]*,[ \t]*/) ?? [];
     const isKeptAlive = !connection.includes("close") &&
       (!isHttp10 || connection.includes("keep-alive"));
     const expectsContinue = !isHttp10 && headers.get("expect")?.toLowerCase() === "100-continue" &&
