@@ -595,8 +595,6 @@ export const HTTP_REQUEST_BYTES_MAX = 8 * KIB;
 
 export const HTTP_REQUEST_MS_MAX = 5_000;
 
-export const HTTP_UNREAD_MS_MAX = 20_000;
-
 /** Recent events that a node retains for `raft events`. */
 export const EVENTS_KEPT = 1_000;
 
@@ -616,6 +614,9 @@ export const MESSAGE_ITEMS_MAX = 256 * KIB;
 
 /** Per request, after decompression. */
 export const HTTP_HEADERS_BYTES_MAX = 32 * KIB;
+
+/** In the `If-Match` or `If-None-Match` header of a write. */
+export const ENTITY_TAGS_MAX = 64;
 
 /** How long the HTTP API waits for a result, including its retries during an election. */
 export const API_REQUEST_MS_MAX = 5_000;

@@ -29,7 +29,8 @@ interface Incoming {
   readonly takesMore: boolean;
   /**
    * The handler sets this if the response may never end, as with a watch. `dismiss` does not wait
-   * for such a request.
+   * for such a request. The request is also cancelled if the client closes its sending side, unless
+   * the listener has a `filler`, because that looks the same as a disconnect.
    */
   isEndless?: boolean;
 }
@@ -72,6 +73,11 @@ export interface GrpcListener {
 export interface ExchangeListener extends Pick<GrpcListener, "cancelled" | "drained"> {
   /** Called before the node ends an HTTP/1.1 request to close the connection. It may respond. */
   stopping?(reason: string): void;
+  /**
+   * Text that clients ignore between the writes of a streaming response. HTTP/1.1 sends it to a
+   * client that has closed its sending side, because only a write reveals a disconnect then.
+   */
+  readonly filler?: string;
 }
 
 /** A list of chunks avoids concatenating a large body. */
@@ -127,7 +133,7 @@ export interface HttpOptions {
    */
   readonly takesCalls?: () => boolean;
   /** Formats the errors that HTTP/1.1 reports without the handler. Default: plain text. */
-  readonly errorPage?: (status: number, reason: string) => Omit<HttpResponse, "status">;
+  readonly errorPage?: (status: number, reason: string, request: HttpExchange) => HttpResponse;
   /** Called when the socket has closed, which can be some time after `closed`. */
   readonly gone?: () => void;
 }
@@ -138,6 +144,8 @@ export interface HttpProtocol extends ByteStreamHandler {
   readonly heldBytes: number;
   /** The part of `heldBytes` that is unread data of streaming responses. */
   readonly unreadBytes: number;
+  /** Responds to the complete requests that have arrived, and then closes the connection. */
+  halfClosed(): void;
   /**
    * Stops accepting requests, completes the pending responses, and closes the connection.
    * Bidirectional streams end with status 14 (UNAVAILABLE).

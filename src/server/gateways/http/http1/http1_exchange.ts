@@ -4,6 +4,7 @@
  * @module
  */
 import { toBytes } from "../../../../base/checks.ts";
+import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
 import type {
   ExchangeListener,
@@ -12,7 +13,7 @@ import type {
   HttpOptions,
   ResponseBody,
 } from "../calls.ts";
-import { bodyChunks, lengthOf, NO_LISTENER, RequestBody } from "../exchange.ts";
+import { bodyChunks, HALF_CLOSED, lengthOf, NO_LISTENER, RequestBody } from "../exchange.ts";
 import type { RequestHead } from "./request_reader.ts";
 
 const encoder = new TextEncoder();
@@ -34,6 +35,8 @@ const REASONS: Readonly<Record<number, string>> = {
   410: "Gone",
   412: "Precondition Failed",
   413: "Content Too Large",
+  414: "URI Too Long",
+  415: "Unsupported Media Type",
   422: "Unprocessable Content",
   429: "Too Many Requests",
   431: "Request Header Fields Too Large",
@@ -43,11 +46,23 @@ const REASONS: Readonly<Record<number, string>> = {
   507: "Insufficient Storage",
 };
 
+/** The encoded status line and the headers that rarely change, which include `Date`. */
+interface HeadStart {
+  readonly contentType: string;
+  readonly fixedLines: string;
+  readonly second: number;
+  readonly bytes: Uint8Array;
+}
+
+/** The most recent one for each status. */
+const headStarts = new Map<number, HeadStart>();
+
 /** A response is also over if the client has disconnected. */
 type ResponseState = "waits" | "goes on" | "is over";
 
 export interface ExchangeOwner {
   readonly client: HttpClient;
+  readonly clock: Clock;
   readonly takesMore: boolean;
   /** True if the connection closes after the current response. */
   readonly isStopping: boolean;
@@ -129,7 +144,7 @@ export class Http1Exchange implements HttpExchange {
   respond(status: number, contentType: string, body: ResponseBody): void {
     if (this.#state !== "waits") return;
     const chunks = bodyChunks(body);
-    this.#appendText(this.#headText(status, contentType, `content-length: ${lengthOf(chunks)}`));
+    this.#appendHead(status, contentType, `content-length: ${lengthOf(chunks)}`);
     if (this.method !== "HEAD") {
       for (const [index, chunk] of chunks.entries()) {
         // A body has several chunks only if it is large, so flush between chunks.
@@ -141,14 +156,15 @@ export class Http1Exchange implements HttpExchange {
   }
 
   respondError(status: number, reason: string): void {
-    const page = this.#owner.errorPage?.(status, reason);
-    this.respond(status, page?.contentType ?? "text/plain", page?.body ?? `${reason}\n`);
+    const page = this.#owner.errorPage?.(status, reason, this) ??
+      { status, contentType: "text/plain", body: `${reason}\n` };
+    this.respond(page.status, page.contentType, page.body);
   }
 
   begin(status: number, contentType: string): void {
     if (this.#state !== "waits") return;
     this.#state = "goes on";
-    this.#appendText(this.#headText(status, contentType, "transfer-encoding: chunked"));
+    this.#appendHead(status, contentType, "transfer-encoding: chunked");
     this.#owner.flush();
   }
 
@@ -168,6 +184,14 @@ export class Http1Exchange implements HttpExchange {
     if (this.#state !== "goes on") return;
     if (!this.#head.isHttp10 && this.method !== "HEAD") this.#builder.append(LAST_CHUNK);
     this.#finish();
+  }
+
+  /** Ends a streaming response after a delay, unless it is cancelled earlier. */
+  endAfter(delayMs: number): void {
+    if (this.#state !== "goes on") return;
+    const { clock } = this.#owner;
+    const timer = clock.setTimer(() => this.end(), delayMs);
+    this.listen({ cancelled: () => clock.clearTimer(timer), drained: () => {} });
   }
 
   listen(listener: ExchangeListener): void {
@@ -199,6 +223,13 @@ export class Http1Exchange implements HttpExchange {
     this.#listener.cancelled();
   }
 
+  /** See `isEndless` and `filler`. */
+  halfClosed(): void {
+    const { filler } = this.#listener;
+    if (filler === undefined) this.refuse(HALF_CLOSED);
+    else if (this.takesMore) this.write(filler);
+  }
+
   /** Abandons the exchange after a disconnect or an invalid request. Sends nothing. */
   cancelled(reason: string): void {
     this.#body.fail(reason);
@@ -211,20 +242,37 @@ export class Http1Exchange implements HttpExchange {
     if (this.#state !== "is over") this.#listener.drained();
   }
 
-  #headText(status: number, contentType: string, length: string): string {
+  #headStart(status: number, contentType: string): Uint8Array {
+    const fixedLines = this.#fixedLines;
+    const second = Math.floor(this.#owner.clock.wallMs() / 1000);
+    const last = headStarts.get(status);
+    if (
+      last?.second === second && last.contentType === contentType && last.fixedLines === fixedLines
+    ) {
+      return last.bytes;
+    }
+    const bytes = encoder.encode(
+      `HTTP/1.1 ${status} ${REASONS[status] ?? ""}\r\ncontent-type: ${contentType}\r\n` +
+        `${fixedLines}date: ${new Date(1000 * second).toUTCString()}\r\n`,
+    );
+    headStarts.set(status, { contentType, fixedLines, second, bytes });
+    return bytes;
+  }
+
+  #appendHead(status: number, contentType: string, length: string): void {
     const { isHttp10, isKeptAlive } = this.#head;
-    let head = `HTTP/1.1 ${status} ${REASONS[status] ?? ""}\r\ncontent-type: ${contentType}\r\n`;
+    this.#builder.append(this.#headStart(status, contentType));
+    let head = "";
     // HTTP/1.0 has no chunked encoding, so a streaming response ends by closing the connection.
     const endsByClosing = isHttp10 && this.#state === "goes on";
     // The length in a 304 response would describe the omitted body.
     if (!endsByClosing && status !== 304) head += `${length}\r\n`;
     const more = this.#moreHeaders;
-    head += this.#fixedLines;
     for (const name of Object.keys(more)) head += `${name}: ${more[name]}\r\n`;
     this.#endsConnection = endsByClosing || !isKeptAlive || this.#owner.isStopping;
     if (this.#endsConnection) head += "connection: close\r\n";
     else if (isHttp10 || "keep-alive" in more) head += "connection: keep-alive\r\n";
-    return `${head}\r\n`;
+    this.#appendText(`${head}\r\n`);
   }
 
   /** Avoids a typed array for each short text, which would cost more than the encoding. */

@@ -146,6 +146,9 @@ export class RequestReader {
     const length = (end < 0 ? this.#bytes.length : end + 1) - this.#at;
     if (this.#lineBytes + length > bytesMax) {
       if (isOfBody) throw new Http1Error(400, "The chunk size line is too long");
+      if (this.#state === "line") {
+        throw new Http1Error(414, `The URL has more than ${bytesMax} bytes`);
+      }
       throw new Http1Error(431, `The headers have more than ${bytesMax} bytes`);
     }
     if (end < 0) return null;
@@ -187,7 +190,7 @@ export class RequestReader {
     this.#lineBytes = 0;
     this.#bodyBytes = 0;
     this.#beginBody(headers.get("content-length"), headers.get("transfer-encoding"));
-    const connection = (headers.get("connection") ?? "").toLowerCase().split(/[ \t]*,[ \t]*/);
+    const connection = headers.get("connection")?.toLowerCase().split(/[ \t]*,[ \t]*/) ?? [];
     const isKeptAlive = !connection.includes("close") &&
       (!isHttp10 || connection.includes("keep-alive"));
     const expectsContinue = !isHttp10 && headers.get("expect")?.toLowerCase() === "100-continue" &&
