@@ -356,7 +356,11 @@ export class KeyValueStore implements HookedStateMachine {
     return this.#lastDigest;
   }
 
-  /** Returns a digest that does not depend on how the command is encoded. */
+  /**
+   * Returns a digest that does not depend on how the command is encoded.
+   *
+   * @ignore
+   */
   digestOf(bytes: Uint8Array, kind: DigestKind = this.#digestKind): number {
     const command = tryDecode(() => decodeKvCommand(bytes));
     return command === null ? digestOfBytes(bytes, kind) : digestOfCommand(command, kind);

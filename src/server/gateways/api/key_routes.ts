@@ -323,8 +323,8 @@ function expect<Type extends string>(bytes: Uint8Array, type: Type): ResultOf<Ty
 }
 
 /**
- * True if `result` has a key that `step` does not read. The digest of a transaction excludes the
- * keys of its reads, so a cached result can have keys that this client is not allowed to read.
+ * True if `result` has a key that `step` does not read. Before format 9, the digest of a
+ * transaction excludes its reads, so a cached result can have keys that this client may not read.
  */
 function hasOtherKeys(result: KvOperationResult, step: KvOperation | undefined): boolean {
   if (result.type === "range") {

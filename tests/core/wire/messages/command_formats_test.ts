@@ -16,7 +16,7 @@ import type {
 } from "../../../../src/core/wire/format/message_check.ts";
 import { buildFlat, type StructWriter } from "../../../../src/core/wire/format/struct_writer.ts";
 
-const PINNED = new URL("../../../testdata/command_formats.txt", import.meta.url);
+const PINNED = new URL("../../../testdata/formats/commands.txt", import.meta.url);
 
 /** One thing that a command can contain, and the code that writes it. */
 type Feature = readonly [description: string, write: (struct: StructWriter) => void];

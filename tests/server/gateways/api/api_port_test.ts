@@ -122,7 +122,8 @@ describe("HTTP API port", () => {
   it("applies certificates and access rules, also to forwarded writes and watches", async () => {
     const authority = await TestAuthority.create();
     const ofNode = (id: number) => authority.issue({ name: `node-${id}`, isForServers: true });
-    await using leader = await start(3, { tls: await ofNode(3) });
+    // In format 8, the digest of a transaction excludes its reads, which the replay below needs.
+    await using leader = await start(3, { tls: await ofNode(3), formatMax: 8 });
     await using other = await start(4, { tls: await ofNode(4), formation: joining(leader) });
     const store = new KeyValueClient(leader);
     const rules = [{ name: "alice", may: "write", prefix: "alice/" }] as const;
