@@ -14,7 +14,7 @@
 import { crc32 } from "../../base/runtime/checksum.ts";
 
 /** Inputs of at least this size are hashed with the runtime's native CRC-32. */
-const LARGE_BYTES = 2048;
+export const LARGE_BYTES = 2048;
 
 const FIRST_FACTOR = 0x85ebca6b;
 const SECOND_FACTOR = 0xc2b2ae35;

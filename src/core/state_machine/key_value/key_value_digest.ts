@@ -18,7 +18,7 @@ import type {
   KvOperation,
   KvPut,
 } from "../../wire/messages/kv_messages.ts";
-import type { DigestKind } from "../command_digest.ts";
+import { type DigestKind, withTail } from "../command_digest.ts";
 import {
   finishHash,
   HASH_SEED,
@@ -38,17 +38,18 @@ const TWO_POW_32 = 4294967296;
 export function digestOfCommand(command: KvCommand, kind: DigestKind): number {
   if (kind === "legacy") return legacyDigestOfCommand(command);
   if (kind === "quick" && isPlainPutWithValue(command)) {
-    return digestOfPlainPut(hashBytes(hashKey(HASH_SEED, command.key), command.value), kind);
+    const { key, value } = command;
+    return quickDigestOfPut(withTail(hashBytes(hashKey(HASH_SEED, key), value), value));
   }
   const fields = new FieldHash(kind);
   addCommand(fields, command);
   return toDigest(fields.hash);
 }
 
-/** `hash` is the key table's hash of the key and the value, which must not be empty. */
-export function digestOfPlainPut(hash: number, kind: "legacy" | "quick"): number {
+/** `hash` is `withTail` of the key table's hash of a plain put, whose value must not be empty. */
+export function quickDigestOfPut(hash: number): number {
   // The kinds must differ, or the legacy digest of another command could equal the quick one.
-  return toDigest(kind === "legacy" ? hash : finishHash(hash));
+  return toDigest(finishHash(hash));
 }
 
 export function hashRules(rules: readonly KvAccessRule[]): number {
@@ -80,7 +81,7 @@ class FieldHash {
         const hash = hashInteger(this.hash, field.length);
         const isFast = this.#kind === "quick" && field.length >= FAST_HASH_BYTES_MIN;
         if (typeof field === "string") this.hash = hashByteString(hash, field);
-        else this.hash = isFast ? hashBytes(hash, field) : hashKey(hash, field);
+        else this.hash = isFast ? withTail(hashBytes(hash, field), field) : hashKey(hash, field);
       }
     }
   }

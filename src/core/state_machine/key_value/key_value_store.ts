@@ -35,8 +35,8 @@ import {
 } from "../../wire/messages/kv_request_decoder.ts";
 import { NEWER_COMMAND, UNKNOWN_QUERY } from "../../wire/messages/legacy_text.ts";
 import { fromByteString } from "../byte_string.ts";
-import { type DigestKind, digestOfBytes } from "../command_digest.ts";
-import { finishHash, HASH_SEED, hashInteger, hashKey } from "../content_hash.ts";
+import { type DigestKind, digestOfBytes, withTail } from "../command_digest.ts";
+import { finishHash, HASH_SEED, hashInteger, hashKey, toDigest } from "../content_hash.ts";
 import {
   COMMANDS_AHEAD_MAX,
   type HookedStateMachine,
@@ -57,7 +57,7 @@ import {
 import { KeyValueRules } from "./key_value_rules.ts";
 import { applyKeyValueCommand } from "./key_value_commands.ts";
 import { invalidResult, type KeyValueData } from "./key_value_data.ts";
-import { digestOfCommand, digestOfPlainPut, hashRules } from "./key_value_digest.ts";
+import { digestOfCommand, hashRules, quickDigestOfPut } from "./key_value_digest.ts";
 import type { KeyValueHistory } from "./key_value_history.ts";
 import { encodeHistory } from "./key_value_history_snapshot.ts";
 import { KeyValueLeases } from "./key_value_leases.ts";
@@ -321,7 +321,7 @@ export class KeyValueStore implements HookedStateMachine {
         throw newerCommandError(index, "a command of the key-value store");
       }
       if (!(error instanceof ProtocolError)) throw error;
-      this.#lastDigest = digestOfBytes(bytes.subarray(start, end));
+      this.#lastDigest = digestOfBytes(bytes.subarray(start, end), this.#digestKind);
       return encodeKvResult(UNKNOWN_COMMAND);
     }
     this.#lastDigest = digestOfCommand(command, this.#digestKind);
@@ -345,9 +345,11 @@ export class KeyValueStore implements HookedStateMachine {
     const created = table.putPlain(bytes, this.#offsets, this.#revision);
     if (created === null) return null;
     // The table's hash of an empty value does not cover the key.
-    this.#lastDigest = valueEnd > valueStart
-      ? digestOfPlainPut(table.lastPutHash, this.#digestKind)
-      : this.digestOf(bytes.subarray(start, end));
+    if (valueEnd === valueStart) this.#lastDigest = this.digestOf(bytes.subarray(start, end));
+    else if (this.#format < FULL_HASH_FORMAT) this.#lastDigest = toDigest(table.lastPutHash);
+    else {this.#lastDigest = quickDigestOfPut(
+        withTail(table.lastPutHash, bytes, valueStart, valueEnd),
+      );}
     return this.#putResult.encode(this.#revision, created);
   }
 
@@ -366,7 +368,7 @@ export class KeyValueStore implements HookedStateMachine {
     return command === null ? digestOfBytes(bytes, kind) : digestOfCommand(command, kind);
   }
 
-  get #digestKind(): "legacy" | "quick" {
+  get #digestKind(): DigestKind {
     return this.#format < FULL_HASH_FORMAT ? "legacy" : "quick";
   }
 

@@ -228,7 +228,7 @@ describe("command digests in format 9", () => {
     checkReuse(world, put("ab", ""), [put("a", "b")]);
   });
 
-  it("differ between large values with the same CRC-32, if a user chose the id", () => {
+  it("differ between large values that end with their own CRC-32", () => {
     const [one, other] = [1, 2].map((fill) => {
       const value = new Uint8Array(4096).fill(fill);
       putUint32(value, 4092, crc32(value.subarray(0, 4092)));
@@ -241,9 +241,10 @@ describe("command digests in format 9", () => {
     ] as const;
     for (const [machine, encode] of cases) {
       const world = new World(machine, FULL_HASH_FORMAT);
-      const [, id] = world.newIds();
-      assert.equal(world.apply(id, encode(one!)), "applied");
-      assert.equal(world.apply(id, encode(other!)), "otherCommand");
+      for (const id of world.newIds()) {
+        const outcomes = [one!, one!, other!].map((value) => world.apply(id, encode(value)));
+        assert.deepEqual(outcomes, ["applied", "duplicate", "otherCommand"]);
+      }
     }
   });
 
@@ -346,7 +347,7 @@ describe("state hashes", () => {
       hashAfter([...sampled, ...COMMANDS, transaction], format)
     );
     assert.deepEqual(hashes, [{ tables: 2043509020, machine: { version: 3, value: 3699283222 } }, {
-      tables: 2766162337,
+      tables: 478614635,
       machine: { version: 4, value: 2216587433 },
     }]);
   });
