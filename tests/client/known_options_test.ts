@@ -40,7 +40,7 @@ describe("knownOptions", () => {
       [() => store.put("a", "b", js({ ifUnchaged: null })), /expected ifUnchanged or condition/],
       [() => store.delete("a", js({ dryRun: true })), /write is really performed/],
       [() => store.increment("a", js({ by: 5 })), /expected amount/],
-      [() => store.transaction(js({ if: [], then: [step] })), /expected compare/],
+      [() => store.transaction(js({ when: [], then: [step] })), /expected compare/],
       [() => store.transaction(js({ then: [{ ...step, ttlMs: 5 }] })), /never expires/],
       [
         () => store.transaction(js({ compare: [{ key: "a", version: 1, op: ">" }] })),
@@ -51,6 +51,8 @@ describe("knownOptions", () => {
 
   it("rejects a step that would run without its limit, condition or second operation", async () => {
     const steps = [
+      { put: "a", value: "b", ifAbsent: true },
+      { if: [{ key: "a", exists: true }], then: [{ delete: "a" }] },
       { deletePrefix: "p/", limit: 1 },
       { put: "a", value: "b", revision: 9 },
       { put: "a", value: "b", revision: 0 },

@@ -239,15 +239,7 @@ const OPERATION_FIELDS = [
 const LIMIT_FIELDS = ["limit", "after", "createRevisionMax", "dryRun"];
 
 /** Fields that are a condition in a comparison or in a single write. */
-const CONDITION_FIELDS = [
-  "ifUnchanged",
-  "condition",
-  "exists",
-  "value",
-  "revision",
-  "createRevision",
-  "version",
-];
+const CONDITION_FIELD = /^(if([A-Z].*)?|condition|exists|value|revision|createRevision|version)$/;
 
 /**
  * Other unknown fields cause only a warning. These throw, because ignoring them would drop an
@@ -262,9 +254,7 @@ function checkStepFields(step: object, known: KnownOptions): void {
         fix: ["write each operation as its own step, in then or else"],
       });
     }
-    const restricts = LIMIT_FIELDS.includes(name)
-      ? Boolean(value)
-      : CONDITION_FIELDS.includes(name);
+    const restricts = LIMIT_FIELDS.includes(name) ? Boolean(value) : CONDITION_FIELD.test(name);
     if (isRead || !restricts) continue;
     throw new InvalidRequestError(`Cannot use "${name}" in ${known.call}: it would be ignored`, {
       fix: [`expected one of: ${[...known.names].join(", ")}`, CONDITION_FIX],

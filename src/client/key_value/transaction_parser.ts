@@ -17,6 +17,12 @@ import { compare, operations, order, transaction } from "./transaction_schema.ts
 
 type JsonObject = Record<string, unknown>;
 
+interface ParseOptions {
+  readonly hasRawBytes?: boolean;
+}
+
+const LONE_SURROGATE = /\p{Surrogate}/u;
+
 const OPERATIONS = Object.keys(operations);
 const BYTES_FIELDS = ["key", "prefix", "value", ...OPERATIONS];
 
@@ -33,14 +39,16 @@ export class TransactionSizeError extends UsageError {}
 /**
  * `encodeTransaction` checks the remaining rules, which also apply to the library.
  *
+ * @param options With `hasRawBytes`, the surrogates U+DC80 to U+DCFF represent single bytes, as in
+ * the rest of the CLI's input (see escaped_text.ts). Otherwise all text must be valid Unicode.
  * @throws {UsageError} If the text is not a valid transaction.
  */
-export function parseTransactionJson(text: string): Transaction {
+export function parseTransactionJson(text: string, options: ParseOptions = {}): Transaction {
   // Windows editors and PowerShell write a byte order mark.
   const document = parseJson(text.replace(/^\ufeff/, ""));
   const { data, error } = transaction.safeParse(document, { reportInput: true });
   if (error !== undefined) throw explainIssues(error.issues, []);
-  return decodePart(data, "");
+  return decodePart(data, "", options);
 }
 
 function parseJson(text: string): unknown {
@@ -122,22 +130,26 @@ function fieldsAt(path: string, part: JsonObject): string[] {
 }
 
 /** Decodes a transaction, a step or a comparison that matches its schema. */
-function decodePart({ keyEncoding, encoding, ...part }: JsonObject, path: string): JsonObject {
+function decodePart(
+  { keyEncoding, encoding, ...part }: JsonObject,
+  path: string,
+  options: ParseOptions,
+): JsonObject {
   for (const name of ["compare", "then", "else"]) {
     if (!(name in part)) continue;
     const parts = part[name] as JsonObject[];
-    part[name] = parts.map((one, at) => decodePart(one, `${path}${name}.${at}.`));
+    part[name] = parts.map((one, at) => decodePart(one, `${path}${name}.${at}.`, options));
   }
-  const isKeyOnly = OPERATIONS.some((name) => name !== "put" && name in part);
-  if (isKeyOnly && encoding !== undefined && keyEncoding === undefined) {
-    throw new UsageError(`Cannot use "encoding" in ${path.slice(0, -1)}: the step has no value`, {
+  // Ignoring the marker would make the step or comparison address a different key.
+  if (encoding !== undefined && keyEncoding === undefined && !("value" in part)) {
+    throw new UsageError(`Cannot use "encoding" in ${path.slice(0, -1)}: it has no value`, {
       fix: ['if the key is base64, use "keyEncoding"'],
     });
   }
   for (const name of BYTES_FIELDS) {
     if (!(name in part)) continue;
     const isBase64 = (name === "value" ? encoding : keyEncoding) !== undefined;
-    part[name] = decodeBytes(part[name] as string, { name: path + name, isBase64 });
+    part[name] = decodeBytes(part[name] as string, { ...options, name: path + name, isBase64 });
   }
   for (const name in part) if (part[name] === null) delete part[name];
   if (!("put" in part)) return part;
@@ -151,9 +163,13 @@ function decodePart({ keyEncoding, encoding, ...part }: JsonObject, path: string
 
 function decodeBytes(
   text: string,
-  { name, isBase64 }: { readonly name: string; readonly isBase64: boolean },
+  { name, isBase64, hasRawBytes }: ParseOptions & {
+    readonly name: string;
+    readonly isBase64: boolean;
+  },
 ): Uint8Array {
-  if (!isBase64 && !hasLostBytes(text)) return unescapeBytes(text);
+  const isValid = hasRawBytes ? !hasLostBytes(text) : !LONE_SURROGATE.test(text);
+  if (!isBase64 && isValid) return unescapeBytes(text);
   // Some tools wrap base64 into lines.
   const bytes = isBase64 ? fromBase64(text.replace(/\s+/g, "")) : 0;
   if (typeof bytes !== "number") return bytes;

@@ -33,7 +33,7 @@ const ACCEPTED: readonly (readonly [string, Transaction])[] = [
     { then: [{ put: Uint8Array.of(255), value: "abcd" }] },
   ],
   [step('{"get":"YQ==","keyEncoding":"base64","encoding":"base64"}'), { then: [{ get: "a" }] }],
-  [step('{"get":"\\udcff","revision":0}'), { then: [{ get: Uint8Array.of(255) }] }],
+  [step('{"get":"\\ud83d\\udcff","revision":0}'), { then: [{ get: "\u{1f4ff}" }] }],
   [
     step('{"put":"a","value":"{\\"a\\":1,\\"a\\":2}","ttlMs":1e3}'),
     { then: [{ put: "a", value: '{"a":1,"a":2}', lifetime: { type: "ttl", ttlMs: 1000 } }] },
@@ -63,6 +63,8 @@ const REJECTED: readonly (readonly [string, string])[] = [
   [step('{"delete":"a","revision":9,"limit":1,"withValues":true}'), '"revision" in then.0'],
   [step('{"delete":"a","value":"1"}'), '"value" in then.0'],
   [step('{"delete":"YQ==","encoding":"base64"}'), '"encoding" in then.0'],
+  ['{"compare":[{"key":"YQ==","encoding":"base64","exists":false}]}', '"encoding" in compare.0'],
+  [step('{"put":"YQ==","encoding":"base64","keepValue":true}'), '"encoding" in then.0'],
   [step('{"delete":"a","deletePrefix":"p/"}'), '"deletePrefix" in then.0'],
   [step('{"get":"a","ttlMs":5}'), '"ttlMs" in then.0'],
   [step('{"put":"a","value":"1","compare":[]}'), '"compare" in then.0'],
@@ -94,6 +96,12 @@ describe("parseTransactionJson", () => {
       const message = new RegExp(path);
       assert.throws(() => parseTransaction(bytes), { code: "invalid_request", message }, json);
     }
+  });
+
+  it("reads a lone surrogate as a raw byte only in raft txn, like its other input", async () => {
+    const bytes = encoder.encode(step('{"get":"\\udcff"}'));
+    assert.deepEqual((await runTxn(bytes)).sent, [{ then: [{ get: Uint8Array.of(255) }] }]);
+    assert.throws(() => parseTransaction(bytes), { code: "invalid_request" });
   });
 
   it("makes both reject UTF-16 and excessive nesting", async () => {

@@ -54,7 +54,7 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
   }
   // No line of the text format starts like this, and the JSON parser explains these mistakes.
   const isJson = /^(?:[{[]|\/[/*]|```)/.test(input.trimStart());
-  return isJson ? parseTransactionJson(input) : parseTransactionText(input);
+  return isJson ? parseTransactionJson(input, { hasRawBytes: true }) : parseTransactionText(input);
 }
 
 interface StepOutput {
