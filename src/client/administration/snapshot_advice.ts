@@ -23,15 +23,18 @@ export function saveWholeLogFix(node: SourceNode): Words[] {
   return [
     "if a majority of the voters can run, start them, and try again",
     byCommand(
-      `otherwise, to save the whole log, stop node ${nodeId} and copy its data directory`,
+      `otherwise, to save the whole log, stop node ${nodeId} and copy its data directory` +
+        (node.dataPath === undefined ? " DIR" : ""),
       `cp -a ${shellQuote(dataPath)} ${copyPath}`,
     ),
     byCommand("turn the copy into a cluster", `raft recover apply ${copy} --confirm ${clusterId}`),
+    // With the node's RAFT_BACKUP, the copy would write backups that compete with the cluster's own.
     byCommand(
-      "start the copy (with your own state machine and TLS flags, if the node has them)",
-      `raft start ${copy} --listen ${COPY_ADDRESS}`,
+      "start the copy without the node's settings; add only its state machine and TLS flags",
+      `env -i PATH="$PATH" raft start ${copy} --listen ${COPY_ADDRESS}`,
     ),
     byCommand("save its data", `raft snapshot save FILE -e ${COPY_ADDRESS}`),
+    `stop the copy, and start node ${nodeId} again`,
   ];
 }
 

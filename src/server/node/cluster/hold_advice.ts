@@ -19,8 +19,8 @@ export const WITNESS_VERSION_HOLD: Advice = {
 export function idleFormatHold(format: Format): Advice {
   return {
     reason: `--hold-format has no effect: the cluster already uses format ${format}, the newest ` +
-      "that this program supports, and cannot return to an older one; a cluster that is " +
-      "bootstrapped with --find starts in format 8",
+      "that this program supports, and cannot return to an older one; with --find, the flag " +
+      "affects a new cluster only if the node had it at its first start",
     fix: "remove the flag, or keep it for the next upgrade",
   };
 }

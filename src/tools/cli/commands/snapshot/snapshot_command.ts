@@ -125,7 +125,9 @@ export const snapshotSave = declareCommand({
     const { source, checksum, configuration } = await take(context, target);
     const { nodeId, index, term, totalBytes: bytes, clusterId } = source;
     const machineVersion = machineVersionOf(configuration);
-    const document = { file, index, term, bytes, clusterId, checksum, nodeId, machineVersion };
+    const { uncommittedEntries } = source;
+    const saved = { file, index, term, bytes, clusterId, checksum, nodeId, machineVersion };
+    const document = { ...saved, ...(uncommittedEntries !== undefined && { uncommittedEntries }) };
     const line = `saved ${formatSize(bytes)} up to index ${index}, term ${term}, from node ` +
       `${nodeId}, cluster ${clusterId}${machineVersionText(configuration)}`;
     if (file !== "-") {
