@@ -136,9 +136,11 @@ export class WitnessOperator {
   #possibleConfigurations(): Configuration[] {
     const { checker, nodes, inFlight } = this.#cluster;
     const { length: committed } = checker.committed;
+    // A removed node can keep entries of an older term, which can never commit.
+    const termMin = checker.committed.at(-1)?.term ?? 0;
     const inLogs = [...nodes.values()].flatMap(({ log, storage }) =>
       [...log.slice(committed), ...storage.entries.slice(committed)]
-        .flatMap(({ configuration }) => configuration ?? [])
+        .flatMap(({ configuration, term }) => term < termMin ? [] : configuration ?? [])
     );
     const inMessages = inFlight.flatMap(({ message }) =>
       message.type === "appendEntriesRequest" ? message.entries?.configurations ?? [] : []
