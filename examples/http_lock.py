@@ -59,9 +59,11 @@ class Cluster:
                     text = response.read()
                     if response.status not in (408, 429, 502, 503, 504):
                         self.preferred = at
-                        if response.status >= 400:
+                        if response.status < 400:
+                            return json.loads(text)
+                        if "json" in response.getheader("Content-Type", ""):
                             raise ApiError(json.loads(text))
-                        return json.loads(text)
+                        raise ApiError({"code": "proxy_error", "detail": response.reason})
                     failure = text.decode(errors="replace").strip()
                 except ssl.SSLCertVerificationError:
                     raise
@@ -128,7 +130,10 @@ class Lock:
             pass  # The lease expires by itself.
 
     def held(self):
-        """True if no other client can acquire the lock for another third of the TTL."""
+        """True if no other client can acquire the lock for another third of the TTL.
+
+        `raft lock break` overrides this guarantee, and allows only a few seconds to stop.
+        """
         return not self._ended.is_set() and now() < self._valid_until - self.ttl / 3
 
     def put(self, key, value):
@@ -162,11 +167,13 @@ class Lock:
         ended, delay = self._ended, 0
         while not ended.wait(delay):
             try:
-                self._renew(retry_for=self.ttl / 4)
-                delay = self.ttl / 4
-                # `raft lock break` requests a release with this key.
+                if now() >= self._valid_until - self.ttl * 3 / 4:
+                    self._renew(retry_for=self.ttl / 4)
+                delay = min(1, self.ttl / 8)
+                # `raft lock break` creates this key, and revokes the lease 5 seconds later.
                 not_broken = {"key": f"{self.key}/break", "exists": False}
-                if self.token and not self._transact([not_broken], [], timeout=delay, retry_for=0):
+                limits = {"timeout": delay, "retry_for": 1.5 * delay}
+                if self.token and not self._transact([not_broken], [], **limits):
                     ended.set()
             except TimeoutError:
                 delay = 0  # A lease does not expire while the cluster has no leader.
