@@ -120,6 +120,12 @@ it("serves the HTTP API through nginx with the guide's configuration", {
       keys.map(decodeURIComponent),
     );
 
+    const { id } = JSON.parse(`${(await send("POST /v1/leases?ttl=1h")).body}`);
+    const acquired = await send(`POST /v1/locks/a%2Fb?lease=${id}&wait=1h`, { body: "holder" });
+    const { token, value } = JSON.parse(`${acquired.body}`);
+    const released = await send(`DELETE /v1/locks/a%2Fb?lease=${id}&token=${token}`);
+    assert.deepEqual([value, JSON.parse(`${released.body}`)], ["holder", { released: true }]);
+
     const watch = await open("GET /v1/watch/flag", { headers: gzip });
     await send("PUT /v1/kv/flag", { body: "before" });
     const resume = { headers: { "last-event-id": (await nextPut(watch)).id! } };
@@ -131,7 +137,9 @@ it("serves the HTTP API through nginx with the guide's configuration", {
     assert.equal((await nextPut(await open("GET /v1/watch/flag", resume))).data.value, "after");
 
     await Promise.all(nodes.map((node) => node.kill()));
-    const { status, headers } = await send("GET /v1/watch/page.html", resume);
+    assert.equal((await send("GET /v1/watch/flag", resume)).status, 502);
+    const eventSource = { headers: { accept: "text/event-stream" } };
+    const { status, headers } = await send("GET /v1/watch/page.html", eventSource);
     assert.deepEqual([status, headers["content-type"]], [200, "text/event-stream"]);
   } finally {
     await Promise.all([nginx, ...nodes].map((one) => one.kill()));
