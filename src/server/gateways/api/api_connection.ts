@@ -19,9 +19,10 @@ import { HttpConnection } from "../http/connection.ts";
 import { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { STARTING } from "../probe_pages.ts";
 import { TLS_FIX } from "./api_advice.ts";
+import { pageProblem } from "./browser_guard.ts";
 import { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, rejectionStream } from "./event_source.ts";
-import { PROBES, serveProbe } from "./probes.ts";
+import { PROBES, serveProbe, statusOnly } from "./probes.ts";
 import { Problem, PROBLEM_TYPE, protocolProblem } from "./problems.ts";
 import { handleRequest, type RouterContext } from "./router.ts";
 
@@ -132,7 +133,10 @@ export class ApiConnection implements Holder, WatchConnection {
     }
     this.#isProbe = true;
     if (this.#refusal() !== null) this.stop();
-    serveProbe(exchange, probe.page(this.#options.served?.host.requests.readings() ?? STARTING));
+    const page = probe.page(this.#options.served?.host.requests.readings() ?? STARTING);
+    const isTrusted = (this.stream.refusal ?? null) === null &&
+      pageProblem(exchange, this.#context.knownHosts) === null;
+    serveProbe(exchange, isTrusted ? page : statusOnly(page));
   }
 
   #refusal(): Problem | null {

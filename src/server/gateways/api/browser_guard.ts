@@ -24,26 +24,26 @@ export const PASSIVE_HEADER_LINES: string = "cache-control: no-store, no-transfo
 
 const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+(?:%[\w.-]+)?\])(?::\d*)?$/i;
 
-/** `knownHosts` is called only if the request uses a host name. */
-export function checkNotFromPage(
+/** Returns null unless a web page may have sent the request. `knownHosts` is called only if the request uses a host name. */
+export function pageProblem(
   exchange: Pick<HttpExchange, "header" | "client">,
   knownHosts: () => readonly string[],
-): void {
+): Problem | null {
   // `none` means that the user typed the address.
   const site = exchange.header("sec-fetch-site") ?? "none";
   if (exchange.header("origin") !== null || site !== "none") {
-    throw new Problem("denied", "Requests from web pages are not allowed", {
+    return new Problem("denied", "Requests from web pages are not allowed", {
       fix: ["send the request from a server, without the headers Origin and Sec-Fetch-Site"],
     });
   }
   const header = exchange.header("host");
   // Browsers always send the header, but HTTP/1.0 health checks may omit it.
-  if (header === null || exchange.client.certificate !== null) return;
-  if (IP_ADDRESS.test(header)) return;
+  if (header === null || exchange.client.certificate !== null) return null;
+  if (IP_ADDRESS.test(header)) return null;
   const host = normalized(header.replace(/:\d*$/, ""));
-  if (host === "localhost") return;
-  if (knownHosts().some((known) => normalized(known) === host)) return;
-  throw new Problem("denied", `The host name "${host}" is not allowed`, {
+  if (host === "localhost") return null;
+  if (knownHosts().some((known) => normalized(known) === host)) return null;
+  return new Problem("denied", `The host name "${host}" is not allowed`, {
     why: ["the node accepts only its known host names, to prevent DNS rebinding"],
     fix: [HOST_FIX],
   });

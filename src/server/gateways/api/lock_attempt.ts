@@ -45,6 +45,7 @@ export class LockAttempt {
   /** The revision of this attempt's write to the entry. */
   #revision: Index = 0;
   #mayDelete = false;
+  #hasWaited = false;
   #isTimedOut: boolean;
   /** True if the node has responded with 503 because it is stopping. */
   #isStopping = false;
@@ -66,9 +67,10 @@ export class LockAttempt {
     exchange.listen({
       stopping: (reason) => {
         this.#isStopping = true;
-        const problem = stillQueued(new Problem("shutdown", reason));
-        exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
+        this.#cancel(stillQueued(new Problem("shutdown", reason)));
       },
+      // A half-close cannot be distinguished from a disconnect, so it ends a wait.
+      halfClosed: () => this.#hasWaited && this.#cancel(halfClosed()),
       cancelled: () => this.#wake(),
       drained: () => {},
     });
@@ -86,6 +88,11 @@ export class LockAttempt {
 
   get #isCancelled(): boolean {
     return this.#call.exchange.state !== "waits";
+  }
+
+  #cancel(problem: Problem): void {
+    this.#call.exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
+    this.#wake();
   }
 
   async #join(): Promise<void> {
@@ -140,6 +147,7 @@ export class LockAttempt {
       if (this.#isTimedOut) {
         throw new Problem("lock_not_acquired", "Another client holds the lock");
       }
+      this.#hasWaited = true;
       if (!this.#isCancelled) await this.#untilDeleted(ahead);
       if (this.#isCancelled) throw cancelled();
     }
@@ -219,6 +227,12 @@ export class LockAttempt {
 /** No client receives this error. */
 function cancelled(): Problem {
   return new Problem("shutdown", "The connection was closed");
+}
+
+function halfClosed(): Problem {
+  const detail = "Cannot wait for the lock, because the client has closed its sending side";
+  const fix = ["keep both directions of the connection open until the response arrives"];
+  return new Problem("invalid_request", detail, { applied: "unknown", fix });
 }
 
 function stillQueued({ code, message }: Problem): Problem {

@@ -1,10 +1,10 @@
 /**
- * The probes of the API port. They reveal no keys, so they need no certificate and no known host
- * name, and a node also serves them while it starts.
+ * The probes of the API port. A load balancer needs no certificate and no known host name to read
+ * their status. A node also serves them while it starts.
  *
  * @module
  */
-import type { HttpResponse } from "../http/calls.ts";
+import { type HttpResponse, JSON_TYPE } from "../http/calls.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { healthPage, type ProbedNode, readinessPage } from "../probe_pages.ts";
 import { PASSIVE_HEADER_LINES } from "./browser_guard.ts";
@@ -39,6 +39,11 @@ export const PROBES: ReadonlyMap<string, Probe> = new Map([
     page: readinessPage,
   }],
 ]);
+
+/** The health document names the members, so a client that the API would reject does not get it. */
+export function statusOnly(page: HttpResponse): HttpResponse {
+  return page.contentType === JSON_TYPE ? { ...page, body: "{}\n" } : page;
+}
 
 export function serveProbe(exchange: Http1Exchange, page: HttpResponse): void {
   const { method, path } = exchange;

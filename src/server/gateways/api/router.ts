@@ -7,7 +7,7 @@ import type { Clock } from "../../../base/runtime/runtime.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
-import { checkNotFromPage, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
+import { pageProblem, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, REJECTION_MS, rejectionStream } from "./event_source.ts";
 import { keyRoutes } from "./key_routes.ts";
@@ -70,7 +70,8 @@ export async function handleRequest(
   let isAdmitted = false;
   try {
     const cluster = context.cluster();
-    checkNotFromPage(exchange, context.knownHosts);
+    const fromPage = pageProblem(exchange, context.knownHosts);
+    if (fromPage !== null) throw fromPage;
     isAdmitted = true;
     const { found, key } = findRoute(exchange, responseHeaders);
     if ((found.machine ?? context.machine) !== context.machine) throw wrongMachine(context.machine);
@@ -126,7 +127,8 @@ function findRoute(
   if (keyAt === path.length && path.endsWith("/")) {
     throw invalidRequest(
       `Cannot use an empty ${found.path.slice(keyAt + 1, -1)}`,
-      "in a script, check for an empty variable; to list the keys: GET /v1/kv?prefix=PREFIX",
+      "in a script, check for an empty variable" +
+        (found.path.endsWith("{key}") ? "; to list the keys: GET /v1/kv?prefix=PREFIX" : ""),
     );
   }
   return { found, key: fromByteString(percentDecode(path.slice(keyAt))) };

@@ -74,8 +74,8 @@ const idempotency = {
   ),
 };
 
-/** An entity tag, or a revision without quotes. The tag "0" is a mistake, because no key has it. */
-const TAG = /(?:(?:W\/)?"(?!0")[^"\s]+"|(?:W\/)?[1-9]\d{0,15})/.source;
+/** An entity tag, or a revision without quotes. The tags "0" and "*" are mistakes. */
+const TAG = /(?:(?:W\/)?"(?![0*]")[^"\s]+"|(?:W\/)?[1-9]\d{0,15})/.source;
 const tags = () =>
   matching(
     new RegExp(

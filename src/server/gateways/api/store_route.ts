@@ -16,7 +16,7 @@ import {
   sendCommand,
   WRITE_PROBLEMS,
 } from "./route.ts";
-import { type Fields, readParameters } from "./validation.ts";
+import type { Fields } from "./validation.ts";
 
 /** The errors of a write that ignores `Idempotency-Key`. */
 export const UNKEYED_WRITE_PROBLEMS: readonly ProblemCode[] = WRITE_PROBLEMS
@@ -38,8 +38,6 @@ export function storeRoute<Parameters extends Fields, Headers extends Fields>(
     ...declaration,
     machine: "keyValue",
     async handle(call) {
-      // The router skips an empty query string. "&" has no parameters either, but is validated.
-      if (call.exchange.query === "") readParameters(declaration.parameters, "&");
       try {
         return await declaration.handle(call, storeOf(call));
       } catch (error) {

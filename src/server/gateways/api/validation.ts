@@ -16,17 +16,22 @@ export type Fields = z.ZodMiniObject<z.core.$ZodShape, z.core.$strict>;
 /** A route that does not support these headers must reject them instead of ignoring them. */
 const CONDITIONS = ["If-Match", "If-None-Match"];
 
+const acceptsNone = new Set<Fields>();
+
 export function readParameters<Schema extends Fields>(
   schema: Schema,
   query: string,
 ): z.output<Schema> {
-  if (query === "") return {} as z.output<Schema>;
+  // Most requests have no query string, and most schemas have no required parameter.
+  if (query === "" && acceptsNone.has(schema)) return {} as z.output<Schema>;
   const values: Record<string, unknown> = {};
   for (const [name, text] of parseQueryString(query)) {
     if (!Object.hasOwn(schema.shape, name)) throw unknownParameter(name, Object.keys(schema.shape));
     values[name] = typedValue(schema.shape[name]!, text);
   }
-  return validate(schema, values, "parameter");
+  const parameters = validate(schema, values, "parameter");
+  if (query === "") acceptsNone.add(schema);
+  return parameters;
 }
 
 export function readHeaders<Schema extends Fields>(

@@ -73,6 +73,8 @@ export interface GrpcListener {
 export interface ExchangeListener extends Pick<GrpcListener, "cancelled" | "drained"> {
   /** Called before the node ends an HTTP/1.1 request to close the connection. It may respond. */
   stopping?(reason: string): void;
+  /** Called repeatedly after an HTTP/1.1 client has closed its sending side, instead of a 503. */
+  halfClosed?(): void;
   /**
    * Text that clients ignore between the writes of a streaming response. HTTP/1.1 sends it to a
    * client that has closed its sending side, because only a write reveals a disconnect then.

@@ -151,6 +151,11 @@ describe("HTTP API port", () => {
       const untrusted = { tls: { ...stranger, ca: tls.ca } };
       assert.equal((await send(leader.apiAddress, line, untrusted)).status, 200);
     }
+    const health = async (sent: SendOptions) =>
+      "status" in JSON.parse((await send(leader.apiAddress, "GET /health", sent)).body);
+    assert.equal(await health({ tls }), true);
+    assert.equal(await health({ tls: { ...stranger, ca: tls.ca } }), false);
+    assert.equal(await health({ tls, headers: { origin: "https://other.example" } }), false);
     const listed = { tls, headers: { "if-match": '"1", "2"' } };
     assert.equal((await send(other.apiAddress, "PUT /v1/kv/alice/a", listed)).status, 412);
     assert.equal((await send(other.apiAddress, "PUT /v1/kv/b", listed)).status, 403);

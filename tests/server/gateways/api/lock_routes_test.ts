@@ -1,6 +1,7 @@
 /** Leases and locks through the API ports of a leader and a learner, next to the library's locks. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -96,6 +97,16 @@ describe("HTTP leases and locks", () => {
     assert.deepEqual(await send(`DELETE /v1/leases/${id}`), { revoked: true, deleted: 1 });
     assert.deepEqual(await send(`DELETE /v1/leases/${id}`), { revoked: false, deleted: 0 });
     assert.equal(await store.getItem("service"), null);
+  });
+
+  it("gives a free lock to a half-closed client, but does not let it wait", async () => {
+    const acquire = async () => {
+      const socket = connect({ ...splitAtPort(learner.apiAddress!)!, allowHalfOpen: true });
+      socket.end(requestBytes(`POST /v1/locks/half?lease=${await grant()}&wait=1h`, {}));
+      return parseAnswer(joinBytes(await socket.toArray())).status;
+    };
+    assert.deepEqual([await acquire(), await acquire()], [200, 400]);
+    await untilQueued("half", 1);
   });
 
   it("never replays a renewal or an acquisition", async () => {

@@ -233,6 +233,7 @@ describe("HTTP API routes", () => {
     assert.equal((await when("PUT", "If-Match", "*")).json.revision, 0);
     const first = (await when("PUT", "If-None-Match", "*")).headers["etag"]!;
     assert.equal((await when("PUT", "If-None-Match", "*")).status, 412);
+    assert.equal((await when("PUT", "If-None-Match", '"*"')).status, 400);
     assert.equal((await when("GET", "If-None-Match", `"1", W/${first}`)).status, 304);
     const second = await when("PUT", "If-Match", first);
     for (const method of ["PUT", "DELETE", "GET"]) {

@@ -225,8 +225,9 @@ export class Http1Exchange implements HttpExchange {
 
   /** See `isEndless` and `filler`. */
   halfClosed(): void {
-    const { filler } = this.#listener;
-    if (filler === undefined) this.refuse(HALF_CLOSED);
+    const { filler, halfClosed } = this.#listener;
+    if (halfClosed !== undefined) halfClosed();
+    else if (filler === undefined) this.refuse(HALF_CLOSED);
     else if (this.takesMore) this.write(filler);
   }
 
