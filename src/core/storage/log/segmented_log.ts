@@ -471,7 +471,12 @@ export class SegmentedLog implements Log {
     this.#prepareSpare();
   }
 
-  async #cutSuffix(lastIndexKept: Index): Promise<void> {
+  async #cutSuffix(requested: Index): Promise<void> {
+    // If the log is being emptied for a restart, an earlier compaction may meanwhile have removed
+    // the segments from `requested` on. The restart that follows sets the first index.
+    const { firstIndex } = this.#segments[0]!;
+    const restartsLater = this.#startsAt !== null && this.#startsAt > firstIndex;
+    const lastIndexKept = restartsLater ? Math.max(requested, firstIndex - 1) : requested;
     const at = this.#segments.findIndex(({ lastIndex }) => lastIndex > lastIndexKept);
     if (at < 0) return;
     const old = this.#segments[at]!;

@@ -50,3 +50,15 @@ test("resetting the log to an index past its end creates only one new segment, a
   assert.deepEqual([log.firstIndex, log.lastIndex], [131, 130]);
   await log.close();
 });
+
+test("resetting the log succeeds while an earlier compaction is still removing segments", async () => {
+  const { runtime } = new MemoryFiles();
+  const log = await SegmentedLog.open(runtime, OPTIONS);
+  await fill(log);
+  await Promise.all([log.truncatePrefix(40), restart(log, 50)]);
+  await fill(log);
+  await log.close();
+  const reopened = await SegmentedLog.open(runtime, { ...OPTIONS, create: false });
+  assert.deepEqual([reopened.firstIndex, reopened.lastIndex], [51, 110]);
+  await reopened.close();
+});
