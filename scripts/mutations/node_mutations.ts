@@ -40,9 +40,9 @@ const storage: readonly Mutation[] = [
     fault: "the log file is not truncated, so replaced entries reappear after a crash",
     trap: 49,
     file: "src/core/storage/log/segmented_log.ts",
-    find: "  async #cutSuffix(lastIndexKept: Index): Promise<void> {\n",
-    replace: "  async #cutSuffix(lastIndexKept: Index): Promise<void> {\n" +
-      "    if (lastIndexKept > 0) return;\n",
+    find: "  async #cutSuffix(requested: Index): Promise<void> {\n",
+    replace: "  async #cutSuffix(requested: Index): Promise<void> {\n" +
+      "    if (requested > 0) return;\n",
   },
   {
     name: "unsynced_tail_trusted",
