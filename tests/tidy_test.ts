@@ -24,6 +24,7 @@ import {
   checkRecipes,
   checkRuntimeGlobals,
 } from "../scripts/tidy/layer_rules.ts";
+import { checkLogEvents } from "../scripts/tidy/log_rules.ts";
 import { checkImpureNames } from "../scripts/tidy/purity_rules.ts";
 import {
   formatProblem,
@@ -118,6 +119,15 @@ const rules: Rule[] = [
     name: "the core and the state machine use no clock, randomness or global object",
     check: checkImpureNames,
     brokenBy: { path: "src/core/consensus/a.ts", text: "Date.now();\n// Date.now is fine here.\n" },
+  },
+  {
+    name: "every log line names its event",
+    check: checkLogEvents,
+    brokenBy: {
+      path: "src/server/node/a.ts",
+      text: 'logger.warn("A", { peer });\nlogger.warn("B", { event: "b" });\n' +
+        'const fields = { event: "c" };\nlogger.info("C", fields);\n',
+    },
   },
   {
     name: "library messages mention no CLI flag or command",

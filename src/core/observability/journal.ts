@@ -1,9 +1,9 @@
 /**
  * Keeps a node's recent events in memory for `raft events`.
  *
- * The journal wraps the logger. Any log line with an `event` field, which is a machine-readable
- * name, is also recorded as an event. Components therefore need no separate event API, and the
- * journal costs nothing while no events occur.
+ * The journal wraps the logger. It records a log line if `RECORDED_EVENTS` lists the line's `event`
+ * field. Components therefore need no separate event API, and the journal costs nothing while no
+ * events occur.
  *
  * @module
  */
@@ -13,6 +13,57 @@ import type { WireEvent } from "../wire/messages/client_messages.ts";
 import { type LogFields, type Logger, silentLogger } from "./logger.ts";
 
 type KeptEvent = Omit<WireEvent, "ageMs"> & { readonly atMs: number };
+
+/**
+ * The events that `raft events` shows. Lines that a client can cause, or that repeat during a
+ * retry, are only logged, because they would evict the other events.
+ */
+const RECORDED_EVENTS = new Set([
+  "alarm",
+  "backup",
+  "backup_conflict",
+  "backup_failed",
+  "backup_late",
+  "backup_not_removed",
+  "backup_on_time",
+  "backup_removed",
+  "certificate",
+  "clone",
+  "connected",
+  "directory_back",
+  "directory_gone",
+  "disconnected",
+  "disk_full",
+  "disk_has_room",
+  "failed",
+  "fork",
+  "fork_ended",
+  "hold_ignored",
+  "hold_kept",
+  "leader",
+  "learner_removed",
+  "limit",
+  "machine_version",
+  "no_leader",
+  "one_copy",
+  "one_copy_ended",
+  "other_code",
+  "quarantine_deleted",
+  "quota",
+  "snapshot",
+  "snapshot_failed",
+  "snapshot_installed",
+  "spare_promoted",
+  "voter_replaced",
+  "voters_wait",
+  "witness_at_rest",
+  "witness_called",
+  "witness_disk",
+  "witness_disk_ok",
+  "witness_filling",
+  "witness_full",
+  "witness_removed",
+]);
 
 /**
  * Events that are printed to the console once, even if the application has configured no logger.
@@ -102,12 +153,12 @@ export class Journal implements Logger {
     for (const end of [...this.#waiters]) end();
   }
 
-  /** Records the line if it has an `event` field. Returns the remaining fields to log. */
+  /** Records the line if its event is listed. Returns `fields`. */
   #record(message: string, fields: LogFields = {}): LogFields {
     const { event, ...rest } = fields;
-    if (typeof event !== "string") return fields;
+    if (typeof event !== "string" || !RECORDED_EVENTS.has(event)) return fields;
     this.note(event, message, rest);
     if (this.#urgent.delete(event)) console.error(`${message}:`, rest);
-    return rest;
+    return fields;
   }
 }

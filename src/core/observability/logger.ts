@@ -7,7 +7,10 @@
  * @module
  */
 
-/** The structured fields of a log line, such as numbers, strings and ids. */
+/**
+ * The structured fields of a log line, such as numbers, strings and ids. Every line of a node has
+ * the field `event`: a name that stays the same if the message is reworded.
+ */
 export type LogFields = Readonly<Record<string, unknown>>;
 
 const logLevels = ["debug", "info", "warn", "error"] as const;

@@ -55,7 +55,9 @@ function formatText(record: LogRecord, isColored: boolean): string {
   const level = levelNames[record.level];
   const word = level.toUpperCase().padEnd(5);
   const colored = isColored ? `\x1b[${levelColors[level]}m${word}\x1b[0m` : word;
-  const fields = Object.entries(record.properties).map(formatField).join(" ");
+  // The event name is for programs. A person reads the message.
+  const { event: _, ...properties } = record.properties;
+  const fields = Object.entries(properties).map(formatField).join(" ");
   return `${time} ${colored} ${String(record.rawMessage)}${fields === "" ? "" : `  ${fields}`}\n`;
 }
 

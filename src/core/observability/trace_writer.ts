@@ -85,6 +85,7 @@ export class TraceWriter {
       this.#failed = true;
       const reason = error instanceof Error ? error.message : String(error);
       this.#logger.error("Cannot write the trace file: tracing has stopped", {
+        event: "trace_failed",
         path: this.#file.path,
         reason,
       });

@@ -211,7 +211,7 @@ class Autopilot {
       logger.warn(
         "Cannot record this cluster's first revision at the backup destination: until it has a " +
           "backup there, another restore may assign the same revisions",
-        { revision, reason: reasonOf(error) },
+        { event: "first_revision_not_recorded", revision, reason: reasonOf(error) },
       )
     );
     if (!wantsLatest) return;
@@ -220,12 +220,12 @@ class Autopilot {
       ? "an operator restored or recovered this data directory"
       : "this node had no data, and no member of the cluster responded";
     const fields = { clusterId, revision, formerClusterIds, place: place.name, reason };
-    logger.info(message, fields);
+    logger.info(message, { event: "restored", ...fields });
     this.#events.push({ name: "restored", message, fields });
   }
 
   #report(name: string, message: string, fields: LogFields): void {
-    this.#options.logger.warn(message, fields);
+    this.#options.logger.warn(message, { event: name, ...fields });
     this.#events.push({ name, message, fields });
   }
 }

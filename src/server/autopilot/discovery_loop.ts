@@ -183,6 +183,7 @@ export class DiscoveryLoop {
       this.#warnAtMs = Infinity;
       const missing = members.filter(({ voter, reachable }) => voter && !reachable);
       logger.warn("The cluster has no leader, so failed nodes cannot be replaced automatically", {
+        event: "replacement_blocked",
         missing: missing.map(({ id }) => id),
         fix: NO_QUORUM_FIX,
       });

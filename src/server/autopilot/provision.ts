@@ -39,7 +39,12 @@ export async function provision(options: AutopilotOptions): Promise<void> {
     const { founders: members, instanceId, restores, firstFormat } = outcome.own;
     const { id: nodeId } = members.find((member) => member.instanceId === instanceId)!;
     const founders = members.map(({ address }) => address).join(", ");
-    logger.info("Bootstrapping a new cluster", { nodeId, founders, restores });
+    logger.info("Bootstrapping a new cluster", {
+      event: "bootstrapping",
+      nodeId,
+      founders,
+      restores,
+    });
     if (outcome.action === "restore") return await restore(options, { ...outcome, nodeId });
     const clusterId = clusterIdOf(clusterName, members);
     const formatVersion = firstFormat ?? FORMAT_MIN;
@@ -74,6 +79,7 @@ export async function provisionNamed(
     if (begun !== null && !keepsIdentity) {
       const aside = await resetToJoiner(runtime, dataPath, { clusterId: "", reason: "removed" });
       logger.info("Moved aside the files of an earlier start that never joined a cluster", {
+        event: "files_quarantined",
         aside,
       });
     }
@@ -85,7 +91,7 @@ export async function provisionNamed(
       return outcome.members === "listed" ? formation : { kind: "bootstrap" };
     }
     const { clusterId, endpoints } = outcome;
-    logger.info("The cluster is running, so this node joins it", { clusterId });
+    logger.info("The cluster is running, so this node joins it", { event: "joining", clusterId });
     await abandonRestore(options);
     return { kind: "join", endpoints, learner: false };
   });

@@ -94,7 +94,10 @@ export async function selfRepair(
     : await objectionTo(options, report);
   const aside = objection ?? await repair(options, { identity, damage: damage! });
   if (typeof aside !== "string") return aside;
-  logger.error("Cannot repair the data directory automatically", { reason: aside });
+  logger.error("Cannot repair the data directory automatically", {
+    event: "self_repair_failed",
+    reason: aside,
+  });
   return null;
 }
 
@@ -150,7 +153,10 @@ async function repair(
 ): Promise<SelfRepair | string> {
   const { runtime, dataPath: path, logger, find } = options;
   const reason = describe(damage);
-  logger.warn("Data directory is damaged, repairing it from the other members", { reason });
+  logger.warn("Data directory is damaged, repairing it from the other members", {
+    event: "self_repair",
+    reason,
+  });
   try {
     const given = await giveUpVote(options, identity);
     if (given === null) return "the node was stopped before the repair began";

@@ -266,7 +266,12 @@ export class StartupLoop {
     if (attempt.answer === null) return this.#wait(attempt.reason);
     const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
     if (nodeId === undefined) return this.#wait("the leader has assigned no id");
-    logger.info("Node id assigned by the cluster", { code: "id_assigned", nodeId, clusterId });
+    logger.info("Node id assigned by the cluster", {
+      event: "id_assigned",
+      code: "id_assigned",
+      nodeId,
+      clusterId,
+    });
     // Store the leader's address, because discovery may not return any member.
     const { nodeId: id, instanceId: ofLeader } = leader.reply;
     const members = [{ id, address: leader.address, instanceId: ofLeader }];

@@ -35,8 +35,8 @@ export class WaitReporter {
     const isNew = reason !== this.reason;
     if (nowMs >= this.#warnAtMs || (isNew && command !== undefined)) {
       this.#warnAtMs = nowMs + REMIND_MS;
-      logger.warn(this.#what, fields);
-    } else if (isNew) logger.info(this.#what, fields);
+      logger.warn(this.#what, { event: "startup_waiting", ...fields });
+    } else if (isNew) logger.info(this.#what, { event: "startup_waiting", ...fields });
     if (isNew || isUninitialized !== this.#isUninitialized) waits?.(reason, details);
     this.#isUninitialized = isUninitialized;
     this.reason = reason;

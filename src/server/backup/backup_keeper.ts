@@ -182,11 +182,11 @@ export class BackupKeeper {
       if (signal.aborted) return;
       const reason = reasonOf(error);
       const message = this.#writes ? "Backup failed" : "Cannot read the backup destination";
-      // Record an event only if the reason has changed. Ignore hex digits, because file names and
+      // Only a new reason is recorded in the journal. Ignore hex digits, because file names and
       // request ids differ in every attempt.
       const [now, before] = [reason, this.#failure].map((one) => one?.replace(/[\da-f]/gi, ""));
-      const event = now === before ? {} : { event: "backup_failed" };
-      logger.warn(message, { ...event, place: place.name, reason });
+      const event = now === before ? "backup_still_failing" : "backup_failed";
+      logger.warn(message, { event, place: place.name, reason });
       this.#failure = reason;
       this.#failedCount += 1;
       // The writer may back off for longer, because each of its attempts may create a snapshot.
@@ -235,7 +235,8 @@ export class BackupKeeper {
       keep,
       everyMs,
       nowMs: runtime.clock.wallMs(),
-      refused: (reason) => logger.warn(RETENTION_IGNORED, { reason }),
+      refused: (reason) =>
+        logger.warn(RETENTION_IGNORED, { event: "backup_retention_ignored", reason }),
       removed: (file, reason) => gone.get(reason)?.push(file) ?? gone.set(reason, [file]),
     }).catch((error) => {
       if (attempt.signal.aborted) return;

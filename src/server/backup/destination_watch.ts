@@ -144,7 +144,7 @@ export class DestinationWatch {
       const fields = { place: this.#options.place.name, reason: reasonOf(error) };
       this.#node.logger.warn(
         "Cannot check the membership record at the backup destination; retrying",
-        fields,
+        { event: "membership_record_failed", ...fields },
       );
     });
     return polled;
@@ -279,7 +279,7 @@ export class DestinationWatch {
     } catch (error) {
       this.#node.logger.debug(
         "Cannot delete an outdated membership record from the backup destination",
-        { reason: reasonOf(error) },
+        { event: "membership_record_not_deleted", reason: reasonOf(error) },
       );
     }
   }

@@ -54,7 +54,12 @@ export async function restoreBackup(
   const { place, logger } = site;
   const file = `${place.name}/${backup.file}`;
   const time = new Date(backup.timeMs).toISOString();
-  logger.info("Restoring the latest backup", { file, time, size: formatSize(backup.bytes) });
+  logger.info("Restoring the latest backup", {
+    event: "restoring",
+    file,
+    time,
+    size: formatSize(backup.bytes),
+  });
   const mark = `${place.name}/${fileOf(backup, "verified")}`;
   const damageFix = `to restore the previous backup instead, delete ${mark}`;
   await restoreFrom(site, { backup, nodeId, isAutomatic: true, damageFix });

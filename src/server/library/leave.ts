@@ -77,11 +77,15 @@ export async function leaveOnStop(
   const { error } = await node.stopped;
   if (holdsUpgrade && !(error instanceof RemovedError)) {
     return logger.warn("Stopping without leaving the cluster", {
+      event: "leave_failed",
       ...stoppedHolderAdvice(node.nodeId),
     });
   }
-  if (error instanceof RemovedError || failure === null) return logger.info("Left the cluster");
+  if (error instanceof RemovedError || failure === null) {
+    return logger.info("Left the cluster", { event: "left" });
+  }
   logger.warn("Stopping without leaving the cluster", {
+    event: "leave_failed",
     reason: failure.message,
     fix: stayedMemberFix(node.nodeId),
   });

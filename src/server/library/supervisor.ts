@@ -96,7 +96,10 @@ export async function supervise(
     try {
       await onWait?.(reason);
     } catch (error) {
-      logger.error("The onWait callback threw an error", { reason: String(error) });
+      logger.error("The onWait callback threw an error", {
+        event: "callback_failed",
+        reason: String(error),
+      });
     }
   };
   const end = (error: Error | null): void => {

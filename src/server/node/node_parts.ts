@@ -101,7 +101,7 @@ export class NodeParts {
       memory: port.memory,
       access: this.access,
       retire: (request) => retireNode(node, { request, members, backups: this.backups.schedule }),
-      warn: (text) => logger.warn(text),
+      warn: (event, text) => logger.warn(text, { event }),
     });
     this.waiters = new ReadinessWaiters((readiness) => {
       if (readiness === "listening") return true;

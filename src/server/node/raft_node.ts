@@ -212,12 +212,12 @@ export class RaftNode implements ServedNode {
     if (etcd !== null && store !== null) {
       this.#parts.etcd = etcd;
       etcd.serve({ node: this.#node, requests: this, store, access });
-      logger.info("etcd v3 API listening", { etcd: etcd.address });
+      logger.info("etcd v3 API listening", { event: "etcd_listening", etcd: etcd.address });
     }
     if (api !== null) {
       this.#parts.api = api;
       api.serve({ node: this.#node, requests: this, store, access });
-      logger.info("HTTP API listening", { api: api.address });
+      logger.info("HTTP API listening", { event: "api_listening", api: api.address });
     }
     const { version = "", earlierEvents = [] } = options;
     logger.note("started", "Started", { version, address });

@@ -79,6 +79,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   const isSecret = listen === undefined || tls !== undefined || insecure || isLoopback(listen);
   if (readToken !== null && !isSecret) {
     logger.warn("The HTTP access token is sent over the network unencrypted", {
+      event: "http_token_unencrypted",
       fix: PLAIN_TOKEN_FIX,
     });
   }
@@ -119,7 +120,9 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
     open: (at) => servePages(at, { network, clock, answer, tls }),
   });
   const scheme = tls === undefined ? "http" : "https";
-  if (server !== null) logger.info("HTTP server listening", { [scheme]: server.address });
+  if (server !== null) {
+    logger.info("HTTP server listening", { event: "http_listening", [scheme]: server.address });
+  }
   const detach: HttpPages["detach"] = (reason, details) => {
     [waiting, node, hasStopped] = [reason, null, false];
     isUninitialized = details?.isUninitialized ?? false;

@@ -57,7 +57,7 @@ export async function awaitValidCertificate(
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
   const release = onStopSignals(context, (signal) => {
-    logger.info("Stopping", { signal });
+    logger.info("Stopping", { event: "stop_signal", signal });
     stop();
   });
   released?.then(stop);
@@ -67,6 +67,7 @@ export async function awaitValidCertificate(
     if (reason !== logged.reason || clock.nowMs() - logged.atMs >= CERTIFICATE_WAIT_REMIND_MS) {
       logged = { reason, atMs: clock.nowMs() };
       logger.warn("Startup is delayed until the node's certificate is valid", {
+        event: "certificate_waiting",
         reason,
         fix: fix.join("; or "),
       });
@@ -81,7 +82,9 @@ export async function awaitValidCertificate(
   }
   release();
   if (stopping.signal.aborted) return false;
-  logger.info("Stopped waiting for the certificate, continuing startup");
+  logger.info("Stopped waiting for the certificate, continuing startup", {
+    event: "certificate_wait_ended",
+  });
   waits(null);
   return true;
 }

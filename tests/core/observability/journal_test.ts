@@ -6,13 +6,16 @@ import { type LogFields, silentLogger } from "../../../src/core/observability/lo
 import { DriverClock } from "../driver/driver_world.ts";
 
 describe("the event journal", () => {
-  it("records log lines that have an `event` field as events, and passes them to the logger without that field", async () => {
+  it("records only the listed events, and passes every line to the logger with its event", async () => {
     const lines: unknown[] = [];
     const info = (message: string, fields?: LogFields): void => void lines.push([message, fields]);
     const journal = new Journal({ ...silentLogger, info }, new DriverClock());
-    journal.info("Listens");
+    journal.info("Listens", { event: "listening" });
     journal.info("Leads", { event: "leader", term: 7 });
-    assert.deepEqual(lines, [["Listens", {}], ["Leads", { term: 7 }]]);
+    assert.deepEqual(lines, [["Listens", { event: "listening" }], ["Leads", {
+      event: "leader",
+      term: 7,
+    }]]);
     const [event, ...rest] = await journal.since(0);
     assert.deepEqual([event?.name, event?.message, event?.details], [
       "leader",

@@ -16,7 +16,7 @@ describe("createLogtapeLogger", () => {
   it("writes text with the fields after the message", () => {
     const { logger, lines } = recordingLogger({ level: "info", format: "text" });
     logger.info("Connected", { peer: 2, address: "a:1", reason: "two words", list: [1, 2] });
-    logger.warn("Slow");
+    logger.warn("Slow", { event: "slow" });
     assert.match(
       lines[0] ?? "",
       /^[\d:.]{12} INFO {2}Connected {2}peer=2 address=a:1 reason="two words" list=\[1,2\]\n$/,

@@ -75,9 +75,16 @@ async function readSnapshot(
   }
   await gate.restoreSnapshot(snapshots.state(snapshot), meta.configuration);
   const index = meta.lastIncludedIndex;
-  logger.info("Restored the state from a snapshot", { index, bytes: snapshot.totalBytes });
+  logger.info("Restored the state from a snapshot", {
+    event: "state_restored",
+    index,
+    bytes: snapshot.totalBytes,
+  });
   if (await discardStaleLog(log, meta)) {
-    logger.warn("Discarded the log because the snapshot replaces it", { index });
+    logger.warn("Discarded the log because the snapshot replaces it", {
+      event: "log_discarded",
+      index,
+    });
   }
   return positionOf(meta);
 }
@@ -131,6 +138,7 @@ async function renumber(
   await snapshots.write(meta, options.gate.takeSnapshot());
   await restartLog(log, index);
   options.logger.info("Starting a new cluster: revisions continue from a higher number", {
+    event: "revision_raised",
     from,
     index,
   });

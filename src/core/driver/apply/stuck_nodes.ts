@@ -165,7 +165,7 @@ export class StuckNodes {
       this.#logged = message;
       logger.warn(
         "This node is stuck: it still votes and stores log entries, but rejects client requests",
-        { index: own.index, fix },
+        { event: "stuck", index: own.index, fix },
       );
       observer?.alarmed?.(alarm, "stuck");
     }

@@ -108,7 +108,7 @@ export class LeaderContact {
     if (role === "leader") logger.info("Became leader", { event: "leader", term });
     else if (leader !== null) logger.info("Following a leader", { event: "leader", term, leader });
     else if (this.#knewLeader) logger.warn("No leader is known", { event: "no_leader", term });
-    else logger.debug("No leader is known", { role, term });
+    else logger.debug("No leader is known", { event: "no_leader", role, term });
     this.#knewLeader = leader !== null;
   }
 

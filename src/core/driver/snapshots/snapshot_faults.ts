@@ -111,7 +111,10 @@ export class SnapshotFaults {
     const isNew = withoutNumbers(this.#recentFault ?? "") !== withoutNumbers(reason);
     this.#receptionFault = { reason, atMs: clock.nowMs() };
     if (isNew) {
-      logger.warn("Could not receive a snapshot: the leader will send it again", { reason });
+      logger.warn("Could not receive a snapshot: the leader will send it again", {
+        event: "snapshot_receive_failed",
+        reason,
+      });
     }
   }
 
@@ -218,6 +221,7 @@ export class SnapshotFaults {
     this.#unusable = { reason, atMs: clock.nowMs() };
     this.#unusableCount += 1;
     logger.error("The newest snapshot is damaged or unreadable: a new snapshot will replace it", {
+      event: "snapshot_damaged",
       reason,
       index: snapshot.meta.lastIncludedIndex,
     });

@@ -125,7 +125,11 @@ export class SnapshotIntake {
     if (this.#isWitness) return await snapshots.receive({ ...reception, isBase: true });
     const receiver = await snapshots.receive(reception);
     const fields = { index: lastIncludedIndex, from, bytes: totalBytes };
-    logger.info("Receiving a snapshot", { ...fields, storedBytes: receiver.storedBytes });
+    logger.info("Receiving a snapshot", {
+      event: "snapshot_receiving",
+      ...fields,
+      storedBytes: receiver.storedBytes,
+    });
     return receiver;
   }
 

@@ -157,6 +157,7 @@ export class SnapshotSender {
   #logInstalled({ to, snapshot, startMs }: Transfer): void {
     const { clock, logger } = this.#options;
     logger.info("A follower received the snapshot", {
+      event: "snapshot_sent",
       index: snapshot.meta.lastIncludedIndex,
       to,
       bytes: snapshot.totalBytes,
@@ -167,7 +168,12 @@ export class SnapshotSender {
   #open(to: NodeId, snapshot: StoredSnapshot): Transfer {
     const { meta, totalBytes } = snapshot;
     const { logger, clock } = this.#options;
-    logger.info("Sending a snapshot", { index: meta.lastIncludedIndex, to, bytes: totalBytes });
+    logger.info("Sending a snapshot", {
+      event: "snapshot_sending",
+      index: meta.lastIncludedIndex,
+      to,
+      bytes: totalBytes,
+    });
     const transfer: Transfer = {
       to,
       snapshot,
@@ -278,7 +284,11 @@ export class SnapshotSender {
     if (!transfer.isRefused) {
       const message =
         "A follower rejected the snapshot: see the follower's log output for the reason";
-      logger.warn(message, { index: meta.lastIncludedIndex, to: transfer.to });
+      logger.warn(message, {
+        event: "snapshot_rejected",
+        index: meta.lastIncludedIndex,
+        to: transfer.to,
+      });
       transfer.isRefused = true;
     }
     if (snapshots.latest?.meta.snapshotId !== meta.snapshotId) this.#close(transfer);

@@ -131,10 +131,11 @@ export class EtcdPort implements Gateway {
       node.logger.warn(
         "Disconnecting etcd clients so that they use other nodes: this node " +
           "cannot store new entries",
+        { event: "etcd_clients_disconnected" },
       );
       for (const connection of this.#connections.keys()) connection.stop();
     } else if (!isStuck && this.#isStuck) {
-      node.logger.info("Serving etcd clients again");
+      node.logger.info("Serving etcd clients again", { event: "etcd_clients_accepted" });
     }
     this.#isStuck = isStuck;
     this.#timer = this.#port.runtime.clock.setTimer(() => this.#checkStorage(node), CHECK_MS);

@@ -106,7 +106,7 @@ export class AccessControl {
     this.#deniedCount += 1;
     const { clock, logger } = this.#options;
     const fields = { client: caller?.name ?? "", role: caller?.role ?? "", lacks: missing.may };
-    logger.debug("Denied a request", { ...fields, what: missing.what });
+    logger.debug("Denied a request", { event: "access_denied", ...fields, what: missing.what });
     const kind = Object.values(fields).join("\n");
     const nowMs = clock.nowMs();
     if (this.#denials.size >= KINDS_MAX) this.#denials.clear();
@@ -114,7 +114,11 @@ export class AccessControl {
     this.#denials.set(kind, denial);
     denial.count += 1;
     if (nowMs - denial.atMs >= LOG_AGAIN_MS) {
-      logger.warn("Denied requests from a client", { ...fields, count: denial.count });
+      logger.warn("Denied requests from a client", {
+        event: "access_denied",
+        ...fields,
+        count: denial.count,
+      });
       Object.assign(denial, { atMs: nowMs, count: 0 });
     }
     return deniedError(caller, missing, this.#options.hasTls);

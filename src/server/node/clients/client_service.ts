@@ -61,7 +61,7 @@ export interface ClientServiceOptions {
   /** Limits the total memory held for all clients. Default: no limit. */
   readonly memory?: MemoryLimit;
   /** Called if a client is rejected, violates the protocol or is disconnected. */
-  readonly warn: (message: string) => void;
+  readonly warn: (event: string, message: string) => void;
   /** Default: every client may do everything. */
   readonly access?: AccessControl;
   /** Default: requests to retire the node are rejected. */
@@ -100,7 +100,10 @@ export class ClientService {
     if (reply.refusal !== "none") {
       // The client retries "notReady" automatically, so no operator action is needed.
       if (reply.refusal !== "notReady") {
-        this.#options.warn(`Refused client ${client.stream.remoteAddress}: ${reply.reason}`);
+        this.#options.warn(
+          "connection_refused",
+          `Refused client ${client.stream.remoteAddress}: ${reply.reason}`,
+        );
       }
       client.stream.close();
       return REFUSED;
@@ -181,7 +184,10 @@ export class ClientService {
     this.#paused.delete(connection);
     if (this.#connections.size === 0) this.#emptied();
     if (fault === null) return;
-    this.#options.warn(`Closed the connection of client ${connection.remoteAddress}: ${fault}`);
+    this.#options.warn(
+      "connection_closed",
+      `Closed the connection of client ${connection.remoteAddress}: ${fault}`,
+    );
   }
 
   #onPaused(connection: ClientServiceConnection): void {

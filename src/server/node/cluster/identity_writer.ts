@@ -58,7 +58,10 @@ export class IdentityWriter {
         if (!(error instanceof NoSpaceError) || this.#isClosed) throw error;
         const { message: reason } = error;
         if (reason !== logged) {
-          logger.warn("Cannot save the member list to disk, retrying", { reason });
+          logger.warn("Cannot save the member list to disk, retrying", {
+            event: "member_list_not_saved",
+            reason,
+          });
         }
         logged = reason;
       }

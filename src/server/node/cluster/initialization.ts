@@ -120,6 +120,7 @@ export class Initialization {
     transport.setPeers(this.members);
     if (formation.missing.length > 0) {
       logger.info("Waiting for all initial members to connect before bootstrapping", {
+        event: "bootstrap_waiting",
         missing: formation.missing,
       });
     }
@@ -128,7 +129,10 @@ export class Initialization {
       await (this.#writing = formation.bootstrap());
       await options.observer?.opened(nodeStart(storage));
       if (this.#isClosed) return;
-      logger.info("The cluster has formed", { clusterId: this.#node.identity.clusterId });
+      logger.info("The cluster has formed", {
+        event: "bootstrapped",
+        clusterId: this.#node.identity.clusterId,
+      });
       this.#done();
     }).catch((error) => owner.fail(error));
   }
@@ -156,7 +160,11 @@ export class Initialization {
       const { clusterId, configurationIndex } = outcome;
       await members.joined(outcome);
       if (this.#isClosed) return;
-      this.#node.logger.info("Join request accepted", { clusterId, configurationIndex });
+      this.#node.logger.info("Join request accepted", {
+        event: "join_accepted",
+        clusterId,
+        configurationIndex,
+      });
       const { running } = this.#node;
       if (running === null) this.#done();
       else if (members.isJoinPending) running.consensus.setJoinIndex(configurationIndex);

@@ -131,12 +131,16 @@ export class Joiner {
       // Every retry repeats the reason, so log only changes.
       if (this.#reasons.get(endpoint) !== reason) {
         const level = attempt.hint === "" ? "info" : "debug";
-        this.#node.logger[level]("Join request not accepted yet", { endpoint, reason });
+        this.#node.logger[level]("Join request not accepted yet", {
+          event: "join_waiting",
+          endpoint,
+          reason,
+        });
       }
       if (round === WARN_AFTER_ATTEMPTS) {
         this.#node.logger.warn(
           "Still unable to join: check that the endpoints belong to this node's cluster",
-          { endpoints: endpoints.join(","), reason },
+          { event: "join_failing", endpoints: endpoints.join(","), reason },
         );
       }
       if (this.#reasons.size >= MEMBERS_MAX) this.#reasons.clear();

@@ -386,6 +386,7 @@ export class Members {
     if (this.#refusing.has(peer)) return;
     this.#refusing.add(peer);
     this.#node.logger.warn("A peer has this node registered with another data directory", {
+      event: "instance_mismatch",
       peer,
       reason,
       fix: `check that node ${peer} was started with its own data directory`,
@@ -400,7 +401,7 @@ export class Members {
       this.#wrongAddress = known;
       logger.warn(
         "This node is registered at another address, and peers still connect to that address",
-        { known, address, fix: movedFix(nodeId, address) },
+        { event: "address_mismatch", known, address, fix: movedFix(nodeId, address) },
       );
     }
   }
@@ -409,7 +410,7 @@ export class Members {
   leave(how: string): void {
     if (this.#isLeaving) return;
     const level = this.#node.options.isLeaving?.() ? "info" : "error";
-    this.#node.logger[level]("This node was removed from the cluster", { how });
+    this.#node.logger[level]("This node was removed from the cluster", { event: "removed", how });
     this.#end({ removed: true });
   }
 

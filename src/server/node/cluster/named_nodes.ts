@@ -163,6 +163,7 @@ export class NamedNodes implements NodeService {
       const reason = this.#format(untrustedNamed(this.#node.identity, error.message));
       if (!this.#untrusted.has(address)) {
         logger.warn("There may be two clusters: cannot check the cluster of a configured peer", {
+          event: "peer_cluster_unknown",
           reason,
         });
       }
@@ -228,7 +229,11 @@ export class NamedNodes implements NodeService {
       logger.warn(
         "Found two clusters: a configured peer is in another cluster, and this node " +
           "stays in its own",
-        { reason: message, fix: fix.map((step) => this.#format(step)).join("; ") },
+        {
+          event: "two_clusters",
+          reason: message,
+          fix: fix.map((step) => this.#format(step)).join("; "),
+        },
       );
     }
   };

@@ -50,7 +50,10 @@ export class OwnAddress {
     this.#isUpdating = true;
     running.driver.changeMembership({ changes: [change], force: false }).then(() => {
       this.#isUpdating = false;
-      logger.info("Updated this node's address in the membership", { address });
+      logger.info("Updated this node's address in the membership", {
+        event: "own_address_updated",
+        address,
+      });
     }, (error) => {
       this.#isUpdating = false;
       // A new leader has not committed an entry yet, so retry soon. After any other error, the next
@@ -94,7 +97,7 @@ export class OwnAddress {
     this.#isUpdating = true;
     this.#move(running, { action: "setAddress", id, address, instanceId: "" }).then(() => {
       this.#isUpdating = false;
-      logger.info("Updated a member's address", { id, address });
+      logger.info("Updated a member's address", { event: "member_address_updated", id, address });
       this.check();
     }, (error) => {
       this.#isUpdating = false;
@@ -142,7 +145,7 @@ export async function chooseAddress(node: ThisNode): Promise<void> {
     const message = "This node's address has changed: it is unreachable at its registered address";
     const next =
       "the node advertises the new address, and the leader registers it after connecting to it";
-    node.logger.warn(message, { known: knownAs, address, next });
+    node.logger.warn(message, { event: "own_address_changed", known: knownAs, address, next });
   }
 }
 
@@ -155,6 +158,7 @@ export async function checkAdvertised(node: ThisNode): Promise<void> {
   if (stopping.aborted || splitAddress(address)?.port === splitAddress(listens)?.port) return;
   if (await isReachedAt(node, address, { signal: stopping }) || stopping.aborted) return;
   logger.warn("This node is unreachable at its advertised address", {
+    event: "own_address_unreachable",
     address,
     listens,
     next: "listen on the advertised port, unless a proxy or NAT forwards it to this node",

@@ -242,7 +242,11 @@ export class Replacement implements NodeService {
     const { logger } = this.#node;
     driver.changeMembership({ changes, force: false }).then(
       () => logger.info(message, { event, nodes: changes.map(({ id }) => id) }),
-      (error: Error) => logger.debug("Cannot change the voters now", { reason: error.message }),
+      (error: Error) =>
+        logger.debug("Cannot change the voters now", {
+          event: "replacement_rejected",
+          reason: error.message,
+        }),
     );
   }
 }

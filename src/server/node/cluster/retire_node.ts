@@ -37,6 +37,7 @@ export async function retireNode(
   }
   await members.saveRetired();
   logger.warn("An operator has retired this cluster (marked it as no longer in use)", {
+    event: "retired",
     clusterId,
   });
   const backupFailure = backups === null ? "" : await markDestination(node, backups);

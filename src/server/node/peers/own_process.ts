@@ -119,7 +119,10 @@ export class OwnProcess {
     const { directory, logger, owner, runtime } = this.#node;
     const error = new ClonedNodeError(directory, otherAddress);
     this.#exit = markAsClone(runtime.files, directory).catch((failure: Error) => {
-      logger.warn("Cannot mark the data directory as a clone", { reason: failure.message });
+      logger.warn("Cannot mark the data directory as a clone", {
+        event: "clone_not_marked",
+        reason: failure.message,
+      });
     }).then(() => {
       owner.fail(error);
       return error;

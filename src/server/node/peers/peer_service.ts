@@ -269,8 +269,16 @@ export class PeerService implements NodeService, Service, TransportHandler {
     this.#failures.set(peer, reason);
     // `notReady` is normal if nodes start at the same time, and the connection is retried.
     if (error instanceof HelloRefusedError && error.refusal === "notReady") {
-      this.#node.logger.info("Waiting for a peer to become ready", { peer, reason });
-    } else this.#node.logger.warn("Connection to a peer failed", { peer, reason });
+      this.#node.logger.info("Waiting for a peer to become ready", {
+        event: "peer_not_ready",
+        peer,
+        reason,
+      });
+    } else {this.#node.logger.warn("Connection to a peer failed", {
+        event: "peer_connection_failed",
+        peer,
+        reason,
+      });}
   }
 
   get #driver(): DriverLoop | null {

@@ -110,6 +110,7 @@ export class ConnectionLimits {
     const { connectionsMax } = this.#limit;
     if (connectionsMax >= FEW_CONNECTIONS || !this.#isShortOfFiles) return;
     this.#logger.warn("Connection limit reduced because the open file limit is low", {
+      event: "connection_limit_reduced",
       connectionsMax,
       fix: RAISE_LIMIT,
     });
@@ -217,6 +218,7 @@ export class ConnectionLimits {
     if (this.#rejectedCount > 1) return;
     const openFilesMax = this.#openFilesMax;
     this.#logger.error("Connection limit reached, rejecting new connections", {
+      event: "connection_limit_reached",
       ...this.#limit,
       ...(openFilesMax === null ? {} : { openFilesMax }),
       fix: this.#isShortOfFiles ? RAISE_LIMIT : "check which clients open so many connections",
@@ -228,7 +230,10 @@ export class ConnectionLimits {
     // End the overload only at 75% of the limit, so that one client cannot flood the log.
     if (refusedCount === 0 || this.#streams.size > this.#overloadMax * 0.75) return;
     this.#rejectedCount = 0;
-    this.#logger.info("Accepting new connections again", { refusedCount });
+    this.#logger.info("Accepting new connections again", {
+      event: "connection_limit_ended",
+      refusedCount,
+    });
   }
 }
 

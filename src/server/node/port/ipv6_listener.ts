@@ -90,11 +90,15 @@ export class Ipv6Listener {
       if (isAbsent || this.#failed.has(host)) return;
       this.#failed.add(host);
       const reason = error instanceof Error ? error.message : String(error);
-      logger.error("Cannot listen on the advertised IPv6 address, retrying", { address, reason });
+      logger.error("Cannot listen on the advertised IPv6 address, retrying", {
+        event: "listen_failed",
+        address,
+        reason,
+      });
       return;
     }
     this.#failed.delete(host);
-    logger.info("Also listening on the advertised IPv6 address", { address });
+    logger.info("Also listening on the advertised IPv6 address", { event: "listening", address });
     onListening(address);
   }
 }

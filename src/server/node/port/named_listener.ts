@@ -190,6 +190,7 @@ export class NamedListener<One extends Opened> {
     logger.warn(
       "Other machines cannot reach this node: its host name resolves only to a loopback address",
       {
+        event: "name_is_loopback",
         address: this.address,
         listens: [...this.#named.keys()].join(", "),
         ...unknown.length === 0 ? { fix: ownNameFix(this.#host) } : {
@@ -258,6 +259,7 @@ export class NamedListener<One extends Opened> {
       this.#failed.add(host);
       const reason = error instanceof Error ? error.message : String(error);
       logger.error("Cannot listen on the interface that routes to the other nodes, retrying", {
+        event: "listen_failed",
         ...fields,
         reason,
       });
@@ -266,7 +268,7 @@ export class NamedListener<One extends Opened> {
     this.#failed.delete(host);
     logger.info(
       "Also listening on a network interface, because the host name resolves only to loopback",
-      fields,
+      { event: "listening", ...fields },
     );
     this.#exposed(fields.address);
   }

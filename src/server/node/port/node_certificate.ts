@@ -158,7 +158,10 @@ export class NodeCertificate {
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       if (this.#failure !== reason) {
-        logger.error("Cannot use the new certificate, keeping the previous one", { reason });
+        logger.error("Cannot use the new certificate, keeping the previous one", {
+          event: "certificate_not_loaded",
+          reason,
+        });
       }
       this.#failure = reason;
       throw error;
@@ -226,6 +229,7 @@ export class NodeCertificate {
       throw this.#denial(reason, fix);
     }
     logger.warn("Peers and clients will reject this node's certificate until its chain is valid", {
+      event: "certificate_invalid",
       reason,
       fix: fix.map(libraryText).join("; or "),
     });

@@ -173,7 +173,7 @@ export class Port {
     this.#logger.warn(
       "Accepting remote connections without TLS: anyone who can reach this port can read and " +
         "write all data",
-      { address, fix: PLAIN_FIX },
+      { event: "tls_disabled", address, fix: PLAIN_FIX },
     );
   }
 
@@ -215,7 +215,12 @@ export class Port {
       const { remoteAddress } = stream;
       // `notReady` is normal if nodes start at the same time, and the peer retries.
       const level = role !== "client" && refusal === "notReady" ? "debug" : "warn";
-      this.#logger[level]("Refused a connection", { remoteAddress, nodeId, reason });
+      this.#logger[level]("Refused a connection", {
+        event: "connection_refused",
+        remoteAddress,
+        nodeId,
+        reason,
+      });
     }
   }
 
@@ -299,7 +304,7 @@ export class Port {
   }
 
   #logClose({ remoteAddress }: ByteStream, reason: string): void {
-    this.#logger.warn("Closed a connection", { remoteAddress, reason });
+    this.#logger.warn("Closed a connection", { event: "connection_closed", remoteAddress, reason });
   }
 
   /**

@@ -240,7 +240,11 @@ export class NodeEmitter {
           await (typeof listener === "function" ? listener(item) : listener.handleEvent(item));
         } catch (error) {
           const reason = error instanceof Error ? error.stack ?? error.message : String(error);
-          this.#env.logger.error("An event listener threw an error", { event: event.type, reason });
+          this.#env.logger.error("An event listener threw an error", {
+            event: "listener_failed",
+            type: event.type,
+            reason,
+          });
         }
       };
       this.#guards.set(listener, guard);

@@ -164,11 +164,14 @@ export class WitnessWatch implements NodeService {
         logger.warn(
           "A server that missed writes loses its vote until it catches up, so the witness no " +
             "longer acknowledges writes in its place",
-          { node },
+          { event: "vote_suspended", node },
         );
       }
       if (ends(`vote ${node}`, voter)) {
-        logger.info("A server has caught up and is a voter again", { node });
+        logger.info("A server has caught up and is a voter again", {
+          event: "vote_restored",
+          node,
+        });
       }
       begins(`missed ${node}`, standsInFor.includes(node));
       ends(`missed ${node}`, voter && !standsInFor.includes(node));

@@ -31,7 +31,10 @@ async function openFile(
   } catch (error) {
     await file?.close().catch(() => {});
     const reason = error instanceof Error ? error.message : String(error);
-    logger.warn("Cannot use the flight recorder file, recording in memory only", { reason });
+    logger.warn("Cannot use the flight recorder file, recording in memory only", {
+      event: "flight_recorder_failed",
+      reason,
+    });
     return {};
   }
 }

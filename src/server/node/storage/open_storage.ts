@@ -73,7 +73,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     if (tornTailBytes > 0) {
       options.logger?.warn(
         "Truncated an incomplete write at the end of the log; it was never durable",
-        { bytes: tornTailBytes, lastIndex: log.lastIndex },
+        { event: "torn_write_truncated", bytes: tornTailBytes, lastIndex: log.lastIndex },
       );
     }
     const snapshots = await openSnapshots(runtime, directory, options);
@@ -105,7 +105,7 @@ async function openHardState(
     return store;
   }
   const file = await directory.openHardState();
-  if (file.note !== null) logger?.warn(file.note);
+  if (file.note !== null) logger?.warn(file.note, { event: "hard_state_damaged" });
   return file;
 }
 

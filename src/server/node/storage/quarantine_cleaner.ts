@@ -36,6 +36,7 @@ export async function cleanQuarantine(node: ThisNode): Promise<void> {
       const reason = (error as Error).message;
       if (reason !== lastFailure && !signal.aborted) {
         logger.warn("Cannot check or delete the old data in the replaced-* directories", {
+          event: "quarantine_check_failed",
           reason,
         });
       }

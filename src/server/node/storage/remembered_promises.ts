@@ -40,6 +40,7 @@ export async function allowPromises(
   const storedMs = identity.promiseMs ?? 0;
   if (storedMs > timing.electionTimeoutMs) {
     logger?.warn("Not voting until the leader lease from before the restart has expired", {
+      event: "vote_delayed",
       forMs: storedMs,
     });
   }

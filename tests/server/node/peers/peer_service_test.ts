@@ -139,6 +139,7 @@ describe("a port with many connections", () => {
     const { message, ...fields } = world.alarms[0]!;
     assert.match(String(message), /Connection limit reached/);
     assert.deepEqual(fields, {
+      event: "connection_limit_reached",
       connectionsMax: 16,
       clientsMax: 12,
       openFilesMax: 48,

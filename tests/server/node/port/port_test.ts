@@ -304,7 +304,10 @@ describe("Port", () => {
     for (let i = 0; i < 20; i += 1) ends.push(await world.dial());
     await world.until(() => ends.filter(({ isClosed }) => isClosed).length === 4);
     const limits = { connectionsMax: 16, clientsMax: 12, openFilesMax: 48 };
-    assert.deepEqual(world.capacityLogs.map(({ fix: _, ...fields }) => fields), [limits]);
+    assert.deepEqual(world.capacityLogs.map(({ fix: _, ...fields }) => fields), [{
+      event: "connection_limit_reduced",
+      ...limits,
+    }]);
     const open = ends.filter(({ isClosed }) => !isClosed);
     // The remaining slots are reserved for peers.
     const client = open.shift()!;

@@ -156,6 +156,7 @@ async function planRun(
     logger.info(
       "The data directory already belongs to a cluster: --bootstrap, --peers and " +
         "--join do not change its membership",
+      { event: "start_flags_ignored" },
     );
   }
   const listen = await listenOf(plan, { values, routes: runtime.network.routes });

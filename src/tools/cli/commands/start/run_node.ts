@@ -86,7 +86,7 @@ async function reportReady(
  */
 async function reloadCertificate(node: Raft, logger: LogtapeLogger): Promise<void> {
   const isNew = await node.renewCertificate().catch(() => true);
-  if (!isNew) logger.info("SIGHUP: no new certificate found");
+  if (!isNew) logger.info("SIGHUP: no new certificate found", { event: "certificate_unchanged" });
 }
 
 /** Stops the node gracefully, or exits with code 1 if that takes too long. */
@@ -97,14 +97,17 @@ function stopInTime(
   const timeoutMs = values.stopTimeoutMs - GIVE_UP_AHEAD_MS;
   context.runtime().then(({ clock }) => {
     const timer = clock.setTimer(() => {
-      logger.error("The node did not stop within --stop-timeout", { timeoutMs });
+      logger.error("The node did not stop within --stop-timeout", {
+        event: "stop_timed_out",
+        timeoutMs,
+      });
       context.host.exitNow(1);
     }, timeoutMs);
     const stop = node.stop(values.leaveOnStop ? { timeoutMs } : {});
     return stop.finally(() => clock.clearTimer(timer));
   }).catch((error) => {
     const reason = error instanceof Error ? error.message : String(error);
-    logger.error("The node did not stop cleanly", { reason });
+    logger.error("The node did not stop cleanly", { event: "stop_failed", reason });
   });
 }
 
@@ -122,7 +125,7 @@ function handleStopSignals(
   };
   released?.then(onStop);
   const release = onStopSignals(context, (signal) => {
-    logger.info("Stopping", { signal });
+    logger.info("Stopping", { event: "stop_signal", signal });
     void context.host.notifyServiceManager("STOPPING=1");
     onStop();
   });
@@ -215,7 +218,12 @@ async function reportWhenReady(
     // The node has stopped or restarted. The caller reports the reason.
     return;
   }
-  logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
+  logger.info("READY", {
+    event: "ready",
+    node: node.nodeId,
+    address: node.address,
+    kind: values.ready,
+  });
   await reportReady(context, run);
   if (!isTextLog(context, values)) return;
   // Wait for a leader, because the cluster may still reject a node that is listening.

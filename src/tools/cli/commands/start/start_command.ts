@@ -28,7 +28,10 @@ function createLogger(context: CommandContext, values: StartValues): LogtapeLogg
   const output = new LogOutput({
     write: (line) => standardError.write(line),
     lost: (count) =>
-      logger.warn("Log lines were dropped because standard error was not being read", { count }),
+      logger.warn("Log lines were dropped because standard error was not being read", {
+        event: "log_lines_dropped",
+        count,
+      }),
   });
   const logger = createLogtapeLogger({
     level: values.logLevel,
@@ -55,6 +58,7 @@ function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | nu
     logger.warn(
       "Duplicate key in the configuration file: it is set twice, and the last value is used",
       {
+        event: "config_key_repeated",
         path: file.path,
         setting: key,
         lines: [previousLine, line].join(", "),
@@ -66,7 +70,7 @@ function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | nu
 async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): Promise<void> {
   const { host, configurationFile } = context;
   if (configurationFile === null) {
-    logger.info("SIGHUP: no configuration file to reload");
+    logger.info("SIGHUP: no configuration file to reload", { event: "config_not_reloaded" });
     return;
   }
   try {
@@ -81,10 +85,16 @@ async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): P
     const flags = keepsLevel ? { logLevel: start.raw } : {};
     const values = resolveSettings(settings({ logLevel }), { flags, environment: {}, file });
     logger.setLevel(values.logLevel);
-    logger.info("SIGHUP: reloaded the log level", { logLevel: values.logLevel });
+    logger.info("SIGHUP: reloaded the log level", {
+      event: "config_reloaded",
+      logLevel: values.logLevel,
+    });
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    logger.error("SIGHUP: cannot reload the configuration file", { reason });
+    logger.error("SIGHUP: cannot reload the configuration file", {
+      event: "config_reload_failed",
+      reason,
+    });
   }
 }
 
