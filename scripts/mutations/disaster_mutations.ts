@@ -22,7 +22,7 @@ const mutations: readonly Mutation[] = [
     name: "restored_without_waiting",
     fault: "an empty node restores immediately although a member is unreachable",
     file: STARTUP,
-    find: "if (inconclusiveMs < backups!.restoreAfterMs) addresses.push(address);",
+    find: "if (waitedMs < backups!.restoreAfterMs) addresses.push(address);",
     replace: "",
   },
   {

@@ -34,7 +34,9 @@ export interface NamedStart extends Pick<NodeOptions, "nodeId" | "formation"> {
 }
 
 export interface BackupOptions
-  extends Omit<BackupFacts, "listing">, Pick<ScheduleOptions, "place" | "everyMs" | "keep"> {}
+  extends
+    Omit<BackupFacts, "listing" | "newBackupAgeMs">,
+    Pick<ScheduleOptions, "place" | "everyMs" | "keep"> {}
 
 /** Why the autopilot has not started a node. */
 export interface WaitDetails {

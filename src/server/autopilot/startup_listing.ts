@@ -27,6 +27,9 @@ export class StartupListing {
   #listed: Listed;
   /** The earliest time for the next listing. Infinity while a listing is in progress. */
   #nextMs = -Infinity;
+  /** The backups in the last successful listing. */
+  #files: ReadonlySet<string> | null = null;
+  #newBackupAtMs: number | null = null;
 
   constructor(options: AutopilotOptions, backups: BackupOptions) {
     this.#options = options;
@@ -37,7 +40,19 @@ export class StartupListing {
   /** Returns the most recent listing. If a refresh is due, starts it and waits briefly. */
   async read(): Promise<Listed> {
     const { clock } = this.#options.runtime;
-    if (clock.nowMs() < this.#nextMs) return this.#listed;
+    if (clock.nowMs() >= this.#nextMs) await this.#refresh();
+    const listed = this.#listed;
+    if (this.#newBackupAtMs === null) return listed;
+    const newBackupAgeMs = clock.nowMs() - this.#newBackupAtMs;
+    return { ...listed, facts: { ...listed.facts, newBackupAgeMs } };
+  }
+
+  close(): void {
+    this.#closing.abort();
+  }
+
+  async #refresh(): Promise<void> {
+    const { clock } = this.#options.runtime;
     this.#nextMs = Infinity;
     const done = new AbortController();
     void this.#survey().catch((error: Error) => this.#listedAs({ kind: "unreadable" }, { error }))
@@ -47,11 +62,23 @@ export class StartupListing {
         done.abort();
       });
     await pause(ADDRESS_CHECK_TIMEOUT_MS, { clock, signal: done.signal });
-    return this.#listed;
   }
 
-  close(): void {
-    this.#closing.abort();
+  /** Backups with another cluster name are no sign that this node's cluster is running. */
+  #noteNewBackups(backups: readonly Backup[]): void {
+    const { runtime, clusterName, logger } = this.#options;
+    const before = this.#files;
+    this.#files = new Set(backups.map(({ file }) => file));
+    const added = backups.findLast((one) =>
+      one.clusterName === clusterName && before?.has(one.file) === false
+    );
+    if (added === undefined) return;
+    this.#newBackupAtMs = runtime.clock.nowMs();
+    logger.info("A running cluster has written a backup, so any wait for a restore starts again", {
+      event: "restore_wait_reset",
+      clusterId: added.clusterId,
+      file: added.file,
+    });
   }
 
   async #survey(): Promise<Listed> {
@@ -62,6 +89,7 @@ export class StartupListing {
       clusterName,
       cache: this.#cache,
     });
+    this.#noteNewBackups(backups);
     return this.#listedAs({
       kind: "listed",
       latest: latest.kind,

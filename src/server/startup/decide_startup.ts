@@ -189,7 +189,9 @@ function findUnreachable(facts: EmptyNodeFacts, origin: Origin): StartupReason |
       if (!isInconclusive || !isCurrentMember(probe, facts) || isWaived(probe, facts)) continue;
     } else if (result.kind !== "unreachable" || isListed) continue;
     else if (origin === "empty") return { code: "unreachable", address, detail: result.detail };
-    if (inconclusiveMs < backups!.restoreAfterMs) addresses.push(address);
+    // A new backup proves that a cluster is running, so it restarts the wait.
+    const waitedMs = Math.min(inconclusiveMs, backups!.newBackupAgeMs ?? Infinity);
+    if (waitedMs < backups!.restoreAfterMs) addresses.push(address);
   }
   return addresses.length === 0 ? null : { code: "may_be_alive", addresses };
 }

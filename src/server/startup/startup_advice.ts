@@ -96,7 +96,7 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
       return advice(
         `the cluster may still be running on nodes that this node cannot reach: ` +
           `${reason.addresses.join(", ")}; this node stops waiting for them after ` +
-          `${formatDuration(restoreAfterMs)} without a response`,
+          `${formatDuration(restoreAfterMs)} without a response or a new backup`,
         `if those nodes are permanently lost, restart each waiting node with ${SKIP_WAIT_FLAG}`,
       );
     case "untrusted":

@@ -107,6 +107,11 @@ export interface BackupFacts {
   readonly mayBeNew: boolean;
   readonly restoreAfterMs: number;
   readonly listing: BackupListing;
+  /**
+   * How long ago a new backup with this node's cluster name appeared. Omitted if none has appeared
+   * since the node started.
+   */
+  readonly newBackupAgeMs?: number;
 }
 
 export interface StartupFacts {

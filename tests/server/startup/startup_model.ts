@@ -27,6 +27,8 @@ export interface Scenario {
   readonly cutOff: readonly number[];
   /** Whether the partition can outlast `--restore-after`. */
   readonly mayExpire: boolean;
+  /** Whether the survivors write backups more often than `--restore-after`. */
+  readonly keepsBackingUp?: boolean;
   /** Whether DNS leaves out the machines behind the partition. */
   readonly hasPartialDns: boolean;
   /** How often an empty machine may restart or lose its disk. */
@@ -169,6 +171,7 @@ function isUnreachable(world: World, { scenario: { cutOff }, at }: Round, other:
 function runRound(world: World, round: Round): NumberedMachine {
   const { scenario, at } = round;
   let key = `${scenario.formation} ${scenario.hasBackup} ${world.isExpired} ${at}`;
+  if (scenario.keepsBackingUp) key += " backing up";
   for (const [other, { number }] of world.machines.entries()) {
     if (!isUnreachable(world, round, other)) key += ` ${number}`;
     else key += scenario.hasPartialDns ? " hidden" : " cut";
@@ -211,6 +214,7 @@ function decide(world: World, round: Round): StartupDecision {
       wantsLatest: true,
       mayBeNew: true,
       restoreAfterMs: RESTORE_AFTER_MS,
+      ...(scenario.keepsBackingUp && { newBackupAgeMs: RESTORE_AFTER_MS - 1 }),
       listing: {
         kind: "listed",
         latest: hasBackup ? "backup" : "none",

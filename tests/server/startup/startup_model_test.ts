@@ -51,6 +51,18 @@ describe("the startup model", () => {
     }
   }
 
+  it("never restores beside a cluster that keeps writing backups, however long a partition lasts", () => {
+    for (const formation of ["peers", "find"] as const) {
+      for (const cutOff of subsetsOf(2)) {
+        for (const scenario of scenariosOf({ formation, machines: 3, cutOff })) {
+          if (!scenario.hasBackup || scenario.survivors.length === 0) continue;
+          const { forks, converges } = explore({ ...scenario, keepsBackingUp: true });
+          assert.ok(!forks && converges, JSON.stringify(scenario));
+        }
+      }
+    }
+  });
+
   it("finds the known cases in which startup creates two clusters: a partition that outlasts --restore-after or hides nodes from DNS", () => {
     const split = { machines: 4, survivors: [4], cutOff: [1, 2, 3], faults: 0 };
     const expired = { ...split, hasBackup: true, mayExpire: true, hasPartialDns: false };
