@@ -267,6 +267,13 @@ const configurableSettings = configurable({
     min: 0,
     defaultText: formatDuration(RESTORE_AFTER_MS_DEFAULT),
   }),
+  restoreFrom: optional(text({
+    placeholder: "NAME",
+    summary: "With --backup: start a restore drill from the latest backup of the cluster NAME. " +
+      "The drill needs another name in --cluster. It never contacts the original cluster, and " +
+      "writes no backups",
+    defaultNote: "no drill",
+  })),
   new: toggle({
     summary: "Allow the first start to create an empty cluster, even if --backup already has " +
       "backups. With --restore, the cluster starts empty only if there is no backup",

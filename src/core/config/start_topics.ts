@@ -29,6 +29,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "backupKeep",
     "restore",
     "restoreAfterMs",
+    "restoreFrom",
     "new",
     "s3Endpoint",
     "s3Region",

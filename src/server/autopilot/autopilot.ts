@@ -16,7 +16,8 @@
 import { reasonOf } from "../backup/backup_keeper.ts";
 import { BackupSchedule } from "../backup/node_backups.ts";
 import { claimRevision } from "../backup/restore_backup.ts";
-import { DeniedError, InvalidRequestError } from "../../base/errors.ts";
+import { isDrillId } from "../../base/drill_id.ts";
+import { DeniedError, InvalidRequestError, RefusedError } from "../../base/errors.ts";
 import { JOINER_PROBE_MS } from "../../base/limits.ts";
 import { RemovedError, removedError } from "../node/cluster/removed_error.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
@@ -180,9 +181,9 @@ class Autopilot {
     started: Parameters<AutopilotOptions["run"]>[1],
   ): Promise<void> {
     const { runtime, backups, waits, run, signal } = this.#options;
-    if (backups !== undefined) await this.#claimRevisions(backups);
+    if (backups !== undefined) await this.#prepareBackups(backups);
     if (signal.aborted) return;
-    const schedule = backups && new BackupSchedule({
+    const schedule = backups && backups.restoreFrom === undefined && new BackupSchedule({
       ...backups,
       runtime,
       startsNewHistory: backups.mayBeNew && !backups.wantsLatest,
@@ -195,17 +196,34 @@ class Autopilot {
         ...(schedule && { backups: (node) => schedule.keep(node) }),
       }, started);
     } finally {
-      await schedule?.cleanedUp();
+      if (schedule) await schedule.cleanedUp();
     }
   }
 
-  /** Records the first revision of a restored or recovered cluster at the backup destination. */
-  async #claimRevisions({ place, wantsLatest }: BackupOptions): Promise<void> {
-    const { runtime, dataPath, logger, signal } = this.#options;
+  async #prepareBackups(backups: BackupOptions): Promise<void> {
+    const { runtime, dataPath, namesOptions } = this.#options;
     // The node reports a missing or damaged identity file when it starts.
     const identity = await readIdentity(runtime, dataPath).catch(() => null);
-    if (identity === null || identity.renumberTo === 0) return;
-    const { renumberTo: revision, clusterName, clusterId, formerClusterIds } = identity;
+    if (identity === null) return;
+    const isDrill = isDrillId(identity.clusterId);
+    // Otherwise the setting would silently stop the backups of a real cluster.
+    if (backups.restoreFrom !== undefined && identity.born && !isDrill) {
+      const setting = namesOptions ? "backup.restoreFrom" : "--restore-from";
+      throw new RefusedError(
+        `Cannot start a drill in "${dataPath}"`,
+        [`it has the data of cluster ${identity.clusterId}, which is not a drill`],
+        { fix: [`use an empty data directory for the drill, or omit ${setting}`] },
+      );
+    }
+    if (identity.renumberTo === 0) return;
+    if (!isDrill) await this.#claimRevision(identity, backups);
+    if (backups.wantsLatest) this.#reportRestore(identity, backups);
+  }
+
+  /** Records the first revision of a restored or recovered cluster at the backup destination. */
+  async #claimRevision(identity: Identity, { place }: BackupOptions): Promise<void> {
+    const { logger, signal } = this.#options;
+    const { renumberTo: revision, clusterName } = identity;
     // A read-only destination must not prevent the cluster from starting.
     await claimRevision(place.open(signal), { clusterName, revision }).catch((error) =>
       logger.warn(
@@ -214,9 +232,15 @@ class Autopilot {
         { event: "first_revision_not_recorded", revision, reason: reasonOf(error) },
       )
     );
-    if (!wantsLatest) return;
+  }
+
+  #reportRestore(identity: Identity, { place, restoreFrom }: BackupOptions): void {
+    const { logger } = this.#options;
+    const { renumberTo: revision, clusterId, formerClusterIds } = identity;
     const message = "Cluster restored";
-    const reason = identity.automaticOriginId === undefined
+    const reason = restoreFrom !== undefined
+      ? `this cluster is a drill with the data of cluster "${restoreFrom}"`
+      : identity.automaticOriginId === undefined
       ? "an operator restored or recovered this data directory"
       : "this node had no data, and no member of the cluster responded";
     const fields = { clusterId, revision, formerClusterIds, place: place.name, reason };

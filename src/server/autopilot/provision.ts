@@ -133,7 +133,9 @@ function restore(
   options: AutopilotOptions,
   { backup, nodeId }: StartupOutcome & { readonly action: "restore"; readonly nodeId: NodeId },
 ): Promise<void> {
-  return restoreBackup({ ...options, place: options.backups!.place }, { backup, nodeId });
+  const { place, restoreFrom } = options.backups!;
+  const drill = restoreFrom !== undefined && { drillName: options.clusterName };
+  return restoreBackup({ ...options, place }, { backup, nodeId, ...drill });
 }
 
 async function create(

@@ -86,7 +86,7 @@ export class StartupListing {
     const visit = this.#backups.place.open(this.#closing.signal);
     const { backups, latest, clusters } = await scanDestination(visit, {
       runtime,
-      clusterName,
+      clusterName: this.#backups.restoreFrom ?? clusterName,
       cache: this.#cache,
     });
     this.#noteNewBackups(backups);
@@ -103,7 +103,8 @@ export class StartupListing {
   }
 
   #listedAs(listing: BackupListing, { latest = null, error = null }: Partial<Listed> = {}): Listed {
-    const { wantsLatest, mayBeNew, restoreAfterMs } = this.#backups;
-    return { facts: { wantsLatest, mayBeNew, restoreAfterMs, listing }, latest, error };
+    const { wantsLatest, mayBeNew, restoreAfterMs, restoreFrom } = this.#backups;
+    const facts = { wantsLatest, mayBeNew, restoreAfterMs, restoreFrom, listing };
+    return { facts, latest, error };
   }
 }

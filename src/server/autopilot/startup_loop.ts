@@ -54,7 +54,14 @@ const REASON_LENGTH_MAX = 500;
 
 /** These wait reasons imply that a cluster exists, so the node does not report itself as ready. */
 const CLUSTER_EXISTS: ReadonlySet<StartupReason["code"]> = new Set(
-  ["two_clusters", "foreign_cluster", "cluster_alive", "cluster_lost"] as const,
+  [
+    "two_clusters",
+    "foreign_cluster",
+    "not_a_member",
+    "not_a_drill",
+    "cluster_alive",
+    "cluster_lost",
+  ] as const,
 );
 
 export type StartupOutcome =
@@ -305,6 +312,7 @@ export class StartupLoop {
       discovery: find?.discovery.source ?? "",
       destination: backups?.place.name ?? "",
       restoreAfterMs: backups?.restoreAfterMs ?? 0,
+      restoreFrom: backups?.restoreFrom,
     });
     return namesOptions ? withOptionNames(advice) : advice;
   }

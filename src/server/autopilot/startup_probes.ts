@@ -9,7 +9,7 @@ import { INBOUND_PEER_TTL_MS, MEMBERS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import { classifyReply, type Prober } from "../startup/probe_result.ts";
 import type { Probe, ProbeResult, ProbeSource } from "../startup/startup_facts.ts";
-import { type Address, ANY_ID } from "../../base/types.ts";
+import { type Address, ANY_ID, type ClusterId } from "../../base/types.ts";
 import type { Hello } from "../../core/wire/messages/hello.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 import { isIpAddress } from "./discovery.ts";
@@ -97,17 +97,26 @@ export class StartupProbes {
       prober,
       via: [...configured, ...targets.recorded],
     });
-    outcomes.push(...await this.admin.probe(leaders));
+    const added = leaders.map(({ address }) => address)
+      .filter((address) => !configured.includes(address) && !others.includes(address));
+    outcomes.push(...await this.admin.probe(added));
+    const sourceOf = (address: Address, result: ProbeResult): ProbeSource => {
+      // A leader has the source of the members of its cluster that reported it.
+      const reporters = leaders.filter((one) =>
+        one.address === address && result.kind === "member" && one.clusterId === result.clusterId
+      );
+      const paths = [address, ...reporters.map(({ via }) => via)];
+      if (paths.some((one) => configured.includes(one))) return "configured";
+      if (paths.some((one) => targets.recorded.includes(one))) return "recorded";
+      // Wait for a reported leader that does not respond, as for a configured address.
+      return added.includes(address) && result.kind !== "member" ? "configured" : "inbound";
+    };
     const before = this.#inconclusiveSinceMs;
     this.#inconclusiveSinceMs = new Map();
     const probes = outcomes.map((outcome): Probe => {
       const { address } = outcome;
-      const source: ProbeSource = configured.includes(address) || leaders.includes(address)
-        ? "configured"
-        : targets.recorded.includes(address)
-        ? "recorded"
-        : "inbound";
       const result = resultOf(outcome, prober);
+      const source = sourceOf(address, result);
       if (result.kind === "empty" && source === "configured") {
         for (const member of result.state.founders) this.#noteInbound(member.address);
       }
@@ -133,21 +142,27 @@ export class StartupProbes {
   }
 }
 
+interface ReportedLeader {
+  readonly address: Address;
+  /** The address and the cluster of the member that reported the leader. */
+  readonly via: Address;
+  readonly clusterId: ClusterId;
+}
+
 /**
- * Returns the leader addresses that members without data have reported, and that were not probed
- * yet. Such a member may report a dead leader, so only a response from the leader proves that the
- * cluster is alive.
+ * Returns the leader addresses that members without data have reported. Such a member may report a
+ * dead leader, so only a response from the leader proves that the cluster is alive.
  */
 function reportedLeaders(
   outcomes: readonly ProbeOutcome[],
   { prober, via }: { readonly prober: Prober; readonly via: readonly Address[] },
-): Address[] {
-  const probed = ["", prober.address, ...outcomes.map(({ address }) => address)];
+): ReportedLeader[] {
   return outcomes.flatMap((outcome) => {
     if (outcome.reply === null || !via.includes(outcome.address)) return [];
     const isStateless = classifyReply(outcome, prober).kind === "stateless";
     const leader = isStateless ? outcome.status!.leaderAddress : "";
-    return probed.includes(leader) ? [] : [leader];
+    if (leader === "" || leader === prober.address) return [];
+    return [{ address: leader, via: outcome.address, clusterId: outcome.reply.clusterId }];
   });
 }
 

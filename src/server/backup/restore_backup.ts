@@ -21,7 +21,7 @@ import {
   DamagedSnapshotError,
   readBackupEnds,
 } from "../../core/storage/snapshots/snapshot_file.ts";
-import type { Index, NodeId } from "../../base/types.ts";
+import type { Index } from "../../base/types.ts";
 import { matchesName, withBackupFile } from "./backup_file.ts";
 import {
   type Backup,
@@ -42,6 +42,8 @@ export interface RestoreContext {
 }
 
 export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" | "onProgress"> {
+  /** Restores the backup as a drill with this cluster name. */
+  readonly drillName?: string;
   readonly backup: Backup;
   readonly isAutomatic: boolean;
   readonly damageFix: string;
@@ -49,8 +51,9 @@ export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" |
 
 export async function restoreBackup(
   site: RestoreContext & { readonly logger: Logger },
-  { backup, nodeId }: { readonly backup: Backup; readonly nodeId: NodeId },
+  choice: Pick<RestoreChoice, "backup" | "nodeId" | "drillName">,
 ): Promise<void> {
+  const { backup } = choice;
   const { place, logger } = site;
   const file = `${place.name}/${backup.file}`;
   const time = new Date(backup.timeMs).toISOString();
@@ -62,13 +65,13 @@ export async function restoreBackup(
   });
   const mark = `${place.name}/${fileOf(backup, "verified")}`;
   const damageFix = `to restore the previous backup instead, delete ${mark}`;
-  await restoreFrom(site, { backup, nodeId, isAutomatic: true, damageFix });
+  await restoreFrom(site, { ...choice, isAutomatic: true, damageFix });
 }
 
 /** Creates the data directory of a new single-node cluster with the state from the backup. */
 export async function restoreFrom(
   site: RestoreContext,
-  { backup, damageFix, above = 0, ...options }: RestoreChoice,
+  { backup, damageFix, drillName, above = 0, ...options }: RestoreChoice,
 ): Promise<RestoredDirectory> {
   const { place, dataPath, segmentBytes = SEGMENT_BYTES_DEFAULT } = site;
   const { clusterName } = backup;
@@ -90,7 +93,8 @@ export async function restoreFrom(
     ...options,
     file,
     path: dataPath,
-    clusterName,
+    clusterName: drillName ?? clusterName,
+    isDrill: drillName !== undefined,
     segmentBytes,
     // Leave a large gap, because the old cluster may have accepted writes after its last backup.
     above: Math.max(above, highestRevisionOf(files) + INDEX_LEAP / 2),

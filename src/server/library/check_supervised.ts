@@ -50,6 +50,7 @@ const BACKUP = knownOptions("backup", {
     "restore",
     "allowNew",
     "restoreAfterMs",
+    "restoreFrom",
   ] satisfies (keyof BackupOptions)[],
 });
 
@@ -73,7 +74,8 @@ export function checkSupervised(options: SupervisedOptions): NodeOptions {
         "defineStateMachine",
     );
   }
-  const replacesFiles = restarts || (backup?.restore && "backup.restore");
+  const replacesFiles = restarts || (backup?.restore && "backup.restore") ||
+    (backup?.restoreFrom && "backup.restoreFrom");
   const opener = OPENERS.find((name) => options[name] !== undefined);
   if (replacesFiles && opener !== undefined) {
     throw cannotUse(
@@ -163,10 +165,27 @@ function checkBackup(backup: BackupOptions, node: NodeOptions): void {
     checkText("backup.keep", keep);
     parseOption("backup.keep", () => parseRetention(keep));
   }
+  if (backup.restoreFrom !== undefined) checkDrill(backup.restoreFrom, node);
   if (node.clusterName !== undefined) return;
   throw cannotUse(
     "backup without clusterName: after the loss of all disks, only that name identifies the backups",
     "set clusterName; for an existing cluster, use the name in raft.status().clusterName",
+  );
+}
+
+function checkDrill(restoreFrom: string, { clusterName }: NodeOptions): void {
+  if (typeof restoreFrom !== "string" || restoreFrom === "") {
+    throw invalid(
+      "backup.restoreFrom",
+      restoreFrom,
+      "the name of the cluster that has the backups",
+    );
+  }
+  // An empty name matches every cluster.
+  if (clusterName && clusterName !== restoreFrom) return;
+  throw cannotUse(
+    "backup.restoreFrom without a different clusterName: a drill needs its own name",
+    `set clusterName: ${JSON.stringify(`${restoreFrom}-drill`)}`,
   );
 }
 

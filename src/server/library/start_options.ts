@@ -86,6 +86,12 @@ export interface BackupOptions extends BackupLocation {
    * milliseconds. Default: 5 minutes.
    */
   readonly restoreAfterMs?: number | undefined;
+  /**
+   * Starts a restore drill: empty nodes restore the latest backup of the cluster with this name,
+   * which must differ from `clusterName`. The drill never contacts that cluster, and writes nothing
+   * to the destination. `restore` and `allowNew` have no effect. Default: no drill.
+   */
+  readonly restoreFrom?: string | undefined;
 }
 
 /** The options of `Raft.start` for a node whose id you assign. */

@@ -170,8 +170,10 @@ async function scheduleOf(
     place: await openLocation(runtime, backup),
     everyMs: backup.everyMs ?? BACKUP_EVERY_MS_DEFAULT,
     keep: backup.keep === undefined ? null : parseRetention(backup.keep),
-    wantsLatest: backup.restore !== undefined,
-    mayBeNew: backup.allowNew === true,
+    wantsLatest: backup.restore !== undefined || backup.restoreFrom !== undefined,
+    // A drill that starts empty would hide that the backups are missing.
+    mayBeNew: backup.allowNew === true && backup.restoreFrom === undefined,
+    restoreFrom: backup.restoreFrom,
     restoreAfterMs: backup.restoreAfterMs ?? RESTORE_AFTER_MS_DEFAULT,
   };
 }

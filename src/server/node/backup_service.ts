@@ -1,8 +1,10 @@
 /**
  * Runs scheduled backups on a node, if its options configure them. A witness takes no backups.
+ * Neither does a drill, because its destination holds the backups of the original cluster.
  *
  * @module
  */
+import { isDrillId } from "../../base/drill_id.ts";
 import { allMembers } from "../../core/consensus/quorum.ts";
 import type { RaftStatus, Requests } from "../../core/driver/requests/requests.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
@@ -27,6 +29,11 @@ export class BackupService implements NodeService {
   onDriverStarted({ consensus }: Running): void {
     const { identity, logger, options, stopping } = this.#node;
     if (options.backups === undefined || identity.isWitness === true) return;
+    if (isDrillId(identity.clusterId)) {
+      return logger.info("This cluster is a restore drill, so it takes no scheduled backups", {
+        event: "drill_without_backups",
+      });
+    }
     const requests = this.#requests;
     this.schedule = options.backups({
       cluster: { clusterName: identity.clusterName, clusterId: identity.clusterId },

@@ -6,7 +6,8 @@
  * For a node with an empty data directory, the steps are:
  *
  * 1. If the node's configuration leads to a running cluster, join that cluster. If it leads to two,
- *    wait.
+ *    wait. If only the backup destination leads to the cluster, join only if the node's address is
+ *    that of a current member. Any other node may have a mere copy of the backups, and stops.
  * 2. Choose whether a new cluster would start empty or from the latest backup (`choose_origin.ts`).
  * 3. If the cluster could still be running although no member has responded, wait.
  * 4. Choose the node that creates the cluster (`listed_creator.ts`, `discovered_members.ts`).
@@ -15,6 +16,7 @@
  *
  * @module
  */
+import { isDrillId } from "../../base/drill_id.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { chooseOrigin, type Origin } from "./choose_origin.ts";
 import { clusterIdOf, deriveClusterId } from "./cluster_id.ts";
@@ -28,6 +30,8 @@ import {
 } from "./startup_decision.ts";
 import {
   type EmptyNodeFacts,
+  isDrill,
+  type Membership,
   type Probe,
   recordedClusters,
   type StartupFacts,
@@ -45,19 +49,22 @@ export function decideStartup(given: StartupFacts): StartupDecision {
   return decideOnRunningCluster(facts) ?? decideOnNewCluster(facts);
 }
 
-/** Returns null if no cluster that this node may join is running. */
+/** Returns null if no cluster that could be this node's own is running. */
 function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
   const { options: { clusterName, formation }, directory: { own }, probes, backups } = facts;
   if (formation.kind === "find" && own.isWritten && !own.restores) {
     const agreedId = clusterIdOf(clusterName, own.founders);
     if (probes.some((probe) => clusterIdAt(probe) === agreedId)) return bootstrap("agreed");
   }
-  const members = probes.filter((probe) => probe.result.kind === "member" && isOwn(probe, facts));
+  const members = probes.filter((one) => one.result.kind === "member" && mayBeOwn(one, facts));
   const clusters = distinctClusters(members);
   const [cluster] = clusters;
   if (clusters.length > 1) return wait({ code: "two_clusters", clusters });
   if (cluster === undefined) {
     return formation.kind === "join" ? { action: "join", clusterId: null } : null;
+  }
+  if (isDrill(backups) && !isDrillId(cluster.clusterId)) {
+    return stop(facts, { code: "not_a_drill", ...cluster });
   }
   const isConfigured = members.some(({ source }) => source === "configured");
   if (formation.kind === "peers" && isConfigured) {
@@ -68,10 +75,20 @@ function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
     if (wasCounted || (isListed && !backups?.wantsLatest)) return bootstrap("listed");
   }
   const isRemembered = own.knownClusterId === cluster.clusterId;
-  if (insistsOnEmpty(backups) && mayCreate(facts) && !isConfigured && !isRemembered) {
-    return stop(facts, { code: "cluster_alive", ...cluster });
-  }
-  return { action: "join", clusterId: cluster.clusterId };
+  const join = { action: "join", clusterId: cluster.clusterId } as const;
+  if (isConfigured || isRemembered) return join;
+  // The record at the destination may be outdated, so only the cluster's own member list counts.
+  const membership = latestMembership(members);
+  if (membership === undefined) return wait({ code: "not_a_member", ...cluster });
+  const isMember = membership.addresses.some((address) => address === facts.options.address);
+  if (!isMember) return stop(facts, { code: "not_a_member", ...cluster });
+  const refusesToJoin = insistsOnEmpty(backups) && mayCreate(facts);
+  return refusesToJoin ? stop(facts, { code: "cluster_alive", ...cluster }) : join;
+}
+
+function latestMembership(members: readonly Probe[]): Membership | undefined {
+  return members.flatMap(({ result }) => result.kind === "member" && result.membership || [])
+    .sort((a, b) => a.index - b.index).at(-1);
 }
 
 function decideOnNewCluster(facts: EmptyNodeFacts): StartupDecision {
@@ -111,11 +128,11 @@ function mayCreate({ options: { formation } }: EmptyNodeFacts): boolean {
 }
 
 /**
- * True if the probed cluster is one that this node may join: it is at a configured address, is
+ * True if the probed cluster could be this node's own: it is at a configured address, is
  * remembered in the data directory, or is recorded at the backup destination. An inbound connection
  * from a cluster is not enough.
  */
-function isOwn(probe: Probe, { directory, backups }: EmptyNodeFacts): boolean {
+function mayBeOwn(probe: Probe, { directory, backups }: EmptyNodeFacts): boolean {
   const clusterId = clusterIdAt(probe);
   return probe.source === "configured" || clusterId === directory.own.knownClusterId ||
     recordedClusters(backups).some((cluster) => cluster.clusterId === clusterId);
@@ -124,12 +141,15 @@ function isOwn(probe: Probe, { directory, backups }: EmptyNodeFacts): boolean {
 /**
  * Looks for a running cluster with the same name that this node must not join. That cluster may
  * still be this node's own, seen through stale DNS or under a new id, so the node must not create a
- * second cluster.
+ * second cluster. No flag overrides this for the recorded address of a current member.
  */
 function findForeignCluster(facts: EmptyNodeFacts): StartupReason | null {
-  const [cluster] = distinctClusters(
-    facts.probes.filter((probe) => probe.result.kind === "member" && !isWaived(probe, facts)),
+  const members = facts.probes.filter((probe) =>
+    probe.result.kind === "member" && (!isWaived(probe, facts) || isCurrentMember(probe, facts))
   );
+  const [recorded] = distinctClusters(members.filter(({ source }) => source === "recorded"));
+  if (recorded !== undefined) return { code: "not_a_member", ...recorded };
+  const [cluster] = distinctClusters(members);
   return cluster === undefined ? null : { code: "foreign_cluster", ...cluster };
 }
 
@@ -155,7 +175,8 @@ function findUntrusted(facts: EmptyNodeFacts, origin: Origin): StartupReason | n
 
 /**
  * Looks for evidence that a cluster existed, although no member with data responds. Such a cluster
- * may be replaced only by restoring a backup from its own history.
+ * may be replaced only by restoring a backup from its own history. A drill has no backups of its
+ * own, and may be replaced by another drill.
  */
 function findLostCluster(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
   const { options, directory: { own }, probes, backups } = facts;
@@ -170,8 +191,10 @@ function findLostCluster(facts: EmptyNodeFacts, origin: Origin): StartupReason |
   const restorable = origin === "backup" && backups?.listing.kind === "listed"
     ? [...backups.listing.backupClusterIds, ...backups.listing.clusters.map((one) => one.clusterId)]
     : [];
+  const isReplaceable = (id: ClusterId): boolean =>
+    isDrill(backups) ? isDrillId(id) : restorable.includes(id);
   const lost = [{ address: options.address ?? "", clusterId: own.knownClusterId }, ...witnessed]
-    .find(({ clusterId }) => clusterId !== "" && !restorable.includes(clusterId));
+    .find(({ clusterId }) => clusterId !== "" && !isReplaceable(clusterId));
   return lost === undefined ? null : { code: "cluster_lost", ...lost };
 }
 

@@ -41,5 +41,7 @@ export function classifyReply(
   if (status.configurationIndex === 0) {
     return { kind: status.role === "learner" ? "stateless" : "forming", clusterId };
   }
-  return { kind: status.witness?.id === nodeId ? "stateless" : "member", clusterId };
+  if (status.witness?.id === nodeId) return { kind: "stateless", clusterId };
+  const addresses = status.members.map((member) => member.address);
+  return { kind: "member", clusterId, membership: { index: status.configurationIndex, addresses } };
 }

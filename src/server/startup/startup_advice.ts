@@ -23,6 +23,8 @@ export interface AdviceContext {
   /** The argument of `--backup`. */
   readonly destination: string;
   readonly restoreAfterMs: number;
+  /** The argument of `--restore-from`. */
+  readonly restoreFrom?: string | undefined;
 }
 
 export const SKIP_WAIT_FLAG = "--restore-after 0s";
@@ -30,6 +32,7 @@ export const SKIP_WAIT_FLAG = "--restore-after 0s";
 const OPTION_OF_FLAG: Readonly<Record<string, string>> = {
   [SKIP_WAIT_FLAG]: "backup.restoreAfterMs: 0",
   "--restore latest": 'backup.restore: "latest"',
+  "--restore-from": "backup.restoreFrom",
   "--restore": "backup.restore",
   "--new": "backup.allowNew: true",
   "--backup": "backup.destination",
@@ -61,8 +64,12 @@ export function adviseOnTwoClusters(clusters: readonly SeenCluster[]): StartupAd
 }
 
 export function adviseOn(reason: StartupReason, context: AdviceContext): StartupAdvice {
-  const { clusterName, discovery, destination, restoreAfterMs } = context;
+  const { clusterName, discovery, destination, restoreAfterMs, restoreFrom } = context;
   const list = `raft backup ls ${shellQuote(destination)}`;
+  const backupName = restoreFrom ?? clusterName;
+  const unlessDrill = (fix: string): string[] => restoreFrom === undefined ? [fix] : [];
+  const drill = "to test a restore next to a running cluster, start a drill: set --cluster to a " +
+    `new name, and --restore-from to "${clusterName}"`;
   switch (reason.code) {
     case "no_formation":
       return advice(reason.code);
@@ -76,6 +83,19 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
           "this node's configured addresses do not lead to it",
         "to join it, add its address to --find",
         "if it is an unrelated cluster, give this node's cluster another name with --cluster",
+      );
+    case "not_a_member":
+      return advice(
+        `the backups at ${destination} lead to cluster ${reason.clusterId}, which is running at ` +
+          `${reason.address} and has not listed this node's address as a member`,
+        drill,
+        "to start an unrelated cluster, give it its own name and its own backup destination",
+      );
+    case "not_a_drill":
+      return advice(
+        `this node has --restore-from and starts a drill, but cluster ${reason.clusterId} at ${reason.address} is ` +
+          `also named "${clusterName}", and is not a drill`,
+        "give the drill its own addresses, and its own name with --cluster",
       );
     case "cluster_alive":
       return advice(
@@ -98,11 +118,13 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
           `${reason.addresses.join(", ")}; this node stops waiting for them after ` +
           `${formatDuration(restoreAfterMs)} without a response or a new backup`,
         `if those nodes are permanently lost, restart each waiting node with ${SKIP_WAIT_FLAG}`,
+        ...unlessDrill(drill),
       );
     case "untrusted":
       return advice(
         `a cluster may be running at ${reason.address}, but TLS failed: ${reason.detail}`,
-        "give this node a certificate from that cluster's CA",
+        ...(destination === "" ? [] : unlessDrill(drill)),
+        "if this node belongs to that cluster, give it a certificate from that cluster's CA",
         "or, if the address comes from the member list at the backup destination and is " +
           `obsolete, add ${SKIP_WAIT_FLAG}`,
       );
@@ -112,20 +134,21 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
       return advice(`${destination} cannot be read`);
     case "no_backup":
       return advice(
-        `${destination} has no backup of cluster "${clusterName}"`,
-        `check that the destination is mounted, and check --cluster: ${list}`,
-        "to start empty if there is no backup, add --new",
+        `${destination} has no backup of cluster "${backupName}"`,
+        "check that the destination is mounted, and check " +
+          `${restoreFrom === undefined ? "--cluster" : "--restore-from"}: ${list}`,
+        ...unlessDrill("to start empty if there is no backup, add --new"),
       );
     case "backups_unusable":
       return advice(
-        `${destination} has snapshots of cluster "${clusterName}", but none can be restored`,
+        `${destination} has snapshots of cluster "${backupName}", but none can be restored`,
         `see their state: ${list}`,
         `check them: raft backup verify ${shellQuote(destination)}`,
-        "to start empty, use --new without --restore",
+        ...unlessDrill("to start empty, use --new without --restore"),
       );
     case "backups_ambiguous":
       return advice(
-        `several clusters named "${clusterName}" wrote to ${destination} at the same time`,
+        `several clusters named "${backupName}" wrote to ${destination} at the same time`,
         `compare their backups: ${list}`,
         "then retire all clusters but one, so that --restore latest ignores their backups: " +
           `raft backup retire ${shellQuote(destination)} CLUSTER_ID`,

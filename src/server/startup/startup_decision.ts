@@ -16,6 +16,10 @@ export type StartupReason =
   | { readonly code: "two_clusters"; readonly clusters: readonly SeenCluster[] }
   /** A cluster with the same name responds, but the configured addresses do not lead to it. */
   | ({ readonly code: "foreign_cluster" } & SeenCluster)
+  /** The cluster recorded at the backup destination is running, and this node may not join it. */
+  | ({ readonly code: "not_a_member" } & SeenCluster)
+  /** This node is part of a drill, but its addresses lead to a cluster that is not a drill. */
+  | ({ readonly code: "not_a_drill" } & SeenCluster)
   /** `--new` was given, but the cluster recorded at the backup destination is running. */
   | ({ readonly code: "cluster_alive" } & SeenCluster)
   /** The node at `address` has seen a cluster that no longer responds. */

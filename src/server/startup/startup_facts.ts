@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Address, ClusterId, NodeId } from "../../base/types.ts";
+import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
 import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
 
 /** How a node with an empty data directory creates or joins a cluster. */
@@ -48,14 +48,20 @@ export type ProbeSource =
   /** A node at the address connected to this node, or another starting node reported it. */
   | "inbound";
 
+/** The latest configuration that a probed node has. */
+export interface Membership {
+  readonly index: Index;
+  readonly addresses: readonly Address[];
+}
+
 export type ProbeResult =
   | { readonly kind: "self" }
   | { readonly kind: "unreachable"; readonly detail: string }
   /** The TLS handshake failed, so the process at the address is unknown. */
   | { readonly kind: "untrusted"; readonly detail: string }
   | { readonly kind: "other_name"; readonly clusterName: string }
-  /** A node that has data. */
-  | { readonly kind: "member"; readonly clusterId: ClusterId }
+  /** A node that has data. `membership` is missing if the node did not report its status. */
+  | { readonly kind: "member"; readonly clusterId: ClusterId; readonly membership?: Membership }
   /** A member without data: a witness, or a new member that has not received the log yet. */
   | { readonly kind: "stateless"; readonly clusterId: ClusterId }
   /** A node that waits for the other initial members of a cluster. */
@@ -106,6 +112,8 @@ export interface BackupFacts {
   /** True if `--new` was given. */
   readonly mayBeNew: boolean;
   readonly restoreAfterMs: number;
+  /** In a drill, the name of the cluster whose backups are listed and restored. */
+  readonly restoreFrom?: string | undefined;
   readonly listing: BackupListing;
   /**
    * How long ago a new backup with this node's cluster name appeared. Omitted if none has appeared
@@ -132,6 +140,11 @@ export function blankState(instanceId: BootstrapState["instanceId"]): BootstrapS
   return { instanceId, knownClusterId: "", founders: [], isWritten: false, restores: false };
 }
 
+export function isDrill(backups: BackupFacts | null): boolean {
+  return backups?.restoreFrom !== undefined;
+}
+
+/** A drill ignores the members of the original cluster, and therefore never probes them. */
 export function recordedClusters(backups: BackupFacts | null): readonly RecordedCluster[] {
-  return backups?.listing.kind === "listed" ? backups.listing.clusters : [];
+  return backups?.listing.kind === "listed" && !isDrill(backups) ? backups.listing.clusters : [];
 }

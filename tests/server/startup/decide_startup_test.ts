@@ -16,6 +16,7 @@ import type {
 import {
   addressOf,
   emptyNode,
+  memberOf,
   probe,
   RESTORE_AFTER_MS,
   stateOf,
@@ -104,7 +105,7 @@ function probesOf(row: Row): Probe[] {
     const result: ProbeResult = reach !== "all"
       ? UNREACHABLE
       : keepsDisk(row, id)
-      ? { kind: isWitness ? "stateless" : "member", clusterId: OLD }
+      ? isWitness ? { kind: "stateless", clusterId: OLD } : memberOf(OLD, [1, 2, 3])
       : onlyJoins
       ? { kind: "joining", nodeId }
       : emptyNode(id, { restores }, nodeId);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { toDrillId } from "../../../src/base/drill_id.ts";
 import { clusterIdOf } from "../../../src/server/startup/cluster_id.ts";
 import { decideStartup } from "../../../src/server/startup/decide_startup.ts";
 import type { BackupFacts, Probe } from "../../../src/server/startup/startup_facts.ts";
@@ -7,6 +8,7 @@ import type { BootstrapState } from "../../../src/core/wire/messages/bootstrap_s
 import {
   addressOf,
   emptyNode,
+  memberOf,
   membersOf,
   probe,
   RESTORE_AFTER_MS,
@@ -73,10 +75,44 @@ describe("decideStartup with discovery", () => {
     assert.deepEqual(decide([dialer, member(5, "cd")]), { action: "join", clusterId: "cd" });
   });
 
-  it("joins the cluster of a peer that connected to it if that cluster's id is already known to the node or found in the backups", () => {
-    const dialer = inbound(member(4, "ab"));
-    assert.equal(codeOf([dialer], { own: { knownClusterId: "ab" } }), "join");
-    assert.equal(codeOf([dialer], { backups }), "join");
+  it("joins the cluster of a peer that connected to it if that cluster's id is already known to the node", () => {
+    assert.equal(codeOf([inbound(member(4, "ab"))], { own: { knownClusterId: "ab" } }), "join");
+  });
+
+  it("joins a cluster that only the backups lead to if its latest configuration has this node's address", () => {
+    for (const source of ["recorded", "inbound"] as const) {
+      const [before, after] = [memberOf("ab", [2, 4, 5], 7), memberOf("ab", [4, 5], 9)];
+      const seeing = (...results: Probe["result"][]) =>
+        codeOf([...two, ...results.map((one, at) => probe(4 + at, one, { source }))], { backups });
+      assert.equal(seeing(before), "join");
+      assert.equal(seeing(after), "not_a_member");
+      assert.equal(seeing(after, before), "not_a_member");
+      assert.equal(seeing({ kind: "member", clusterId: "ab" }), "not_a_member");
+    }
+  });
+
+  it("creates no cluster while a member responds at a recorded address, whatever the flags are", () => {
+    const clusters = [{ clusterId: "ab", isCurrent: true, addresses: [addressOf(4)] }];
+    const listing = { ...backups.listing, clusters };
+    // "cd" was recovered from "ab" after the backups were copied.
+    for (const clusterId of ["ab", "cd"]) {
+      const probes = [...two, probe(4, memberOf(clusterId, [4]), { source: "recorded" })];
+      for (const flags of [{}, { restoreAfterMs: 0 }, { wantsLatest: false }]) {
+        assert.equal(
+          codeOf(probes, { backups: { ...backups, ...flags, listing } }),
+          "not_a_member",
+        );
+      }
+    }
+  });
+
+  it("lets a drill join or replace only another drill", () => {
+    const drill = { backups: { ...backups, mayBeNew: false, restoreFrom: "original" } };
+    const drillId = toDrillId("0".repeat(32));
+    assert.equal(codeOf([member(1, drillId)], drill), "join");
+    assert.equal(codeOf([member(1, "cd")], drill), "not_a_drill");
+    assert.equal(codeOf(two, { ...drill, own: { knownClusterId: drillId } }), "propose");
+    assert.equal(codeOf(two, { ...drill, own: { knownClusterId: "ab" } }), "cluster_lost");
   });
 
   it("waits if two clusters respond", () => {

@@ -12,7 +12,7 @@ function kindOf(status: object | null): string {
 
 describe("classifyReply", () => {
   it("classifies a server with a configuration, or without a status, as a member", () => {
-    assert.equal(kindOf({ configurationIndex: 5, leaderId: 0 }), "member");
+    assert.equal(kindOf({ configurationIndex: 5, leaderId: 0, members: [] }), "member");
     assert.equal(kindOf(null), "member");
   });
 

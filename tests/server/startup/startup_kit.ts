@@ -42,4 +42,9 @@ export function emptyNode(
   return { kind: "empty", nodeId, address: addressOf(number), state: stateOf(number, more) };
 }
 
+/** A node with data whose configuration at `index` has the machines `numbers`. */
+export function memberOf(clusterId: string, numbers: readonly number[], index = 1): ProbeResult {
+  return { kind: "member", clusterId, membership: { index, addresses: numbers.map(addressOf) } };
+}
+
 export const UNREACHABLE: ProbeResult = { kind: "unreachable", detail: "timed out" };

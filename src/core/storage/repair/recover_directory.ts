@@ -36,6 +36,7 @@ import {
   OTHER_SOURCE_FIX,
 } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
+import { successorIdOf } from "../../../base/drill_id.ts";
 import { hasQuorum, memberOf } from "../../consensus/quorum.ts";
 import { BadDataError, RefusedError } from "../../../base/errors.ts";
 import { FORMER_CLUSTERS_MAX } from "../../../base/limits.ts";
@@ -250,7 +251,10 @@ async function apply(
   const { directory, snapshot } = parts;
   const { identity, path } = directory;
   const target = identity.recovery ??
-    { clusterId: randomHexId(random), instanceId: randomHexId(random) };
+    {
+      clusterId: successorIdOf(identity.clusterId, randomHexId(random)),
+      instanceId: randomHexId(random),
+    };
   assert(target.clusterId !== identity.clusterId, () => `both clusters are ${target.clusterId}`);
   const { nodeId } = identity;
   const known = memberOf(extent.configuration, nodeId) ??

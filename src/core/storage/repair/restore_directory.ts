@@ -21,6 +21,7 @@
  * latest` does not replace the backup that the operator chose.
  */
 import { assert } from "../../../base/assert.ts";
+import { toDrillId } from "../../../base/drill_id.ts";
 import { RefusedError } from "../../../base/errors.ts";
 import { SEGMENT_BYTES_DEFAULT } from "../../../base/limits.ts";
 import { type FileSystem, randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
@@ -69,6 +70,8 @@ export interface RestoreOptions {
    * makes the old nodes stop.
    */
   readonly isAutomatic?: boolean;
+  /** True if the new cluster is a drill, which does not succeed the old cluster. */
+  readonly isDrill?: boolean;
   /** New revisions must be higher than this, which an earlier restore may have used. */
   readonly above?: Index;
   /** Computes another such bound from the snapshot, whose revisions can exceed the log indexes. */
@@ -124,7 +127,7 @@ async function make(
   { meta: from, totalBytes, revision }: StoredSnapshot & { readonly revision: Index },
 ): Promise<RestoredDirectory> {
   const { path, nodeId, clusterName, onProgress = () => {} } = options;
-  const { segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
+  const { segmentBytes = SEGMENT_BYTES_DEFAULT, isDrill = false } = options;
   const { files, random } = runtime;
   await setMark(files, path, RESTORING_MARK);
   if (options.isAutomatic !== true) await markAsManual(files, path);
@@ -132,7 +135,7 @@ async function make(
     await removeMark(files, path, CREATING_MARK);
   }
   await makeSubdirectories(files, path);
-  const clusterId = randomHexId(random);
+  const clusterId = isDrill ? toDrillId(randomHexId(random)) : randomHexId(random);
   const instanceId = randomHexId(random);
   const members = [{ id: nodeId, address: "", instanceId }];
   // The term must not be lower than the snapshot's term.
@@ -166,8 +169,8 @@ async function make(
     renumberTo: revision,
     members,
     // Lets this node notify members of the old cluster that it was restored.
-    formerClusterIds: [from.clusterId],
-    ...(options.isAutomatic === true && { automaticOriginId: from.clusterId }),
+    formerClusterIds: isDrill ? [] : [from.clusterId],
+    ...(options.isAutomatic === true && !isDrill && { automaticOriginId: from.clusterId }),
   });
   await removeMark(files, path, RESTORING_MARK);
   return { from, revision, totalBytes, clusterId };

@@ -8,6 +8,7 @@ import { formatRetention } from "../../../../core/config/retention_policy.ts";
 import type { SettingValues } from "../../../../core/config/settings.ts";
 import type { startSettings } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
+import { shellQuote } from "../../../../base/advice.ts";
 import { BACKUP_EVERY_MS_DEFAULT } from "../../../../base/limits.ts";
 import { shellWord } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
@@ -17,9 +18,17 @@ import { isBucket, locationOf } from "../backup/open_destination.ts";
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
 export function checkBackupFlags(values: Values): void {
-  const { backup, backupEveryMs, backupKeep, restore } = values;
+  const { backup, backupEveryMs, backupKeep, restore, restoreFrom, cluster } = values;
+  if (restoreFrom !== undefined && (cluster ?? restoreFrom) === restoreFrom) {
+    throw new UsageError("Cannot use --restore-from without a different name in --cluster", {
+      why: ["a drill needs its own name, so that it stays separate from the original cluster"],
+      fix: [`name the drill: --cluster ${shellQuote(`${restoreFrom}-drill`)}`],
+    });
+  }
   if (backup !== undefined) return void isBucket(backup, values);
-  const flag = restore !== undefined
+  const flag = restoreFrom !== undefined
+    ? "--restore-from"
+    : restore !== undefined
     ? "--restore"
     : backupKeep !== undefined
     ? "--backup-keep"
@@ -42,6 +51,7 @@ export async function backupOptionsOf(
     restore: values.restore,
     allowNew: values.new,
     restoreAfterMs: values.restoreAfterMs,
+    restoreFrom: values.restoreFrom,
   };
 }
 

@@ -320,7 +320,8 @@ export function planNode(values: StartValues, known: OwnMembership | null = null
   // `--peers`, `--bootstrap` and `--join` apply only to the first start.
   const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
   // A restored node has no recorded address yet, so it takes its address from `--peers`.
-  const isNew = known === null || (known.address === null && values.restore !== undefined);
+  const restores = (values.restore ?? values.restoreFrom) !== undefined;
+  const isNew = known === null || (known.address === null && restores);
   const own = isNew ? ownEntry(values) : undefined;
   const listen = values.listen ?? editedAddress(values, known) ?? known?.address ?? own?.address ??
     LISTEN_DEFAULT;
@@ -342,7 +343,19 @@ export function planNode(values: StartValues, known: OwnMembership | null = null
 
 /** These flags are omitted from suggested `raft start` commands. */
 const IDENTITY_FLAGS: ReadonlySet<string> = new Set(
-  ["id", "data", "listen", "advertise", "cluster", "bootstrap", "peers", "join", "restore", "new"],
+  [
+    "id",
+    "data",
+    "listen",
+    "advertise",
+    "cluster",
+    "bootstrap",
+    "peers",
+    "join",
+    "restore",
+    "restore-from",
+    "new",
+  ],
 );
 
 /** Returns what the node needs to suggest a corrected `raft start` command. */

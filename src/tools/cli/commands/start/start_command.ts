@@ -160,7 +160,9 @@ export const start = declareCommand({
     "backup is late. If the destination already has backups with this cluster name, a new " +
     "cluster requires --restore latest or --new. With --restore latest, an empty node first " +
     "looks for a surviving cluster, at the addresses in its flags and those recorded with " +
-    "the backups. If a node there has data, the empty node joins its cluster. Otherwise one " +
+    "the backups. If a node there has data, the empty node restores nothing. It joins that " +
+    "cluster if its flags lead to it, or if its address is that of a member. Otherwise it " +
+    "does not start: use --restore-from for a restore drill. If no node has data, one " +
     "node restores the backup, and the others join it. An unreachable address delays the " +
     "restore by --restore-after. --restore and --new apply only to the first start, so they " +
     "may stay in a unit file.\n\nWith --witness, the node joins as a tie-breaking voter for " +
@@ -182,6 +184,8 @@ export const start = declareCommand({
       "on every machine: find the others by DNS, keep 3 voters, and repair corrupt data",
     "raft start --find raft.example --voters 3 --backup /mnt/backups --restore latest --new":
       "take backups; if all nodes are empty, restore the latest, or start empty if none exists",
+    "raft start --id 1 --bootstrap --cluster drill --backup /mnt/backups --restore-from prod":
+      "a restore drill with the latest backup of the cluster prod, which can keep running",
     "raft start --id 1": "restart after a stop or a crash",
     "raft start --id 1 --bootstrap --state-machine counter.ts":
       "a custom state machine, for raft propose and raft query",

@@ -1,0 +1,27 @@
+/**
+ * Marks a cluster as a restore drill: a cluster that was restored from the backups of another
+ * cluster name.
+ *
+ * The mark is a fixed suffix of the cluster id. Every member, witness and client receives that id,
+ * so the mark survives joins, restarts and repairs, and needs no new format.
+ *
+ * @module
+ */
+import type { ClusterId } from "./types.ts";
+
+/** 48 bits, so that no other cluster id has this suffix by chance. */
+const DRILL_SUFFIX = "d2111d2111d2";
+
+/** Replaces the end of a random id with the mark. */
+export function toDrillId(randomId: ClusterId): ClusterId {
+  return randomId.slice(0, -DRILL_SUFFIX.length) + DRILL_SUFFIX;
+}
+
+export function isDrillId(clusterId: ClusterId): boolean {
+  return clusterId.endsWith(DRILL_SUFFIX);
+}
+
+/** A cluster that is recovered from a drill is also a drill. */
+export function successorIdOf(formerId: ClusterId, randomId: ClusterId): ClusterId {
+  return isDrillId(formerId) ? toDrillId(randomId) : randomId;
+}
