@@ -250,6 +250,7 @@ describe("Port", () => {
     await world.until(() => tooMany.isClosed);
     const limits = { connectionsMax: CONNECTIONS_MAX, clientsMax: CONNECTIONS_MAX - MEMBERS_MAX };
     assert.deepEqual(world.capacityLogs, [{
+      event: "connection_limit_reached",
       ...limits,
       fix: "check which clients open so many connections",
     }]);
@@ -305,7 +306,7 @@ describe("Port", () => {
     await world.until(() => ends.filter(({ isClosed }) => isClosed).length === 4);
     const limits = { connectionsMax: 16, clientsMax: 12, openFilesMax: 48 };
     assert.deepEqual(world.capacityLogs.map(({ fix: _, ...fields }) => fields), [{
-      event: "connection_limit_reduced",
+      event: "connection_limit_reached",
       ...limits,
     }]);
     const open = ends.filter(({ isClosed }) => !isClosed);
