@@ -3,9 +3,12 @@
  *
  * Normally this is the address in the configuration. But nodes that have moved need a quorum to
  * change the configuration, and must connect to each other to have a quorum. So while a member is
- * unreachable, this node also tries the address that the member advertised, the address that
- * discovery reported, and the addresses in the start options. A node there is ignored unless its
- * cluster id and instance id match.
+ * unreachable, this node also tries the last address that worked, the address that the member
+ * advertised, the address that discovery reported, and the addresses in the start options. A node
+ * there is ignored unless its cluster id and instance id match.
+ *
+ * The rotation always returns to the address in the configuration, but only while the member is
+ * disconnected. A working connection to another address stays open.
  *
  * @module
  */
@@ -120,11 +123,14 @@ export class PeerAddresses {
     this.keep(new Set());
   }
 
-  #candidates(id: NodeId, { configured, advertised }: Route): Address[] {
+  #candidates(id: NodeId, { configured, reached, advertised }: Route): Address[] {
     const { otherAddresses = [], found } = this.#node.options;
     const named = otherAddresses.filter((one) => one.id === undefined || one.id === id);
     const all = [
       configured,
+      // Discovery stops reporting a connected member. Without this entry, the configured address
+      // could be the only candidate, and no rotation would lead back to it.
+      reached,
       advertised,
       found?.members().get(id) ?? "",
       ...named.map(({ address }) => address),
