@@ -858,6 +858,9 @@ struct ChangeMembership {
 
   isWitness @5 :Bool;
   # For rejoin: true if the data directory belongs to a witness.
+
+  isAutomatic @6 :Bool;
+  # For remove: true if no operator requested the removal. The node may then rejoin with a new id.
 }
 
 struct MemberChange {

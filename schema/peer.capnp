@@ -99,7 +99,8 @@ struct Hello {
   # The cluster name that the operator chose, for error messages. May be empty.
 
   nodeId @7 :UInt64;
-  # The dialer's node id, or 0 for a client.
+  # The dialer's node id, or 0 for a client. A removed node also sets it in a client handshake, to
+  # receive HelloReply.removal.
 
   instanceId @8 :Data;
   # The instance id of the dialer's data directory, 16 bytes. Empty for a client.
@@ -290,6 +291,19 @@ struct HelloReply {
   reasonCode @22 :Text;
   # The machine-readable reason for the refusal: a code from src/base/reason_codes.ts, or "other".
   # The receiver treats an unknown code as "other". Empty from releases without reason codes.
+
+  removal @23 :Removal;
+  # The cause of the last removal of node Hello.nodeId, from the responding node's committed
+  # configuration.
+}
+
+enum Removal {
+  # The cause of a member's removal.
+
+  unknown @0;
+  # No removal is recorded.
+  automatic @1;
+  operator @2;
 }
 
 enum Refusal {

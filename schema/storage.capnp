@@ -117,6 +117,10 @@ struct Identity {
   isRetired @24 :Bool;
   # True if an operator has retired the whole cluster to resolve a split brain. `removed` is also
   # set.
+
+  isRemovedByOperator @25 :Bool;
+  # True if the cluster recorded that an operator removed the node. The node then does not rejoin
+  # with a new id. `removed` is also set.
 }
 
 struct Newcomer {
@@ -240,6 +244,12 @@ struct Configuration {
   # The highest node id that any member has had since the upgrade to format 8. The leader assigns
   # new ids above it, so that no id is reused. 0 if a current member still has that id. Since format
   # 8.
+
+  removedAutomatically @11 :List(MemberId);
+  removedByOperator @12 :List(MemberId);
+  # The ids of the most recently removed members, oldest first, by the cause of their removal. These
+  # lists are optional in format 8 and later: an older release ignores them, and omits them from the
+  # configurations that it writes. A configuration without them has six pointers.
 }
 
 struct SnapshotHeader {

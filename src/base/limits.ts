@@ -442,6 +442,9 @@ export const REVISION_ABOVE_MAX = 1_000_000_000_000_000;
 
 export const MEMBERS_MAX = 64;
 
+/** The removed members that a configuration lists for each cause of removal. */
+export const REMOVALS_MAX = 128;
+
 /** Voters in a cluster that uses discovery. The handshake has space for only this many. */
 export const INITIAL_VOTERS_MAX = 9;
 

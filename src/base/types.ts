@@ -117,6 +117,22 @@ export interface Configuration {
    * current member. The cluster assigns only higher ids, so an id is never reused.
    */
   readonly lastId?: NodeId;
+  /**
+   * The ids of the latest members that were removed without an operator, oldest first. Omitted if
+   * there are none. A leader with an older release discards this list.
+   */
+  readonly removedAutomatically?: readonly NodeId[];
+  /** Like `removedAutomatically`, for the members that an operator removed. */
+  readonly removedByOperator?: readonly NodeId[];
+}
+
+/** The cause of a member's removal. Only an automatically removed node rejoins with a new id. */
+export type Removal = "automatic" | "operator";
+
+/** Returns the cause of the last removal of `id`, or undefined if none is recorded. */
+export function removalOf(configuration: Configuration, id: NodeId): Removal | undefined {
+  if (configuration.removedByOperator?.includes(id)) return "operator";
+  return configuration.removedAutomatically?.includes(id) ? "automatic" : undefined;
 }
 
 export function configurationOf(voters: readonly Member[], format: Format): Configuration {

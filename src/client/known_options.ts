@@ -159,7 +159,7 @@ export const OPTIONS = {
   status: taking("status", REQUEST, ["endpoint", "activity"]),
   statusOfAll: taking("statusOfAll", REQUEST, ["patienceMs"]),
   changeMembership: knownOptions("changeMembership", {
-    names: [...REQUEST, "force", "isDrain"],
+    names: [...REQUEST, "force", "isDrain", "isAutomatic"],
     features: [DRY_RUN],
   }),
   transferLeadership: taking("transferLeadership", REQUEST, ["target"]),

@@ -168,6 +168,11 @@ export interface ChangeMembershipOptions extends RequestOptions {
    * drained, and `promote` removes that mark.
    */
   readonly isDrain?: boolean;
+  /**
+   * For `remove`: records the removal as automatic, so that a node with discovery rejoins with a
+   * new id. Default: false, which keeps the node out until its data directory is emptied.
+   */
+  readonly isAutomatic?: boolean;
 }
 
 /** The options of {@linkcode RaftClient.transferLeadership}. */
@@ -591,8 +596,9 @@ export class RaftClient {
     options: ChangeMembershipOptions = {},
   ): Promise<MembershipOutcome> {
     const call = this.#callContext(options, OPTIONS.changeMembership);
-    const { force = false, isDrain = false } = options;
-    return await changeMembership(call, { changes: checkMemberChanges(changes), force, isDrain });
+    const { force = false, isDrain = false, isAutomatic = false } = options;
+    const request = { changes: checkMemberChanges(changes), force, isDrain, isAutomatic };
+    return await changeMembership(call, request);
   }
 
   /**

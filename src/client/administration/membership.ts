@@ -164,15 +164,19 @@ export interface MembershipOutcome {
   readonly configurationIndex: Index;
 }
 
-type ChangeArguments = Pick<ChangeMembershipRequest, "changes" | "force" | "isDrain">;
+type ChangeArguments = Pick<
+  ChangeMembershipRequest,
+  "changes" | "force" | "isDrain" | "isAutomatic"
+>;
 
 export async function changeMembership(
   call: CallContext,
-  { changes, force, isDrain }: Required<ChangeArguments>,
+  change: Required<ChangeArguments>,
 ): Promise<MembershipOutcome> {
+  const { changes } = change;
   const [needed] = changes.flatMap(needOf).sort((a, b) => b.format - a.format);
   if (needed !== undefined) call = await checkFormat(call, needed);
-  const request = { type: "changeMembership", requestId: 0, changes, force, isDrain } as const;
+  const request = { type: "changeMembership", requestId: 0, ...change } as const;
   const subject = "the membership change";
   return await sendThenPoll(call, { request, subject }, {
     ofResponse: (answer) =>

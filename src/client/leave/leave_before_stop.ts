@@ -200,7 +200,9 @@ class Leave {
       ...leaves,
     ];
     try {
-      await this.#cluster.changeMembership(changes, this.#within(STEP_TIMEOUT_MS));
+      // The node must be able to rejoin at its next start.
+      const options = { ...this.#within(STEP_TIMEOUT_MS), isAutomatic: true };
+      await this.#cluster.changeMembership(changes, options);
       return "left";
     } catch (error) {
       if (RETRIED_ERRORS.some((kind) => error instanceof kind)) return "again";

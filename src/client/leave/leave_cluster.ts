@@ -11,7 +11,7 @@
 import { NotFoundError, RefusedError } from "../../base/errors.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
-import type { Index, NodeId } from "../../base/types.ts";
+import type { Index, MemberChangeRequest, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../raft_client.ts";
 import type { ClusterMember, Membership } from "../administration/membership.ts";
 
@@ -29,6 +29,8 @@ export interface LeaveOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
+  /** True if the node removes itself, so that it may rejoin at its next start. */
+  readonly isAutomatic?: boolean;
 }
 
 export interface LeaveOutcome {
@@ -43,7 +45,7 @@ export interface LeaveOutcome {
  * @throws {RaftError} If the removal failed or its outcome is unknown. See `applied`.
  */
 export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Promise<LeaveOutcome> {
-  const { id, membership, clock, timeoutMs, signal } = options;
+  const { id, membership, clock, timeoutMs, signal, isAutomatic = false } = options;
   const endMs = clock.nowMs() + timeoutMs;
   const within = (part = 1) => ({
     timeoutMs: Math.max(1, part * (endMs - clock.nowMs())),
@@ -55,11 +57,13 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
     await cluster.transferLeadership(within(1 / 2)).catch(() => {});
   }
   const remove = { action: "remove", id } as const;
+  const change = (changes: readonly MemberChangeRequest[]) =>
+    cluster.changeMembership(changes, { ...within(), ...(isAutomatic && { isAutomatic }) });
   for (let attempt = 0; attempt < ATTEMPTS_MAX && standbys.length > 0; attempt += 1) {
     if (attempt > 0) await sleep(clock, Math.min(RETRY_PAUSE_MS, within(1 / 4).timeoutMs));
     for (const { id: spareId } of standbys) {
       const changes = [{ action: "promote", id: spareId }, remove] as const;
-      const outcome = await cluster.changeMembership(changes, within()).catch((error) => {
+      const outcome = await change(changes).catch((error) => {
         // The spare is behind, is unhealthy, or has left the cluster.
         if (error instanceof RefusedError || error instanceof NotFoundError) return null;
         throw error;
@@ -67,7 +71,7 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
       if (outcome !== null) return { spareId, configurationIndex: outcome.configurationIndex };
     }
   }
-  const { configurationIndex } = await cluster.changeMembership([remove], within());
+  const { configurationIndex } = await change([remove]);
   return { spareId: null, configurationIndex };
 }
 

@@ -27,6 +27,8 @@ export interface ChangeFacts {
    * and `rejoin` keeps that mark. `promote` on a spare only clears the mark.
    */
   readonly isDrain: boolean;
+  /** True if no operator requested the removals in this change. */
+  readonly isAutomatic?: boolean;
   /** The newest data format that the joining node can read, or null if this is not a join. */
   readonly joinerFormatMax: Format | null;
   /** True if the rejoining node is a witness. */

@@ -13,6 +13,7 @@
  *
  * @module
  */
+import { REMOVALS_MAX } from "../../base/limits.ts";
 import {
   ANY_ID,
   type Configuration,
@@ -74,11 +75,34 @@ export function planChange(
   const isWitnessReady = current.witness !== undefined && facts.isCaughtUp(current.witness) &&
     drafts.get(current.witness)?.member.instanceId ===
       memberOf(current, current.witness)?.instanceId;
-  const target = configurationOf(drafts, current, isWitnessReady);
+  const removed = changes.filter(({ action }) => action === "remove").map(({ id }) => id);
+  const target = withRemovals(configurationOf(drafts, current, isWitnessReady), removed, facts);
   const refusal = changes.length === 0
     ? refuse("invalid", { code: "no_changes" })
     : checkTarget(current, target, { asked, changes, facts });
   return refusal === null ? { target, refusal } : { target: null, refusal };
+}
+
+/**
+ * Records the cause of each removal. Later configurations and snapshots inherit the record, because
+ * a removed node may learn of its removal much later, and from any member.
+ */
+function withRemovals(
+  target: Configuration,
+  ids: readonly NodeId[],
+  { isAutomatic = false }: ChangeFacts,
+): Configuration {
+  if (ids.length === 0 || target.format < SPARE_FORMAT) return target;
+  const { removedAutomatically = [], removedByOperator = [], ...rest } = target;
+  const updated = (list: readonly NodeId[], isCause: boolean): NodeId[] =>
+    [...list.filter((id) => !ids.includes(id)), ...(isCause ? ids : [])].slice(-REMOVALS_MAX);
+  const automatic = updated(removedAutomatically, isAutomatic);
+  const byOperator = updated(removedByOperator, !isAutomatic);
+  return {
+    ...rest,
+    ...(automatic.length > 0 && { removedAutomatically: automatic }),
+    ...(byOperator.length > 0 && { removedByOperator: byOperator }),
+  };
 }
 
 /** `ANY_ID` is allowed only in a request that adds a single node with a known instance id. */

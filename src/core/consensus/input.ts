@@ -85,6 +85,7 @@ export type Input =
     readonly joinIndex?: Index;
     readonly formatMax?: Format;
     readonly isDrain?: boolean;
+    readonly isAutomatic?: boolean;
     readonly isWitness?: boolean;
     /** These members count as unreachable, because there is no connection to their address. */
     readonly unconnected?: readonly NodeId[];

@@ -69,6 +69,7 @@ export function stepChangeMembership(
     joinIndex: input.joinIndex ?? 0,
     force: input.force,
     isDrain: input.isDrain ?? false,
+    isAutomatic: input.isAutomatic ?? false,
     joinerFormatMax: input.formatMax ?? null,
     isWitness: input.isWitness ?? false,
     formatWaits: formatWaits(state),

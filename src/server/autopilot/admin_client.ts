@@ -12,7 +12,7 @@ import { silentLogger } from "../../core/observability/logger.ts";
 import { NetworkError, type Runtime } from "../../base/runtime/runtime.ts";
 import { callNode, type NodeCall } from "../../core/transport/call_node.ts";
 import { helloOfClient } from "../../core/transport/dial.ts";
-import type { Address, ClusterId, MemberChange, NodeId } from "../../base/types.ts";
+import type { Address, ClusterId, MemberChange, NodeId, Removal } from "../../base/types.ts";
 import type {
   MembershipResponse,
   StatusResponse,
@@ -112,6 +112,17 @@ export class AdminClient {
     }));
   }
 
+  /** Requests the cause of a node's removal. Returns undefined if no response contains it. */
+  async removalOf(nodeId: NodeId, addresses: Iterable<Address>): Promise<Removal | undefined> {
+    const question = { nodeId, request: () => null, timeoutMs: ADDRESS_CHECK_TIMEOUT_MS };
+    const removals = await Promise.all(
+      [...new Set(addresses)].map((address) =>
+        this.#request(address, question).then(({ reply }) => reply.removal, () => undefined)
+      ),
+    );
+    return removals.find((removal) => removal !== undefined);
+  }
+
   /** If no probed node is the leader, probes the leader addresses that they report. */
   async findLeader(
     outcomes: readonly ProbeOutcome[],
@@ -163,7 +174,7 @@ export class AdminClient {
 
   async #request(
     address: Address,
-    question: Pick<NodeCall, "request" | "timeoutMs">,
+    { nodeId = 0, ...question }: Pick<NodeCall, "request" | "timeoutMs"> & { nodeId?: NodeId },
   ): ReturnType<typeof callNode> {
     const { clusterName, program } = this.#options;
     await this.open();
@@ -173,7 +184,7 @@ export class AdminClient {
       address,
       // Include this node's address, so that an uninitialized node learns of peers that its own
       // discovery does not return yet.
-      hello: { ...hello, ...program, address: this.address, dialedAddress: address },
+      hello: { ...hello, ...program, nodeId, address: this.address, dialedAddress: address },
       connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
       signal: this.signal,
     });

@@ -8,8 +8,9 @@
  *
  * The leader chooses the voters (node/cluster/replacement.ts).
  *
- * If a node is removed while it follows a leader, the removal counts as deliberate. That node does
- * not rejoin until its process is restarted.
+ * A node that an operator removed does not rejoin until its data directory is emptied. If the
+ * cluster has no record of the cause, a node that was following a leader exits, and rejoins at its
+ * next start.
  *
  * @module
  */
@@ -19,11 +20,15 @@ import { claimRevision } from "../backup/restore_backup.ts";
 import { isDrillId } from "../../base/drill_id.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../base/errors.ts";
 import { JOINER_PROBE_MS } from "../../base/limits.ts";
-import { RemovedError, removedError } from "../node/cluster/removed_error.ts";
+import { RemovalRecordedError, RemovedError, removedError } from "../node/cluster/removed_error.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
 import type { LogFields } from "../../core/observability/logger.ts";
 import { pause } from "../../base/runtime/pause.ts";
-import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";
+import {
+  identityPath,
+  readIdentity,
+  writeIdentity,
+} from "../../core/storage/directory/identity_file.ts";
 import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
 import type { Address } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
@@ -87,6 +92,7 @@ class Autopilot {
     // Never quarantine a directory that belongs to another cluster, or to a cluster that was
     // bootstrapped by mistake. Start the node instead, which rejects such a directory.
     const isOwn = identity.clusterName === this.#options.clusterName && !identity.earlierCluster;
+    if (identity.isRemovedByOperator && isOwn) throw removedError({ identity, path: dataPath });
     if (!(identity.removed && isOwn) && !await this.#serve(identity, find)) return "stopped";
     const { nodeId, clusterId, deviatesSince } = await readIdentity(runtime, dataPath);
     if (deviatesSince > 0) {
@@ -127,17 +133,30 @@ class Autopilot {
         ...(stored !== null && stored !== address && { knownAs: stored }),
         found: { voters, replaceAfterMs, members: () => loop.members },
       }, (node) => void loop.watch(node).catch(() => {}));
-      if (!loop.isRemoved || this.#options.signal.aborted) return false;
-      if (!loop.hadContact) return true;
+      if (!loop.isRemoved) return false;
       throw removedError({ identity, path: this.#options.dataPath });
     } catch (error) {
       if (!(error instanceof RemovedError)) throw error;
-      if (this.#options.signal.aborted) return false;
-      if (loop.hadContact) throw error;
-      return true;
+      await this.#checkRejoin(error, loop);
+      return !this.#options.signal.aborted;
     } finally {
       loop.close();
     }
+  }
+
+  /** Throws if the removed node must stay out of the cluster. */
+  async #checkRejoin(error: RemovedError, loop: DiscoveryLoop): Promise<void> {
+    const { runtime, dataPath: path, signal } = this.#options;
+    if (signal.aborted) return;
+    const { hadContact } = loop;
+    const known = error instanceof RemovalRecordedError ? error.removalCause : undefined;
+    const removal = known ?? await loop.requestRemoval();
+    if (removal === "automatic" || (removal === undefined && !hadContact)) return;
+    if (removal === known) throw error;
+    const stored = await readIdentity(runtime, path);
+    const identity: Identity = { ...stored, removed: true, isRemovedByOperator: true };
+    await writeIdentity(runtime, path, identity);
+    throw removedError({ identity, path });
   }
 
   /** Returns null if the autopilot stops first. */

@@ -13,7 +13,7 @@ import { NO_QUORUM_FIX } from "./autopilot_advice.ts";
 import type { RaftStatus } from "../../core/driver/requests/requests.ts";
 import { DISCOVERY_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
-import type { Address, Index, NodeId } from "../../base/types.ts";
+import type { Address, Index, NodeId, Removal } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions, FindOptions, PilotedNode } from "./autopilot_options.ts";
 import type { Discovery } from "./discovery.ts";
@@ -76,7 +76,8 @@ export class DiscoveryLoop {
 
   /**
    * True if the node was in stable contact with a leader until just now. If such a node is removed,
-   * the removal was not an automatic replacement of an unreachable node.
+   * the removal was probably not an automatic replacement. This estimate is needed only if a leader
+   * with an older release did not record the cause.
    */
   get hadContact(): boolean {
     return this.#isSettled && this.#options.runtime.clock.nowMs() - this.#polledMs < this.#gapMs;
@@ -85,6 +86,14 @@ export class DiscoveryLoop {
   /** Runs until the loop is closed. Stops the node if it was removed from the cluster. */
   async watch(node: PilotedNode): Promise<void> {
     await Promise.all([this.#checkLiveness(node), this.#discover(node)]);
+  }
+
+  /** Requests the cause of this node's removal from the other nodes. */
+  async requestRemoval(): Promise<Removal | undefined> {
+    const { nodeId, members } = this.#identity;
+    const found = await this.#discovery.addresses().catch((): Address[] => []);
+    const known = [...this.members.values(), ...members.map(({ address }) => address)];
+    return await this.#admin.removalOf(nodeId, [...found, ...known]);
   }
 
   close(): void {

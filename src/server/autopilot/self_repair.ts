@@ -14,6 +14,7 @@
 import { lostNameFix } from "./autopilot_advice.ts";
 import { BadDataError, DeniedError } from "../../base/errors.ts";
 import { DISCOVERY_MS, SELF_REPAIR_PAUSE_MS } from "../../base/limits.ts";
+import { removedError } from "../node/cluster/removed_error.ts";
 import { ClonedNodeError } from "../node/peers/clone_mark.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { randomHexId } from "../../base/runtime/runtime.ts";
@@ -213,6 +214,12 @@ async function giveUpVote(
     const { clusterId } = leader.reply;
     // The original node's address may have changed since this directory was copied.
     const current = leader.status.members.filter(({ id }) => id === identity.nodeId);
+    if (
+      current.length === 0 &&
+      await admin.removalOf(identity.nodeId, [leader.address]) === "operator"
+    ) {
+      throw removedError({ identity, path: options.dataPath }, "operator");
+    }
     const there = await admin.probe(current.map(({ address }) => address));
     refuseClone(options, { identity, outcomes: there });
     // A node that has not yet rejoined after its previous repair has no vote to give up.

@@ -40,7 +40,7 @@ export async function removeSelf(node: RaftNode, options: WaitOptions): Promise<
   try {
     const membership = await client.members({ timeoutMs, signal });
     const within = { timeoutMs: endMs - clock.nowMs(), ...(signal && { signal }) };
-    await leaveCluster(client, { id, membership, clock, ...within });
+    await leaveCluster(client, { id, membership, clock, isAutomatic: true, ...within });
   } catch (error) {
     // The node stops as soon as it learns of its removal, which closes its client.
     if (!node.isStopping || !((await node.stopped).error instanceof RemovedError)) throw error;

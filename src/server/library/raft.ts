@@ -483,8 +483,8 @@ export class Raft extends EventTarget implements Proposer {
   ): Promise<MembershipOutcome> {
     checkOptions(options, OPTIONS.changeMembership);
     checkObject("the changes", input, "an array");
-    const { force = false, isDrain = false } = options;
-    const request = "changes" in input ? input : { changes: input, force, isDrain };
+    const { force = false, isDrain = false, isAutomatic = false } = options;
+    const request = "changes" in input ? input : { changes: input, force, isDrain, isAutomatic };
     return await this.#node.limiter.within(options, {
       begin: () => this.#node.changeMembership(request),
       applied: "unknown",
@@ -616,7 +616,8 @@ export class Raft extends EventTarget implements Proposer {
 
   /**
    * Removes this node from its cluster, and then stops it. A leader first transfers leadership. If a
-   * spare has caught up, it takes over the vote in the same membership change.
+   * spare has caught up, it takes over the vote in the same membership change. With discovery, the
+   * node rejoins with a new id at its next start.
    *
    * If the call rejects, the node keeps running. The default timeout is 5 seconds.
    *

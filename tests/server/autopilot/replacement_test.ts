@@ -204,7 +204,7 @@ describe("Replacement", () => {
       assert.deepEqual(world.voterIds, [1, 2, 3, 4, 5]);
     },
 
-    "does not re-add a manually removed node until it is restarted": async () => {
+    "does not re-add a manually removed node until its data directory is emptied": async () => {
       const world = await FleetWorld.create(4);
       await world.runFor(LONG_MS);
       const [removed] = world.followers;
@@ -212,9 +212,55 @@ describe("Replacement", () => {
       assert.match(await world.end(removed), /was removed from cluster "fleet"/);
       assert.deepEqual(oldDirsOf(removed), []);
       await world.until(() => world.hasVoters(3), "the spare votes");
+      // The node needs no peer to remember the cause of its removal.
+      world.world.network.cut({ from: [removed.host], to: world.machines.map(({ host }) => host) });
       removed.start();
+      assert.match(await world.end(removed), /was removed from cluster "fleet"/);
+      assert.deepEqual(oldDirsOf(removed), []);
+      world.world.network.mendAll();
+      const emptied = world.wipe(removed);
+      emptied.start();
       await world.healthy();
-      assert.deepEqual([idOf(removed), world.configuration!.spares], [5, [5]]);
+      assert.deepEqual([idOf(emptied), world.configuration!.spares], [5, [5]]);
+    },
+
+    "does not re-add a manually removed node that knows none of the current members": async () => {
+      const world = await FleetWorld.create(3);
+      const [removed] = world.followers;
+      removed.crash("kill");
+      await world.change("remove", removed);
+      const previous = world.machines.filter((one) => one !== removed);
+      for (let count = 0; count < 3; count += 1) await world.join();
+      for (const old of previous) {
+        await world.until(() => world.hasVoters(3), "three machines vote");
+        world.retire(old);
+      }
+      await world.until(() => world.hasVoters(3), "the new machines vote");
+      removed.start();
+      assert.match(await world.end(removed), /was removed from cluster "fleet"/);
+      assert.equal(removed.storedIdentity!.isRemovedByOperator, true);
+    },
+
+    "does not re-add a manually removed node by repairing its damaged data directory": async () => {
+      const world = await FleetWorld.create(3);
+      const [removed] = world.followers;
+      removed.crash("kill");
+      await world.change("remove", removed);
+      world.bitRot(removed);
+      assert.match(await world.end(removed), /was removed from cluster "fleet"/);
+      assert.deepEqual(oldDirsOf(removed), []);
+    },
+
+    "re-adds a node that follows the leader while it is removed automatically": async () => {
+      const world = await FleetWorld.create(4);
+      await world.runFor(LONG_MS);
+      const [removed] = world.followers;
+      const changes = [{ action: "remove", id: idOf(removed) }] as const;
+      await world.result(
+        removed.node!.client.changeMembership(changes, { isAutomatic: true }).catch(() => {}),
+      );
+      await world.until(() => idOf(removed) === 5, "it rejoins");
+      await world.healthy();
     },
 
     "does not re-add a node that is removed in its first second": async () => {

@@ -144,6 +144,8 @@ export interface MembershipRequest {
   readonly machineVersions?: MachineVersions | undefined;
   /** For `demote`: true if the demotion is temporary, so that the members are listed as drained. */
   readonly isDrain?: boolean;
+  /** For `remove`: true if no operator requested the removal, so the node may rejoin. */
+  readonly isAutomatic?: boolean;
   /** For `rejoin`: true if the data directory belongs to a witness. */
   readonly isWitness?: boolean;
 }

@@ -284,7 +284,7 @@ async function apply(
   }
   await appendConfiguration(parts, extent, aloneAt(extent.configuration));
   const former = [...identity.formerClusterIds, identity.clusterId];
-  const { isRetired: _, ...unchanged } = identity;
+  const { isRetired: _, isRemovedByOperator: _byOperator, ...unchanged } = identity;
   const recovered: Identity = {
     ...unchanged,
     ...target,

@@ -215,6 +215,8 @@ export interface ChangeMembershipRequest extends Envelope<"changeMembership"> {
   readonly joinIndex?: Index;
   /** For `demote`: true if the demotion is temporary, so the members are listed as drained. */
   readonly isDrain?: boolean;
+  /** For `remove`: true if no operator requested the removal. */
+  readonly isAutomatic?: boolean;
   /** For `rejoin`: true if the data directory belongs to a witness. */
   readonly isWitness?: boolean;
 }

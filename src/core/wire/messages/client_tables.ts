@@ -420,6 +420,7 @@ export const MESSAGES = unionOf<Message, { requestId: number }>(layouts.clientCl
     replaces: optional(ids, [], (value) => value.length === 0),
     joinIndex: optional(integer, 0),
     isDrain: optional(bool, false),
+    isAutomatic: optional(bool, false),
     isWitness: optional(bool, false),
   }),
   transferLeadership: struct({

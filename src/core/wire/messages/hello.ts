@@ -15,6 +15,7 @@ import {
   type InstanceId,
   type MachineVersions,
   type NodeId,
+  type Removal,
 } from "../../../base/types.ts";
 import type { BootstrapState } from "./bootstrap_state.ts";
 
@@ -148,7 +149,7 @@ export interface Hello extends MachineFields, CloneFields {
   readonly clusterId: ClusterId | "";
   /** The user-chosen cluster name, for error messages. May be empty. */
   readonly clusterName: string;
-  /** The dialer's node id, or 0 for a client. */
+  /** The dialer's node id. A client sends 0, unless it requests `HelloReply.removal`. */
   readonly nodeId: NodeId;
   /** The id of the dialer's data directory. Empty for a client. */
   readonly instanceId: InstanceId | "";
@@ -216,6 +217,8 @@ export interface HelloReply extends MachineFields, CloneFields {
   readonly etcdUrl?: string;
   /** Present only if the responding node has no id yet. */
   readonly newcomer?: BootstrapState | undefined;
+  /** The cause of the last removal of node `Hello.nodeId`. Omitted if none is recorded. */
+  readonly removal?: Removal | undefined;
 }
 
 /** Builds a rejection that reveals nothing about the responding node. */

@@ -61,6 +61,8 @@ const TAG = tagOf(ROOT);
 const ROLES = ["peer", "client", "bulk"] as const;
 const FORWARDINGS = ["none", "wanted", "done"] as const;
 
+const REMOVALS = ["unknown", "automatic", "operator"] as const;
+
 const CALLER_ROLES = ["nobody", "noRole", "reader", "writer", "operator"] as const;
 
 const caller = converted(
@@ -146,6 +148,11 @@ const REPLY_FIELDS = structOf<HelloReply>(peerHelloReplyLayout, {
   cloneNotice: optionalStruct(CLONE_PAIR),
   cloneAck: optionalStruct(CLONE_PAIR),
   reasonCode: reasonCodeField("reason", legacyHandshakeCode),
+  removal: converted(
+    choice(REMOVALS),
+    (value) => value === "unknown" ? undefined : value,
+    (value) => value ?? "unknown",
+  ),
 });
 
 const MAGIC = structOf(peerHelloLayout, { magicFirst: uint32, magicSecond: uint32 });

@@ -132,6 +132,8 @@ export interface Identity {
   readonly automaticOriginId?: ClusterId;
   /** True if an operator retired the whole cluster. `removed` is also set, for older builds. */
   readonly isRetired?: true;
+  /** True if the cluster recorded that an operator removed the node. `removed` is also set. */
+  readonly isRemovedByOperator?: true;
 }
 
 /** A range of the log, which ends where the next range starts. */
@@ -236,6 +238,7 @@ const IDENTITY = structOf<Identity>(storageIdentityLayout, {
   isAgreed: flag,
   keepsDrain: flag,
   isRetired: flag,
+  isRemovedByOperator: flag,
   automaticOriginId: omittable(id),
   earlierCluster,
 });
@@ -260,6 +263,10 @@ const FORMAT_FIELDS = structOf(storageConfigurationLayout, {
 });
 const WITNESS_FIELD = fieldOf(storageConfigurationLayout, "witness", integer);
 const SPARE_FIELDS = structOf(storageConfigurationLayout, { spares: memberIds, lastId: integer });
+const REMOVAL_FIELDS = structOf<Pick<Configuration, "removedAutomatically" | "removedByOperator">>(
+  storageConfigurationLayout,
+  { removedAutomatically: omittable(memberIds), removedByOperator: omittable(memberIds) },
+);
 
 const SNAPSHOT_HEADER = structOf<SnapshotHeader>(storageSnapshotHeaderLayout, {
   formatVersion: uint32,
@@ -305,10 +312,12 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
 }
 
 /** Older formats omit the newer fields. */
-function sizeOf({ format }: Configuration): StructSize {
+function sizeOf({ format, removedAutomatically, removedByOperator }: Configuration): StructSize {
   if (format === FORMAT_MIN) return { dataWords: 0, pointers: 4 };
   if (format < WITNESS_FORMAT) return { dataWords: 1, pointers: 5 };
-  return format < SPARE_FORMAT ? { dataWords: 2, pointers: 5 } : storageConfigurationLayout;
+  if (format < SPARE_FORMAT) return { dataWords: 2, pointers: 5 };
+  const hasRemovals = removedAutomatically !== undefined || removedByOperator !== undefined;
+  return hasRemovals ? storageConfigurationLayout : { dataWords: 3, pointers: 6 };
 }
 
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
@@ -338,9 +347,11 @@ function writeConfiguration(root: StructWriter, configuration: Configuration): v
   assert(witness === 0 || format >= WITNESS_FORMAT, () => `format ${format} has no witness`);
   if (witness !== 0) WITNESS_FIELD.write(root, witness);
   const { spares = [], lastId = 0 } = configuration;
-  if (spares.length === 0 && lastId === 0) return;
-  assert(format >= SPARE_FORMAT, () => `format ${format} has no spares and no last id`);
-  SPARE_FIELDS.write(root, { spares, lastId });
+  if (spares.length > 0 || lastId > 0) {
+    assert(format >= SPARE_FORMAT, () => `format ${format} has no spares and no last id`);
+    SPARE_FIELDS.write(root, { spares, lastId });
+  }
+  if (format >= SPARE_FORMAT) REMOVAL_FIELDS.write(root, configuration);
 }
 
 function readConfiguration(root: StructView): Configuration {
@@ -362,6 +373,7 @@ function readConfiguration(root: StructView): Configuration {
     ...(witness !== 0 && { witness }),
     ...(spares.length > 0 && { spares }),
     ...(lastId > 0 && { lastId }),
+    ...(format >= SPARE_FORMAT && REMOVAL_FIELDS.read(root)),
     voters,
     votersOld,
     learners,

@@ -30,6 +30,8 @@ import {
   machineVersionOf,
   type Member,
   type NodeId,
+  type Removal,
+  removalOf,
 } from "../../../base/types.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
@@ -133,6 +135,12 @@ export class Members {
   addressOf(id: NodeId): Address | "" {
     const isForming = this.membership === null && this.#formation !== null;
     return isForming ? this.#formation!.addressOf(id) : this.#find(id)?.address ?? "";
+  }
+
+  /** Returns the cause of the last committed removal of `id`, if it is recorded. */
+  removalOf(id: NodeId): Removal | undefined {
+    const committed = this.membership?.committed ?? null;
+    return committed === null ? undefined : removalOf(committed.configuration, id);
   }
 
   /** How up to date this node's view of the membership is. */
@@ -247,8 +255,8 @@ export class Members {
       // The member slot of a joining node may have been reserved again. The node repeats its join
       // request, and the leader decides.
       if (this.isJoinPending) return;
-      if (!this.#isMemberAfter(reply.configurationIndex)) this.leave(`reported by node ${peer}`);
-      return;
+      if (this.#isMemberAfter(reply.configurationIndex)) return;
+      return this.leave(`reported by node ${peer}`, reply.removal);
     }
     const isUncertified = reply.refusal === "wrongCertificate";
     const isWrongCluster = reply.refusal === "wrongCluster" || reply.refusal === "formerCluster";
@@ -318,7 +326,7 @@ export class Members {
     peers.delete(nodeId);
     transport.setPeers([...peers.values()]);
     if (view.isRemoved) {
-      this.leave("recorded in this node's log");
+      this.leave("recorded in this node's log", this.removalOf(nodeId));
       return;
     }
     this.#saveMembers(view);
@@ -407,11 +415,12 @@ export class Members {
   }
 
   /** Records the removal and stops the node. `how` describes how the removal was detected. */
-  leave(how: string): void {
+  leave(how: string, removal?: Removal): void {
     if (this.#isLeaving) return;
     const level = this.#node.options.isLeaving?.() ? "info" : "error";
     this.#node.logger[level]("This node was removed from the cluster", { event: "removed", how });
-    this.#end({ removed: true });
+    const cause = removal === "operator" ? { isRemovedByOperator: true } as const : {};
+    this.#end({ removed: true, ...cause }, removal);
   }
 
   /** Stops a node that bootstrapped by mistake while it was a member of `earlierCluster`. */
@@ -431,11 +440,11 @@ export class Members {
     await this.#writer.save((before) => ({ ...before, removed: true, isRetired: true }));
   }
 
-  #end(why: Partial<Identity>): void {
+  #end(why: Partial<Identity>, removal?: Removal): void {
     this.#isLeaving = true;
     const { directory, owner } = this.#node;
     const saved = this.#writer.save((before) => ({ ...before, ...why }));
-    saved.then(() => owner.fail(removedError(directory)), () => {});
+    saved.then(() => owner.fail(removedError(directory, removal)), () => {});
   }
 }
 

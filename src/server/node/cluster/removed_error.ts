@@ -6,6 +6,7 @@
  */
 import { keepingRole, removedFix, wrongBootstrapFix } from "../membership_advice.ts";
 import { DeniedError, type RaftErrorOptions } from "../../../base/errors.ts";
+import type { Removal } from "../../../base/types.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
 import { retiredFix, retiredText } from "../../../client/administration/fork_advice.ts";
@@ -17,17 +18,21 @@ export class RemovedError extends DeniedError {}
 export class RemovalRecordedError extends RemovedError {
   /** The error message without the advice on joining again. */
   readonly removal: string;
+  /** Undefined if the node has not received the cause of its removal. */
+  readonly removalCause: Removal | undefined;
 
   /** Creates the error. */
-  constructor(removal: string, options: RaftErrorOptions) {
+  constructor(removal: string, options: RaftErrorOptions, removalCause?: Removal) {
     super(`${removal}: it may join again, with an empty data directory`, options);
     this.removal = removal;
+    this.removalCause = removalCause;
   }
 }
 
 /** Returns the error for a node whose identity file is marked as removed. */
 export function removedError(
   { identity, path }: Pick<DataDirectory, "identity" | "path">,
+  removal: Removal | undefined = identity.isRemovedByOperator ? "operator" : undefined,
 ): DeniedError {
   const { nodeId, clusterName, members, earlierCluster: earlier } = identity;
   // A retired node must exit. After a RemovedError, a node with discovery would join again.
@@ -41,6 +46,7 @@ export function removedError(
   return new RemovalRecordedError(
     `Node ${nodeId} was removed from ${name}`,
     { fix: keepingRole(identity, [removedFix(nodeId, other, own)]) },
+    removal,
   );
 }
 

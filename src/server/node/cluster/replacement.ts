@@ -240,7 +240,7 @@ export class Replacement implements NodeService {
   /** If the change is rejected, the next check plans it again. */
   #submit({ driver }: Running, { event, changes, message }: ReplacementStep): void {
     const { logger } = this.#node;
-    driver.changeMembership({ changes, force: false }).then(
+    driver.changeMembership({ changes, force: false, isAutomatic: true }).then(
       () => logger.info(message, { event, nodes: changes.map(({ id }) => id) }),
       (error: Error) =>
         logger.debug("Cannot change the voters now", {

@@ -119,6 +119,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
       version: options.version ?? "",
       ...(etcdUrl === null ? {} : { etcdUrl }),
       cloneAck: this.ownProcess.acknowledge(hello.cloneNotice),
+      removal: hello.clusterId === identity.clusterId ? members.removalOf(hello.nodeId) : undefined,
     };
   }
 

@@ -488,7 +488,14 @@ export class HelloReply extends __S {
     setCloneAck(value: ClonePair): void { __S.copyFrom(value, __S.getPointer(11, this)); }
     getReasonCode(): string { return __S.getText(12, this); }
     setReasonCode(value: string): void { __S.setText(12, value, this); }
+    getRemoval(): Removal { return __S.getUint16(36, this); }
+    setRemoval(value: Removal): void { __S.setUint16(36, value, this); }
     override toString(): string { return "HelloReply_" + super.toString(); }
+}
+export enum Removal {
+    UNKNOWN,
+    AUTOMATIC,
+    OPERATOR
 }
 export enum Refusal {
     NONE,

@@ -96,6 +96,8 @@ export class Identity extends __S {
     setAutomaticOriginId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(11, this)); }
     getIsRetired(): boolean { return __S.getBit(38, this); }
     setIsRetired(value: boolean): void { __S.setBit(38, value, this); }
+    getIsRemovedByOperator(): boolean { return __S.getBit(39, this); }
+    setIsRemovedByOperator(value: boolean): void { __S.setBit(39, value, this); }
     override toString(): string { return "Identity_" + super.toString(); }
 }
 export class Newcomer extends __S {
@@ -166,13 +168,15 @@ export class HardState extends __S {
     override toString(): string { return "HardState_" + super.toString(); }
 }
 export class Configuration extends __S {
-    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(24, 6) };
+    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(24, 8) };
     static _Voters: capnp.ListCtor<Member>;
     static _VotersOld: capnp.ListCtor<Member>;
     static _Learners: capnp.ListCtor<Member>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Drained: capnp.ListCtor<MemberId>;
     static _Spares: capnp.ListCtor<MemberId>;
+    static _RemovedAutomatically: capnp.ListCtor<MemberId>;
+    static _RemovedByOperator: capnp.ListCtor<MemberId>;
     adoptVoters(value: capnp.Orphan<capnp.List<Member>>): void { __S.adopt(value, __S.getPointer(0, this)); }
     disownVoters(): capnp.Orphan<capnp.List<Member>> { return __S.disown(this.getVoters()); }
     getVoters(): capnp.List<Member> { return __S.getList(0, Configuration._Voters, this); }
@@ -219,6 +223,18 @@ export class Configuration extends __S {
     setSpares(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(5, this)); }
     getLastId(): bigint { return __S.getUint64(16, this); }
     setLastId(value: bigint): void { __S.setUint64(16, value, this); }
+    adoptRemovedAutomatically(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(6, this)); }
+    disownRemovedAutomatically(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getRemovedAutomatically()); }
+    getRemovedAutomatically(): capnp.List<MemberId> { return __S.getList(6, Configuration._RemovedAutomatically, this); }
+    hasRemovedAutomatically(): boolean { return !__S.isNull(__S.getPointer(6, this)); }
+    initRemovedAutomatically(length: number): capnp.List<MemberId> { return __S.initList(6, Configuration._RemovedAutomatically, length, this); }
+    setRemovedAutomatically(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(6, this)); }
+    adoptRemovedByOperator(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(7, this)); }
+    disownRemovedByOperator(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getRemovedByOperator()); }
+    getRemovedByOperator(): capnp.List<MemberId> { return __S.getList(7, Configuration._RemovedByOperator, this); }
+    hasRemovedByOperator(): boolean { return !__S.isNull(__S.getPointer(7, this)); }
+    initRemovedByOperator(length: number): capnp.List<MemberId> { return __S.initList(7, Configuration._RemovedByOperator, length, this); }
+    setRemovedByOperator(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(7, this)); }
     override toString(): string { return "Configuration_" + super.toString(); }
 }
 export class SnapshotHeader extends __S {
@@ -264,3 +280,5 @@ Configuration._Learners = capnp.CompositeList(Member);
 Configuration._Promotions = capnp.CompositeList(MemberId);
 Configuration._Drained = capnp.CompositeList(MemberId);
 Configuration._Spares = capnp.CompositeList(MemberId);
+Configuration._RemovedAutomatically = capnp.CompositeList(MemberId);
+Configuration._RemovedByOperator = capnp.CompositeList(MemberId);

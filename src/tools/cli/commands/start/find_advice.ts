@@ -26,8 +26,11 @@ export function withFindAdvice(error: unknown, dataPath: string): unknown {
     "with the same command: it gets a new id, and with --voters it is promoted if the cluster " +
     "needs a voter";
   const before = commandFixOf(error);
+  const staysOut = error instanceof RemovalRecordedError && error.removalCause === "operator";
+  const emptyFix = `an operator removed this node; to add it again with a new id, empty ` +
+    `"${dataPath}" and restart the node with the same command`;
   const fix = error instanceof RemovedError
-    ? [REJOIN_FIX]
+    ? [staysOut ? emptyFix : REJOIN_FIX]
     : errorText(error).fix.flatMap((text) => {
       if (text === REPAIR_OR_REPLACE_FIX) return [REPAIR_FIX, `or, ${resetFix}`];
       const step = cliText(text);
