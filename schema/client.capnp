@@ -377,6 +377,19 @@ struct StatusAnswer {
 
   withoutSpace @42 :List(Storage.MemberId);
   # Set by the leader: the members that have reported that they cannot store entries.
+
+  revocations @43 :RevocationStatus;
+  # Null if the node does not use TLS, or if its release has no revocation list.
+}
+
+struct RevocationStatus {
+  # The revocation list that a node has loaded.
+
+  count @0 :UInt32;
+  # The number of revoked certificates and tokens.
+
+  digest @1 :Text;
+  # Equal on two nodes if their lists have the same ids.
 }
 
 struct PendingReplacement {

@@ -590,6 +590,15 @@ export const CERTIFICATE_WAIT_REMIND_MS = 60_000;
 /** In-flight responses have this long to complete after the client's certificate has expired. */
 export const EXPIRED_GRACE_MS = 60_000;
 
+/** How often the TLS files are read again. */
+export const TLS_RELOAD_MS = 5_000;
+
+/** The time to send pending responses to a client that was revoked, or whose CA was removed. */
+export const DISTRUSTED_GRACE_MS = 2_000;
+
+/** The size of a certificate file or a revocation list, which then has about 8,000 entries. */
+export const TLS_FILE_BYTES_MAX = MIB;
+
 /** Connections to the HTTP status server (`--http`). */
 export const HTTP_CONNECTIONS_MAX = 64;
 

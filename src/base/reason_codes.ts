@@ -20,6 +20,8 @@ export type RefusalCode =
   | "certificate_not_yet_valid"
   /** A certificate has expired. */
   | "certificate_expired"
+  /** A certificate is on the other side's revocation list. */
+  | "certificate_revoked"
   /** A CA certificate has expired. */
   | "authority_expired"
   /** The node is uninitialized: it has no node id yet. */

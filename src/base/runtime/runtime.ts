@@ -77,6 +77,8 @@ export interface TlsOptions {
   readonly certificate: string;
   /** The local private key, in PEM format. */
   readonly key: string;
+  /** The ids of the revoked certificates and tokens, as `raft tls revoke` lists them. */
+  readonly revoked?: readonly string[];
   /** For an outbound connection, the host name for which the server's certificate must be valid. */
   readonly serverName?: string;
 }
@@ -98,6 +100,8 @@ export interface PeerCertificate {
    * earliest expiry in the chain, including the CA certificate.
    */
   readonly expiresAtMs: number;
+  /** The ids that revoke this certificate: that of its public key, and its serial number. */
+  readonly ids?: readonly string[];
 }
 
 /** Information about one locally configured certificate. */
@@ -127,6 +131,12 @@ export interface TlsFacts {
    * direct issuer up to the root.
    */
   readonly signers?: readonly CertificateFacts[];
+  /**
+   * False if the peer of an open connection chains to no CA in the trusted list. Ignores dates.
+   *
+   * @ignore
+   */
+  readonly trusts?: (peer: PeerCertificate) => boolean;
 }
 
 /**

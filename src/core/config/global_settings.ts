@@ -71,6 +71,11 @@ export const globalSettings = settings({
     summary: "Private key for --tls-cert",
     isConfigurable: true,
   })),
+  tlsRevoked: optional(text({
+    placeholder: "FILE",
+    summary: "Revocation list, instead of revoked.txt in --tls-dir or next to --tls-ca",
+    isConfigurable: true,
+  })),
   config: optional(text({
     placeholder: "FILE",
     summary: "Read settings from this JSON file, or from the file in RAFT_CONFIG. Flags and " +

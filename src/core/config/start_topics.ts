@@ -35,7 +35,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "s3Region",
     "s3Credentials",
   ],
-  "TLS": ["tlsDir", "tlsCa", "tlsCert", "tlsKey", "tlsOptional", "insecure"],
+  "TLS": ["tlsDir", "tlsCa", "tlsCert", "tlsKey", "tlsRevoked", "tlsOptional", "insecure"],
   "Monitoring and logging": [
     "http",
     "httpToken",

@@ -4,13 +4,15 @@
  *
  * Files can be replaced during a reload, by renaming each file or their directory. So the CA, the
  * certificate and the key are accepted only as a set. If the new set is unusable, the previous set
- * stays in use.
+ * stays in use. The revocation list is loaded on its own, so that an unusable certificate cannot
+ * delay a revocation, nor an unusable list a renewal.
  *
  * @module
  */
 import { MAKE_CERTIFICATES_FIX } from "../../base/security_advice.ts";
 import { checkObject, checkText, invalid } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
+import { TLS_FILE_BYTES_MAX } from "../../base/limits.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
 import {
   type Clock,
@@ -18,11 +20,19 @@ import {
   type FileSystem,
   type Network,
   NetworkError,
+  type PeerCertificate,
   type ReadableFiles,
   type TlsFacts,
   type TlsOptions,
 } from "../../base/runtime/runtime.ts";
-import { type PemContent, readPem } from "./pem_file.ts";
+import { isTruncated, type PemContent, readPem } from "./pem_file.ts";
+import {
+  credentialIdOf,
+  readRevocationList,
+  RevocationListError,
+  REVOKED_FILE,
+} from "./revocation_list.ts";
+import { type ClosureLogger, TrustedConnections } from "./trusted_connections.ts";
 
 /** The locations of the TLS files. Any file without its own path is read from `directory`. */
 export interface TlsFiles {
@@ -38,6 +48,11 @@ export interface TlsFiles {
   readonly certificateFile?: string;
   /** The file with the private key of the certificate. */
   readonly keyFile?: string;
+  /**
+   * The revocation list that `raft tls revoke` writes. It must exist. Default: `revoked.txt` in
+   * `directory` or else next to `caFile`, if that file exists.
+   */
+  readonly revokedFile?: string;
 }
 
 /**
@@ -48,9 +63,6 @@ export type TlsSource = TlsOptions | TlsFiles;
 
 /** The base names of the certificate and key files in a directory, in order of preference. */
 const PAIRS = { node: ["node", "tls", "client"], client: ["client", "tls", "node"] } as const;
-
-/** No real certificate file is this large. */
-const FILE_BYTES_MAX = 1024 * 1024;
 
 /** The number of attempts to read a consistent set of files, and the delay between attempts. */
 const READ_ATTEMPTS = 3;
@@ -64,21 +76,43 @@ export interface CredentialsOptions {
   readonly files: FileSystem | (() => Promise<ReadableFiles>);
   /** Throws to reject newly loaded certificates. */
   readonly check?: (facts: TlsFacts) => void;
+  /** True if the owner reloads periodically. Otherwise that happens while a connection is open. */
+  readonly isReloadedByOwner?: boolean;
+  /** Logs the connections that are closed because their peer is no longer trusted. */
+  readonly logger?: ClosureLogger;
 }
 
 export class Credentials {
   /** Null before the first read, or if the network implementation cannot parse certificates. */
   facts: TlsFacts | null = null;
+  readonly connections: TrustedConnections;
   readonly #source: TlsSource;
   readonly #options: CredentialsOptions;
   readonly #listeners = new Set<(current: TlsOptions) => void>();
   #current: TlsOptions | null = null;
+  #revoked: ReadonlySet<string> = new Set();
   #reading: Promise<boolean> | null = null;
 
   /** Does not read any file. Call `read` or `latest` to load the credentials. */
   constructor(source: TlsSource, options: CredentialsOptions) {
     this.#source = source;
     this.#options = options;
+    this.connections = new TrustedConnections({
+      clock: options.clock,
+      logger: options.logger,
+      objectionTo: (peer) => this.#objectionTo(peer),
+      reload: isPem(source) || options.isReloadedByOwner ? null : () => this.latest(),
+    });
+  }
+
+  /** The credentials in use. Null before the first read. */
+  get current(): TlsOptions | null {
+    return this.#current;
+  }
+
+  /** The ids on the revocation list, sorted. */
+  get revoked(): ReadonlySet<string> {
+    return this.#revoked;
   }
 
   /**
@@ -113,24 +147,66 @@ export class Credentials {
     return () => void this.#listeners.delete(listener);
   }
 
+  #objectionTo(peer: PeerCertificate): string | null {
+    if (peer.ids?.some((id) => this.#revoked.has(id))) return "has been revoked";
+    return this.facts?.trusts?.(peer) === false ? "comes from a CA that was removed" : null;
+  }
+
   async #read(): Promise<boolean> {
+    const before = this.#current;
+    const set = await settle(this.#readSet());
+    const list = await settle(this.#readRevoked());
+    const failure = set.failure ?? list.failure;
+    if (failure !== undefined && before === null) throw failure;
+    const revoked = list.value ?? before!.revoked!;
+    const isNew = set.value != null || revoked.join() !== before!.revoked!.join();
+    if (isNew) {
+      const current = this.#current = { ...set.value?.tls ?? before!, revoked };
+      if (set.value) this.facts = set.value.facts;
+      this.#revoked = new Set(revoked);
+      this.connections.review();
+      for (const listener of this.#listeners) listener(current);
+    }
+    if (failure !== undefined) throw failure;
+    return isNew;
+  }
+
+  /** Returns null if the CAs, the certificate and the key have not changed. */
+  async #readSet(): Promise<{ tls: TlsOptions; facts: TlsFacts | null } | null> {
     const { clock, check } = this.#options;
     for (let attempt = 1;; attempt += 1) {
-      const read = isPem(this.#source) ? this.#source : await this.#readFiles(this.#source);
-      if (this.#current !== null && isSame(this.#current, read)) return false;
+      const tls = isPem(this.#source) ? this.#source : await this.#readFiles(this.#source);
+      if (this.#current !== null && isSame(this.#current, tls)) return null;
       try {
-        const facts = await this.#examine(read);
+        const facts = await this.#examine(tls);
         if (facts !== null) check?.(facts);
-        this.facts = facts;
-        this.#current = read;
-        for (const listener of this.#listeners) listener(read);
-        return true;
+        return { tls, facts };
       } catch (error) {
         // Retry, because a rotation may have replaced only some of the files so far.
         if (isPem(this.#source) || attempt === READ_ATTEMPTS) throw error;
       }
       await sleep(clock, READ_RETRY_MS);
     }
+  }
+
+  /** Returns the sorted ids. */
+  async #readRevoked(): Promise<readonly string[]> {
+    const source = this.#source;
+    if (isPem(source)) return (source.revoked ?? []).map((id) => credentialIdOf(id) ?? id).sort();
+    const path = revokedFileOf(source);
+    try {
+      return [...readRevocationList(await (await this.#files()).read(path), path).keys()].sort();
+    } catch (cause) {
+      if (!(cause instanceof FileError)) throw cause;
+      const isOptional = source.revokedFile === undefined && this.#revoked.size === 0;
+      if (isOptional && cause.code === "ENOENT") return [];
+      throw new RevocationListError(path, cause.message, { cause });
+    }
+  }
+
+  async #files(): Promise<ReadableFiles> {
+    const { files } = this.#options;
+    return typeof files === "function" ? await files() : readableFiles(files);
   }
 
   async #examine(tls: TlsOptions): Promise<TlsFacts | null> {
@@ -144,8 +220,7 @@ export class Credentials {
   }
 
   async #readFiles(source: TlsFiles): Promise<TlsOptions> {
-    const { files: from } = this.#options;
-    const files = typeof from === "function" ? await from() : readableFiles(from);
+    const files = await this.#files();
     const { directory } = source;
     const inDirectory = (name: string, what: string): string => {
       if (directory !== undefined) return `${directory}/${name}`;
@@ -159,8 +234,14 @@ export class Credentials {
     const caFile = source.caFile ?? inDirectory("ca.crt", "the certificate authority");
     const ownFile = source.certificateFile ?? inDirectory(`${pair}.crt`, "the certificate");
     const keyFile = source.keyFile ?? inDirectory(`${pair}.key`, "the private key");
-    const ca = await readFile(files, { path: caFile, wanted: "certificate" });
-    const certificate = await readFile(files, { path: ownFile, wanted: "certificate" });
+    const before = this.#current;
+    const wanted = "certificate";
+    const ca = await readFile(files, { path: caFile, wanted, before: before?.ca });
+    const certificate = await readFile(files, {
+      path: ownFile,
+      wanted,
+      before: before?.certificate,
+    });
     const key = await readFile(files, { path: keyFile, wanted: "private key" });
     return { ca, certificate, key };
   }
@@ -180,9 +261,29 @@ export function checkTlsSource(source: TlsSource): void {
   const fields: Readonly<Record<string, unknown>> = { ...source };
   const names = isPem(source)
     ? ["ca", "certificate", "key"]
-    : ["directory", "caFile", "certificateFile", "keyFile"].filter((one) => one in fields);
+    : ["directory", "caFile", "certificateFile", "keyFile", "revokedFile"].filter((one) =>
+      one in fields
+    );
   if (names.length === 0) throw invalid("tls", source, wanted);
   for (const one of names) checkText(`tls.${one}`, fields[one]);
+  const { revoked = [] } = fields;
+  const isId = (id: unknown): boolean => typeof id === "string" && credentialIdOf(id) !== null;
+  if (Array.isArray(revoked) && revoked.every(isId) && (isPem(source) || revoked.length === 0)) {
+    return;
+  }
+  // The message omits the value, which may be a token.
+  throw new InvalidRequestError("Cannot use tls.revoked: expected a list of ids, with PEM texts", {
+    fix: ["pass the ids that raft tls revoke prints; with TLS files, use tls.revokedFile instead"],
+  });
+}
+
+export function revokedFileOf({ revokedFile, directory, caFile = "" }: TlsFiles): string {
+  const folder = directory === undefined ? caFile.replace(/[^/\\]*$/, "") : `${directory}/`;
+  return revokedFile ?? `${folder}${REVOKED_FILE}`;
+}
+
+function settle<Value>(result: Promise<Value>): Promise<{ value?: Value; failure?: unknown }> {
+  return result.then((value) => ({ value }), (failure) => ({ failure }));
 }
 
 const FILES_FIX = "give a directory with ca.crt, node.crt and node.key (for a client: client.crt " +
@@ -202,7 +303,7 @@ export function readableFiles(files: FileSystem): ReadableFiles {
     read: async (path) => {
       const file = await files.open(path, "read");
       try {
-        const content = new Uint8Array(Math.min(await file.size(), FILE_BYTES_MAX));
+        const content = new Uint8Array(Math.min(await file.size(), TLS_FILE_BYTES_MAX));
         return content.subarray(0, await file.read(content, 0));
       } finally {
         await file.close();
@@ -211,12 +312,19 @@ export function readableFiles(files: FileSystem): ReadableFiles {
   };
 }
 
-async function readFile(
-  files: ReadableFiles,
-  { path, wanted }: { readonly path: string; readonly wanted: PemContent },
-): Promise<string> {
+interface PemFile {
+  readonly path: string;
+  readonly wanted: PemContent;
+  /** The text in use, which a partly written file must not replace. */
+  readonly before?: string | undefined;
+}
+
+async function readFile(files: ReadableFiles, { path, wanted, before }: PemFile): Promise<string> {
   try {
-    return readPem(await files.read(path), { path, wanted });
+    const content = await files.read(path);
+    const text = readPem(content, { path, wanted });
+    if (text === (before ?? text) || !isTruncated(content)) return text;
+    throw new InvalidRequestError(`Cannot use "${path}" as a ${wanted}: it is truncated`);
   } catch (cause) {
     throw unreadable(cause);
   }

@@ -108,8 +108,14 @@ export function readPem(
   );
 }
 
+/** True if the file ends inside a PEM block. `readPem` returns only the blocks before it. */
+export function isTruncated(content: Uint8Array): boolean {
+  const rest = decodeText(content).split(/-----END [A-Z0-9 ]+-----/).at(-1)!;
+  return rest.includes("-----BEGIN") || /(?:^|\n)-{1,5}[BEGI]*$/.test(rest);
+}
+
 /** Some files that were saved on Windows are UTF-16 with a byte order mark. */
-function decodeText(content: Uint8Array): string {
+export function decodeText(content: Uint8Array): string {
   const [first, second] = content;
   const encoding = first === 0xff && second === 0xfe
     ? "utf-16le"

@@ -14,8 +14,8 @@ import {
 import type { Credentials } from "./credentials.ts";
 
 /**
- * Each new connection uses the credentials that are current at that time. If `isOptional` is true,
- * plaintext connections are also allowed for peers without TLS.
+ * Each new connection uses the credentials that are current at that time, and ends if they no longer
+ * trust its peer. If `isOptional` is true, plaintext connections are also allowed for peers without TLS.
  */
 export function securedNetwork(
   network: Network,
@@ -46,7 +46,9 @@ export async function connectSecured(
     throw new NetworkError("ECANCELED", "The connection attempt was canceled");
   }
   const { resolvedFrom: serverName } = options;
-  return await network.connect({ ...options, tls: serverName ? { ...tls, serverName } : tls });
+  return credentials.connections.track(
+    await network.connect({ ...options, tls: serverName ? { ...tls, serverName } : tls }),
+  );
 }
 
 /** Errors that rule out a plaintext retry. */
@@ -74,7 +76,14 @@ async function listenSecured(
   credentials: Credentials,
   options: ListenOptions,
 ): Promise<Listener> {
-  const listener = await network.listen({ ...options, tls: await credentials.latest() });
+  const tls = await credentials.latest();
+  const listener = await network.listen({
+    ...options,
+    tls,
+    onConnection: (stream) => options.onConnection(credentials.connections.track(stream)),
+  });
+  // The files may have changed while the listener was starting.
+  if (credentials.current !== tls) listener.setTls?.(credentials.current!);
   const release = credentials.subscribe((tls) => listener.setTls?.(tls));
   return {
     port: listener.port,

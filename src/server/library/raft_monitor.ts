@@ -116,7 +116,7 @@ export class RaftMonitor {
       basePath: basePath.replace(/\/+$/, ""),
       readToken: token === undefined ? null : readToken,
       tokenName: options.tokenName ?? "token",
-      tls: tls && new Credentials(tls, { network, clock, files, holder: "node" }),
+      tls: tls && new Credentials(tls, { network, clock, files, holder: "node", logger }),
       insecure,
       network,
       clock,

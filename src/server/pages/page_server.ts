@@ -34,6 +34,7 @@ import { expiryReason } from "../../core/transport/certificate_expiry.ts";
 import type { Credentials } from "../../core/transport/credentials.ts";
 import { hostProblem } from "../../core/transport/node_identity.ts";
 import { securedNetwork } from "../../core/transport/secured_network.ts";
+import { onDistrust } from "../../core/transport/trusted_connections.ts";
 
 export interface PageRequest {
   /** See {@linkcode authorizationOf}. */
@@ -228,6 +229,7 @@ class PageConnection implements ByteStreamHandler {
     if (certificate) {
       const expired = (): void => http.dismiss(expiryReason(certificate));
       this.#forgetExpiry = afterExpiry(certificate, { clock, expired });
+      onDistrust(this.#stream, (reason) => http.dismiss(reason));
     }
     return http;
   }

@@ -8,13 +8,17 @@ import type { GlobalValues } from "./command.ts";
 
 /** Returns undefined if no TLS flag is set. Connections are then not encrypted. */
 export function tlsFilesOf(
-  { tlsDir, tlsCa, tlsCert, tlsKey }: Pick<GlobalValues, "tlsDir" | "tlsCa" | "tlsCert" | "tlsKey">,
+  { tlsDir, tlsCa, tlsCert, tlsKey, tlsRevoked }: Pick<
+    GlobalValues,
+    "tlsDir" | "tlsCa" | "tlsCert" | "tlsKey" | "tlsRevoked"
+  >,
 ): TlsFiles | undefined {
   const files: TlsFiles = {
     ...(tlsDir === undefined ? {} : { directory: tlsDir }),
     ...(tlsCa === undefined ? {} : { caFile: tlsCa }),
     ...(tlsCert === undefined ? {} : { certificateFile: tlsCert }),
     ...(tlsKey === undefined ? {} : { keyFile: tlsKey }),
+    ...(tlsRevoked === undefined ? {} : { revokedFile: tlsRevoked }),
   };
   return Object.keys(files).length === 0 ? undefined : files;
 }

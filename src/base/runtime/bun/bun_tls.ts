@@ -11,8 +11,8 @@ import { OpeningStream, TLS_REQUIRED } from "../shared/opening_stream.ts";
 import type { RawCertificate } from "../shared/peer_certificate.ts";
 import { networkError, systemErrorCode } from "../shared/system_error.ts";
 import { type SecureOptions, secureOptions } from "../shared/tls.ts";
-import { readAuthorities } from "../shared/tls_facts.ts";
-import { checkHandshake, type Handshake, isFailure } from "../shared/tls_reasons.ts";
+import { readTrust } from "../shared/tls_facts.ts";
+import { checkHandshake, isFailure, type Trust } from "../shared/tls_reasons.ts";
 import {
   type BunSocket,
   type BunSocketEvents,
@@ -27,11 +27,11 @@ const MIN_VERSION = 0x0304;
 
 interface Security {
   readonly secure: SecureOptions;
-  readonly authorities: Handshake["authorities"];
+  readonly trust: Trust;
 }
 
 function securityOf(options: TlsOptions): Security {
-  return { secure: secureOptions(options), authorities: readAuthorities(options.ca) };
+  return { secure: secureOptions(options), trust: readTrust(options) };
 }
 
 export class BunTlsAcceptor {
@@ -137,31 +137,31 @@ class PendingSocket implements BunSocketEvents {
 
   #encrypt(first: Uint8Array): void {
     this.#isEncrypted = true;
+    const { secure, trust } = this.#security();
     const [, encrypted] = this.#socket.upgradeTLS({
       data: this,
       isServer: true,
       initialData: first,
-      tls: { ...this.#security().secure, ...this.#protocols, minVersion: MIN_VERSION },
+      tls: { ...secure, ...this.#protocols, minVersion: MIN_VERSION },
       socket: {
         ...socketHandler(() => {}),
-        handshake: (socket, isDone, error) =>
-          this.#onHandshake(socket, isDone ? null : error, error),
+        handshake: (socket, isDone, error) => {
+          if (isDone || error === null) return this.#onHandshake(socket, error, trust);
+          this.#error ??= error;
+          socket.terminate();
+        },
         error: (_, error) => this.#error ??= error,
       },
     });
     this.#last = encrypted;
   }
 
-  #onHandshake(socket: SecureSocket, failure: Error | null, certError: Error | null): void {
-    if (failure !== null) {
-      this.#error ??= failure;
-      return socket.terminate();
-    }
+  #onHandshake(socket: SecureSocket, certError: Error | null, trust: Trust): void {
     const result = checkHandshake({
       shown: socket.getPeerCertificate(false),
       verdict: certError === null ? null : systemErrorCode(certError),
       isResumed: socket.isSessionReused(),
-      authorities: this.#security().authorities,
+      ...trust,
       side: "dialer",
     });
     if (isFailure(result)) this.opening.refuse(new BunTlsStream(socket), result);

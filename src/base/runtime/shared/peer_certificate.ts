@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { createHash } from "node:crypto";
 import { CHAIN_CERTIFICATES_MAX } from "../../limits.ts";
 import type { PeerCertificate } from "../runtime.ts";
 
@@ -60,7 +61,21 @@ export function readPeerCertificate(
     }),
     isForServers: allowsSide("listener", raw),
     expiresAtMs: Date.parse(expiry),
+    ids: idsOf(raw),
   };
+}
+
+/** Returns the key id and the serial number of a DER certificate. See revocation_list.ts. */
+export function idsOf(certificate: Uint8Array): [keyId: string, serial: string] {
+  const bytes = fieldsOf(certificate)[0]?.content ?? [];
+  const serial = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("")
+    .replace(/^0+/, "");
+  return [keyIdOf(certificate), serial.padStart(serial.length > 32 ? 40 : 32, "0")];
+}
+
+export function keyIdOf(certificate: Uint8Array): string {
+  const publicKey = fieldsOf(certificate)[PUBLIC_KEY_FIELD]?.encoded ?? "";
+  return `key:${createHash("sha256").update(publicKey).digest("hex")}`;
 }
 
 /** Returns `first` followed by the issuer certificates that the runtime has linked to it. */
@@ -110,9 +125,20 @@ function ipAddress(bytes: Uint8Array): string {
 interface Value {
   readonly tag: number;
   readonly content: Uint8Array;
+  /** Includes the tag and the length. */
+  readonly encoded: Uint8Array;
 }
 
+const VERSION = 0xa0;
 const EXTENSIONS = 0xa3;
+
+/** The public key follows the serial number, algorithm, issuer, validity and subject. */
+const PUBLIC_KEY_FIELD = 5;
+
+/** Like `partsOf`, but without the optional version. */
+function fieldsOf(certificate: Uint8Array): readonly Value[] {
+  return partsOf(certificate).filter(({ tag }) => tag !== VERSION);
+}
 
 /** Returns the fields of the signed part of a certificate (TBSCertificate). */
 function partsOf(certificate: Uint8Array): readonly Value[] {
@@ -141,6 +167,7 @@ function valuesIn(bytes: Uint8Array | undefined): readonly Value[] {
   const values: Value[] = [];
   if (bytes === undefined) return values;
   for (let at = 0; at + 2 <= bytes.length;) {
+    const start = at;
     const tag = bytes[at]!;
     let length = bytes[at + 1]!;
     at += 2;
@@ -148,7 +175,8 @@ function valuesIn(bytes: Uint8Array | undefined): readonly Value[] {
       const end = at + length - 0x80;
       for (length = 0; at < end; at += 1) length = length * 256 + bytes[at]!;
     }
-    values.push({ tag, content: bytes.subarray(at, at + length) });
+    const encoded = bytes.subarray(start, at + length);
+    values.push({ tag, content: bytes.subarray(at, at + length), encoded });
     at += length;
   }
   return values;

@@ -29,8 +29,14 @@ import { beginsWithTls } from "../tls_start.ts";
 import { OpeningStream, TLS_REQUIRED } from "./opening_stream.ts";
 import { type Dialing, SocketStream, type SocketStreamOptions } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
-import { readAuthorities, readTlsFacts } from "./tls_facts.ts";
-import { checkHandshake, type Handshake, isFailure, type TlsFailure } from "./tls_reasons.ts";
+import { readTlsFacts, readTrust } from "./tls_facts.ts";
+import {
+  checkHandshake,
+  type Handshake,
+  isFailure,
+  type TlsFailure,
+  type Trust,
+} from "./tls_reasons.ts";
 import { type TrustAnchors, trustAnchors } from "./trust_anchors.ts";
 
 export interface SecureOptions extends TrustAnchors {
@@ -63,6 +69,8 @@ function serverOptions(options: TlsOptions): tls.TlsOptions {
  */
 interface ServerView extends tls.Server {
   readonly opening: OpeningStream;
+  /** The runtime verifies the peer with the CAs that were set when the handshake started. */
+  readonly trust: Trust;
   /** The server reads this property for each connection. */
   readonly ALPNProtocols: Buffer | undefined;
 }
@@ -110,17 +118,15 @@ export class TlsAcceptor {
   readonly #options: ListenOptions;
   /** This server does not listen on a port. `accept` passes connections to it. */
   readonly #server: tls.Server;
-  #authorities: Handshake["authorities"];
+  #trust: Trust;
 
   /** Throws if the certificate or the key is unusable. */
   constructor(options: ListenOptions & { readonly tls: TlsOptions }) {
     this.#options = options;
     this.#server = tls.createServer(serverOptions(options.tls));
-    this.#authorities = readAuthorities(options.tls.ca);
-    const check = (socket: tls.TLSSocket): PeerCertificate | TlsFailure =>
-      checkSocket(socket, { side: "dialer", authorities: this.#authorities });
+    this.#trust = readTrust(options.tls);
     this.#server.on("secureConnection", function (this: ServerView, socket) {
-      const result = check(socket);
+      const result = checkSocket(socket, { ...this.trust, side: "dialer" });
       const certificate = isFailure(result) ? null : result;
       const stream = new EncryptedStream(socket, { certificate, isAccepted: true });
       if (isFailure(result)) this.opening.refuse(stream, result);
@@ -135,7 +141,7 @@ export class TlsAcceptor {
 
   setTls(options: TlsOptions): void {
     this.#server.setSecureContext(serverOptions(options));
-    this.#authorities = readAuthorities(options.ca);
+    this.#trust = readTrust(options);
   }
 
   /** Detects from the first bytes whether the peer uses TLS. */
@@ -164,7 +170,7 @@ export class TlsAcceptor {
 
   #encrypt(socket: Socket, opening: OpeningStream): void {
     if (socket.destroyed) return;
-    const own = { opening, ALPNProtocols: this.#protocols() };
+    const own = { opening, trust: this.#trust, ALPNProtocols: this.#protocols() };
     const view: ServerView = Object.assign(Object.create(this.#server), own);
     view.emit("connection", socket);
   }
@@ -190,11 +196,11 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
     host,
     port,
   };
-  const authorities = readAuthorities(options.tls.ca);
+  const trust = readTrust(options.tls);
   return () => {
     const socket = tls.connect(secure);
     const open = (): ByteStream => {
-      const result = checkSocket(socket, { side: "listener", authorities, host: serverName });
+      const result = checkSocket(socket, { ...trust, side: "listener", host: serverName });
       if (!isFailure(result)) return new EncryptedStream(socket, { certificate: result });
       const { code, reason, reasonCode } = result;
       const stream = new SocketStream(socket);
@@ -209,7 +215,7 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
 
 function checkSocket(
   socket: tls.TLSSocket,
-  options: Pick<Handshake, "side" | "authorities" | "host">,
+  options: Pick<Handshake, keyof Trust | "side" | "host">,
 ): PeerCertificate | TlsFailure {
   const { authorized, authorizationError: error } = socket;
   return checkHandshake({

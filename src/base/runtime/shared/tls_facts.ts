@@ -7,6 +7,8 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { type CertificateFacts, NetworkError, type TlsFacts, type TlsOptions } from "../runtime.ts";
 import { chainValidity, isRoot } from "./chain_validity.ts";
 import { readPeerCertificate } from "./peer_certificate.ts";
+import { trustIn } from "./peer_trust.ts";
+import type { Trust } from "./tls_reasons.ts";
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
 
@@ -35,13 +37,22 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
     authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
     isTrusted: issuers.length > 0,
     signers: (path?.signers ?? chain.slice(1)).map(factsOf),
+    trusts: trustIn(authorities.filter(isAuthority)),
   };
+}
+
+export function readTrust({ ca, revoked }: TlsOptions): Trust {
+  return { authorities: readAuthorities(ca), revoked: new Set(revoked) };
 }
 
 /** Skips node and client certificates, because Deno would accept them as issuers. */
 export function readAuthorities(ca: string): X509Certificate[] {
-  // An old root certificate may not have the CA flag.
-  return readAll("certificate authority", ca).filter((one) => one.ca || isRoot(one));
+  return readAll("certificate authority", ca).filter(isAuthority);
+}
+
+/** An old root certificate may not have the CA flag. */
+function isAuthority(certificate: X509Certificate): boolean {
+  return certificate.ca || isRoot(certificate);
 }
 
 function factsOf(certificate: X509Certificate): CertificateFacts {

@@ -4,8 +4,8 @@
  * The runtimes' error codes differ and are imprecise, so the cause is read from the certificate if
  * possible. The text names the certificate's subject, because both sides of the connection see it.
  *
- * The dates and the issuer are checked for every connection, because the runtime skips its own
- * verification for a resumed session.
+ * The dates, the issuer and the revocation list are checked for every connection, because the
+ * runtime skips its own verification for a resumed session.
  *
  * @module
  */
@@ -22,6 +22,7 @@ import {
   readPeerCertificate,
   type Side,
 } from "./peer_certificate.ts";
+import { recordVerification } from "./peer_trust.ts";
 import { noteVerified, wasVerified, wasVerifiedByCas } from "./verified_certificates.ts";
 
 export interface TlsFailure {
@@ -35,15 +36,20 @@ type Problem = readonly [text: string, reasonCode?: RefusalCode];
 
 const CLOCK_QUESTION = "is the clock of a machine wrong?";
 
+/** The trusted CAs and the revoked ids at the start of a handshake. */
+export interface Trust {
+  readonly authorities: readonly X509Certificate[];
+  readonly revoked: ReadonlySet<string>;
+}
+
 /** The outcome of a TLS handshake, as the runtime reports it. */
-export interface Handshake {
+export interface Handshake extends Trust {
   /** The peer's chain. Null or an empty object if the peer presented none. */
   readonly shown: Partial<RawCertificate> | null | undefined;
   /** The runtime's verification error code, or null if the runtime trusts the peer. */
   readonly verdict: string | null;
   /** `verdict` is meaningless for a resumed session. */
   readonly isResumed: boolean;
-  readonly authorities: readonly X509Certificate[];
   /** The role of the peer. */
   readonly side: Side;
   /** The dialed host name, if the peer is the listener. */
@@ -72,9 +78,13 @@ export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailu
     );
   }
   if (verdict !== null) return refuseFor(verdict);
+  if (certificate.ids?.some((id) => handshake.revoked.has(id))) {
+    return refuse("has been revoked", "certificate_revoked");
+  }
   if (authorities.length === 0) return refuseFor("UNABLE_TO_VERIFY");
   const nowMs = Date.now();
-  const found = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
+  const raws = chain.map(({ raw }) => raw);
+  const found = chainValidity(raws, { authorities, nowMs });
   const peer = { raw: shown.raw, side, authorities };
   // Deno's crypto API cannot verify some signatures that its TLS handshake accepts, such as
   // RSA-PSS. If `chainValidity` finds no trusted chain, rely on a full handshake with the same CAs.
@@ -86,7 +96,9 @@ export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailu
     return refuseFor("unknown TLS session: connect without session resumption");
   }
   noteVerified(peer);
-  return { ...certificate, expiresAtMs: validity.expiresAtMs };
+  const verified = { ...certificate, expiresAtMs: validity.expiresAtMs };
+  recordVerification(verified, { chain: raws, authorities, signers: found?.signers ?? null });
+  return verified;
 }
 
 export function isFailure(result: PeerCertificate | TlsFailure): result is TlsFailure {

@@ -303,6 +303,11 @@ const BACKUP = structOf<BackupStatus>(layouts.clientBackupStatusLayout, {
   ageMs: flagged("hasAge", duration, 0),
 });
 
+const REVOCATIONS = structOf(layouts.clientRevocationStatusLayout, {
+  count: uint32,
+  digest: text,
+});
+
 /** The fields of a message without its envelope. */
 type Body<Whole> = Omit<Whole, "type" | "requestId">;
 
@@ -370,6 +375,7 @@ const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswe
   backup: optionalStruct(BACKUP),
   incomingVoters: unlessEmpty(memberIds),
   withoutSpace: unlessEmpty(memberIds),
+  revocations: optionalStruct(REVOCATIONS),
 });
 
 type Message = Exclude<ClientMessage, Handshake>;

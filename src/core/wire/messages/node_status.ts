@@ -95,6 +95,11 @@ export interface NodeStatus {
    * empty.
    */
   readonly withoutSpace?: readonly NodeId[] | undefined;
+  /**
+   * The size of the node's revocation list, and a digest of its ids. Omitted if the node does not
+   * use TLS, or if its release has no revocation list.
+   */
+  readonly revocations?: { readonly count: number; readonly digest: string } | undefined;
   /** The state of scheduled backups. Omitted if the node does not write scheduled backups. */
   readonly backup?: BackupStatus | undefined;
   /** The learners that will become voters after they have caught up. */

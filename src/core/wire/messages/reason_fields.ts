@@ -16,6 +16,7 @@ const KNOWN_CODES: Readonly<Record<RefusalCode, true>> = {
   "untrusted_authority": true,
   "certificate_not_yet_valid": true,
   "certificate_expired": true,
+  "certificate_revoked": true,
   "authority_expired": true,
   "uninitialized": true,
   "cluster_not_on_port": true,

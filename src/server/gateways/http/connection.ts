@@ -1,6 +1,7 @@
 /**
  * Accepts an HTTP connection and detects the HTTP version from the first bytes. When the client's
- * certificate expires, the connection sends its pending responses and closes.
+ * certificate expires or is no longer trusted, the connection sends its pending responses and
+ * closes.
  *
  * @module
  */
@@ -14,6 +15,7 @@ import {
   type TimerHandle,
 } from "../../../base/runtime/runtime.ts";
 import { expiryReason } from "../../../core/transport/certificate_expiry.ts";
+import { onDistrust } from "../../../core/transport/trusted_connections.ts";
 import type { HttpOptions, HttpProtocol } from "./calls.ts";
 import { Http1Connection } from "./http1/http1_connection.ts";
 import { PREFACE } from "./http2/frames.ts";
@@ -124,6 +126,7 @@ export class HttpConnection implements ByteStreamHandler {
   #endAtExpiry(protocol: HttpProtocol): void {
     const { certificate } = this.#stream;
     if (!certificate) return;
+    onDistrust(this.#stream, (reason) => protocol.dismiss(reason));
     const { clock } = this.#options;
     const after = (laterMs: number, expired: () => void): void => {
       const expiresAtMs = certificate.expiresAtMs + laterMs;

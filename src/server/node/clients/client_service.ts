@@ -19,6 +19,7 @@ import type {
   Runtime,
 } from "../../../base/runtime/runtime.ts";
 import { expiryReason } from "../../../core/transport/certificate_expiry.ts";
+import { onDistrust } from "../../../core/transport/trusted_connections.ts";
 import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../../core/wire/messages/client_codec.ts";
 import {
@@ -136,6 +137,7 @@ export class ClientService {
     this.#connections.set(connection, client.stream);
     this.#options.memory?.add(connection);
     cancelExpiry = this.#endAtExpiry(connection, client.stream);
+    onDistrust(client.stream, (reason) => connection.dismiss(reason, null));
     if (client.bufferedBytes.length > 0) connection.data(client.bufferedBytes);
     return connection;
   }

@@ -1,6 +1,6 @@
 /**
  * Manages the TLS certificate of a running node. It checks that the certificate belongs to the
- * node, reloads it when the files change, and reports when it expires.
+ * node, reloads it with the CAs and the revocation list, and reports when it expires.
  *
  * @module
  */
@@ -13,6 +13,7 @@ import {
 } from "../../../base/security_advice.ts";
 import { splitAddress } from "../../../base/address.ts";
 import { DeniedError } from "../../../base/errors.ts";
+import { TLS_RELOAD_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { CertificateReadings } from "../../../core/observability/node_readings.ts";
 import type { Clock, Runtime, TimerHandle, TlsFacts } from "../../../base/runtime/runtime.ts";
@@ -24,11 +25,12 @@ import {
 } from "../../../core/transport/certificate_expiry.ts";
 import { Credentials, type TlsSource } from "../../../core/transport/credentials.ts";
 import { hostNamedBy, hostProblem, nameProblem } from "../../../core/transport/node_identity.ts";
+import { revocationDigest } from "../../../core/transport/revocation_digest.ts";
+import { RevocationListError } from "../../../core/transport/revocation_list.ts";
 import { securedNetwork } from "../../../core/transport/secured_network.ts";
 import { type Address, ANY_ID, type NodeId } from "../../../base/types.ts";
+import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-
-const RELOAD_MS = 5_000;
 
 export interface NodeCertificateOptions {
   readonly nodeId: NodeId;
@@ -40,6 +42,8 @@ export interface NodeCertificateOptions {
 export class NodeCertificate {
   /** The node's runtime, with a network that uses TLS. */
   readonly runtime: Runtime;
+  /** The summary of the revocation list for the node's status. */
+  revocations: NonNullable<NodeStatus["revocations"]> = { count: 0, digest: "" };
   readonly #options: NodeCertificateOptions;
   readonly #clock: Clock;
   readonly #credentials: Credentials;
@@ -48,7 +52,7 @@ export class NodeCertificate {
   #timer: TimerHandle | null = null;
   #isClosed = false;
   #opening: Promise<void> | null = null;
-  /** Why the last reload failed, or "". Each reason is logged only once. */
+  /** The note about the last failed reload, or "". Each reason is logged only once. */
   #failure = "";
 
   /** `open` loads the certificate. */
@@ -62,6 +66,8 @@ export class NodeCertificate {
       network,
       files,
       check: (facts) => this.#check(facts),
+      isReloadedByOwner: true,
+      logger: options.logger,
     });
     const { tlsOptional: isOptional = false } = options;
     const secured = securedNetwork(network, this.#credentials, { isOptional });
@@ -71,6 +77,21 @@ export class NodeCertificate {
   /** Null until the certificate is loaded. */
   get facts(): TlsFacts | null {
     return this.#credentials.facts;
+  }
+
+  /** The trusted CA certificates as PEM text. Empty until they are loaded. */
+  get authorities(): string {
+    return this.#credentials.current?.ca ?? "";
+  }
+
+  /** The ids of the revoked certificates and tokens, sorted. */
+  get revoked(): ReadonlySet<string> {
+    return this.#credentials.revoked;
+  }
+
+  /** Calls `changed` after new files were loaded. Returns a function that unsubscribes. */
+  subscribe(changed: () => void): () => void {
+    return this.#credentials.subscribe(changed);
   }
 
   /**
@@ -87,7 +108,13 @@ export class NodeCertificate {
 
   async #open(): Promise<void> {
     await this.#credentials.read();
-    this.#credentials.subscribe(() => this.#changed());
+    this.#noteList();
+    let { facts } = this;
+    // A callback, because an outgoing connection may load new files before the periodic reload.
+    this.subscribe(() => {
+      if (!this.#noteList() || facts !== this.facts) this.#logCertificate();
+      facts = this.facts;
+    });
     this.#scheduleReload();
   }
 
@@ -111,15 +138,16 @@ export class NodeCertificate {
   }
 
   get #problems(): string[] {
-    const refused = this.#failure === "" ? [] : [
-      `the new certificate cannot be used, so the previous one remains in use: ${this.#failure}`,
-    ];
+    const refused = this.#failure === "" ? [] : [this.#failure];
     const { facts } = this;
     if (facts === null) return refused;
     const { own, authority, expiresAtMs } = facts;
     const holder = hostNamedBy(own) ?? this.#options.nodeId;
     const notes = refused;
     const nowMs = this.#clock.wallMs();
+    if (own.ids?.some((id) => this.revoked.has(id))) {
+      notes.push(`its certificate has been revoked: ${certificateRenewalFix(holder)}`);
+    }
     if (isRenewalDue({ ...own, expiresAtMs }, { nowMs, isAuthority: false })) {
       notes.push(
         `its certificate ${this.#expiryText(expiresAtMs)}: ${certificateRenewalFix(holder)}`,
@@ -157,19 +185,33 @@ export class NodeCertificate {
       return isNew;
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      if (this.#failure !== reason) {
-        logger.error("Cannot use the new certificate, keeping the previous one", {
+      const what = error instanceof RevocationListError ? "revocation list" : "certificate";
+      const note = `the new ${what} cannot be used, so the previous one remains in use: ${reason}`;
+      if (this.#failure !== note) {
+        logger.error(`Cannot use the new ${what}, keeping the previous one`, {
           event: "certificate_not_loaded",
           reason,
         });
       }
-      this.#failure = reason;
+      this.#failure = note;
       throw error;
     }
   }
 
-  /** A callback, because an outgoing connection may load new files before the periodic reload. */
-  #changed(): void {
+  /** Returns true if the revocation list has changed. */
+  #noteList(): boolean {
+    const count = this.revoked.size;
+    const digest = count === 0 ? "" : revocationDigest(this.revoked);
+    if (digest === this.revocations.digest) return false;
+    this.revocations = { count, digest };
+    this.#options.logger.info("Loaded the revocation list", {
+      event: "revocation_list_loaded",
+      ...this.revocations,
+    });
+    return true;
+  }
+
+  #logCertificate(): void {
     const { own, expiresAtMs } = this.facts ?? {};
     this.#options.logger.info("Loaded a new certificate", {
       event: "certificate",
@@ -183,7 +225,7 @@ export class NodeCertificate {
       () => {
         this.#renew().catch(() => {}).finally(() => this.#scheduleReload());
       },
-      RELOAD_MS,
+      TLS_RELOAD_MS,
     );
   }
 
@@ -225,6 +267,10 @@ export class NodeCertificate {
     const fix = certificateDatesFix(hostNamedBy(facts.own) ?? nodeId, { ...objection, nowMs });
     // An invalid CA date causes only a warning at startup, but must not replace a valid chain.
     const isFormerValid = this.facts !== null && dateProblem(this.facts, nowMs) === null;
+    // The expiry of the certificate in use must not prevent the removal of a CA.
+    const isSame = facts.own.ids !== undefined &&
+      facts.own.ids.join() === this.facts?.own.ids?.join();
+    if (isSame && !isFormerValid) return;
     if (isFormerValid || dateProblem({ ...facts, signers: [] }, nowMs) !== null) {
       throw this.#denial(reason, fix);
     }

@@ -151,12 +151,13 @@ function certificateNotes({ port }: ThisNode): readonly Note[] {
   return port.certificate?.notes ?? [];
 }
 
-function common({ identity, options, uptimeMs, clock }: ThisNode) {
+function common({ identity, options, uptimeMs, clock, port }: ThisNode) {
   const { nodeId, clusterId, clusterName } = identity;
   const wallTimeMs = Math.floor(clock.wallMs());
   const code = codeOf(options);
   const program = { version: options.version ?? "", ...(code !== undefined && { code }) };
-  return { nodeId, clusterId, clusterName, ...program, uptimeMs, wallTimeMs };
+  const list = port.certificate && { revocations: port.certificate.revocations };
+  return { nodeId, clusterId, clusterName, ...program, ...list, uptimeMs, wallTimeMs };
 }
 
 function roleName(core: ConsensusStatus): RaftStatus["role"] {

@@ -28,6 +28,10 @@ const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = 
     "each run of raft tls ca creates a different CA with the same name; check yours: raft tls " +
     "check DIR",
   ]],
+  ["certificate_revoked", [
+    "issue a certificate with a new key on the machine that has ca.key: raft tls client NAME " +
+    "--renew, or for a node: raft tls issue ID --renew",
+  ]],
   ["certificate_not_yet_valid", [
     "compare the clocks of this machine and the node (date -u), and correct the wrong one",
   ]],

@@ -740,7 +740,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 26) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 27) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -927,7 +927,21 @@ export class StatusAnswer extends __S {
     hasWithoutSpace(): boolean { return !__S.isNull(__S.getPointer(25, this)); }
     initWithoutSpace(length: number): capnp.List<MemberId> { return __S.initList(25, StatusAnswer._WithoutSpace, length, this); }
     setWithoutSpace(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(25, this)); }
+    adoptRevocations(value: capnp.Orphan<RevocationStatus>): void { __S.adopt(value, __S.getPointer(26, this)); }
+    disownRevocations(): capnp.Orphan<RevocationStatus> { return __S.disown(this.getRevocations()); }
+    getRevocations(): RevocationStatus { return __S.getStruct(26, RevocationStatus, this); }
+    hasRevocations(): boolean { return !__S.isNull(__S.getPointer(26, this)); }
+    initRevocations(): RevocationStatus { return __S.initStructAt(26, RevocationStatus, this); }
+    setRevocations(value: RevocationStatus): void { __S.copyFrom(value, __S.getPointer(26, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
+}
+export class RevocationStatus extends __S {
+    static override readonly _capnp = { displayName: "RevocationStatus", id: "81671e9a2d306802", size: new __O(8, 1) };
+    getCount(): number { return __S.getUint32(0, this); }
+    setCount(value: number): void { __S.setUint32(0, value, this); }
+    getDigest(): string { return __S.getText(0, this); }
+    setDigest(value: string): void { __S.setText(0, value, this); }
+    override toString(): string { return "RevocationStatus_" + super.toString(); }
 }
 export class PendingReplacement extends __S {
     static override readonly _capnp = { displayName: "PendingReplacement", id: "c36c04b0de5a14f1", size: new __O(24, 0) };

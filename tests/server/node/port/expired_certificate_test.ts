@@ -1,13 +1,14 @@
-/** Tests expired certificates on every port of a node, with the runtime's real TLS. */
+/** Tests expired and revoked certificates on every port of a node, with the runtime's real TLS. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { execFile } from "node:child_process";
+import { createHash, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { connect } from "node:tls";
+import { connect, type TLSSocket } from "node:tls";
 import { promisify } from "node:util";
 import { Raft, RaftPort } from "../../../../mod.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
@@ -26,7 +27,7 @@ import { blockOf, bytesOf, frameOf } from "../../gateways/http/http2_peer.ts";
 const DAY_MS = 86_400_000;
 const HOST = "127.0.0.1";
 /** Matches the response of each port to an accepted client. */
-const WELCOME = "welcome|etcdcluster";
+const WELCOME = "welcome|etcdcluster|openapi";
 const ANSWER = `${WELCOME}|the certificate of [ -~]*`;
 
 /** The shortest time after which a port closes a connection that has not sent its request. */
@@ -72,6 +73,7 @@ const HELLO = encodeHandshake({
   hello: helloOfClient({ clusterId: "", clusterName: "welcome" }),
 });
 const GET = bytesOf("GET /version HTTP/1.1\r\nHost: a\r\n\r\n");
+const GET_API = bytesOf("GET /v1/openapi.json HTTP/1.1\r\nHost: localhost\r\n\r\n");
 const GET_2 = joinBytes([
   PREFACE,
   frameOf(FrameType.settings, 0),
@@ -99,13 +101,22 @@ async function openPorts(authorities: readonly string[]) {
   const formation = { kind: "bootstrap" } as const;
   const cluster = { clusterName: "welcome", formation, segmentBytes: 64 * 1024 };
   const etcd = { host: HOST, port: 0 };
-  const node = await Raft.start({ ...shared, ...cluster, dataPath: join(directory, "1"), etcd });
+  const gateways = { etcd, api: etcd };
+  const node = await Raft.start({
+    ...shared,
+    ...cluster,
+    dataPath: join(directory, "1"),
+    ...gateways,
+  });
   const port = await RaftPort.open(shared);
   const group = await Raft.start({ port, ...cluster, dataPath: join(directory, "2") });
   let pagesAsked = (): Promise<void> => Promise.resolve();
+  const pagesTls = new Credentials({ directory }, { ...runtime, holder: "node" });
+  const reload = (): Promise<unknown> =>
+    Promise.all([node.renewCertificate(), group.renewCertificate(), pagesTls.reload()]);
   const pages = await servePages({ host: HOST, port: 0 }, {
     ...runtime,
-    tls: new Credentials({ directory }, { ...runtime, holder: "node" }),
+    tls: pagesTls,
     answer: async (_, { certificate }) => {
       await pagesAsked();
       const body = "reason" in certificate! ? certificate.reason : "welcome";
@@ -121,12 +132,17 @@ async function openPorts(authorities: readonly string[]) {
       { port: portOf(port.address), question: HELLO },
       { port: portOf(node.etcdAddress), question: GET },
       { port: portOf(node.etcdAddress), question: GET_2 },
+      { port: portOf(node.apiAddress), question: GET_API },
       { port: pages.port, question: GET },
     ],
     holdPages: (asked: () => Promise<void>): void => void (pagesAsked = asked),
     trust: async (others: readonly string[]): Promise<void> => {
       write(others);
-      await Promise.all([node.renewCertificate(), group.renewCertificate()]);
+      await reload();
+    },
+    revoke: async (ids: readonly string[]): Promise<void> => {
+      writeFileSync(join(directory, "revoked.txt"), [...ids, "end"].join("\n"));
+      await reload();
     },
     [Symbol.asyncDispose]: async (): Promise<void> => {
       await Promise.all([node.stop(), port.stop(), pages.close()]);
@@ -205,6 +221,26 @@ const expiring = [
 ];
 const ACCEPTED = RegExp(WELCOME);
 
+interface OpenSocket {
+  readonly socket: TLSSocket;
+  readonly closed: Promise<unknown>;
+}
+
+/** Resolves after the port has accepted the client. */
+function openSocket(
+  { port, question }: Target,
+  { certificate: cert, key }: CertificateTexts,
+): Promise<OpenSocket> {
+  const socket = connect({ host: HOST, port, ca: own.ca, cert, key });
+  const closed = new Promise((resolve) => socket.on("error", () => {}).on("close", resolve));
+  let heard = "";
+  return new Promise((resolve, reject) => {
+    socket.on("secureConnect", () => socket.write(question));
+    socket.on("data", (chunk) => ACCEPTED.test(heard += chunk) && resolve({ socket, closed }));
+    void closed.then(() => reject(new Error(`Port ${port} closed the connection: ${heard}`)));
+  });
+}
+
 describe("every port of a node", () => {
   it("checks the dates and issuer of a chain on new and resumed connections", async () => {
     const former = await TestAuthority.create({ name: "former" });
@@ -267,8 +303,50 @@ describe("every port of a node", () => {
       /expired at/,
       ACCEPTED,
       /expired at/,
+      ACCEPTED,
       /connection: close[^]*welcome/,
     ];
     for (const [at, text] of heard.entries()) assert.match(text, told[at % told.length]!);
+  });
+
+  it("ends the connections and TLS sessions of a revoked certificate or a removed CA", async () => {
+    const [former, above] = [
+      await TestAuthority.create({ name: "former" }),
+      await ours.intermediate(30),
+    ];
+    const middle = await former.intermediate(30, { name: "middle" });
+    const userOf = async (signer: TestAuthority): Promise<TlsUser> => ({
+      texts: await signer.issue({ name: "alice" }),
+    });
+    const [byKey, bySerial, stays] = [await userOf(above), await userOf(ours), await userOf(above)];
+    const removed = [await userOf(former), await userOf(middle)];
+    await using world = await openPorts([former.ca, middle.ca]);
+    const users = [byKey, bySerial, stays, ...removed];
+    await probe(world.targets, users.map((one) => [one, ACCEPTED]));
+    const sockets = new Map<TlsUser, OpenSocket[]>();
+    for (const user of users) {
+      sockets.set(user, await Promise.all(world.targets.map((one) => openSocket(one, user.texts))));
+    }
+    const closing = (...some: TlsUser[]) =>
+      Promise.all(some.flatMap((user) => sockets.get(user)!.map(({ closed }) => closed)));
+
+    const { publicKey } = new X509Certificate(byKey.texts.certificate);
+    const spki = publicKey.export({ type: "spki", format: "der" });
+    const serial = new X509Certificate(bySerial.texts.certificate).serialNumber.padStart(32, "0");
+    await world.revoke([`key:${createHash("sha256").update(spki).digest("hex")}`, serial]);
+    await closing(byKey, bySerial);
+    await probe(world.targets, [[byKey, /revoked/], [bySerial, /revoked/], [stays, ACCEPTED]]);
+
+    await world.trust([]);
+    await closing(...removed);
+    await probe(world.targets, removed.map((one) => [one, /none of the trusted authorities/]));
+    // A reload does not check the dates of open connections.
+    await later(31, () => world.revoke([]));
+    await probe(world.targets, [[stays, ACCEPTED]]);
+    assert.deepEqual(
+      sockets.get(stays)!.filter(({ socket }) => socket.readableEnded || socket.destroyed),
+      [],
+    );
+    for (const { socket } of sockets.get(stays)!) socket.destroy();
   });
 });

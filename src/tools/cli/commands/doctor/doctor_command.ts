@@ -14,6 +14,7 @@ import { reportChecks } from "../checks/check_report.ts";
 import { checkCluster, type StoredCluster } from "./cluster_checks.ts";
 import { checkDirectory } from "./directory_checks.ts";
 import { checkOpenFiles, checkSpace, checkSync, ClockCheck } from "./machine_checks.ts";
+import { checkRevocations } from "./revocation_checks.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 
@@ -37,7 +38,8 @@ async function checkWithTls(
   for (const { id, address } of results) {
     await checks.checkServer(splitAddress(address)!, { name: `TLS of node ${id}`, files });
   }
-  return checks.found;
+  const revocations = checkRevocations(results.map(({ status }) => status!), checks.revoked);
+  return [...checks.found, ...revocations];
 }
 
 export const doctor = declareCommand({
@@ -46,7 +48,8 @@ export const doctor = declareCommand({
   description: "Each check reports ok, warning or problem, and suggests a fix. With --data, it " +
     "also checks a node's data directory and disk; the node may be running. It writes, syncs " +
     "and removes one small file there, and changes nothing else. With --tls-dir, it also checks " +
-    "the certificates in that directory and those of the nodes.\n\nThe exit code is 0 if there " +
+    "the certificates in that directory and those of the nodes, and compares the nodes' " +
+    "revocation lists.\n\nThe exit code is 0 if there " +
     "are only warnings. Otherwise it is the code of the most serious problem: 9 damaged data, 8 " +
     "wrong cluster, 6 no quorum, 5 no endpoint responds, 4 anything else.",
   examples: {

@@ -1,5 +1,6 @@
 /** Wraps an X.509 certificate for the `raft tls` commands. */
 import { isSameBytes } from "../../../../base/bytes.ts";
+import { idsOf } from "../../../../base/runtime/shared/peer_certificate.ts";
 import {
   AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,
@@ -19,6 +20,16 @@ export class Certificate {
 
   constructor(content: ArrayBuffer) {
     this.#x509 = new X509Certificate(content);
+  }
+
+  /** The ids that revoke this certificate. */
+  get ids(): readonly string[] {
+    return idsOf(new Uint8Array(this.#x509.rawData));
+  }
+
+  /** The id of the key, which revokes every certificate for that key. */
+  get id(): string {
+    return this.ids[0]!;
   }
 
   /** The last common name (CN), or an empty string if there is none. */

@@ -3,15 +3,22 @@
  * certificate of a running node.
  */
 import { type HostAndPort, joinAddress } from "../../../../base/address.ts";
+import { counted } from "../../../../base/counted.ts";
 import { RaftError } from "../../../../base/errors.ts";
 import { baseName } from "../../../../base/runtime/file_path.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../base/runtime/runtime.ts";
 import { readPrivateKey } from "../../../../base/runtime/shared/private_key.ts";
 import { servedCertificates } from "../../../../base/runtime/shared/served_certificates.ts";
 import { type PemContent, readPem } from "../../../../core/transport/pem_file.ts";
-import { Credentials, type TlsFiles } from "../../../../core/transport/credentials.ts";
+import {
+  Credentials,
+  revokedFileOf,
+  type TlsFiles,
+} from "../../../../core/transport/credentials.ts";
+import { readRevocationList } from "../../../../core/transport/revocation_list.ts";
 import type { CommandContext } from "../../command.ts";
 import { type Check, ok, problem, warning } from "../checks/check.ts";
+import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { authoritiesFileOf } from "../../tls_flags.ts";
 import { Certificate, parseCertificates } from "./certificate.ts";
@@ -30,6 +37,8 @@ interface Pair {
 
 export class CredentialChecks {
   readonly found: Check[] = [];
+  /** The ids on the revocation list of the checked files. */
+  revoked: ReadonlySet<string> = new Set();
   readonly #context: CommandContext;
   readonly #nowMs: number;
 
@@ -39,15 +48,19 @@ export class CredentialChecks {
   }
 
   /** Checks the files given by the TLS flags. */
-  async checkFlags({ directory = ".", caFile, certificateFile, keyFile }: TlsFiles): Promise<void> {
+  async checkFlags(files: TlsFiles): Promise<void> {
+    const { directory = ".", caFile, certificateFile, keyFile } = files;
     if (certificateFile === undefined || keyFile === undefined) {
-      return await this.checkDirectory(directory).catch((error) => this.#record(directory, error));
+      return await this.checkDirectory(directory, files).catch((error) =>
+        this.#record(directory, error)
+      );
     }
+    await this.#checkList(files);
     const pair = { certificate: certificateFile, key: keyFile };
     await this.#checkFiles(caFile ?? `${directory}/ca.crt`, [pair]);
   }
 
-  async checkDirectory(directory: string): Promise<void> {
+  async checkDirectory(directory: string, flags?: TlsFiles): Promise<void> {
     const names = await (await this.#context.runtime()).files.readDirectory(directory);
     const pairs = PAIRS.filter(([name]) => names.some((one) => one.startsWith(`${name}.`)))
       .map(([name, holder]): Pair => ({
@@ -55,10 +68,32 @@ export class CredentialChecks {
         key: `${directory}/${name}.key`,
         holder,
       }));
+    await this.#checkList(flags ?? { directory });
     const authorities = await this.#checkFiles(`${directory}/ca.crt`, pairs);
     if (names.includes("ca.key") && authorities !== null) {
       await this.#checkKey(`${directory}/ca.key`, authorities, "ca.crt");
     }
+  }
+
+  async #checkList(files: TlsFiles): Promise<void> {
+    const path = revokedFileOf(files);
+    try {
+      const content = await this.#context.host.files.read(path);
+      this.revoked = new Set(readRevocationList(content, path).keys());
+      this.found.push(ok(baseName(path), counted(this.revoked.size, "revoked id")));
+    } catch (error) {
+      const isAbsent = error instanceof FileError && error.code === "ENOENT";
+      if (!isAbsent || files.revokedFile !== undefined) this.#record(path, error);
+    }
+  }
+
+  #checkRevoked(name: string, { ids, commonName }: Certificate): void {
+    if (!ids.some((id) => this.revoked.has(id))) return;
+    this.found.push(problem(name, {
+      message: `the certificate of "${commonName}" has been revoked`,
+      fix: denialAdvice(["certificate_revoked"]),
+      exit: ExitCode.denied,
+    }));
   }
 
   /** Returns the CA certificates, or null if the CA file is unusable. */
@@ -74,6 +109,7 @@ export class CredentialChecks {
       if (shown !== null) {
         const options = { name, nowMs: this.#nowMs, holder };
         this.found.push(...await checkCertificate(shown, trusted, options));
+        this.#checkRevoked(name, shown[0]!);
       }
       await this.#checkKey(key, shown?.slice(0, 1) ?? null, name);
     }
@@ -129,6 +165,7 @@ export class CredentialChecks {
       address: joinAddress(address),
     } as const;
     this.found.push(...await checkCertificate(shown, trusted, options));
+    this.#checkRevoked(name, shown[0]!);
   }
 
   /** Returns null if the client's credentials are unusable, because the file checks report that. */

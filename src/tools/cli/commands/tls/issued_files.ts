@@ -8,12 +8,12 @@
  * @module
  */
 import type { UserFiles } from "../../../../base/runtime/process.ts";
-import { FileError } from "../../../../base/runtime/runtime.ts";
 import {
   type PrivateKeyForms,
   readPrivateKey,
 } from "../../../../base/runtime/shared/private_key.ts";
 import { readPem } from "../../../../core/transport/pem_file.ts";
+import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
 import type { CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { type Certificate, parseCertificates } from "./certificate.ts";
@@ -25,6 +25,7 @@ import {
   renewAuthority,
   type Validity,
 } from "./issue_certificate.ts";
+import { extendedList, readIfExists, readRevocations } from "./revocation_files.ts";
 
 /** Added to every node certificate, so that the node is reachable from its own host. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
@@ -44,15 +45,6 @@ export interface Holder {
   readonly role?: string | undefined;
   readonly cluster?: string | undefined;
   readonly newKey: boolean;
-}
-
-async function readIfExists(files: UserFiles, path: string): Promise<Uint8Array | null> {
-  try {
-    return await files.read(path);
-  } catch (error) {
-    if (error instanceof FileError && error.code === "ENOENT") return null;
-    throw error;
-  }
 }
 
 function certificatesIn(content: Uint8Array, path: string): Certificate[] {
@@ -198,7 +190,9 @@ export async function writeCertificate(
       },
     );
   }
-  const key = before === undefined || newKey ? await newPrivateKey() : null;
+  const [listed, revoked] = [await readRevocations(files, out), await readRevocations(files, ca)];
+  const isRevoked = before?.ids.some((id) => listed.has(id) || revoked.has(id)) ?? false;
+  const key = before === undefined || newKey || isRevoked ? await newPrivateKey() : null;
   const certificate = await issueCertificate(authority, {
     ...options,
     name,
@@ -213,6 +207,7 @@ export async function writeCertificate(
   const intermediates = authority.certificate.isRoot ? [] : [authority.certificate];
   const contents = {
     "ca.crt": trusted === null ? null : pemOf(trusted),
+    [REVOKED_FILE]: extendedList(listed, revoked),
     [`${kind}.key`]: key,
     [`${kind}.crt`]: pemOf([certificate, ...intermediates]),
   };
@@ -223,16 +218,21 @@ export async function writeCertificate(
     await files.replace(`${out}/${file}`, text, { isPrivate: file.endsWith(".key") });
     written.push(file);
   }
-  const isShort = options.nowMs + options.validMs > authorityEndsMs;
-  return {
-    ...resultOf(certificate, { out, written }),
-    notes: isShort
-      ? [
-        "the certificate expires early, together with its CA; renew the CA first: " +
+  const { id } = certificate;
+  const notes = [`id for raft tls revoke: ${id}`];
+  if (isRevoked) {
+    notes.push(`the previous certificate is revoked, so the key is new: copy ${kind}.key too`);
+  } else if (before !== undefined && newKey) {
+    notes.push(`the previous key stays valid; to revoke it: raft tls revoke ${before.id}`);
+  }
+  if (options.nowMs + options.validMs > authorityEndsMs) {
+    notes.push(
+      "the certificate expires early, together with its CA; renew the CA first: " +
         "raft tls ca --renew",
-      ]
-      : [],
-  };
+    );
+  }
+  const result = resultOf(certificate, { out, written });
+  return { ...result, document: { ...result.document, id }, notes };
 }
 
 function pemOf(certificates: readonly Certificate[]): string {

@@ -60,7 +60,9 @@ const issueSettings = {
   })),
   valid: validity(365),
   renew,
-  newKey: toggle({ summary: "With --renew: also create a new private key" }),
+  newKey: toggle({
+    summary: "With --renew: also create a new private key. A revoked key is always replaced",
+  }),
 };
 
 function checkName(name: string, what: string): void {
@@ -237,6 +239,42 @@ export const tlsClient = declareCommand({
     }
     const usage = "raft status";
     return await issueFor(context, options, { name, kind: "client", role, folder: name, usage });
+  },
+});
+
+export const tlsRevoke = declareCommand({
+  name: "tls revoke",
+  confirms: true,
+  summary: "Revoke a certificate or a token",
+  description: "Adds one certificate or token to revoked.txt in the CA's directory, and in the " +
+    "node and client directories below it. Copy that file to the TLS directory of every node. " +
+    "Within 10 seconds, a node then rejects the credential and closes its connections.\n\n" +
+    "Revoking a certificate also revokes all other certificates for the same key. To replace " +
+    "it, use --renew afterwards, which then creates a new key.\n\n" +
+    "If you no longer have the credential, pass the id that was printed when it was issued. " +
+    "A serial number of 32 or 40 hexadecimal digits revokes only that one certificate.",
+  examples: {
+    "raft tls revoke tls/web/client.crt": "revoke the certificate of the client web",
+    "raft tls revoke ci.token": "revoke the token in this file",
+    "raft tls revoke 6f1c0b0e5d2a4c7f9e8b3a1d0c5f7e42": "revoke a token by its id",
+  },
+  arguments: settings({
+    what: text({
+      placeholder: "FILE|DIR|ID",
+      summary: "A certificate file or its directory, a token file, an id, or - for standard input",
+    }),
+  }),
+  options: settings({
+    ca: text({
+      placeholder: "DIR",
+      summary: "The directory that keeps revoked.txt. It needs no ca.key",
+      defaultText: DIRECTORY_DEFAULT,
+    }),
+  }),
+  async run(context, { arguments: { what }, options: { ca } }) {
+    const { findCredential } = await import("./revoked_credential.ts");
+    const { revoke } = await import("./revocation_files.ts");
+    return await revoke(context, { credential: await findCredential(context, { what, ca }), ca });
   },
 });
 

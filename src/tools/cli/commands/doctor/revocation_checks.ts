@@ -1,0 +1,47 @@
+/**
+ * Compares the revocation lists of the nodes with each other, and with the client's own list.
+ *
+ * @module
+ */
+import { counted, namedNodes } from "../../../../base/counted.ts";
+import { revocationDigest } from "../../../../core/transport/revocation_digest.ts";
+import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
+import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
+import { type Check, ok, problem, warning } from "../checks/check.ts";
+
+const NAME = "revocation";
+
+const COPY_FIX =
+  `copy the ${REVOKED_FILE} of the CA's directory to the TLS directory of every node`;
+
+type Reported = Pick<NodeStatus, "nodeId" | "revocations">;
+
+/** `own` holds the ids on the client's list. Returns no check if no list has an entry. */
+export function checkRevocations(statuses: readonly Reported[], own: ReadonlySet<string>): Check[] {
+  if (own.size === 0 && statuses.every(({ revocations }) => !revocations?.count)) return [];
+  const groups = new Map<string, number[]>();
+  for (const { nodeId, revocations } of statuses) {
+    const list = describe(revocations);
+    groups.set(list, [...groups.get(list) ?? [], nodeId]);
+  }
+  const [first] = groups.keys();
+  if (first === undefined) return [];
+  const lists = [...groups].map(([list, ids]) => `${namedNodes(ids)}: ${list}`).join("; ");
+  const fix = statuses.some(({ revocations }) => revocations === undefined)
+    ? [COPY_FIX, "upgrade each node that has no support for revocation, and start it with TLS"]
+    : [COPY_FIX];
+  if (groups.size > 1) {
+    const message =
+      `the revocation lists differ, so a node may accept a revoked credential: ${lists}`;
+    return [problem(NAME, { message, fix })];
+  }
+  const local = describe({ count: own.size, digest: revocationDigest(own) });
+  if (own.size === 0 || local === first) return [ok(NAME, `the same revocation list on ${lists}`)];
+  const message = `this client has another revocation list than the nodes: ${local}; ${lists}`;
+  return [warning(NAME, message, [...fix, "if the client's list is the older one, replace it"])];
+}
+
+function describe(list: Reported["revocations"]): string {
+  if (list === undefined) return "no support for revocation";
+  return list.count === 0 ? "no ids" : `${counted(list.count, "id")} (digest ${list.digest})`;
+}

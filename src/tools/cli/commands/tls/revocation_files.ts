@@ -1,0 +1,145 @@
+/**
+ * Writes the revocation lists of a CA's directory and of the TLS directories below it. Entries are
+ * only ever added, so a list keeps the entries that it got from another CA's directory.
+ *
+ * @module
+ */
+import { TLS_FILE_BYTES_MAX } from "../../../../base/limits.ts";
+import { sleep } from "../../../../base/runtime/next_turn.ts";
+import type { UserFiles } from "../../../../base/runtime/process.ts";
+import {
+  FileError,
+  type FileLock,
+  LockedError,
+  type Runtime,
+} from "../../../../base/runtime/runtime.ts";
+import { dayOf } from "../../../../core/transport/certificate_expiry.ts";
+import { readPem } from "../../../../core/transport/pem_file.ts";
+import {
+  LIST_END,
+  readRevocationList,
+  REVOKED_FILE,
+} from "../../../../core/transport/revocation_list.ts";
+import type { CommandContext, CommandResult } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { parseCertificates } from "./certificate.ts";
+import { findChain } from "./certificate_chain.ts";
+import type { RevokedCredential } from "./revoked_credential.ts";
+
+/** Maps each id to its comment. */
+export type Revocations = ReadonlyMap<string, string>;
+
+const HEADER = "# Revoked certificates and tokens. Add entries with: raft tls revoke";
+
+const LOCK_ATTEMPTS = 200;
+const LOCK_RETRY_MS = 50;
+
+export async function readIfExists(files: UserFiles, path: string): Promise<Uint8Array | null> {
+  try {
+    return await files.read(path);
+  } catch (error) {
+    if (error instanceof FileError && error.code === "ENOENT") return null;
+    throw error;
+  }
+}
+
+/** Returns no entries if the directory has no list. */
+export async function readRevocations(files: UserFiles, directory: string): Promise<Revocations> {
+  const path = `${directory}/${REVOKED_FILE}`;
+  const content = await readIfExists(files, path);
+  return content === null ? new Map() : readRevocationList(content, path);
+}
+
+/** Returns the text of a list with the entries of both, or null if `added` has no new entry. */
+export function extendedList(before: Revocations, added: Revocations): string | null {
+  const entries = [...before, ...[...added].filter(([id]) => !before.has(id))];
+  if (entries.length === before.size) return null;
+  const lines = entries.map(([id, comment]) => comment === "" ? id : `${id} # ${comment}`);
+  const text = [HEADER, ...lines, LIST_END, ""].join("\n");
+  if (new TextEncoder().encode(text).length <= TLS_FILE_BYTES_MAX) return text;
+  throw new CommandFailure(`The revocation list would exceed ${TLS_FILE_BYTES_MAX} bytes`, {
+    exit: ExitCode.refused,
+    fix: [`delete the lines of expired certificates and tokens from each ${REVOKED_FILE}`],
+  });
+}
+
+export async function revoke(
+  context: CommandContext,
+  { credential, ca }: { readonly credential: RevokedCredential; readonly ca: string },
+): Promise<CommandResult> {
+  const { id, kind, name } = credential;
+  const { files } = context.host;
+  const runtime = await context.runtime();
+  const directories = [ca, ...await holderDirectories(runtime, ca)];
+  const what = name === null ? kind : `${kind} of ${JSON.stringify(name)}`;
+  const comment = `${kind === "id" ? "" : `${what}, `}revoked on ${dayOf(runtime.clock.wallMs())}`;
+  const written: string[] = [];
+  const lock = await lockList(runtime, ca);
+  let isNew: boolean;
+  try {
+    // Read all lists first, so that nothing is changed if one of them is damaged.
+    const lists = await Promise.all(directories.map((one) => readRevocations(files, one)));
+    isNew = !lists[0]!.has(id);
+    const all = new Map(isNew ? [...lists[0]!, [id, comment]] : lists[0]);
+    for (const [position, text] of lists.map((list) => extendedList(list, all)).entries()) {
+      if (text === null) continue;
+      written.push(`${directories[position]}/${REVOKED_FILE}`);
+      await files.replace(written.at(-1)!, text);
+    }
+  } finally {
+    await lock.release();
+  }
+  const list = `${ca}/${REVOKED_FILE}`;
+  return {
+    document: { id, kind, name, new: isNew, list, files: written },
+    text: [`${isNew ? "revoked" : "already revoked"}: ${what}`, `id: ${id}`],
+    notes: [
+      ...await issuerNotes(files, { credential, ca }),
+      `next: copy ${list} to the TLS directory of every node, then run raft doctor`,
+    ],
+  };
+}
+
+/** Returns the subdirectories that hold the certificate of a node or a client. */
+async function holderDirectories({ files }: Runtime, ca: string): Promise<string[]> {
+  const names = await files.readDirectory(ca).catch((cause) => {
+    if (!(cause instanceof FileError) || !["ENOENT", "ENOTDIR"].includes(cause.code)) throw cause;
+    throw new CommandFailure(`Cannot find the directory "${ca}"`, {
+      exit: ExitCode.notFound,
+      fix: [`pass the directory of the CA, which keeps ${REVOKED_FILE}: --ca DIR`],
+      cause,
+    });
+  });
+  const found: string[] = [];
+  for (const name of names) {
+    const inside = await files.readDirectory(`${ca}/${name}`).catch((): string[] => []);
+    if (inside.includes("node.crt") || inside.includes("client.crt")) found.push(`${ca}/${name}`);
+  }
+  return found;
+}
+
+/** Without the lock, one of two concurrent commands would overwrite the other's entry. */
+async function lockList({ files, clock }: Runtime, ca: string): Promise<FileLock> {
+  for (let attempt = 1;; attempt += 1) {
+    try {
+      return await files.lock(`${ca}/.revoked.lock`);
+    } catch (error) {
+      if (!(error instanceof LockedError) || attempt === LOCK_ATTEMPTS) throw error;
+    }
+    await sleep(clock, LOCK_RETRY_MS);
+  }
+}
+
+/** Detects the directory of another cluster's CA. */
+async function issuerNotes(
+  files: UserFiles,
+  { credential, ca }: { readonly credential: RevokedCredential; readonly ca: string },
+): Promise<string[]> {
+  const path = `${ca}/ca.crt`;
+  const trusted = await files.read(path)
+    .then((content) => parseCertificates(readPem(content, { path, wanted: "certificate" })))
+    .catch(() => null);
+  if (trusted === null || credential.chain.length === 0) return [];
+  const { gap } = await findChain({ shown: credential.chain, trusted });
+  return gap === null ? [] : [`no CA in ${path} issued this certificate: check --ca`];
+}

@@ -1,0 +1,116 @@
+/**
+ * Finds the id of the certificate or token that the argument of `raft tls revoke` names. No message
+ * contains the input, which may be a token.
+ *
+ * @module
+ */
+import { TLS_FILE_BYTES_MAX } from "../../../../base/limits.ts";
+import { orElse } from "../../../../base/or_else.ts";
+import { fromBase64 } from "../../../../base/runtime/base64.ts";
+import { FileError } from "../../../../base/runtime/runtime.ts";
+import { decodeText, readPem } from "../../../../core/transport/pem_file.ts";
+import { credentialIdOf } from "../../../../core/transport/revocation_list.ts";
+import type { CommandContext } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { readStandardInput } from "../../terminal.ts";
+import { type Certificate, parseCertificates } from "./certificate.ts";
+
+export interface RevokedCredential {
+  readonly id: string;
+  /** `id` if a bare id can be a token id or a serial number. */
+  readonly kind: "certificate" | "token" | "id";
+  /** The holder's name, or null if it is unknown. */
+  readonly name: string | null;
+  /** The certificate, followed by its intermediate certificates. Empty if there is none. */
+  readonly chain: readonly Certificate[];
+}
+
+/** A JSON Web Token. The group is its payload. */
+const TOKEN = /eyJ[\w-]+\.([\w-]+)\.[\w-]*/g;
+
+const CERTIFICATE_FILES = ["client.crt", "node.crt", "tls.crt"];
+
+const FORMS_FIX = [
+  "pass a certificate file or its directory, a file with a token, or - to read standard input",
+  'or pass an id: "key:" and 64 hexadecimal digits for a certificate, or the 32 digits of a token id',
+];
+
+/** `what` is an id, a token, `-`, a path, or the name of a subdirectory of `ca`. */
+export async function findCredential(
+  { host }: CommandContext,
+  { what, ca }: { readonly what: string; readonly ca: string },
+): Promise<RevokedCredential> {
+  if (what === "-") {
+    const content = await readStandardInput(host, FORMS_FIX, TLS_FILE_BYTES_MAX);
+    return credentialIn(content, "standard input");
+  }
+  const given = fromText(what);
+  if (given !== null) return given;
+  const folders = what === "" ? [] : [what, `${ca}/${what}`];
+  const paths = folders.flatMap((folder) => CERTIFICATE_FILES.map((name) => `${folder}/${name}`));
+  for (const path of [what, ...paths]) {
+    const content = await host.files.read(path).catch((error) => {
+      const absent = ["ENOENT", "EISDIR", "ENOTDIR", "ENAMETOOLONG"];
+      if (error instanceof FileError && absent.includes(error.code)) return null;
+      throw error;
+    });
+    if (content !== null) return credentialIn(content, `"${path}"`);
+  }
+  const shown = what.includes("eyJ") || what.length > 200 ? "the argument" : `"${what}"`;
+  throw new CommandFailure(`Cannot revoke ${shown}: it is not an id, and there is no such file`, {
+    exit: ExitCode.notFound,
+    fix: FORMS_FIX,
+  });
+}
+
+function credentialIn(content: Uint8Array, source: string): RevokedCredential {
+  const pem = () => readPem(content, { path: source, wanted: "certificate" });
+  const chain = orElse(() => parseCertificates(pem()), []);
+  const [leaf, ...others] = chain.filter(({ isAuthority }) => !isAuthority);
+  if (others.length > 0) throw several("certificates");
+  if (leaf !== undefined) {
+    const above = chain.filter((one) => one !== leaf);
+    return { id: leaf.id, kind: "certificate", name: leaf.commonName, chain: [leaf, ...above] };
+  }
+  if (chain.length > 0) {
+    throw new CommandFailure(`Cannot revoke ${source}: it is a CA certificate`, {
+      exit: ExitCode.refused,
+      fix: ["to stop trusting a CA, remove it from ca.crt on all nodes and clients"],
+    });
+  }
+  const found = fromText(decodeText(content));
+  if (found !== null) return found;
+  throw new CommandFailure(`Cannot find a complete certificate, token or id in ${source}`, {
+    exit: ExitCode.badData,
+    fix: FORMS_FIX,
+  });
+}
+
+function fromText(text: string): RevokedCredential | null {
+  const id = credentialIdOf(text.trim());
+  if (id !== null) {
+    return { id, kind: id.startsWith("key:") ? "certificate" : "id", name: null, chain: [] };
+  }
+  const [payload, ...others] = new Set(Array.from(text.matchAll(TOKEN), (match) => match[1]!));
+  if (payload === undefined) return null;
+  if (others.length > 0) throw several("tokens");
+  const bytes = fromBase64(payload);
+  const claims = typeof bytes === "number"
+    ? null
+    : orElse(() => JSON.parse(decodeText(bytes)), null);
+  const { jti, sub }: Record<string, unknown> = claims ?? {};
+  if (typeof jti === "string" && credentialIdOf(jti) === jti) {
+    return { id: jti, kind: "token", name: typeof sub === "string" ? sub : null, chain: [] };
+  }
+  throw new CommandFailure("Cannot revoke the token: it is damaged, or has no token id", {
+    exit: ExitCode.badData,
+    fix: ["pass the whole token that raft tls token printed, or its id"],
+  });
+}
+
+function several(what: string): CommandFailure {
+  return new CommandFailure(`Cannot revoke several ${what} at once: nothing was changed`, {
+    exit: ExitCode.refused,
+    fix: ["run the command once for each of them"],
+  });
+}
