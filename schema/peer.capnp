@@ -26,6 +26,7 @@
 # - Version 3 adds signOfLife and the role `bulk`.
 # - Version 4 adds Hello.forwarding.
 # - Version 7 adds stuck.
+# - Version 11 adds rulesNotice.
 
 @0xcf8ae336715091fe;
 
@@ -70,6 +71,8 @@ struct PeerMessage {
     # other message is sent in that direction.
     stuck @15 :Stuck;
     # Since protocol version 7.
+    rulesNotice @16 :RulesNotice;
+    # Since protocol version 11.
   }
 }
 
@@ -569,6 +572,14 @@ struct Stuck {
   passedBy @2 :UInt64;
   # The id of a node that is known to have applied the entry successfully, even if that node has
   # since failed or left. 0 for none.
+}
+
+struct RulesNotice {
+  # A leader that uses TLS sends this to the witness after an election, a reconnect and a change of
+  # the access rules. There is no response.
+
+  hasRules @0 :Bool;
+  # False only if the newest rule set in the leader's snapshot and log is empty.
 }
 
 struct SignOfLife {

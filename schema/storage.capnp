@@ -121,6 +121,12 @@ struct Identity {
   isRemovedByOperator @25 :Bool;
   # True if the cluster recorded that an operator removed the node. The node then does not rejoin
   # with a new id. `removed` is also set.
+
+  knowsRules @26 :Bool;
+  # True if the node is a witness, and its last leader has reported whether access rules exist.
+
+  hasRules @27 :Bool;
+  # The value that the leader reported. False unless knowsRules is set.
 }
 
 struct Newcomer {

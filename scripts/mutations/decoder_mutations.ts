@@ -36,7 +36,7 @@ export const decoderMutations: readonly Mutation[] = [
     fault: "a peer message on a client connection causes an unhandled error",
     simulator: "decoders",
     file: "src/server/node/clients/client_service_connection.ts",
-    find: "throw new ProtocolError(\n          `Unexpected",
-    replace: "throw new TypeError(\n          `Unexpected",
+    find: "throw new ProtocolError(\n        `Unexpected",
+    replace: "throw new TypeError(\n        `Unexpected",
   },
 ];

@@ -46,6 +46,7 @@ const KINDS: Readonly<Record<PeerPayload["type"], ShownMessageKind>> = {
   timeoutNow: "other",
   stateHash: "other",
   stuck: "other",
+  rulesNotice: "other",
 };
 
 /** The activity that an uninitialized node reports. */

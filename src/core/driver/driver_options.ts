@@ -9,7 +9,7 @@ import type { Logger } from "../observability/logger.ts";
 import type { Clock, Random } from "../../base/runtime/runtime.ts";
 import type { CommandGate } from "../state_machine/exactly_once/command_gate.ts";
 import type { HardStateStore } from "../storage/directory/hard_state_store.ts";
-import type { Log } from "../storage/log/log.ts";
+import type { Log, RecordBatch } from "../storage/log/log.ts";
 import type { SnapshotStore } from "../storage/snapshots/snapshot_store.ts";
 import type { Transport } from "../transport/transport.ts";
 import type { ClusterId, Format, Index, LogTimeMs } from "../../base/types.ts";
@@ -128,6 +128,10 @@ export interface DriverOptions extends NodeSettings {
 /** Callbacks to the node that owns the driver, which persists data that must outlive the driver. */
 export interface DriverNode {
   roleChanged(): void;
+  /** Called after entries were appended to the log. They are not durable yet. */
+  appended?(batch: RecordBatch): void;
+  /** Called after entries were removed from the end of the log, or a snapshot replaced it. */
+  truncated?(lastIndexKept: Index): void;
   /** Called after a batch of entries was applied or a snapshot was restored. */
   applied(): void;
   /** Called at the end of a driver loop iteration in which the membership changed. */

@@ -142,18 +142,20 @@ export class LogWriter {
 
   /** Returns true for an append, which the caller must then sync. */
   change(change: Exclude<LogChange, { readonly type: "installSnapshot" }>): boolean {
-    const { log, observer } = this.#options;
+    const { log, node, observer } = this.#options;
     const { cache } = this.#parts;
     if (change.type === "truncateSuffix") {
       log.truncateSuffix(change.lastIndexKept).catch(this.#failed);
       cache.truncateSuffix(change.lastIndexKept);
       observer?.truncated(change.lastIndexKept);
+      node.truncated?.(change.lastIndexKept);
       return false;
     }
     const batch = this.#batch(change.append);
     log.append(batch);
     cache.push(batch);
     observer?.appended(batch);
+    node.appended?.(batch);
     if (this.#parts.witness?.appended(batch) === true) this.reportSpace();
     return true;
   }
@@ -167,6 +169,7 @@ export class LogWriter {
     this.#parts.cache.truncateSuffix(0);
     this.#parts.logTime.appended(meta.logTimeMs);
     this.#options.observer?.installed(meta);
+    this.#options.node.truncated?.(0);
     if (this.#parts.witness?.cleared() === true) this.reportSpace();
   }
 

@@ -11,7 +11,7 @@ import { crc32 } from "../../base/runtime/checksum.ts";
 import type { RecordBatch } from "../storage/log/log.ts";
 import { recordPayload, verifyRecords } from "../storage/log/record.ts";
 import type { Configuration, Index, LogTimeMs } from "../../base/types.ts";
-import type { PeerFrame, StateHashMessage, StuckMessage } from "../wire/messages/peer_codec.ts";
+import type { DriverMessage, PeerFrame } from "../wire/messages/peer_codec.ts";
 import type { AppendEntriesFrame } from "../wire/messages/peer_hot_codec.ts";
 import { decodeConfiguration } from "../wire/messages/storage_codec.ts";
 
@@ -26,7 +26,7 @@ export interface ReceivedRecords {
 
 /** @throws {ProtocolError} If the payload does not match the fields of the message. */
 export function verifiedMessage(
-  frame: Exclude<PeerFrame, StateHashMessage | StuckMessage>,
+  frame: Exclude<PeerFrame, DriverMessage>,
 ): Message {
   if (frame.type === "installSnapshotRequest") return verifiedChunk(frame);
   if (frame.type !== "appendEntriesRequest") return frame;

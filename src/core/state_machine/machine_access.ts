@@ -4,7 +4,9 @@
  *
  * @module
  */
+import type { Index } from "../../base/types.ts";
 import type { Caller } from "../wire/messages/hello.ts";
+import type { KvAccessResult, KvCommand } from "../wire/messages/kv_messages.ts";
 
 /** A permission that a client lacks for a request. */
 export interface Missing {
@@ -14,15 +16,28 @@ export interface Missing {
   readonly what: string;
 }
 
+/** The commands that configure the store, and do not write keys. */
+export type AdministrativeCommand = Extract<
+  KvCommand,
+  { readonly type: "setAccess" | "setQuota" | "compact" | "keepHistory" | "raiseRevision" }
+>;
+
 export interface MachineAccess {
-  /** If true, clients other than operators may do only what a rule allows. */
-  readonly hasRules: boolean;
+  /** The applied rules. If there are any, clients other than operators need a matching rule. */
+  readonly rules: KvAccessResult;
   /** Called after the rules have changed, before any further change is applied. */
   rulesChanged: () => void;
-  /** True if the command changes the rules. Only operators may send it, even if no rules exist. */
-  isAboutRules(command: Uint8Array): boolean;
-  /** Returns the authorizer for a non-operator client. `caller` is null without a certificate. */
-  judgeOf(caller: Caller | null): MachineAuthorizer;
+  /** A fast test that the command at `start` is not administrative. It has false negatives. */
+  isPlain(bytes: Uint8Array, start: number): boolean;
+  /** Returns null for any other command, and for one that is invalid. */
+  administrativeCommand(bytes: Uint8Array): AdministrativeCommand | null;
+  /** The revision of the entry at `index`, unless an unapplied entry before it raises revisions. */
+  revisionAt(index: Index): Index;
+  /**
+   * Returns the authorizer for a non-operator client. `caller` is null for an anonymous client.
+   * `rules` returns the rules to enforce, by default the applied ones.
+   */
+  judgeOf(caller: Caller | null, rules?: () => KvAccessResult): MachineAuthorizer;
 }
 
 /**

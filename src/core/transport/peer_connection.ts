@@ -175,7 +175,9 @@ export class PeerConnection {
   send(message: PeerPayload, records: readonly Uint8Array[]): void {
     if (!this.isOpen) return;
     // Messages that expect no response must not start the liveness timeout.
-    const isNotice = message.type === "appendEntriesRequest" && message.isNotice;
+    const isNotice = message.type === "appendEntriesRequest"
+      ? message.isNotice
+      : message.type === "rulesNotice";
     if (message.type !== "stateHash" && message.type !== "stuck" && !isNotice) {
       this.#expectsReply = true;
     }

@@ -15,6 +15,7 @@ import type { InboundConnection } from "../../core/transport/transport.ts";
 import { BackupService } from "./backup_service.ts";
 import { AccessControl } from "./clients/access_control.ts";
 import { ClientService, type ServedNode } from "./clients/client_service.ts";
+import { RulesInForce } from "./clients/rules_in_force.ts";
 import { Initialization } from "./cluster/initialization.ts";
 import { ForkWatch } from "./cluster/fork_watch.ts";
 import { Members } from "./cluster/members.ts";
@@ -48,6 +49,7 @@ export class NodeParts {
   /** The state machine if it is the key-value store, otherwise null. */
   readonly store: KeyValueStore | null;
   readonly gate: CommandGate;
+  readonly rules: RulesInForce;
   readonly access: AccessControl;
   readonly clients: ClientService;
   readonly waiters: ReadinessWaiters;
@@ -87,10 +89,13 @@ export class NodeParts {
     this.usage = new UsageMeter(node, this.store);
     const members = new Members(node);
     this.members = members;
+    const rules = new RulesInForce(node, members, this.gate.access);
+    this.rules = rules;
     this.access = new AccessControl({
       clock,
       logger,
       machine: this.gate.access,
+      rules,
       members: () => members.all,
       hasTls: port.certificate !== null,
       sessionOwner: (session) => this.gate.sessionOwner(session),
@@ -124,7 +129,10 @@ export class NodeParts {
     this.peers.onReply = (peer, reply) => {
       named.memberReplied(peer, reply);
       this.forks.onHandshake(reply);
+      // The transport marks the connection as established only after this callback returns.
+      if (port.certificate !== null) clock.defer(() => rules.notifyWitness());
     };
+    this.peers.onRulesNotice = (notice) => rules.receive(notice);
     this.backups = new BackupService(node, owner, this.forks);
     this.#membershipEvents = new MembershipEvents(node, members);
     this.services = [
@@ -182,17 +190,22 @@ export class NodeParts {
       appliedPosition: this.startPosition,
       callbacks: {
         roleChanged: () => {
+          this.rules.roleChanged();
           this.ownAddress.check();
           this.#notifyApplication("leader");
         },
         membersChanged: () => {
           this.#followConfiguration();
+          this.rules.notifyWitness();
           this.#membershipEvents.configurationChanged();
           this.#owner.emitter?.changed("members");
           // The format or the state machine version may have been upgraded since the handshakes.
           node.transport.recheck((id, reply) => members.checkRelease(id, reply));
         },
+        appended: (batch) => this.rules.appended(batch),
+        truncated: (lastIndexKept) => this.rules.truncated(lastIndexKept),
         applied: () => {
+          this.rules.applied();
           for (const listener of node.afterApplied) listener();
           this.#membershipEvents.logIfCommitted();
         },

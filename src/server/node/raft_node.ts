@@ -59,6 +59,7 @@ import type {
 import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import type { NodeActivity, NodeUsage } from "../../core/wire/messages/node_activity.ts";
 import { awaitQuery } from "./awaited_requests.ts";
+import type { AuditedClient, AuditLog } from "./clients/audit_log.ts";
 import type { ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
 import type { VersionedNode } from "./clients/versioned_client.ts";
@@ -187,6 +188,7 @@ export class RaftNode implements ServedNode {
       raft.#endService = await acquireMachine(parts.stateMachine, openMachine);
       const { logger } = node;
       parts.startPosition = await restoreState(runtime, storage, { gate: parts.gate, logger });
+      await parts.rules.load(parts.startPosition.index);
       await parts.peers.code.begin();
       parts.blackBox = await openBlackBox(node);
       await options.observer?.opened(nodeStart(storage));
@@ -385,6 +387,10 @@ export class RaftNode implements ServedNode {
   /** Returns the events after the cursor `after`, waiting up to `waitMs` for new ones. */
   eventsSince(after: number, waitMs: number): Promise<readonly WireEvent[]> {
     return this.#node.logger.since(after, waitMs);
+  }
+
+  auditLogOf(client: AuditedClient): AuditLog {
+    return this.#parts.access.auditLogOf(client);
   }
 
   mayReadEverything(certificate: PeerCertificate): boolean {

@@ -110,6 +110,7 @@ export class Watches {
   /** True while applying is paused for `#follow`. */
   #isFollowing = false;
   #isCatchingUp = false;
+  #isRecheckDue = false;
   #slowTimer: TimerHandle | null = null;
   #timer: TimerHandle | null = null;
   #progressAtMs = 0;
@@ -196,6 +197,7 @@ export class Watches {
 
   /** Called after entries were applied or a snapshot was restored. */
   applied(): void {
+    if (this.#isRecheckDue) this.#recheckAccess();
     this.hasReaders = this.#readers.size > 0;
     if (!this.hasReaders) return;
     const { refusal } = this.#parts.reads;
@@ -237,6 +239,9 @@ export class Watches {
 
   /** A watch that has not started is checked when it starts. */
   #recheckAccess(): void {
+    // The rules are unknown while a snapshot replaces the state, and no changes are delivered.
+    this.#isRecheckDue = this.#driver.isRestoring;
+    if (this.#isRecheckDue) return;
     this.failAll(({ request, handle }, sink) =>
       request === null || handle === null ? null : sink.judge?.watchError(request) ?? null
     );

@@ -165,6 +165,13 @@ export function isSessionCommand(bytes: Uint8Array, offset = 0): boolean {
   return (bytes[offset]! & SESSION_FLAG) !== 0;
 }
 
+/** True if the command opens, renews or closes a session. The state machine never receives it. */
+export function isSessionControl(id: Uint8Array): boolean {
+  if (!isSessionCommand(id)) return false;
+  const numbers = readSessionCommandId(id);
+  return numbers !== null && (numbers.session === 0 || numbers.sequence === 0);
+}
+
 export function makeSessionCommandId(id: SessionCommandId): Uint8Array {
   const { session, sequence, lowestUnanswered } = id;
   assert(session >= 1 && session <= INTEGER_MAX, () => `session number ${session} is out of range`);

@@ -12,6 +12,7 @@
  */
 import { unreachable } from "../../../base/assert.ts";
 import { LEASE_KEYS_CHECKED_MAX, LIST_ITEMS_MAX } from "../../../base/limits.ts";
+import type { Index } from "../../../base/types.ts";
 import { Command_Which } from "../../wire/format/generated/tags.ts";
 import type { Caller } from "../../wire/messages/hello.ts";
 import {
@@ -36,7 +37,12 @@ import type {
 } from "../../wire/messages/kv_messages.ts";
 import { decodeKvCommand, decodeKvQuery } from "../../wire/messages/kv_request_decoder.ts";
 import { comesBefore, fromByteString, toByteString } from "../byte_string.ts";
-import type { MachineAccess, MachineAuthorizer, Missing } from "../machine_access.ts";
+import type {
+  AdministrativeCommand,
+  MachineAccess,
+  MachineAuthorizer,
+  Missing,
+} from "../machine_access.ts";
 import { isEverything, isOneKey, isUnbounded, keyRange, prefixRange } from "./key_range.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 
@@ -45,6 +51,13 @@ const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
 const NOTHING = new Uint8Array(0);
 const EVERYTHING = prefixRange(NOTHING);
 const SHOWN_BYTES = 64;
+const ADMINISTRATIVE_TAGS: readonly Command_Which[] = [
+  Command_Which.SET_ACCESS,
+  Command_Which.SET_QUOTA,
+  Command_Which.COMPACT,
+  Command_Which.KEEP_HISTORY,
+  Command_Which.RAISE_REVISION,
+];
 
 export class KeyValueRules implements MachineAccess {
   rulesChanged: () => void = () => {};
@@ -55,28 +68,42 @@ export class KeyValueRules implements MachineAccess {
     this.#data = data;
   }
 
-  get hasRules(): boolean {
-    return this.#data().settings.access.rules.length > 0;
+  get rules(): KvAccessResult {
+    return this.#data().settings.access;
   }
 
-  isAboutRules(command: Uint8Array): boolean {
-    return tagOfKvCommand(command) === Command_Which.SET_ACCESS;
+  /** A plain put has no data section. See `tagOfKvCommand`. */
+  isPlain(bytes: Uint8Array, start: number): boolean {
+    return bytes[start + 4] === 0 && bytes[start + 5] === 0;
   }
 
-  judgeOf(caller: Caller | null): MachineAuthorizer {
-    return new KeyValueAuthorizer(caller, this.#data);
+  administrativeCommand(bytes: Uint8Array): AdministrativeCommand | null {
+    const command = tryDecode(() =>
+      ADMINISTRATIVE_TAGS.includes(tagOfKvCommand(bytes)) ? decodeKvCommand(bytes.slice()) : null
+    );
+    return command as AdministrativeCommand | null;
+  }
+
+  revisionAt(index: Index): Index {
+    return index + this.#data().table.history.revisionOffset;
+  }
+
+  judgeOf(caller: Caller | null, rules = (): KvAccessResult => this.rules): MachineAuthorizer {
+    return new KeyValueAuthorizer(caller, this.#data, rules);
   }
 }
 
 class KeyValueAuthorizer implements MachineAuthorizer {
   readonly #caller: Caller | null;
   readonly #data: () => KeyValueData;
+  readonly #inForce: () => KvAccessResult;
   /** The rule set from which `#own` was computed. */
   #access: KvAccessResult | null = null;
   #own: readonly KvAccessRule[] = [];
 
-  constructor(caller: Caller | null, data: () => KeyValueData) {
+  constructor(caller: Caller | null, data: () => KeyValueData, inForce: () => KvAccessResult) {
     this.#caller = caller;
+    this.#inForce = inForce;
     this.#data = data;
   }
 
@@ -250,7 +277,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
 
   /** The rules that apply to this client, or null if the store has no rules at all. */
   get #rules(): readonly KvAccessRule[] | null {
-    const { access } = this.#data().settings;
+    const access = this.#inForce();
     if (access !== this.#access) {
       this.#access = access;
       this.#own = this.#caller === null ? [] : rulesFor(this.#caller, access.rules);

@@ -346,6 +346,30 @@ export type ClientRequest =
   | AdminRequest
   | BackupRequest;
 
+/** The compiler checks that this table lists every request. */
+const REQUEST_TYPES: Readonly<Record<ClientRequest["type"], true>> = {
+  propose: true,
+  query: true,
+  watch: true,
+  cancelWatch: true,
+  events: true,
+  readBlackBox: true,
+  status: true,
+  activity: true,
+  retire: true,
+  changeMembership: true,
+  transferLeadership: true,
+  triggerSnapshot: true,
+  openSnapshot: true,
+  readSnapshot: true,
+  openRecording: true,
+  readEntries: true,
+};
+
+export function isRequest(message: ClientMessage): message is ClientRequest {
+  return message.type in REQUEST_TYPES;
+}
+
 export type ClientResponse =
   | ProposeResponse
   | QueryResponse

@@ -29,7 +29,7 @@ export const PROTOCOL_VERSION_MIN = 1;
  * A node closes the connection if it receives an unknown union member or enum value. So a new
  * message may be sent only if both sides support the version that introduced it.
  */
-export const PROTOCOL_VERSION_MAX = 10;
+export const PROTOCOL_VERSION_MAX = 11;
 
 /**
  * Each of the following constants is the first protocol version with a feature. In this one, a
@@ -73,6 +73,9 @@ export const SPARE_PROTOCOL = 9;
 export const BLACK_BOX_PROTOCOL = 9;
 
 export const RETIRE_PROTOCOL = 10;
+
+/** The leader reports to the witness whether the cluster has access rules. */
+export const RULES_PROTOCOL = 11;
 
 /** The handshake fields that describe a node's state machine. */
 export interface MachineFields {

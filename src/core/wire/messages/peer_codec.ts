@@ -88,15 +88,24 @@ export interface StuckMessage {
   readonly passedBy: number;
 }
 
+/** The leader reports to the witness whether the cluster has access rules. */
+export interface RulesNotice {
+  readonly type: "rulesNotice";
+  readonly term: Term;
+  readonly hasRules: boolean;
+}
+
+/** A message that the consensus core does not see. It expects no response. */
+export type DriverMessage = StateHashMessage | StuckMessage | RulesNotice;
+
 /** A Raft RPC from the consensus core, or a message from the driver. */
-export type PeerPayload = Message | StateHashMessage | StuckMessage;
+export type PeerPayload = Message | DriverMessage;
 
 /** A decoded message from a peer. AppendEntries still has its raw, unverified log records. */
 export type PeerFrame =
   | Exclude<Message, AppendEntriesRequest>
   | AppendEntriesFrame
-  | StateHashMessage
-  | StuckMessage;
+  | DriverMessage;
 
 const SNAPSHOT_STATUSES = ["receiving", "installed", "refused"] as const;
 
@@ -235,6 +244,7 @@ const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLay
     reason: text,
     passedBy: integer,
   }),
+  rulesNotice: struct({ hasRules: bool }),
 }, { term: integer });
 
 const NO_RECORDS: readonly Uint8Array[] = [];

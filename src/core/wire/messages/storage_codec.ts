@@ -134,6 +134,8 @@ export interface Identity {
   readonly isRetired?: true;
   /** True if the cluster recorded that an operator removed the node. `removed` is also set. */
   readonly isRemovedByOperator?: true;
+  /** For a witness: whether the cluster has access rules. Omitted if that is unknown. */
+  readonly hasRules?: boolean | undefined;
 }
 
 /** A range of the log, which ends where the next range starts. */
@@ -217,6 +219,12 @@ const earlierCluster = converted(
   (value) => ({ earlierClusterId: value?.clusterId, earlierMember: value?.member }),
 );
 
+const hasRules = converted(
+  group({ knowsRules: bool, hasRules: bool }),
+  (stored) => stored.knowsRules ? stored.hasRules : undefined,
+  (value) => ({ knowsRules: value !== undefined, hasRules: value === true }),
+);
+
 const IDENTITY = structOf<Identity>(storageIdentityLayout, {
   formatVersion: uint32,
   clusterId: id,
@@ -239,6 +247,7 @@ const IDENTITY = structOf<Identity>(storageIdentityLayout, {
   keepsDrain: flag,
   isRetired: flag,
   isRemovedByOperator: flag,
+  hasRules,
   automaticOriginId: omittable(id),
   earlierCluster,
 });

@@ -161,12 +161,13 @@ export class ApiConnection implements Holder, WatchConnection {
     const caller = access.callerOf(certificate, { forwarding: "none" });
     const forwarder = forwarders.take(caller);
     this.#release = forwarder.release;
+    const origin = { caller, address: this.stream.remoteAddress };
     return new ClusterCalls({
       clock: node.clock,
       requests,
-      forwarder: forwarder.node,
+      forwarder: access.auditLogOf(origin).watch(forwarder.node),
       commandIds,
-      judge: access.authorizerOf(caller, certificate),
+      judge: access.authorizerOf(origin, certificate),
       clientName: this.clientName,
       line: this,
       appliedIndex: () => node.running?.driver.appliedIndex ?? 0,

@@ -60,13 +60,15 @@ export class EtcdGateway {
   ): { readonly client: EtcdClient; readonly release: () => void } {
     const { access, node, requests } = this.#host;
     const caller = access.callerOf(certificate, { forwarding: "none" });
-    const judge = access.authorizerOf(caller, certificate);
+    const origin = { caller, address: remoteAddress };
+    const judge = access.authorizerOf(origin, certificate);
+    const audit = access.auditLogOf(origin);
     const forwarder = this.#forwarders.take(caller);
     const client = new ClusterClient({
       node: this.#node,
-      administration: new NodeAdministration(node, requests, judge),
+      administration: new NodeAdministration(node, requests, { judge, audit }),
       requests,
-      forwarder: forwarder.node,
+      forwarder: audit.watch(forwarder.node),
       random: node.runtime.random,
       judge,
       line,

@@ -1,5 +1,6 @@
 /**
- * Authorizes the client requests of a node.
+ * Authorizes the client requests of a node. It collects the facts for access_decision.ts, and turns
+ * a denial into an error and a log line.
  *
  * A query is checked just before it runs, against the rules in effect at that moment. A command is
  * checked by the leader before it is appended to the log. A forwarded request is checked against
@@ -15,11 +16,17 @@ import {
   NODES_WITHOUT_TLS_FIX,
   SHOW_CERTIFICATE_FIX,
 } from "../../../base/security_advice.ts";
-import { DeniedError, type RaftError, SessionExpiredError } from "../../../base/errors.ts";
+import {
+  DeniedError,
+  NoQuorumError,
+  type RaftError,
+  SessionExpiredError,
+} from "../../../base/errors.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { Clock, PeerCertificate } from "../../../base/runtime/runtime.ts";
 import {
   isSessionCommand,
+  isSessionControl,
   readSessionCommandId,
 } from "../../../core/state_machine/exactly_once/command_id.ts";
 import { ownerOf, withOwner } from "../../../core/state_machine/exactly_once/session_owner.ts";
@@ -29,8 +36,27 @@ import type {
   Missing,
 } from "../../../core/state_machine/machine_access.ts";
 import type { Address, Index, MemberChange, NodeId } from "../../../base/types.ts";
-import type { Caller, Hello } from "../../../core/wire/messages/hello.ts";
+import type { Caller, Hello, Role } from "../../../core/wire/messages/hello.ts";
+import {
+  type AccessFacts,
+  decideAccess,
+  type RequestKind,
+  type RulesState,
+} from "./access_decision.ts";
+import { type AuditedClient, AuditLog, clientFields } from "./audit_log.ts";
 import { callerOf, isOfJoiner, isOfNode } from "./caller.ts";
+import type { RulesInForce } from "./rules_in_force.ts";
+
+const NO_BYTES = new Uint8Array(0);
+
+/** The requests that a client repeats on another node after a temporary error. */
+const RETRIED: readonly RequestKind[] = [
+  "changeMembership",
+  "transferLeadership",
+  "openSnapshot",
+];
+
+const OPERATOR_FIX = "use a certificate with the role operator";
 
 const NO_SESSION = "This client has no such session: it has expired, or another client opened it";
 
@@ -44,8 +70,10 @@ interface AccessControlOptions {
   readonly logger: Logger;
   /** Null if the state machine does not support access rules. */
   readonly machine: MachineAccess | null;
+  readonly rules: Pick<RulesInForce, "state" | "access">;
   /** True if clients can present certificates. */
   readonly hasTls: boolean;
+  /** Returns the hash of the owner's name, or null if the session does not exist. */
   readonly sessionOwner: (session: Index) => number | null;
   readonly members: () => readonly { readonly id: NodeId; readonly address: Address }[];
 }
@@ -77,37 +105,40 @@ export class AccessControl {
     return { name: certificate.commonName, role: "operator" };
   }
 
-  isOfNode(certificate: PeerCertificate): boolean {
+  isOfNode(certificate: PeerCertificate | null | undefined): boolean {
     return isOfNode(certificate, this.#options.members());
   }
 
   /** Returns null for an operator, who may do everything. */
   authorizerOf(
-    caller: Caller | null,
+    client: AuditedClient,
     certificate?: PeerCertificate | null,
   ): ClientAuthorizer | null {
+    const { caller } = client;
     if (caller?.role === "operator") return null;
-    const { machine, members, sessionOwner } = this.#options;
-    return new ClientAuthorizer(caller, machine, {
-      deny: (missing) => this.#deny(caller, missing),
-      isJoining: (change) => isOfJoiner(certificate, change, members()),
-      sessionOwner,
+    return new ClientAuthorizer(caller, this.#options, {
+      deny: (missing) => this.#deny(client, missing),
+      isJoining: (change) => isOfJoiner(certificate, change, this.#options.members()),
     });
+  }
+
+  auditLogOf(client: AuditedClient): AuditLog {
+    return new AuditLog(this.#options.logger, this.#options.machine, client);
   }
 
   /** A false result is not counted or logged as a denial. */
   mayReadEverything(certificate: PeerCertificate): boolean {
     const caller = this.callerOf(certificate, { forwarding: "none" });
-    if (caller?.role === "operator") return true;
-    return (this.#options.machine?.judgeOf(caller).readEverything() ?? null) === null;
+    return decideAccess("openSnapshot", new CallerFacts(caller, this.#options), NO_BYTES) === null;
   }
 
-  #deny(caller: Caller | null, missing: Missing): DeniedError {
+  #deny(client: AuditedClient, missing: Missing): DeniedError {
     this.#deniedCount += 1;
     const { clock, logger } = this.#options;
-    const fields = { client: caller?.name ?? "", role: caller?.role ?? "", lacks: missing.may };
+    const { caller } = client;
+    const fields = { ...clientFields(client), lacks: missing.may };
     logger.debug("Denied a request", { event: "access_denied", ...fields, what: missing.what });
-    const kind = Object.values(fields).join("\n");
+    const kind = [caller?.name, caller?.role, missing.may].join("\n");
     const nowMs = clock.nowMs();
     if (this.#denials.size >= KINDS_MAX) this.#denials.clear();
     const denial = this.#denials.get(kind) ?? { atMs: -Infinity, count: 0 };
@@ -121,13 +152,27 @@ export class AccessControl {
       });
       Object.assign(denial, { atMs: nowMs, count: 0 });
     }
-    return deniedError(caller, missing, this.#options.hasTls);
+    return deniedError(caller, missing, this.#options);
+  }
+}
+
+class CallerFacts implements AccessFacts {
+  readonly role: Role | null;
+  readonly machine: MachineAuthorizer | null;
+  readonly #rules: AccessControlOptions["rules"];
+
+  constructor(caller: Caller | null, { machine, rules }: AccessControlOptions) {
+    this.role = caller?.role ?? null;
+    this.machine = machine?.judgeOf(caller, () => rules.access) ?? null;
+    this.#rules = rules;
+  }
+
+  get rules(): RulesState {
+    return this.#rules.state;
   }
 }
 
 interface AuthorizerHooks {
-  /** Returns the hash of the owner's name, or null if the session does not exist. */
-  readonly sessionOwner: (session: Index) => number | null;
   /** Counts and logs a denial, and returns the error for the client. */
   readonly deny: (missing: Missing) => DeniedError;
   /** True if the membership change is a node's request to add itself. */
@@ -136,100 +181,82 @@ interface AuthorizerHooks {
 
 export class ClientAuthorizer implements Authorizer {
   readonly #caller: Caller | null;
-  readonly #machine: MachineAccess | null;
-  readonly #checker: MachineAuthorizer;
+  readonly #options: AccessControlOptions;
+  readonly #facts: AccessFacts;
   readonly #hooks: AuthorizerHooks;
 
-  constructor(caller: Caller | null, machine: MachineAccess | null, hooks: AuthorizerHooks) {
+  constructor(caller: Caller | null, options: AccessControlOptions, hooks: AuthorizerHooks) {
     this.#caller = caller;
-    this.#machine = machine;
-    this.#checker = machine?.judgeOf(caller) ?? roleChecker(caller);
+    this.#options = options;
+    this.#facts = new CallerFacts(caller, options);
     this.#hooks = hooks;
   }
 
   /** True if access rules may apply to this client. */
   get isByRules(): boolean {
     // With a certificate, assume so, because the first rule may not be applied yet.
-    return this.#machine !== null && (this.#caller !== null || this.#machine.hasRules);
+    return (this.#options.machine !== null && this.#caller !== null) ||
+      this.#facts.rules !== "none";
   }
 
   ownId(id: Uint8Array): Uint8Array {
     return this.#caller === null ? id : withOwner(id, this.#caller.name);
   }
 
+  /** Returns null if the request is allowed. */
+  errorOf(kind: RequestKind, bytes: Uint8Array = NO_BYTES): RaftError | null {
+    const facts = this.#facts;
+    const missing = decideAccess(kind, facts, bytes);
+    if (missing === null) return null;
+    // A denial is final, but a node that knows the rules may allow the request.
+    const mayRetry = facts.rules === "unknown" && RETRIED.includes(kind) &&
+      decideAccess(kind, { role: facts.role, rules: "none", machine: null }, bytes) === null;
+    return mayRetry
+      ? new NoQuorumError("Cannot check the permission: this node does not know the access rules")
+      : this.#hooks.deny(missing);
+  }
+
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null {
-    if (this.#isUnrestricted && !(this.#machine?.isAboutRules(command) ?? false)) return null;
+    const { machine } = this.#options;
+    const isAboutRules = machine !== null && !machine.isPlain(command, 0) &&
+      machine.administrativeCommand(command)?.type === "setAccess";
+    if (isAboutRules) return this.errorOf("setRules");
+    if (this.#facts.role === null && this.#facts.rules === "none") return null;
     if (!this.#ownsSession(id)) return new SessionExpiredError(NO_SESSION, "unknown");
-    return this.#errorOf(
-      isOfSession(id) ? this.#checker.writeAnything() : this.#checker.command(command),
-    );
+    return this.errorOf(isSessionControl(id) ? "session" : "propose", command);
   }
 
-  replayError(result: Uint8Array): DeniedError | null {
-    return this.#isUnrestricted ? null : this.#errorOf(this.#checker.replay(result));
+  replayError(result: Uint8Array): RaftError | null {
+    return this.errorOf("replay", result);
   }
 
-  queryError(query: Uint8Array): DeniedError | null {
-    return this.#isUnrestricted ? null : this.#errorOf(this.#checker.query(query));
+  queryError(query: Uint8Array): RaftError | null {
+    return this.errorOf("query", query);
   }
 
-  watchError(watch: Uint8Array): DeniedError | null {
-    return this.#isUnrestricted ? null : this.#errorOf(this.#checker.watch(watch));
-  }
-
-  snapshotError(): DeniedError | null {
-    return this.#isUnrestricted ? null : this.#errorOf(this.#checker.readEverything());
+  watchError(watch: Uint8Array): RaftError | null {
+    return this.errorOf("watch", watch);
   }
 
   /** A node may always request to add itself. */
-  membershipError(changes: readonly MemberChange[]): DeniedError | null {
+  membershipError(changes: readonly MemberChange[]): RaftError | null {
     const isJoining = changes.length > 0 && changes.every(this.#hooks.isJoining);
-    return isJoining ? null : this.operatorError("the membership");
-  }
-
-  operatorError(what: string): DeniedError | null {
-    return this.#isUnrestricted ? null : this.#errorOf({ may: "operate", what });
-  }
-
-  get #isUnrestricted(): boolean {
-    return (this.#caller?.role ?? null) === null && !(this.#machine?.hasRules ?? false);
+    return isJoining ? null : this.errorOf("changeMembership");
   }
 
   /** Without this check, a client could read or corrupt another client's cached results. */
   #ownsSession(id: Uint8Array): boolean {
     const session = isSessionCommand(id) ? readSessionCommandId(id)?.session ?? 0 : 0;
     if (session === 0 || this.#caller === null) return true;
-    return this.#hooks.sessionOwner(session) === ownerOf(this.#caller.name);
-  }
-
-  #errorOf(missing: Missing | null): DeniedError | null {
-    return missing === null ? null : this.#hooks.deny(missing);
+    return this.#options.sessionOwner(session) === ownerOf(this.#caller.name);
   }
 }
 
-/** For state machines that do not support access rules. */
-function roleChecker(caller: Caller | null): MachineAuthorizer {
-  const write = (): Missing | null =>
-    caller?.role === "reader" ? { may: "write", what: "anything" } : null;
-  const read = (): null => null;
-  return {
-    command: write,
-    writeAnything: write,
-    replay: read,
-    query: read,
-    watch: read,
-    readEverything: read,
-  };
-}
-
-/** True if the command opens, renews or closes a session. */
-function isOfSession(id: Uint8Array): boolean {
-  if (!isSessionCommand(id)) return false;
-  const numbers = readSessionCommandId(id);
-  return numbers !== null && (numbers.session === 0 || numbers.sequence === 0);
-}
-
-function deniedError(caller: Caller | null, { may, what }: Missing, hasTls: boolean): DeniedError {
+function deniedError(
+  caller: Caller | null,
+  { may, what }: Missing,
+  { hasTls, rules }: AccessControlOptions,
+): DeniedError {
   const verb = may === "operate" ? "manage" : may;
   if (caller === null) {
     return new DeniedError(`Cannot ${verb} ${what} without a certificate`, {
@@ -240,12 +267,16 @@ function deniedError(caller: Caller | null, { may, what }: Missing, hasTls: bool
   const who = `"${name}"${role === null ? "" : ` (role ${role})`}`;
   if (may === "operate") {
     const message = `Only operators may ${verb} ${what}: the certificate belongs to ${who}`;
-    return new DeniedError(message, { fix: ["use a certificate with the role operator"] });
+    return new DeniedError(message, { fix: [OPERATOR_FIX] });
   }
   if (may === "write" && role === "reader") {
     return new DeniedError(`Cannot write ${what}: the certificate belongs to ${who}`, {
       fix: ["use a certificate with the role writer, or without a role"],
     });
+  }
+  if (rules.state === "exist" || rules.state === "unknown") {
+    const message = `Cannot ${may} ${what} as ${who}: this node has no copy of the access rules`;
+    return new DeniedError(message, { fix: [`use another server, or ${OPERATOR_FIX}`] });
   }
   return new DeniedError(`Cannot ${may} ${what}: no access rule allows this for ${who}`, {
     fix: [allowFix({ name, may })],

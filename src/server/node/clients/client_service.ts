@@ -29,6 +29,7 @@ import {
   KEEPALIVE_PROTOCOL,
 } from "../../../core/wire/messages/hello.ts";
 import type { AccessControl } from "./access_control.ts";
+import type { AuditedClient, AuditLog } from "./audit_log.ts";
 import type { MemoryLimit } from "../port/memory_limit.ts";
 import {
   ClientServiceConnection,
@@ -53,6 +54,8 @@ export interface ServedNode extends Requests {
    * not ready.
    */
   helloReply(hello: Hello): HelloReply;
+  /** Default: administrative actions are not logged. */
+  auditLogOf?(client: AuditedClient): AuditLog;
 }
 
 export interface ClientServiceOptions {
@@ -113,6 +116,9 @@ export class ClientService {
     const caller = access?.callerOf(client.stream.certificate, client.hello) ?? null;
     const isForwarded = client.hello.forwarding === "wanted";
     const served = isForwarded ? this.#forwarders.take(caller) : { node, release: () => {} };
+    const { certificate, remoteAddress: address } = client.stream;
+    const isFromNode = client.hello.forwarding === "done" && access?.isOfNode(certificate) === true;
+    const origin = { caller, address, isForwarded: isFromNode };
     let cancelExpiry = (): void => {};
     const connection = new ClientServiceConnection({
       stream: client.stream,
@@ -121,7 +127,8 @@ export class ClientService {
       node,
       leaderRequests: served.node,
       callerName: caller?.name ?? null,
-      judge: access?.authorizerOf(caller, client.stream.certificate) ?? null,
+      judge: access?.authorizerOf(origin, certificate) ?? null,
+      audit: node.auditLogOf?.(origin),
       retire: this.#options.retire,
       program: client.hello,
       hasEveryWatch: reply.protocol >= EVERY_WATCH_PROTOCOL,

@@ -25,7 +25,7 @@
  */
 import { cliText } from "../../../base/advice.ts";
 import { splitAtPort } from "../../../base/address.ts";
-import { assert } from "../../../base/assert.ts";
+import { assert, unreachable } from "../../../base/assert.ts";
 import type {
   ProposalSink,
   QuerySink,
@@ -80,6 +80,7 @@ import {
   type EventsRequest,
   type EventsResponse,
   EVERY_WATCH,
+  isRequest,
   type ProposalOutcome,
   type ProposeRequest,
   type ProposeResponse,
@@ -95,6 +96,7 @@ import { queryNotice } from "../../../core/wire/messages/query_notice.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import type { Holder } from "../port/memory_limit.ts";
 import type { ClientAuthorizer } from "./access_control.ts";
+import type { AuditLog } from "./audit_log.ts";
 import { BackupSession } from "./backup_session.ts";
 import { errorCodeOf, snapshotError } from "./error_code.ts";
 import { ForwardedError, type LeaderRequests } from "./forwarder.ts";
@@ -117,6 +119,8 @@ const FLUSH_WATCH_BYTES = 32 * 1024;
 
 type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
 
+type SlowResponse = AdminResponse | BackupResponse | EventsResponse | RetireResponse;
+
 const NO_BYTES = new Uint8Array(0);
 
 /** The node sends keepalives while an incomplete request of at least this size is arriving. */
@@ -127,9 +131,6 @@ const LARGE_REQUEST_BYTES = 64 * 1024;
 const KEEPALIVE_MS = 250;
 
 const DISMISSED_CHECK_MS = 10;
-
-/** The subject of each operator-only request in the "permission denied" error. */
-const MANAGED = { transferLeadership: "leadership", triggerSnapshot: "snapshots" } as const;
 
 export interface ClientServiceConnectionOptions {
   readonly stream: ByteStream;
@@ -142,6 +143,8 @@ export interface ClientServiceConnectionOptions {
   readonly callerName: string | null;
   /** Null if the client may do everything. */
   readonly judge: ClientAuthorizer | null;
+  /** Default: administrative actions are not logged. */
+  readonly audit?: AuditLog | undefined;
   /** Default: requests to retire the node are rejected. */
   readonly retire?: ((request: RetireRequest) => Promise<RetireResponse>) | undefined;
   /** The formats and state machine versions that the client supports. */
@@ -213,7 +216,7 @@ export class ClientServiceConnection
     this.#options = options;
     this.#stream = options.stream;
     this.#node = options.node;
-    this.#leader = options.leaderRequests;
+    this.#leader = options.audit?.watch(options.leaderRequests) ?? options.leaderRequests;
     // An embedded client has no `HOST:PORT` address, so its name is undefined.
     this.clientName = options.callerName || splitAtPort(options.stream.remoteAddress)?.host;
     this.#backup = new BackupSession(options.node);
@@ -448,17 +451,27 @@ export class ClientServiceConnection
       const isDownload = message.type === "readSnapshot" && this.#backup.isActive;
       if (!isDownload) return this.#writeError(message.requestId, this.#dismissal);
     }
+    // The driver checks these three requests, because their permissions depend on the state.
+    if (message.type === "propose") return this.#propose(message);
+    if (message.type === "query") return this.#query(message);
+    if (message.type === "watch") {
+      return this.#node.watchTo(message.watch, message, this, message.requestId);
+    }
+    if (!isRequest(message)) {
+      throw new ProtocolError(
+        `Unexpected "${message.type}" message from a client: expected a request`,
+      );
+    }
+    const denied = message.type === "changeMembership"
+      ? this.judge?.membershipError(message.changes)
+      : this.judge?.errorOf(message.type);
+    if (denied) return this.#writeError(message.requestId, denied);
+    const { requestId } = message;
     switch (message.type) {
-      case "propose":
-        return this.#propose(message);
-      case "query":
-        return this.#query(message);
-      case "watch":
-        return this.#node.watchTo(message.watch, message, this, message.requestId);
       case "cancelWatch":
-        return this.#node.cancelWatch(this, message.requestId);
+        return this.#node.cancelWatch(this, requestId);
       case "events":
-        return this.#administer(message.requestId, () => this.#readEvents(message));
+        return this.#administer(requestId, () => this.#readEvents(message));
       case "readBlackBox":
         return this.#sendBlackBox(message);
       case "status":
@@ -467,35 +480,25 @@ export class ClientServiceConnection
           ...this.#node.status(),
           activity: message.type === "activity" ? this.#activity() : null,
           type: "statusAnswer",
-          requestId: message.requestId,
+          requestId,
         });
       case "changeMembership":
-        return this.#administer(
-          message.requestId,
-          () => this.#perform(message),
-          this.judge?.membershipError(message.changes),
-        );
       case "transferLeadership":
+        return this.#administer(requestId, () => this.#perform(message));
       case "triggerSnapshot":
-        return this.#administer(
-          message.requestId,
-          () => this.#perform(message),
-          this.judge?.operatorError(MANAGED[message.type]),
-        );
+        return this.#audited("trigger_snapshot", requestId, () => this.#perform(message));
       case "retire":
         return this.#retire(message);
       case "openSnapshot":
-        return this.#serveBackup(message, () => this.#backup.open(message));
+        return this.#audited("download_snapshot", requestId, () => this.#backup.open(message));
       case "openRecording":
-        return this.#serveBackup(message, () => this.#backup.openRecording(message));
+        return this.#audited("download_log", requestId, () => this.#backup.openRecording(message));
       case "readEntries":
-        return this.#serveBackup(message, () => this.#backup.readEntries(message));
+        return this.#administer(requestId, () => this.#backup.readEntries(message));
       case "readSnapshot":
-        return this.#serveBackup(message, () => this.#backup.read(message));
+        return this.#administer(requestId, () => this.#backup.read(message));
       default:
-        throw new ProtocolError(
-          `Unexpected "${message.type}" message from a client: expected a request`,
-        );
+        return unreachable(message);
     }
   }
 
@@ -535,12 +538,7 @@ export class ClientServiceConnection
   }
 
   /** Administrative requests are rare, so a promise per request is acceptable. */
-  #administer(
-    requestId: number,
-    perform: () => Promise<AdminResponse | BackupResponse | EventsResponse | RetireResponse>,
-    denied: DeniedError | null = null,
-  ): void {
-    if (denied !== null) return this.#writeError(requestId, denied);
+  #administer(requestId: number, perform: () => Promise<SlowResponse>): void {
     if (!this.#admit(requestId)) return;
     perform().then((answer) => {
       this.#pendingCount--;
@@ -554,9 +552,8 @@ export class ClientServiceConnection
     });
   }
 
-  /** Each request checks the access rules again, because they may change during a download. */
-  #serveBackup(request: { requestId: number }, perform: () => Promise<BackupResponse>): void {
-    this.#administer(request.requestId, perform, this.judge?.snapshotError());
+  #audited(action: string, requestId: number, perform: () => Promise<SlowResponse>): void {
+    this.#administer(requestId, () => this.#options.audit?.record(action, perform()) ?? perform());
   }
 
   /** Access rules allow only operators to read the size of the store. */
@@ -571,7 +568,7 @@ export class ClientServiceConnection
     if (retire === undefined) {
       return this.#writeError(requestId, new RefusedError("This node cannot be retired", []));
     }
-    this.#administer(requestId, () => retire(request), this.judge?.operatorError("the membership"));
+    this.#audited("retire", requestId, () => retire(request));
   }
 
   async #readEvents({ requestId, after, waitMs }: EventsRequest): Promise<EventsResponse> {

@@ -372,6 +372,12 @@ export class Members {
     this.#writer.save((before) => ({ ...before, deviatesSince: index })).catch(() => {});
   }
 
+  /** For a witness. A failed write stops the node. */
+  saveHasRules(hasRules: boolean | undefined): void {
+    if (this.#writer.isClosed) return;
+    this.#writer.save((before) => ({ ...before, hasRules })).catch(() => {});
+  }
+
   /**
    * Stores the longest promise (not to vote for another leader) that a leader may still rely on
    * after this node restarts.

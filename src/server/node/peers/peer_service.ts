@@ -24,7 +24,7 @@ import {
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
 } from "../../../core/wire/messages/hello.ts";
-import type { PeerFrame } from "../../../core/wire/messages/peer_codec.ts";
+import type { PeerFrame, RulesNotice } from "../../../core/wire/messages/peer_codec.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import type { Initialization } from "../cluster/initialization.ts";
 import type { Members } from "../cluster/members.ts";
@@ -42,6 +42,7 @@ import type { NodeService } from "../node_service.ts";
 export class PeerService implements NodeService, Service, TransportHandler {
   /** Called with the hello reply, or rejection, of every outgoing connection. */
   onReply: (peer: NodeId, reply: HelloReply) => void = () => {};
+  onRulesNotice: (notice: RulesNotice) => void = () => {};
   readonly code: CodeWarnings;
   readonly cloneAlarm: CloneAlarm;
   readonly ownProcess: OwnProcess;
@@ -208,6 +209,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
       driver?.stuckNodes.receive(from, frame);
       return driver?.states.sendPast(frame.index);
     }
+    if (frame.type === "rulesNotice") return this.onRulesNotice(frame);
     const message = verifiedMessage(frame);
     driver?.push({ type: "message", from, message });
   }

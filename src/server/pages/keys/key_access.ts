@@ -53,16 +53,12 @@ export async function readablePrefixes(
   return [...own].map(({ prefix }) => prefix);
 }
 
-/**
- * The changes cover the whole store, so the viewer must be allowed to read every key. For
- * compatibility with 0.2.0, the token is exempt until a rule names it.
- */
+/** The changes cover the whole store, so the viewer must be allowed to read every key. */
 export async function maySeeChanges(
   viewer: Viewer,
   readRules: () => Promise<readonly KvAccessRule[]>,
 ): Promise<boolean> {
-  if (isCovered(new Uint8Array(0), await readablePrefixes(viewer, readRules))) return true;
-  return viewer.hasToken && (await readRules()).every(({ name }) => name !== TOKEN_NAME);
+  return isCovered(new Uint8Array(0), await readablePrefixes(viewer, readRules));
 }
 
 /** True if `name`, and therefore every key that starts with it, has one of the prefixes. */

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../base/advice.ts";
 import { isSameBytes } from "../../../base/bytes.ts";
 import { choice, data, optional, settings, text, toggle } from "../../../core/config/settings.ts";
 import { RefusedError } from "../../../base/errors.ts";
@@ -38,6 +39,24 @@ function resultOf({ rules, revision }: KvAccessResult): CommandResult {
     text: lines.join("") || `${NO_RULES_NOTE}\n`,
     table: { columns: ["name", "may", "prefix"], rows },
   };
+}
+
+/** A rule with a star is valid, but the user has probably meant a pattern. */
+function starWarnings(name: string, prefix: string): string[] {
+  const warnings = [];
+  if (prefix.includes("*")) {
+    const start = prefix.slice(0, prefix.indexOf("*"));
+    warnings.push(
+      `warning: the * in a prefix is literal, so this rule covers only keys that start with ` +
+        `"${prefix}"; for all keys that start with "${start}", use the prefix ${shellQuote(start)}`,
+    );
+  }
+  if (name !== "*" && name.includes("*")) {
+    warnings.push(
+      `warning: the * in a name is literal, so this rule applies only to a client named "${name}"`,
+    );
+  }
+  return warnings;
 }
 
 /** Retries if another client changed the rules between the read and the write. */
@@ -101,6 +120,7 @@ export const accessAllow = declareCommand({
       ...rules.filter((rule) => rule.name !== name || !isSameBytes(rule.prefix, prefix)),
       { name, may, prefix },
     ]);
+    for (const warning of starWarnings(name, printable(prefix))) context.warn(warning);
     return { ...resultOf(after), notes: before.rules.length === 0 ? [ACCESS_ON_NOTE] : [] };
   },
 });

@@ -162,7 +162,9 @@ function transportOf(sent: (message: Message) => void): Transport {
   return {
     setPeers: () => {},
     send: (_, message) => {
-      if (message.type !== "stateHash" && message.type !== "stuck") sent(message);
+      if (
+        message.type !== "stateHash" && message.type !== "stuck" && message.type !== "rulesNotice"
+      ) sent(message);
     },
     flush: () => {},
     isConnected: () => true,

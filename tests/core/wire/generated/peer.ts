@@ -17,7 +17,8 @@ export enum PeerMessage_Which {
     INSTALL_SNAPSHOT_RESPONSE = 10,
     STATE_HASH = 11,
     SIGN_OF_LIFE = 12,
-    STUCK = 13
+    STUCK = 13,
+    RULES_NOTICE = 14
 }
 export class PeerMessage extends __S {
     static readonly HELLO = PeerMessage_Which.HELLO;
@@ -34,6 +35,7 @@ export class PeerMessage extends __S {
     static readonly STATE_HASH = PeerMessage_Which.STATE_HASH;
     static readonly SIGN_OF_LIFE = PeerMessage_Which.SIGN_OF_LIFE;
     static readonly STUCK = PeerMessage_Which.STUCK;
+    static readonly RULES_NOTICE = PeerMessage_Which.RULES_NOTICE;
     static override readonly _capnp = { displayName: "PeerMessage", id: "cdae66700fefea60", size: new __O(16, 1) };
     getChecksum(): number { return __S.getUint32(0, this); }
     setChecksum(value: number): void { __S.setUint32(0, value, this); }
@@ -286,6 +288,25 @@ export class PeerMessage extends __S {
     isStuck(): boolean { return __S.getUint16(4, this) === 13; }
     setStuck(value: Stuck): void {
         __S.setUint16(4, 13, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
+    adoptRulesNotice(value: capnp.Orphan<RulesNotice>): void {
+        __S.setUint16(4, 14, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownRulesNotice(): capnp.Orphan<RulesNotice> { return __S.disown(this.getRulesNotice()); }
+    getRulesNotice(): RulesNotice {
+        __S.testWhich("rulesNotice", __S.getUint16(4, this), 14, this);
+        return __S.getStruct(0, RulesNotice, this);
+    }
+    hasRulesNotice(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initRulesNotice(): RulesNotice {
+        __S.setUint16(4, 14, this);
+        return __S.initStructAt(0, RulesNotice, this);
+    }
+    isRulesNotice(): boolean { return __S.getUint16(4, this) === 14; }
+    setRulesNotice(value: RulesNotice): void {
+        __S.setUint16(4, 14, this);
         __S.copyFrom(value, __S.getPointer(0, this));
     }
     override toString(): string { return "PeerMessage_" + super.toString(); }
@@ -721,6 +742,12 @@ export class Stuck extends __S {
     getPassedBy(): bigint { return __S.getUint64(8, this); }
     setPassedBy(value: bigint): void { __S.setUint64(8, value, this); }
     override toString(): string { return "Stuck_" + super.toString(); }
+}
+export class RulesNotice extends __S {
+    static override readonly _capnp = { displayName: "RulesNotice", id: "8d4b79072ddc60fd", size: new __O(8, 0) };
+    getHasRules(): boolean { return __S.getBit(0, this); }
+    setHasRules(value: boolean): void { __S.setBit(0, value, this); }
+    override toString(): string { return "RulesNotice_" + super.toString(); }
 }
 export class SignOfLife extends __S {
     static override readonly _capnp = { displayName: "SignOfLife", id: "d52c808df2972e58", size: new __O(16, 0) };

@@ -98,6 +98,10 @@ export class Identity extends __S {
     setIsRetired(value: boolean): void { __S.setBit(38, value, this); }
     getIsRemovedByOperator(): boolean { return __S.getBit(39, this); }
     setIsRemovedByOperator(value: boolean): void { __S.setBit(39, value, this); }
+    getKnowsRules(): boolean { return __S.getBit(40, this); }
+    setKnowsRules(value: boolean): void { __S.setBit(40, value, this); }
+    getHasRules(): boolean { return __S.getBit(41, this); }
+    setHasRules(value: boolean): void { __S.setBit(41, value, this); }
     override toString(): string { return "Identity_" + super.toString(); }
 }
 export class Newcomer extends __S {

@@ -145,11 +145,14 @@ describe("access to the key browser", () => {
     assert.deepEqual(await world.codes(ann, ["/live/keys?prefix=web/"]), ["denied"]);
   });
 
-  it("leaves the changed keys to the token until a rule names the token", async () => {
+  it("shows the changed keys to the token only if it may read every key", async () => {
     const world = await PagesWorld.open();
     const changes = async () => (await world.get<LiveView>("/live")).changes;
-    await world.allow({ name: "*", may: "read", prefix: "web/" });
     assert.notEqual(await changes(), null);
+    await world.allow({ name: "web", may: "read", prefix: "" });
+    assert.equal(await changes(), null);
+    await world.allow({ name: "*", may: "read", prefix: "web/" });
+    assert.equal(await changes(), null);
     await world.allow({ name: "http-token", may: "read", prefix: "web/" });
     assert.equal(await changes(), null);
     await world.allow({ name: "http-token", may: "read", prefix: "" });

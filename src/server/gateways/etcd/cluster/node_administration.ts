@@ -8,18 +8,24 @@ import { InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import type { NodeReadings } from "../../../../core/observability/node_readings.ts";
 import type { NodeId } from "../../../../base/types.ts";
 import type { ClientAuthorizer } from "../../../node/clients/access_control.ts";
+import type { AuditLog } from "../../../node/clients/audit_log.ts";
 import type { AdministeredNode } from "../../../node/gateway.ts";
 import type { ThisNode } from "../../../node/this_node.ts";
 import { etcdError } from "../etcd_error.ts";
+
+interface ClientAccess {
+  /** Null if the client may do everything. */
+  readonly judge: ClientAuthorizer | null;
+  readonly audit: AuditLog;
+}
 
 /** Each client connection has its own instance, which checks that client's permissions. */
 export class NodeAdministration {
   readonly #node: ThisNode;
   readonly #requests: AdministeredNode;
-  readonly #access: ClientAuthorizer | null;
+  readonly #access: ClientAccess;
 
-  /** Without a permission checker (null), all operations are allowed. */
-  constructor(node: ThisNode, requests: AdministeredNode, access: ClientAuthorizer | null) {
+  constructor(node: ThisNode, requests: AdministeredNode, access: ClientAccess) {
     this.#node = node;
     this.#requests = requests;
     this.#access = access;
@@ -49,11 +55,13 @@ export class NodeAdministration {
    * @throws {DeniedError} If the client does not have permission.
    */
   async transferLeadership(target: NodeId): Promise<void> {
-    const denied = this.#access?.operatorError("leadership") ?? null;
+    const { judge, audit } = this.#access;
+    const denied = judge?.errorOf("transferLeadership") ?? null;
     if (denied !== null) throw denied;
     const { leader, options: { nodeId } } = this.#node;
     if (leader?.id !== nodeId) throw etcdError("notLeader");
-    await this.#requests.transferLeadership(target).catch((error) => {
+    const transfer = this.#requests.transferLeadership(target);
+    await audit.record("transfer_leadership", transfer, { target }).catch((error) => {
       const isBadTarget = error instanceof RefusedError || error instanceof InvalidRequestError;
       throw isBadTarget ? etcdError("badTransferee") : error;
     });

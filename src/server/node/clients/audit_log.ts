@@ -1,0 +1,130 @@
+/**
+ * Logs each administrative action with the name and address of the client that requested it.
+ *
+ * The node that the client is connected to writes the line. If that node forwards the request, the
+ * leader writes a second line, with the client's name and the forwarding node's address. A request
+ * that certainly had no effect is not logged here.
+ *
+ * @module
+ */
+import { RaftError } from "../../../base/errors.ts";
+import type { ProposalSink } from "../../../core/driver/requests/requests.ts";
+import type { LogFields, Logger } from "../../../core/observability/logger.ts";
+import { isSessionControl } from "../../../core/state_machine/exactly_once/command_id.ts";
+import type {
+  AdministrativeCommand,
+  MachineAccess,
+} from "../../../core/state_machine/machine_access.ts";
+import type { Caller } from "../../../core/wire/messages/hello.ts";
+import { decodeKvResult, tryDecode } from "../../../core/wire/messages/kv_codec.ts";
+import type { LeaderRequests } from "./forwarder.ts";
+
+export interface AuditedClient {
+  readonly caller: Caller | null;
+  readonly address: string;
+  /** True if `address` belongs to a node that forwards the client's requests. */
+  readonly isForwarded?: boolean;
+}
+
+/** The audit log for the requests of one client. */
+export class AuditLog {
+  readonly #logger: Logger;
+  readonly #machine: MachineAccess | null;
+  readonly #client: AuditedClient;
+
+  constructor(logger: Logger, machine: MachineAccess | null, client: AuditedClient) {
+    this.#logger = logger;
+    this.#machine = machine;
+    this.#client = client;
+  }
+
+  /** Logs the action after `outcome` has settled, and returns `outcome`. */
+  record<Result>(action: string, outcome: Promise<Result>, details?: LogFields): Promise<Result> {
+    outcome.then(
+      () => this.#log(action, "done", details),
+      (error) => this.#failed(action, error, details),
+    );
+    return outcome;
+  }
+
+  /** Returns a version of `leader` that logs the administrative requests. */
+  watch(leader: LeaderRequests): LeaderRequests {
+    const machine = this.#machine;
+    return {
+      proposeTo: (id, bytes, sink, requestId) => {
+        const command = machine === null || machine.isPlain(bytes, 0) || isSessionControl(id)
+          ? null
+          : machine.administrativeCommand(bytes);
+        leader.proposeTo(id, bytes, command === null ? sink : this.#sink(command, sink), requestId);
+      },
+      changeMembership: (request) =>
+        this.record("change_membership", leader.changeMembership(request), {
+          changes: request.changes.map(({ action, id, address }) =>
+            `${action} ${id} ${address}`.trim()
+          ).join(", "),
+          force: request.force,
+        }),
+      transferLeadership: (target) =>
+        this.record("transfer_leadership", leader.transferLeadership(target), {
+          ...(target !== null && { target }),
+        }),
+    };
+  }
+
+  #sink(command: AdministrativeCommand, sink: ProposalSink): ProposalSink {
+    const [action, details] = describe(command);
+    return {
+      judge: sink.judge ?? null,
+      client: sink.client ?? sink,
+      clientName: sink.clientName,
+      proposalApplied: (requestId, outcome) => {
+        const type = tryDecode(() => decodeKvResult(outcome.result.slice()))?.type;
+        if (type !== "conditionFailed" && type !== "invalid") {
+          this.#log(action, "done", { ...details, index: outcome.index });
+        }
+        sink.proposalApplied(requestId, outcome);
+      },
+      proposalFailed: (requestId, error) => {
+        this.#failed(action, error, details);
+        sink.proposalFailed(requestId, error);
+      },
+    };
+  }
+
+  #failed(action: string, error: unknown, details?: LogFields): void {
+    if (!(error instanceof RaftError) || error.applied !== "no") {
+      this.#log(action, "unknown", details);
+    }
+  }
+
+  #log(action: string, outcome: "done" | "unknown", details?: LogFields): void {
+    this.#logger.info("A client requested an administrative action", {
+      event: "audit",
+      action,
+      outcome,
+      ...clientFields(this.#client),
+      ...details,
+    });
+  }
+}
+
+export function clientFields({ caller, address, isForwarded }: AuditedClient): LogFields {
+  const names = { client: caller?.name ?? "", role: caller?.role ?? "" };
+  return isForwarded ? { ...names, forwardedBy: address } : { ...names, address };
+}
+
+/** Omits the prefixes of the rules, because a log line must not contain key names. */
+function describe(command: AdministrativeCommand): [action: string, details: LogFields] {
+  switch (command.type) {
+    case "setAccess":
+      return ["set_access_rules", { rules: command.rules.length }];
+    case "setQuota":
+      return ["set_quota", { quotaBytes: command.quotaBytes }];
+    case "compact":
+      return ["compact_history", { revision: command.revision }];
+    case "keepHistory":
+      return ["keep_history", { changesMax: command.changesMax, bytesMax: command.bytesMax }];
+    case "raiseRevision":
+      return ["raise_revision", { above: command.above }];
+  }
+}

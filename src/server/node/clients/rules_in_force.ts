@@ -1,0 +1,126 @@
+/**
+ * Determines which access rules a node enforces.
+ *
+ * A server with TLS uses the newest rules in its snapshot and log. A witness has no copy of the
+ * rules, so the leader reports whether any exist, and the witness stores that in its identity file.
+ * If a node with TLS cannot tell, it assumes that rules exist.
+ *
+ * A node without TLS uses only the rules that it has applied. It cannot authenticate an operator,
+ * so a stricter choice would make recovery impossible.
+ *
+ * @module
+ */
+import type { Index, Term } from "../../../base/types.ts";
+import type { MachineAccess } from "../../../core/state_machine/machine_access.ts";
+import type { RecordBatch } from "../../../core/storage/log/log.ts";
+import { RULES_PROTOCOL } from "../../../core/wire/messages/hello.ts";
+import type { KvAccessResult } from "../../../core/wire/messages/kv_messages.ts";
+import type { RulesNotice } from "../../../core/wire/messages/peer_codec.ts";
+import type { Members } from "../cluster/members.ts";
+import type { ThisNode } from "../this_node.ts";
+import type { RulesState } from "./access_decision.ts";
+import { LoggedRules } from "./logged_rules.ts";
+
+export class RulesInForce {
+  readonly #node: ThisNode;
+  readonly #members: Members;
+  readonly #machine: MachineAccess | null;
+  /** Null unless this node is a server with TLS, and its state machine supports rules. */
+  readonly #logged: LoggedRules | null;
+  readonly #isTlsWitness: boolean;
+  #hasJoined = false;
+  /** On a witness: whether rules exist, or undefined if that is unknown. */
+  #hasRules: boolean | undefined;
+  /** On a witness: the term of the last notice since the start. */
+  #noticeTerm: Term = 0;
+
+  constructor(node: ThisNode, members: Members, machine: MachineAccess | null) {
+    const hasTls = node.port.certificate !== null;
+    this.#node = node;
+    this.#members = members;
+    this.#machine = machine;
+    this.#logged = hasTls && machine !== null ? new LoggedRules(machine) : null;
+    this.#isTlsWitness = hasTls && node.identity.isWitness === true;
+    this.#hasRules = node.identity.hasRules;
+  }
+
+  get state(): RulesState {
+    if (this.#isTlsWitness) {
+      return this.#hasRules === undefined ? "unknown" : this.#hasRules ? "exist" : "none";
+    }
+    if (this.#machine === null) return "none";
+    if (this.#logged !== null && !this.#hasHistory) return "unknown";
+    const access = this.#logged === null ? this.#machine.rules : this.#logged.newest;
+    return access === null ? "unknown" : access.rules.length > 0 ? "known" : "none";
+  }
+
+  /** Only for a state machine that supports rules. */
+  get access(): KvAccessResult {
+    return this.#logged?.newest ?? this.#machine!.rules;
+  }
+
+  /** Call this before the node serves clients. */
+  async load(appliedIndex: Index): Promise<void> {
+    await this.#logged?.load(this.#node.storage.log, appliedIndex);
+  }
+
+  appended(batch: RecordBatch): void {
+    if (this.#logged?.append(batch)) this.notifyWitness();
+  }
+
+  truncated(lastIndexKept: Index): void {
+    if (this.#logged?.keep(0, lastIndexKept)) this.#changed();
+  }
+
+  applied(): void {
+    if (this.#logged === null || this.#logged.isEmpty) return;
+    if (this.#logged.keep(this.#node.running!.driver.appliedIndex + 1, Infinity)) this.#changed();
+  }
+
+  roleChanged(): void {
+    this.notifyWitness();
+    const { leaderId, nodeId, term } = this.#node.running!.consensus;
+    // A leader of an older release, or without TLS, sends no notice if it adds the first rule.
+    const isUnreported = leaderId !== null && leaderId !== nodeId && term > this.#noticeTerm;
+    if (isUnreported && this.#hasRules === false) this.#store(undefined);
+  }
+
+  /** Does nothing unless this node is the leader. Call it again after each reconnect. */
+  notifyWitness(): void {
+    const { port, running, transport } = this.#node;
+    if (port.certificate === null || running?.consensus.isLeader !== true) return;
+    const { configuration: { witness }, nodeId, term } = running.consensus;
+    if (!witness || witness === nodeId) return;
+    if ((transport.peerReply(witness)?.protocol ?? 0) < RULES_PROTOCOL) return;
+    transport.send(witness, { type: "rulesNotice", term, hasRules: this.state !== "none" }, []);
+    transport.flush();
+  }
+
+  receive({ term, hasRules }: RulesNotice): void {
+    const newestTerm = Math.max(this.#noticeTerm, this.#node.running?.consensus.term ?? 0);
+    if (!this.#isTlsWitness || term < newestTerm) return;
+    this.#noticeTerm = term;
+    this.#store(hasRules);
+  }
+
+  /** True if the applied state and the log reach from the first entry to this node's join. */
+  get #hasHistory(): boolean {
+    const { running, storage } = this.#node;
+    if (running === null) return false;
+    this.#hasJoined ||= !this.#members.isJoinPending;
+    // The log starts later while a snapshot from the leader is not restored yet.
+    return this.#hasJoined && running.driver.appliedIndex + 1 >= storage.log.firstIndex;
+  }
+
+  #changed(): void {
+    // Otherwise the state machine reports the change after it has restored the snapshot.
+    if (this.#hasHistory) this.#machine!.rulesChanged();
+    this.notifyWitness();
+  }
+
+  #store(hasRules: boolean | undefined): void {
+    if (hasRules === this.#hasRules) return;
+    this.#hasRules = hasRules;
+    this.#members.saveHasRules(hasRules);
+  }
+}
