@@ -115,10 +115,21 @@ describe("an upgrade that a node blocks with holdVersion or holdFormat", () => {
     const machines = [
       await world.join(withOptions(commandWith(), { holdFormat: true })),
       await world.join(withOptions(commandWith(), { holdVersion: true })),
-      await world.join(withOptions(commandWith({ joinsAs: "addWitness" }), { holdVersion: true })),
     ];
     await world.write();
     await world.runFor(LONG_MS);
     for (const machine of machines) assert.equal(await ignoredHoldCount(world, machine), 1);
+  });
+
+  it("a witness refuses holdVersion, also if only its data directory makes it a witness", async () => {
+    const world = await FleetWorld.create(2, { expect: 2, voters: 2 });
+    const command = commandWith({ joinsAs: "addWitness" });
+    const witness = await world.join(command);
+    for (const isFlagged of [true, false]) {
+      witness.crash("kill");
+      witness.command = withOptions(command, { holdVersion: true, witness: isFlagged });
+      witness.start();
+      assert.match(await world.end(witness), /holdVersion on a witness/);
+    }
   });
 });

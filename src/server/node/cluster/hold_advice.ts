@@ -11,11 +11,6 @@ interface Advice {
   readonly fix: string;
 }
 
-export const WITNESS_VERSION_HOLD: Advice = {
-  reason: "--hold-version is ignored on a witness, because a witness has no state machine",
-  fix: "set the flag on a server",
-};
-
 export function idleFormatHold(format: Format): Advice {
   return {
     reason: `--hold-format has no effect: the cluster already uses format ${format}, the newest ` +

@@ -10,7 +10,7 @@ import type { Capabilities } from "../../../core/consensus/input.ts";
 import { type Configuration, MACHINE_VERSION_MIN, machineVersionOf } from "../../../base/types.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
-import { idleFormatHold, idleVersionHold, WITNESS_VERSION_HOLD } from "./hold_advice.ts";
+import { idleFormatHold, idleVersionHold } from "./hold_advice.ts";
 import type { LogFields } from "../../../core/observability/logger.ts";
 
 type Declaration = Omit<Capabilities, "instanceId">;
@@ -76,7 +76,6 @@ export function warnIgnoredHolds(node: ThisNode, { consensus }: Running): void {
     const fields = { event: "hold_ignored", ...advice };
     logger.warn("A flag that should block an upgrade has no effect", fields);
   };
-  if (options.witness === true && options.holdVersion === true) warn({ ...WITNESS_VERSION_HOLD });
   // A node that is catching up learns the current format and version from later entries.
   const check = (): void => {
     const { configuration } = consensus;

@@ -12,7 +12,13 @@ import type { NodeId } from "../../../base/types.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 
 /** Call this before the data directory is created. */
-export function checkWitnessOptions({ formation, etcd, api }: NodeOptions): void {
+export function checkWitnessOptions({ formation, etcd, api, holdVersion }: NodeOptions): void {
+  if (holdVersion === true) {
+    throw new InvalidRequestError(
+      "Cannot use holdVersion on a witness: a witness runs no state machine",
+      { fix: ["set holdVersion on a server instead"] },
+    );
+  }
   if (api !== undefined) {
     throw new InvalidRequestError(
       "Cannot serve the HTTP API on a witness: a witness stores no state",

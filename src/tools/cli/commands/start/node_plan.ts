@@ -129,6 +129,12 @@ function checkWitness(values: StartValues, known: OwnMembership | null): void {
     const fix = "use --state-machine only on the servers: a witness works with any state machine";
     throw cannotUse("--state-machine on a witness: a witness runs no state machine", fix);
   }
+  if (values.holdVersion) {
+    throw cannotUse(
+      "--hold-version on a witness: a witness runs no state machine",
+      "set --hold-version (RAFT_HOLD_VERSION) on a server instead",
+    );
+  }
   if (learner) {
     const fix = "for a replica that does not vote, use --learner; for a voter without a copy of " +
       "the data, use --witness";
