@@ -10,6 +10,7 @@
  * @module
  */
 import { viewWitness } from "../../../client/administration/witness_view.ts";
+import { assessFromNode } from "../../../client/health/verdict.ts";
 import type { ConsensusStatus } from "../../../core/consensus/consensus.ts";
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
@@ -124,10 +125,10 @@ export class WitnessWatch implements NodeService {
     if (others.some((id) => id === leaderId || this.#has(core, id, index))) this.#copiedMs = wallMs;
     this.#dueIndex = index;
     this.#last = { index: commitIndex, wallMs: Math.floor(this.#node.clock.wallMs()) };
-    this.#report(this.#parts.status());
+    this.#report(core, this.#parts.status());
   }
 
-  #report(status: RaftStatus): void {
+  #report(core: ConsensusStatus, status: RaftStatus): void {
     const { logger } = this.#node;
     const view = viewWitness([status]);
     if (view === null) return;
@@ -183,9 +184,19 @@ export class WitnessWatch implements NodeService {
         fields,
       );
     }
-    if (ends("one copy", !hasOneCopy(status)) && state !== "no_vote") {
-      const fields = { event: "one_copy_ended" };
-      logger.info("Redundancy restored: the other server and the witness are voters again", fields);
+    // The alarm also ends if the other server is removed, which creates no second copy.
+    const hasCopy = !hasOneCopy(status) && !status.joint &&
+      status.members.some(({ id, voter }) =>
+        voter && id !== status.nodeId && id !== witness && this.#has(core, id, this.#dueIndex)
+      );
+    if (ends("one copy", hasCopy)) {
+      const isRedundant = state === "at_rest" && assessFromNode(status).failuresTolerated !== 0;
+      logger.info(
+        isRedundant
+          ? "Redundancy restored: the other server and the witness are voters again"
+          : "A second server has all the data again",
+        { event: "one_copy_ended" },
+      );
     }
   }
 }
