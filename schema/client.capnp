@@ -380,6 +380,9 @@ struct StatusAnswer {
 
   revocations @43 :RevocationStatus;
   # Null if the node does not use TLS, or if its release has no revocation list.
+
+  targetVoters @44 :UInt64;
+  # The number of voting servers that the node maintains as leader (--voters); 0 if it has none.
 }
 
 struct RevocationStatus {

@@ -110,7 +110,6 @@ type InCommandsOnly =
   | "renewalCommand"
   | "justStartFix"
   | "shellQuote"
-  | "downVotersFix"
   | "TLS_ONLY"
   | "UNDECIDED_STATE_FIX"
   | "UNKNOWN_MEMBER_FIX";
@@ -192,6 +191,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   keepingRole: advice.keepingRole({ isWitness: true }, advice.rejoinFix(3, "a:1")),
   wrongRoleFix: [true, false].flatMap((isWitness) => advice.wrongRoleFix(3, "a:1", isWitness)),
   LISTEN_FIX: [...advice.LISTEN_FIX.values()],
+  noQuorumToReplaceFix: advice.noQuorumToReplaceFix(3, "a:1"),
   lostDirectoryFix: advice.lostDirectoryFix(3, "a:1"),
   MAKE_CERTIFICATES_FIX: [advice.MAKE_CERTIFICATES_FIX],
   wrongBootstrapFix: advice.wrongBootstrapFix(3, { member: "a:1", path: "d", clusterId: "c" }),

@@ -123,6 +123,8 @@ export interface SendFailure {
   readonly reasonCode?: ReasonCode | undefined;
   /** If `reasonCode` is `uninitialized`, describes what the node is waiting for. */
   readonly waitsFor?: string;
+  /** True if the node is not ready because it belongs to no cluster yet. */
+  readonly isEmpty?: boolean;
   /** True if the connection was ended deliberately, so the client can reconnect immediately. */
   readonly isDismissed?: boolean;
   /** For `deadline`: true if the request is a query that may still be blocking the node. */
@@ -131,7 +133,7 @@ export interface SendFailure {
   readonly cluster?: NodeIdentity;
 }
 
-type Reason = Pick<SendFailure, "reason" | "reasonCode" | "waitsFor">;
+type Reason = Pick<SendFailure, "reason" | "reasonCode" | "waitsFor" | "isEmpty">;
 
 /**
  * A request and its callbacks in one object, so that the connection allocates nothing per request.
@@ -828,12 +830,13 @@ function noResponse(reason: string): Reason {
   return { reason, reasonCode: "no_response" };
 }
 
-function notReady({ reason: sent, reasonCode }: HelloReply): Reason {
+function notReady({ reason: sent, reasonCode, clusterId }: HelloReply): Reason {
   const reason = `not ready: ${sent}`;
   if (reasonCode === "uninitialized") {
     return { reason, reasonCode, waitsFor: withoutUninitializedPrefix(sent) };
   }
-  return { reason, reasonCode: reasonCode === "cluster_not_on_port" ? reasonCode : "not_ready" };
+  if (reasonCode === "cluster_not_on_port") return { reason, reasonCode };
+  return { reason, reasonCode: "not_ready", ...(clusterId === "" && { isEmpty: true }) };
 }
 
 function wrongProtocol(error: ProtocolError): Reason {

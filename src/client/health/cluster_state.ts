@@ -10,7 +10,7 @@ import type { Address, NodeId } from "../../base/types.ts";
 import type { NodeStatus, StatusMember } from "../../core/wire/messages/node_status.ts";
 import type { MemberStatus } from "../administration/probe_members.ts";
 import { liveLeader } from "../connections/live_leader.ts";
-import type { ProbeFailure } from "../pending/probe_failure.ts";
+import { isEmptyNode, type ProbeFailure } from "../pending/probe_failure.ts";
 
 export type Probe = Pick<MemberStatus, "address" | "id" | "status" | "failure">;
 
@@ -20,6 +20,7 @@ export type Probe = Pick<MemberStatus, "address" | "id" | "status" | "failure">;
  * - `responding`: it responded to the observer.
  * - `connected`: it did not respond or was not probed, but a responding node is connected to it.
  * - `down`: no responding node is connected to it, and its host shows that it is not running.
+ *   This includes a member at whose address a node runs without data.
  * - `unreachable`: nothing reaches it. It may be running on the other side of a partition.
  */
 export type Presence = "responding" | "connected" | "down" | "unreachable";
@@ -46,15 +47,16 @@ export interface ClusterState {
   readonly members: readonly MemberState[];
 }
 
+export interface AssessedState extends ClusterState {
+  /** False if no log entry can commit. Advice that needs a quorum must then be left out. */
+  readonly canCommit: boolean;
+}
+
 /** A leader is not considered active if its last contact with a node is older than this. */
 export const CONTACT_AGE_MS_MAX = 10_000;
 
 /** These failures prove that a member is not running, because they come from its host. */
-const PROOFS_OF_DOWN: readonly ProbeFailure["code"][] = [
-  "connection_refused",
-  "address_reused",
-  "uninitialized",
-];
+const PROOFS_OF_DOWN: readonly ProbeFailure["code"][] = ["connection_refused", "address_reused"];
 
 /** Returns null if no node responded. */
 export function clusterStateOf(probes: readonly Probe[]): ClusterState | null {
@@ -137,5 +139,6 @@ function presenceOf(
   statuses: readonly NodeStatus[],
 ): Presence {
   if (statuses.some((status) => hasConnection(status, id))) return "connected";
+  if (isEmptyNode(failure)) return "down";
   return failure !== null && PROOFS_OF_DOWN.includes(failure.code) ? "down" : "unreachable";
 }

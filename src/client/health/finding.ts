@@ -40,6 +40,19 @@ const INFO: readonly FindingCode[] = [
   "other_cluster_suspected",
 ];
 
+/** With these findings, both reads and writes fail. */
+export const OUTAGES: readonly FindingCode[] = [
+  "no_leader",
+  "no_quorum",
+  "leader_unconfirmed",
+  "all_stuck",
+];
+
+/** False if a command that needs a quorum, such as a membership change, would fail. */
+export function canCommit(findings: readonly HealthFinding[]): boolean {
+  return !findings.some(({ code }) => OUTAGES.includes(code) || code === "writes_blocked");
+}
+
 function severityOf(code: FindingCode): HealthFinding["severity"] {
   return CRITICAL.includes(code) ? "critical" : INFO.includes(code) ? "info" : "warning";
 }

@@ -3,13 +3,19 @@
  *
  * @module
  */
+import { shellQuote } from "../../base/advice.ts";
 import { namedNodes } from "../../base/counted.ts";
-import type { NodeId } from "../../base/types.ts";
+import type { Address, NodeId } from "../../base/types.ts";
 import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
-import { action } from "./finding.ts";
+import { action, alternatives } from "./finding.ts";
 
 export const SAME_MACHINE_FIX = "start all nodes with the same --state-machine";
+
+export const WAIT_FOR_LEADER: HealthAction = action(
+  "wait",
+  "wait for the election; if this persists, check the network between the voters",
+);
 
 export function startAction(id: NodeId): HealthAction {
   return action(
@@ -38,6 +44,28 @@ export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner")
     "replace_member",
     `only if node ${id} has permanently lost its disk, ${step}`,
     command,
+  );
+}
+
+/** For a failed voter of a cluster that has enough voters without it. */
+export function removeAction(
+  id: NodeId,
+  { blocksUpgrade }: { blocksUpgrade: boolean },
+): HealthAction {
+  const upgrade = blocksUpgrade ? ", which also allows the pending upgrade" : "";
+  return action(
+    "remove_member",
+    `the cluster has enough voters without node ${id}: if it will not return, remove it${upgrade}`,
+    `raft member remove ${id}`,
+  );
+}
+
+/** Works without a quorum. */
+export function saveOwnDataAction(id: NodeId, address: Address): HealthAction {
+  return action(
+    "save_backup",
+    `if the directory is lost, save the data of node ${id} before its process exits`,
+    `raft snapshot save FILE --consistency stale -e ${shellQuote(address)}`,
   );
 }
 
@@ -90,13 +118,10 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
         "start the server that is down, or start the witness with a larger --witness-store",
       )];
     case "witness_disk":
-      return [
-        action(
-          "check_disk",
-          "repair the disk of the witness, or replace the witness",
-          "raft member replace",
-        ),
-      ];
+      return alternatives([
+        action("check_disk", "repair the disk of the witness, or free space on it"),
+        action("replace_member", "replace the witness", `raft member replace ${id} NEW HOST:PORT`),
+      ]);
     case "disk_full":
       return [
         action(
@@ -107,6 +132,8 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
     case "disk_stalled":
     case "snapshot_failed":
       return [action("check_disk", `check the disk of node ${id}`)];
+    case "peer_refused":
+      return [action("check_node", "check the certificates and data directories of both nodes")];
     case "apply_behind":
       return [action("wait", `wait until node ${id} has applied its log`)];
     case "backup_late":

@@ -8,18 +8,55 @@ import { namedNodes } from "../../base/counted.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { lagOf, type PendingReplacement } from "../../core/wire/messages/node_status.ts";
+import { isEmptyNode } from "../pending/probe_failure.ts";
 import { action, alternatives, finding } from "./finding.ts";
-import { replaceAction, startAction, undrainAction } from "./health_advice.ts";
-import { type ClusterState, lacksConnection, type MemberState } from "./cluster_state.ts";
-import { LAG_MAX } from "./tolerance.ts";
+import {
+  actionsFor,
+  removeAction,
+  replaceAction,
+  startAction,
+  undrainAction,
+} from "./health_advice.ts";
+import {
+  type AssessedState,
+  type ClusterState,
+  lacksConnection,
+  type MemberState,
+} from "./cluster_state.ts";
+import { canStore, LAG_MAX, uncountedVoters } from "./tolerance.ts";
 
-export function memberFindings(state: ClusterState): HealthFinding[] {
+export function memberFindings(state: AssessedState): HealthFinding[] {
   return [
     ...configurationFindings(state),
     ...state.members.flatMap((member) => memberFinding(member, state) ?? []),
     ...clientFindings(state),
     ...linkFindings(state),
   ];
+}
+
+/**
+ * Explains each voter that does not count towards the tolerated failures. The statuses are taken at
+ * different moments, so one node can report a fault that the affected voter does not report.
+ */
+export function unreadyFindings(state: ClusterState): HealthFinding[] {
+  const { statuses, reference: { witness } } = state;
+  return uncountedVoters(state).map((voter) => {
+    const { id } = voter;
+    const [code, why] = id === witness?.id && witness.isFull
+      ? ["witness_filling", "its store is full"] as const
+      : !canStore(voter, state)
+      ? ["disk_full", "it has no space for more log entries"] as const
+      : statuses.some(({ applyBehind }) => applyBehind?.includes(id))
+      ? ["apply_behind", "its state machine is behind in applying the log"] as const
+      : [null, "it is not up to date with the leader"] as const;
+    const message = `${nameOf(voter, state)} cannot cover for a failed voter: ${why}`;
+    const actions = code === null ? [waitToFollow(id)] : actionsFor(code, id);
+    return finding(code ?? "member_not_following", message, { nodes: [id], actions });
+  });
+}
+
+function waitToFollow(id: NodeId): HealthAction {
+  return action("wait", `wait until node ${id} follows the leader; if this persists, read its log`);
 }
 
 export function drainedText(id: NodeId): string {
@@ -34,22 +71,22 @@ function replacementText({ id, dueInMs, hasSpare }: PendingReplacement): string 
       `due ${when}, but waits until a spare is ready`;
 }
 
-function configurationFindings({ reference, members, leaderId }: ClusterState): HealthFinding[] {
+function configurationFindings(
+  { reference, members, leaderId, canCommit }: AssessedState,
+): HealthFinding[] {
   const { joint, outgoingVoters, drained } = reference;
   const findings = drained.map((id) =>
-    finding("drained", drainedText(id), {
-      nodes: [id],
-      actions: [undrainAction(id)],
-    })
+    canCommit
+      ? finding("drained", drainedText(id), { nodes: [id], actions: [undrainAction(id)] })
+      : finding("drained", `node ${id} is drained: it has no vote`, { nodes: [id] })
   );
   // One drained node is normal maintenance. Several were probably forgotten by the operator.
   if (drained.length >= 2 && members.filter(({ voter }) => voter).length <= 1) {
     const message =
       `only one voter is left, and ${drained.length} nodes are drained: if the voter fails, ` +
       "writes become unavailable";
-    findings.push(
-      finding("single_voter", message, { nodes: drained, actions: drained.map(undrainAction) }),
-    );
+    const actions = canCommit ? drained.map(undrainAction) : [];
+    findings.push(finding("single_voter", message, { nodes: drained, actions }));
   }
   // A restarted node learns only from a leader that the last change was committed.
   if (joint || (outgoingVoters !== undefined && leaderId !== null)) {
@@ -67,7 +104,7 @@ function nameOf({ id, address, voter }: MemberState, { reference }: ClusterState
   return `${kind} ${id} at ${address}`;
 }
 
-function memberFinding(member: MemberState, state: ClusterState): HealthFinding | null {
+function memberFinding(member: MemberState, state: AssessedState): HealthFinding | null {
   const { id, own, presence } = member;
   const { leader } = state;
   const name = nameOf(member, state);
@@ -75,7 +112,10 @@ function memberFinding(member: MemberState, state: ClusterState): HealthFinding 
   if (presence === "down" || presence === "unreachable") return absenceFinding(member, state);
   if (member.voter && !member.isAdmitted) {
     const message = `${name} is waiting for the leader to admit it: it cannot vote yet`;
-    return finding("member_not_admitted", message, { nodes });
+    return finding("member_not_admitted", message, {
+      nodes,
+      actions: state.canCommit ? [waitToFollow(id)] : [],
+    });
   }
   if (leader === null || id === leader.nodeId) return null;
   if (!member.reachable) {
@@ -90,7 +130,7 @@ function memberFinding(member: MemberState, state: ClusterState): HealthFinding 
   }
   if (own !== null && own.leaderId !== leader.nodeId) {
     const message = `${name} is a ${own.role} that does not follow leader ${leader.nodeId}`;
-    return finding("member_not_following", message, { nodes });
+    return finding("member_not_following", message, { nodes, actions: [waitToFollow(id)] });
   }
   const lag = lagOf(leader, member);
   if (lag <= LAG_MAX) return null;
@@ -100,16 +140,23 @@ function memberFinding(member: MemberState, state: ClusterState): HealthFinding 
   });
 }
 
-function absenceFinding(member: MemberState, state: ClusterState): HealthFinding {
+function absenceFinding(member: MemberState, state: AssessedState): HealthFinding {
   const { id, failure, presence } = member;
   const isDown = presence === "down";
   const detail = failure === null ? "" : `: ${failure.detail}`;
-  const message = `${nameOf(member, state)} is ${isDown ? "down" : "unreachable"}${detail}`;
-  const first = isDown
+  const isEmpty = isEmptyNode(failure);
+  const what = isEmpty ? "responds, but has no data" : isDown ? "is down" : "is unreachable";
+  const message = `${nameOf(member, state)} ${what}${detail}`;
+  const first = isEmpty
+    ? action(
+      "start_node",
+      `if the disk of node ${id} is only not mounted, mount it and restart the node`,
+    )
+    : isDown
     ? startAction(id)
     : action("check_node", `check that node ${id} is running, and check the network to it`);
-  // Another process runs at the address, so the member cannot be started there.
-  const isOccupied = isDown && failure?.code !== "connection_refused";
+  // Another member runs at the address, so this one cannot be started there.
+  const isOccupied = failure?.code === "address_reused";
   return finding(isDown ? "member_down" : "member_unreachable", message, {
     nodes: [id],
     actions: alternatives([...isOccupied ? [] : [first], ...replacementActions(member, state)]),
@@ -122,11 +169,17 @@ function absenceFinding(member: MemberState, state: ClusterState): HealthFinding
  */
 function replacementActions(
   { id, voter, failure }: MemberState,
-  { leader }: ClusterState,
+  state: AssessedState,
 ): HealthAction[] {
-  if (leader === null) return [];
+  const { leader, canCommit } = state;
+  if (leader === null || !canCommit) return [];
   const pending = leader.replacements?.find((one) => one.id === id);
   const automatic = pending === undefined ? [] : [action("wait", replacementText(pending))];
+  if (voter && id !== leader.witness?.id && hasEnoughVoters(state)) {
+    const waits = [...leader.formatWaits, ...leader.machine?.waits ?? []];
+    const remove = removeAction(id, { blocksUpgrade: waits.some((wait) => wait.id === id) });
+    return [remove, ...pending?.hasSpare ? automatic : []];
+  }
   if (failure?.code === "address_reused") {
     return [
       ...automatic,
@@ -137,6 +190,22 @@ function replacementActions(
   return [replaceAction(id, id === leader.witness?.id ? "witness" : voter ? "voter" : "learner")];
 }
 
+/**
+ * True if as many voting servers are up as `--voters` requires. Without that setting, one server is
+ * surplus if it makes the number of voters even, or takes the vote of the witness.
+ */
+function hasEnoughVoters({ members, reference: { targetVoters, witness } }: ClusterState): boolean {
+  const servers = members.filter(({ id, voter }) => voter && id !== witness?.id);
+  const hasSurplus = servers.length % 2 === (witness === undefined ? 0 : 1);
+  const needed = targetVoters ?? servers.length - Number(hasSurplus);
+  return servers.filter(({ reachable }) => reachable).length >= needed;
+}
+
+const CHECK_ACCESS: HealthAction = action(
+  "check_client_access",
+  "check that the address belongs to this cluster, and check the certificate of this client",
+);
+
 /** Returns findings about nodes that this client cannot access. They do not indicate an outage. */
 function clientFindings({ members, probes }: ClusterState): HealthFinding[] {
   const hidden = members.filter(({ presence, failure }) =>
@@ -144,7 +213,9 @@ function clientFindings({ members, probes }: ClusterState): HealthFinding[] {
   );
   const findings = probes.flatMap(({ address, failure }) =>
     failure?.code === "denied"
-      ? finding("client_denied", `Cannot get the status of ${address}: ${failure.detail}`)
+      ? finding("client_denied", `Cannot get the status of ${address}: ${failure.detail}`, {
+        actions: [CHECK_ACCESS],
+      })
       : failure?.code === "uninitialized"
       ? finding("uninitialized_node", `the node at ${address} has no id yet: ${failure.detail}`)
       : []

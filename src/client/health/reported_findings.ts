@@ -8,17 +8,20 @@ import type { NodeId } from "../../base/types.ts";
 import type { FindingCode, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { isFromWitness, type NodeStatus } from "../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
+import { withoutQuorumSteps } from "../../core/wire/messages/legacy_text.ts";
 import { notesOf } from "../../core/wire/messages/status_notes.ts";
 import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
 import { viewWitness, type WitnessView } from "../administration/witness_view.ts";
+import { isEmptyNode } from "../pending/probe_failure.ts";
 import { finding } from "./finding.ts";
-import { actionsFor, SAME_MACHINE_FIX } from "./health_advice.ts";
-import type { ClusterState } from "./cluster_state.ts";
+import { actionsFor, SAME_MACHINE_FIX, saveOwnDataAction } from "./health_advice.ts";
+import type { AssessedState, ClusterState } from "./cluster_state.ts";
+import { canCommitWithout } from "./tolerance.ts";
 
 const STORE_NOTES: readonly FindingCode[] = ["store_full", "store_nearly_full"];
 
 /** A problem appears once even if several nodes report it. */
-export function reportedFindings(state: ClusterState): HealthFinding[] {
+export function reportedFindings(state: AssessedState): HealthFinding[] {
   const { statuses } = state;
   return [
     ...witnessFindings(state),
@@ -36,7 +39,29 @@ export function reportedFindings(state: ClusterState): HealthFinding[] {
     ),
     ...relayedFindings(state),
     ...mismatchFindings(state),
-  ];
+  ].map((one) => withPossibleAdvice(one, state));
+}
+
+/** The repair for these findings takes the affected nodes out of the quorum. */
+const NODE_REPAIRS: readonly FindingCode[] = [
+  "state_divergence",
+  "stuck",
+  "witness_disk",
+  "data_directory_lost",
+];
+
+/** Removes the advice that needs a quorum, if the cluster would not have one for it. */
+function withPossibleAdvice(one: HealthFinding, state: AssessedState): HealthFinding {
+  const { code, nodes, message } = one;
+  if (canCommitWithout(state, NODE_REPAIRS.includes(code) ? nodes : [])) return one;
+  const actions = one.actions.filter(({ code }) =>
+    code !== "replace_member" && code !== "save_backup"
+  );
+  const member = state.members.find(({ id }) => id === nodes[0]);
+  if (code === "data_directory_lost" && member !== undefined) {
+    actions.push(saveOwnDataAction(member.id, member.address));
+  }
+  return { ...one, message: withoutQuorumSteps(message), actions };
 }
 
 /** Returns null if the cluster has no witness. */
@@ -48,11 +73,15 @@ function witnessFindings(state: ClusterState): HealthFinding[] {
   const witness = witnessOfState(state);
   if (witness === null) return [];
   const code = witness.state === "unknown" ? "witness_unreachable" : "witness_active";
+  // An empty witness is not unreachable. It has a finding as a member.
+  const isEmpty = state.members.some(({ id, failure }) =>
+    id === witness.id && isEmptyNode(failure)
+  );
   return [
     ...witness.alarms.map(({ name, node, message }) =>
       finding(name, message, { nodes: [node], actions: actionsFor(name, node) })
     ),
-    ...witness.risks.map((risk) => finding(code, risk, { nodes: [witness.id] })),
+    ...(isEmpty ? [] : witness.risks).map((risk) => finding(code, risk, { nodes: [witness.id] })),
   ];
 }
 

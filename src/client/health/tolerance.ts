@@ -12,7 +12,12 @@ import { lagOf } from "../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { notesOf } from "../../core/wire/messages/status_notes.ts";
 import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
-import { type ClusterState, lacksConnection, type MemberState } from "./cluster_state.ts";
+import {
+  type AssessedState,
+  type ClusterState,
+  lacksConnection,
+  type MemberState,
+} from "./cluster_state.ts";
 
 /** A follower that is behind by more than this many entries has not caught up. */
 export const LAG_MAX = 100_000;
@@ -84,6 +89,18 @@ export function failuresTolerated(state: ClusterState): number | null {
     Math.max(0, failoverMargin(state, fullyConnected(voters)));
   const confirmed = tolerated(candidates.filter(({ failure }) => failure === null));
   return confirmed >= tolerated(candidates) ? confirmed : null;
+}
+
+/** Returns the voters that `failuresTolerated` does not count. */
+export function uncountedVoters(state: ClusterState): MemberState[] {
+  const counted = fullyConnected(dependableVoters(state));
+  return state.members.filter(({ id, voter }) => voter && !counted.includes(id));
+}
+
+/** True if the voters other than `ids` can commit the change that repairs or replaces them. */
+export function canCommitWithout(state: AssessedState, ids: readonly NodeId[]): boolean {
+  const others = connectedVoters(state).map(({ id }) => id).filter((id) => !ids.includes(id));
+  return state.canCommit && quorumMargin(state, others) >= 0;
 }
 
 /** True if the voters other than `id` can elect a leader and commit entries on their own. */

@@ -4,26 +4,16 @@
  *
  * @module
  */
-import type {
-  FindingCode,
-  HealthFinding,
-  HealthVerdict,
-} from "../../core/wire/messages/health_verdict.ts";
+import type { HealthFinding, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import { nodeStatusOf, type WireStatus } from "../../core/wire/messages/node_status.ts";
-import { action, finding } from "./finding.ts";
-import { memberFindings } from "./member_findings.ts";
+import { stuckEntries } from "../administration/cluster_alarms.ts";
+import { WAIT_FOR_LEADER } from "./health_advice.ts";
+import { action, canCommit, finding, OUTAGES } from "./finding.ts";
+import { memberFindings, unreadyFindings } from "./member_findings.ts";
 import { reportedFindings } from "./reported_findings.ts";
 import { type ClusterState, clusterStateOf } from "./cluster_state.ts";
 import { failuresTolerated } from "./tolerance.ts";
 import { writeFindings } from "./write_findings.ts";
-
-/** With these findings, both reads and writes fail. */
-const OUTAGES: readonly FindingCode[] = [
-  "no_leader",
-  "no_quorum",
-  "leader_unconfirmed",
-  "all_stuck",
-];
 
 const SEVERITIES: readonly HealthFinding["severity"][] = ["critical", "warning", "info"];
 
@@ -32,21 +22,23 @@ const SEVERITIES: readonly HealthFinding["severity"][] = ["critical", "warning",
  * @param readError The error message of a failed linearizable read, if the caller tried one.
  */
 export function assessCluster(state: ClusterState | null, readError?: string): HealthVerdict {
-  if (state === null) {
-    return unknownVerdict("no node responded", [
-      "check the addresses, and that the nodes are running",
-    ]);
-  }
+  if (state === null) return unknownVerdict("no node responded");
   const blockers = writeFindings(state);
-  const reported = reportedFindings(state);
   if (readError !== undefined) {
     // The read error would only repeat the alarm of a stuck node.
-    const why = reported.some(({ code }) => code === "stuck") ? "" : `: ${readError}`;
-    blockers.unshift(finding("leader_unconfirmed", `a linearizable read failed${why}`));
+    const why = stuckEntries(state.statuses).length > 0 ? "" : `: ${readError}`;
+    blockers.unshift(
+      finding("leader_unconfirmed", `a linearizable read failed${why}`, {
+        actions: [WAIT_FOR_LEADER],
+      }),
+    );
   }
-  const findings = [...blockers, ...reported, ...memberFindings(state)].sort((a, b) =>
-    SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity)
-  );
+  const assessed = { ...state, canCommit: canCommit(blockers) };
+  const findings = [...blockers, ...reportedFindings(assessed), ...memberFindings(assessed)];
+  if (findings.every(({ severity }) => severity === "info")) {
+    findings.push(...unreadyFindings(state));
+  }
+  findings.sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
   const isOutage = blockers.some(({ code }) => OUTAGES.includes(code));
   const isDegraded = findings.some(({ severity }) => severity !== "info");
   return {
@@ -63,7 +55,10 @@ export function assessFromNode(reported: Omit<WireStatus, "type" | "requestId">)
   return assessCluster(clusterStateOf([{ address: "", id: status.nodeId, status, failure: null }]));
 }
 
-export function unknownVerdict(message: string, steps: readonly string[]): HealthVerdict {
+export function unknownVerdict(
+  message: string,
+  steps: readonly string[] = ["check the addresses, and that the nodes are running"],
+): HealthVerdict {
   const actions = steps.map((step) => action("check_client_access", step));
   const findings = [finding("no_response", message, { actions })];
   return { status: "unknown", canWrite: null, failuresTolerated: null, findings };

@@ -8,7 +8,7 @@ import type { NodeId } from "../../base/types.ts";
 import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
 import { action, alternatives, finding } from "./finding.ts";
-import { checkHostsAction, recoverAction } from "./health_advice.ts";
+import { checkHostsAction, recoverAction, WAIT_FOR_LEADER } from "./health_advice.ts";
 import {
   type ClusterState,
   CONTACT_AGE_MS_MAX,
@@ -30,7 +30,7 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
   if (leader !== null && leader.leaderContactAgeMs > CONTACT_AGE_MS_MAX) {
     const message =
       `leader ${leaderId} has had no response from a majority for ${leader.leaderContactAgeMs}ms`;
-    return [finding("leader_unconfirmed", message)];
+    return [finding("leader_unconfirmed", message, { actions: [WAIT_FOR_LEADER] })];
   }
   if (isAllStuck(state)) {
     return [
@@ -87,13 +87,7 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
   const canElect = statuses.some((status) =>
     quorumMargin(state, idsOf(running).filter((id) => hasConnection(status, id))) >= 0
   );
-  if (canElect) {
-    const wait = action(
-      "wait",
-      "wait for the election; if this persists, check the network between the voters",
-    );
-    return [finding("no_leader", "no leader", { actions: [wait] })];
-  }
+  if (canElect) return [finding("no_leader", "no leader", { actions: [WAIT_FOR_LEADER] })];
   const missing = members.filter((member) => member.voter && !isRunningVoter(member));
   const quorum = quorumMargin(state, idsOf(running)) >= 0
     ? finding("no_quorum", "the voters are running, but no majority of them is connected", {
@@ -113,17 +107,18 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
 function quorumActions(state: ClusterState, missing: readonly MemberState[]): HealthAction[] {
   const running = idsOf(state.members.filter(isRunningVoter));
   const unreachable = idsOf(missing.filter(({ presence }) => presence === "unreachable"));
-  if (quorumMargin(state, [...running, ...unreachable]) >= 0) {
-    return [checkHostsAction(unreachable)];
-  }
-  const lacking = -quorumMargin(state, running);
-  const which = `${lacking < missing.length ? `${lacking} of ` : ""}${namedNodes(idsOf(missing))}`;
-  return alternatives([
-    action(
+  const start = (ids: readonly NodeId[]): HealthAction => {
+    const count = Math.min(ids.length, -quorumMargin(state, running));
+    const which = `${count < ids.length ? `${count} of ` : ""}${namedNodes(ids)}`;
+    return action(
       "start_node",
-      `start ${which} with ${lacking === 1 ? "its" : "their"} existing data: without a leader, ` +
+      `start ${which} with ${count === 1 ? "its" : "their"} existing data: without a leader, ` +
         "nodes cannot be replaced and an empty node cannot become a voter",
-    ),
-    recoverAction(idsOf(missing)),
-  ]);
+    );
+  };
+  if (quorumMargin(state, [...running, ...unreachable]) >= 0) {
+    const down = idsOf(missing).filter((id) => !unreachable.includes(id));
+    return [...down.length === 0 ? [] : [start(down)], checkHostsAction(unreachable)];
+  }
+  return alternatives([start(idsOf(missing)), recoverAction(idsOf(missing))]);
 }

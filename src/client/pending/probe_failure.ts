@@ -35,6 +35,13 @@ export interface ProbeFailure {
   readonly detail: string;
   /** The specific reason for a `denied` failure, if that reason has a code. */
   readonly reasonCode?: ReasonCode;
+  /** For `not_ready`: true if the node has an id, but its data directory has no cluster data. */
+  readonly isEmpty?: boolean;
+}
+
+/** True if a node responded at the address, but has no data of any cluster. */
+export function isEmptyNode(failure: ProbeFailure | null | undefined): boolean {
+  return failure?.code === "uninitialized" || failure?.isEmpty === true;
 }
 
 /** Not used for denied connections. */
@@ -54,14 +61,19 @@ export function probeFailureCodeOf(reasonCode: ReasonCode | undefined): ProbeFai
   }
 }
 
-export function probeFailureOf({ kind, reason, reasonCode, waitsFor }: {
+export function probeFailureOf({ kind, reason, reasonCode, waitsFor, isEmpty }: {
   readonly kind: string;
   readonly reason: string;
   readonly reasonCode?: ReasonCode | undefined;
   readonly waitsFor?: string;
+  readonly isEmpty?: boolean;
 }): ProbeFailure {
   if (kind === "denied") {
     return { code: "denied", detail: reason, ...(reasonCode && { reasonCode }) };
   }
-  return { code: probeFailureCodeOf(reasonCode), detail: waitsFor ?? reason };
+  return {
+    code: probeFailureCodeOf(reasonCode),
+    detail: waitsFor ?? reason,
+    ...(isEmpty && { isEmpty }),
+  };
 }

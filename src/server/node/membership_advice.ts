@@ -46,11 +46,6 @@ export function keepingRole(
   }));
 }
 
-/** For a failed voter that cannot be replaced because other voters are also unreachable. */
-export function downVotersFix(id: NodeId): string {
-  return `start one of the unreachable nodes, or run raft member remove ${id}`;
-}
-
 export function noFormation(id: NodeId, path: string): Words {
   const what = `Cannot start node ${id}, because the data directory "${path}" does not belong to ` +
     "a cluster yet";
@@ -141,11 +136,25 @@ function checkFirst(id: NodeId, member: Address): Words {
 
 /** The steps are conditional, because this node cannot know whether the member is still running. */
 function replaceIfLost(id: NodeId, member: Address): Words[] {
-  const lost = `only if node ${id} is permanently down and its data directory is lost`;
+  const lost = `only if node ${id} is permanently down and its data directory is lost, and the ` +
+    "other voters have a quorum";
   return [{
     program: `${lost}: remove member ${id} with changeMembership`,
     command: `${lost}: raft member replace ${id} NEW HOST:PORT -e ${shellQuote(member)}`,
   }, startJoining("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
+}
+
+/** For a node that has lost its data, while the other voters cannot commit its replacement. */
+export function noQuorumToReplaceFix(id: NodeId, member: Address): Words[] {
+  return [
+    `start node ${id} with its original data directory, which may have been moved or not mounted`,
+    `the other voters have no quorum, so node ${id} cannot be replaced now: start the voters ` +
+    "that are down, then start this node again to see the next steps",
+    byCommand(
+      "if a majority of the disks is permanently lost, see the steps for a recovery",
+      `raft health -e ${shellQuote(member)}`,
+    ),
+  ];
 }
 
 /** For a node whose id is registered with another data directory, if no details are available. */

@@ -376,6 +376,7 @@ const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswe
   incomingVoters: unlessEmpty(memberIds),
   withoutSpace: unlessEmpty(memberIds),
   revocations: optionalStruct(REVOCATIONS),
+  targetVoters: optional(integer, 0),
 });
 
 type Message = Exclude<ClientMessage, Handshake>;

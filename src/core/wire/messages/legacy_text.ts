@@ -143,6 +143,27 @@ const LEGACY_NOTES: readonly (readonly [NoteCode, string | RegExp])[] = [
   ["data_directory_lost", /: put it back, or back up \(raft snapshot save FILE\) and replace/],
 ];
 
+/**
+ * The steps that need a quorum. They are part of the text of notes and alarms, because older
+ * clients print only that text.
+ */
+const QUORUM_STEPS: readonly (readonly [step: RegExp, replacement: string])[] = [
+  [/; delete unused keys, or raise the quota: .*$/, ""],
+  [/, or back up \(raft snapshot save FILE\) and replace the node$/, ""],
+  [/, or (?:run|allow the upgrade with) raft member remove \d+$/, ""],
+  [/; to add a spare .*$/, ""],
+  [/ or replace the witness\b/, ""],
+  [/\. If a node is still stuck with that code, .*$/, ""],
+  [
+    /\. Stop (?:it|each node with a wrong state), run "raft recover rejoin .*$/,
+    ". A repair needs a quorum of the other voters, so restore that quorum first",
+  ],
+];
+
+export function withoutQuorumSteps(message: string): string {
+  return QUORUM_STEPS.reduce((text, [step, instead]) => text.replace(step, instead), message);
+}
+
 /** Derives the code of a note from a node that sends no codes. */
 export function legacyNoteCode(message: string): NoteCode {
   const match = LEGACY_NOTES.find(([, pattern]) =>

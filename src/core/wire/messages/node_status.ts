@@ -91,6 +91,11 @@ export interface NodeStatus {
    */
   readonly replacements?: readonly PendingReplacement[] | undefined;
   /**
+   * The number of voting servers that the node maintains while it is the leader (`--voters`).
+   * Omitted without that setting, and by older versions.
+   */
+  readonly targetVoters?: number | undefined;
+  /**
    * The members that report that they cannot store entries. Reported only by the leader. Omitted if
    * empty.
    */

@@ -13,7 +13,13 @@ import {
   idInUseFix,
   type NewStart,
 } from "../../../base/advice.ts";
-import { keepingRole, lostDirectoryFix, WRONG_CLUSTER_FIX } from "../membership_advice.ts";
+import {
+  keepingRole,
+  lostDirectoryFix,
+  noQuorumToReplaceFix,
+  WRONG_CLUSTER_FIX,
+} from "../membership_advice.ts";
+import { majority } from "../../../core/consensus/quorum.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { FREE_PATH_TRIES_MAX, HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
@@ -97,7 +103,11 @@ export async function idInUseError(
   const id = freeId(status.members.map(({ id }) => id));
   const start = await newStart(node, { id, clusterName: status.clusterName });
   const holder = await holderOf(node, known);
-  const fix = keepingRole(node.identity, idInUseFix(holder, { member, start }));
+  const voters = status.members.filter(({ voter }) => voter);
+  const others = voters.filter(({ id, reachable }) => reachable && id !== nodeId);
+  const fix = holder.isUp || others.length >= majority(voters.length)
+    ? keepingRole(node.identity, idInUseFix(holder, { member, start }))
+    : noQuorumToReplaceFix(nodeId, member);
   if (!isOtherCluster) return new DeniedError(`${what}: ${idInUse(holder)}`, { fix });
   const message = `${what}: ${holderStatus(holder)}, in that peer's cluster. ${reason}`;
   return new DeniedError(message, { fix: [WRONG_CLUSTER_FIX, ...fix] });

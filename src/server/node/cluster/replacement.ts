@@ -83,7 +83,11 @@ export class Replacement implements NodeService {
 
   get statusFields(): Partial<RaftStatus> {
     const replacements = this.#pending;
-    return replacements.length === 0 ? {} : { replacements };
+    const { found } = this.#node.options;
+    return {
+      ...(replacements.length > 0 && { replacements }),
+      ...(found && found.replaceAfterMs !== null && { targetVoters: found.voters }),
+    };
   }
 
   /** The voters that this leader will replace, including those that failed after the last check. */

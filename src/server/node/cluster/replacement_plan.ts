@@ -10,7 +10,6 @@
  *
  * @module
  */
-import { downVotersFix } from "../membership_advice.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import { hasQuorum, memberOf } from "../../../core/consensus/quorum.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
@@ -131,11 +130,15 @@ function replace(facts: ReplacementFacts, unreachable: readonly NodeId[]): Repla
     const others = facts.configuration.voters.map(({ id }) => id)
       .filter((id) => id !== dead && facts.silentMs(id) !== null);
     const waits = `${why}, and cannot be replaced while ${namedNodes(others)} ` +
-      `${isOrAre(others.length)} also unreachable: ${downVotersFix(dead)}`;
+      `${isOrAre(others.length)} also unreachable: start one of the unreachable nodes`;
     return { step: null, waits };
   }
   const spare = fitSpare(facts);
-  if (spare === undefined) return { step: null, waits: `${why}: ${noSpare(facts)}` };
+  if (spare === undefined) {
+    // If enough voters are up, no spare is needed. The health report advises the removal.
+    const upCount = votingServers(facts.configuration).length - unreachable.length;
+    return upCount >= facts.voters ? NOTHING : { step: null, waits: `${why}: ${noSpare(facts)}` };
+  }
   const leaves = facts.mayHold(dead) ? demotionToSpare(dead) : [change("remove", dead)];
   const changes = [change("promote", spare), ...leaves];
   const message = `Replaced node ${dead} with spare ${spare}, because ${why}`;

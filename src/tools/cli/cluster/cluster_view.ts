@@ -4,12 +4,13 @@
  *
  * @module
  */
+import { assessCluster } from "../../../client/health/verdict.ts";
+import type { FindingCode } from "../../../core/wire/messages/health_verdict.ts";
 import { OTHER_CODE_FIX } from "../../../base/advice.ts";
 import { stuckMessage } from "../../../core/state_machine/state_machine_advice.ts";
 import { withoutOtherCodeFix } from "../../../core/wire/messages/legacy_text.ts";
 import type { MemberStatus } from "../../../client/administration/probe_members.ts";
 import {
-  alarmMessages,
   divergenceAlarms,
   stuckEntries,
   type StuckEntry,
@@ -86,7 +87,7 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   /** The alarms of all nodes, without duplicates. */
   readonly alarms: readonly Alarm[];
-  /** The list ends with one message for each element of `stuck`. */
+  /** The messages of the findings in `ALARM_CODES`. */
   readonly alarmMessages: readonly string[];
   /** The alarms of the witness appear in `alarmMessages` but not in `alarms`. */
   readonly witness: WitnessView | null;
@@ -205,6 +206,14 @@ export function viewCluster(probes: readonly MemberStatus[]): ClusterView {
   };
 }
 
+/** The health findings that are printed as alarms. */
+export const ALARM_CODES: readonly FindingCode[] = [
+  "one_copy",
+  "witness_filling",
+  "state_divergence",
+  "stuck",
+];
+
 function viewAlarms(
   state: ClusterState,
 ): Pick<ClusterView, "alarms" | "alarmMessages" | "stuck" | "witness"> {
@@ -215,8 +224,9 @@ function viewAlarms(
   );
   const alarms = [...divergenceAlarms(statuses), ...ofStuck].map(alarmOf);
   const witness = witnessOfState(state);
-  const ofWitness = witness?.alarms.map(({ message }) => message) ?? [];
-  return { alarms, alarmMessages: [...ofWitness, ...alarmMessages(statuses)], stuck, witness };
+  const alarmMessages = assessCluster(state).findings
+    .flatMap(({ code, message }) => ALARM_CODES.includes(code) ? message : []);
+  return { alarms, alarmMessages, stuck, witness };
 }
 
 /** Merges identical warnings from different nodes, and lists `OTHER_CODE_FIX` once, at the end. */

@@ -61,13 +61,11 @@ export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): Mac
   };
 }
 
-export function waitNotes({ version, waits }: MachineView): string[] {
+export function waitNotes({ version, waits }: MachineView, canCommit: boolean): string[] {
   return waits.map(({ id, reason, code }) => {
-    const removal = code === "unreachable"
-      ? `; start it, or if it is permanently lost: raft member remove ${id}`
-      : "";
+    const removal = canCommit ? `, or if it is permanently lost: raft member remove ${id}` : "";
     return `the state machine upgrade to version ${version + 1} waits for node ${id}: ` +
-      `${reason}${removal}`;
+      `${reason}${code === "unreachable" ? `; start it${removal}` : ""}`;
   });
 }
 

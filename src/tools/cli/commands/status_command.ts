@@ -8,6 +8,8 @@ import {
   witnessOf,
   witnessReasons,
 } from "../../../client/administration/witness_view.ts";
+import { canCommit } from "../../../client/health/finding.ts";
+import { isEmptyNode } from "../../../client/pending/probe_failure.ts";
 import { assessCluster } from "../../../client/health/verdict.ts";
 import { capacityText, fixLines, verdictFields } from "../../../client/health/verdict_text.ts";
 import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
@@ -21,6 +23,7 @@ import { checkClientDates } from "../certificate_dates.ts";
 import { checkHealth, confirmVerdict, HEALTH_EXITS } from "../cluster/cluster_health.ts";
 import { reserveReadTime } from "../../../client/health/check_health.ts";
 import {
+  ALARM_CODES,
   type ClusterView,
   isStuck,
   type MemberView,
@@ -77,12 +80,13 @@ function tableOf(view: ClusterView): { columns: string[]; rows: string[][] } {
 
 function rowOf(member: MemberView, view: ClusterView): string[] {
   const { id, address, role, reachable, matchIndex, lag, snapshotIndex, version } = member;
+  const isEmpty = isEmptyNode(view.state.members.find((one) => one.id === id)?.failure);
   return [
     String(id),
     address,
     isStuck(view, id) ? `${role} (STUCK)` : roleOf(view, member),
     voteOf(member),
-    reachable ? "yes" : member.presence === "connected" ? "indirect" : "NO",
+    reachable ? "yes" : member.presence === "connected" ? "indirect" : isEmpty ? "no data" : "NO",
     String(matchIndex ?? "-"),
     String(lag ?? "-"),
     String(snapshotIndex ?? "-"),
@@ -141,16 +145,19 @@ const NOTED: readonly FindingCode[] = [
 function textOf(view: ClusterView, verdict: HealthVerdict, style: Style): string[] {
   const { cluster, clusterId, leader, term, commitIndex, machine } = view;
   // Skip findings that are shown elsewhere in the output.
-  const findings = verdict.findings.filter(({ code, message }) =>
+  const findings = verdict.findings.filter(({ code }) =>
     code !== "no_leader" && !(code === "membership_change" && view.joint) &&
-    !view.alarmMessages.includes(message)
+    !ALARM_CODES.includes(code)
   );
+  const alarms = verdict.findings.filter(({ code }) => ALARM_CODES.includes(code));
   const notes = new Set([
     ...findings.map(({ message }) => message),
     ...otherClusterSteps(view),
     ...view.warnings,
-    ...pendingChanges(view),
-    ...machine === null ? [] : [...waitNotes(machine), ...needNotes(machine)],
+    ...pendingChanges({ ...view, drained: [] }),
+    ...machine === null
+      ? []
+      : [...waitNotes(machine, canCommit(verdict.findings)), ...needNotes(machine)],
   ]);
   const leads = leader === null
     ? style.red("no leader")
@@ -167,7 +174,7 @@ function textOf(view: ClusterView, verdict: HealthVerdict, style: Style): string
     "",
     `${colored(verdict.status, style)}; ${capacityText(verdict)}`,
     ...backup === undefined ? [] : [backupText(backup)],
-    ...view.alarmMessages.map((message) => style.red(`ALARM: ${message}`)),
+    ...alarms.map(({ message }) => style.red(`ALARM: ${message}`)),
     ...[...notes].map((note) => style.yellow(`note: ${note}`)),
     ...fixLines(verdict).map((step) => `fix: ${step}`),
   ];
@@ -178,7 +185,8 @@ export const status = declareCommand({
   summary: "Show the members, the leader and replication progress",
   description:
     "Requests the status of every member. REACHABLE is NO if the member does not respond or the " +
-    "leader has no connection to it, and indirect if only other members reach it. MATCH is " +
+    "leader has no connection to it, indirect if only other members reach it, and no data if " +
+    "it responds with an empty data directory. MATCH is " +
     "the last log index that the member is known to have, and LAG is the number of entries " +
     "that it is behind the leader. Unknown values are shown as -. The line below the table is " +
     "the result of raft health.\n\nIf the state machine declares versions, MACHINE shows the " +

@@ -3,7 +3,7 @@
  */
 import { cliText } from "../../../base/advice.ts";
 import { AssertionError } from "../../../base/assert.ts";
-import { probeFailureCodeOf } from "../../../client/pending/probe_failure.ts";
+import { isEmptyNode, probeFailureCodeOf } from "../../../client/pending/probe_failure.ts";
 import {
   type EndpointObservation,
   leaderlessMajority,
@@ -107,13 +107,17 @@ function networkAdvice(report: RequestReport | null): readonly string[] {
 
 /** Learners are omitted, because they do not count towards the quorum. */
 function startMissing(report: RequestReport | null): string {
-  const missing = (report?.observations ?? []).filter(({ reached, voter }) =>
-    !reached && voter !== false
-  );
+  const voters = (report?.observations ?? []).filter(({ voter }) => voter !== false);
+  const missing = voters.filter(({ reached, failure }) => !reached && !isEmptyNode(failure));
   const ids = missing.flatMap(({ id }) => id ?? []);
   if (ids.length > 0) return `start node ${listIds(ids, "or")}, then try again`;
   if (missing.length > 0) {
     return `start the node at ${missing.map(({ address }) => address).join(", ")}, then try again`;
+  }
+  const empty = voters.filter(({ failure, waits }) => isEmptyNode(failure) || waits === true);
+  if (empty.length > 0 && empty.length < voters.length && 2 * empty.length >= voters.length) {
+    return "a voter without data cannot vote: use the original data directory at " +
+      `${empty.map(({ address }) => address).join(" or ")}; if the data is lost, see: raft health`;
   }
   return "wait for an election and try again, or connect to another node with -e; see: raft status";
 }

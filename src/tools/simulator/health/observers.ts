@@ -15,6 +15,8 @@ import type { HealthContext } from "./health_context.ts";
 export interface Observation {
   readonly observer: string;
   readonly verdict: HealthVerdict;
+  /** The number of voters in the configuration that the observer sees. */
+  readonly voterCount: number;
   readonly safeToStop: readonly string[];
 }
 
@@ -86,5 +88,6 @@ function conclude(
   const safe = machines.filter(({ identity }) =>
     state !== null && identity !== null && isSafeToStop(state, verdict, identity.nodeId)
   );
-  return { observer, verdict, safeToStop: safe.map(({ name }) => name) };
+  const voterCount = state?.members.filter(({ voter }) => voter).length ?? 0;
+  return { observer, verdict, voterCount, safeToStop: safe.map(({ name }) => name) };
 }

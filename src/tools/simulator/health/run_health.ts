@@ -12,6 +12,7 @@ import { moments } from "./moments.ts";
 import { describeObservation, type Observation, type Observations, observe } from "./observers.ts";
 import {
   checkClaim,
+  checkConsistency,
   checkFullTolerance,
   checkLostMajority,
   checkServingQuorum,
@@ -52,6 +53,7 @@ export async function runHealth(
     first.note(describeObservation(observations.complete));
     for (const key of coverageOf(first, { instant, observations })) count(key);
     const claims = drawClaims(first, { instant, observations });
+    checkConsistency(observations);
     await checkServingQuorum(first, observations);
     if (await repair(first, instant)) count("checks: full tolerance after repair");
     if (await checkLostMajority(first)) count("checks: majority destroyed");

@@ -22,6 +22,8 @@ const RECONNECT_MS_MAX = 20_000;
 
 const POLL_MS = 500;
 
+const QUORUM_ACTIONS: readonly ActionCode[] = ["replace_member", "remove_member", "undrain"];
+
 /** A verdict's claim that the cluster can still commit writes after `victims` fail. */
 export interface Claim {
   readonly victims: readonly string[];
@@ -53,6 +55,21 @@ export async function checkClaim(ctx: HealthContext, { victims, by }: Claim): Pr
     `no write commits within ${WRITE_MS_MAX} ms without ${victims.join(" and ")}, but ` +
       describeObservation(by),
   );
+}
+
+/** Checks that each verdict is consistent with itself, whatever its observer can reach. */
+export function checkConsistency({ complete, partial, local }: Observations): void {
+  for (const one of [complete, ...partial, ...local]) {
+    const { status, failuresTolerated } = one.verdict;
+    if (status === "healthy" && failuresTolerated !== one.voterCount - majority(one.voterCount)) {
+      const message = `with ${one.voterCount} voters, ${describeObservation(one)}`;
+      throw new PropertyViolation("Healthy means full tolerance", message);
+    }
+    if (status === "no_quorum" && actionsOf(one).some((code) => QUORUM_ACTIONS.includes(code))) {
+      const message = `${describeObservation(one)}, actions [${actionsOf(one)}]`;
+      throw new PropertyViolation("Advice without a quorum", message);
+    }
+  }
 }
 
 export async function checkServingQuorum(

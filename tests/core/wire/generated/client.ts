@@ -740,7 +740,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(120, 27) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(128, 27) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -933,6 +933,8 @@ export class StatusAnswer extends __S {
     hasRevocations(): boolean { return !__S.isNull(__S.getPointer(26, this)); }
     initRevocations(): RevocationStatus { return __S.initStructAt(26, RevocationStatus, this); }
     setRevocations(value: RevocationStatus): void { __S.copyFrom(value, __S.getPointer(26, this)); }
+    getTargetVoters(): bigint { return __S.getUint64(120, this); }
+    setTargetVoters(value: bigint): void { __S.setUint64(120, value, this); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class RevocationStatus extends __S {

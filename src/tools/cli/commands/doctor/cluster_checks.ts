@@ -6,8 +6,11 @@
  * @module
  */
 import { stuckAdvice } from "../../../../core/state_machine/state_machine_advice.ts";
-import { isOtherCodeFix } from "../../../../core/wire/messages/legacy_text.ts";
+import { isOtherCodeFix, withoutQuorumSteps } from "../../../../core/wire/messages/legacy_text.ts";
 import type { MemberStatus } from "../../../../client/administration/probe_members.ts";
+import { canCommit } from "../../../../client/health/finding.ts";
+import { canCommitWithout } from "../../../../client/health/tolerance.ts";
+import { isEmptyNode } from "../../../../client/pending/probe_failure.ts";
 import { unknownVerdict } from "../../../../client/health/verdict.ts";
 import { actionText, capacityText, fixLines } from "../../../../client/health/verdict_text.ts";
 import { votersText } from "../../../../client/health/write_findings.ts";
@@ -80,13 +83,13 @@ export async function checkCluster(
   const verdict = await confirmVerdict(context, { view, probes: statuses, times });
   return [
     ...probes.map(checkProbe),
-    ...await checkAddresses(context, { probes, view }),
+    ...await checkAddresses(context, { probes, verdict, view }),
     ...failed.map((one) => checkUnreachable(one, verdict)),
     ...names,
     checkIdentity(probes, clusterId),
     ...probes.flatMap(checkOtherCluster),
     checkVersions(probes),
-    ...checkMachine(view),
+    ...checkMachine(view, verdict),
     ...checkCode(view),
     ...checkStuck(view, verdict),
     checkLogTime(probes),
@@ -135,7 +138,11 @@ function checkProbe({ status, address, roundTripMs }: Probe): Check {
 /** Checks that each node is also reachable at its advertised address. */
 async function checkAddresses(
   context: CommandContext,
-  { probes, view }: { readonly probes: readonly Probe[]; readonly view: ClusterView },
+  { probes, view, verdict }: {
+    readonly probes: readonly Probe[];
+    readonly view: ClusterView;
+    readonly verdict: HealthVerdict;
+  },
 ): Promise<Check[]> {
   const cluster = await context.cluster();
   const checks = probes.map(async ({ status: { nodeId }, address }): Promise<Check[]> => {
@@ -147,7 +154,9 @@ async function checkAddresses(
     return [
       warning(`node ${nodeId}`, `the node does not respond at its advertised address ${declared}`, [
         "if its --listen port differs from its port in --peers, restart it on the port in --peers",
-        `if its address has changed: raft member set ${nodeId} --address ${address}`,
+        canCommit(verdict.findings)
+          ? `if its address has changed: raft member set ${nodeId} --address ${address}`
+          : "if its address has changed, restart all nodes with their current addresses in --peers",
         "if only other nodes can reach the advertised address, no action is needed",
       ]),
     ];
@@ -166,14 +175,15 @@ function checkUnreachable(
   { findings }: HealthVerdict,
 ): Check {
   const name = id === null ? "endpoint" : `node ${id}`;
-  if (failure?.code === "uninitialized") {
-    return warning(name, `the node at ${address} has no id yet: ${failure.detail}`, []);
-  }
   const reason = failure?.detail ?? error?.message ?? "unknown reason";
   const found = findings.find(({ code, nodes }) =>
     UNREACHABLE.includes(code) && nodes.includes(id!)
   );
   if (found === undefined) {
+    if (isEmptyNode(failure)) {
+      const lacks = failure!.code === "uninitialized" ? "id" : "data";
+      return warning(name, `the node at ${address} has no ${lacks} yet: ${reason}`, []);
+    }
     return warning(name, `${address} does not respond: ${reason}`, ["check the address"]);
   }
   const message = found.code === "unreachable_from_client"
@@ -232,7 +242,7 @@ function checkVersions(probes: readonly Probe[]): Check {
 }
 
 /** Reports the members' state machine versions, if any are declared. */
-function checkMachine({ machine }: ClusterView): Check[] {
+function checkMachine({ machine }: ClusterView, { findings }: HealthVerdict): Check[] {
   if (machine === null) return [];
   const { version, members, waits, unknown } = machine;
   const has = [...members].map(([id, own]) => `node ${id} supports ${describeVersions(own)}`);
@@ -240,7 +250,9 @@ function checkMachine({ machine }: ClusterView): Check[] {
   const needs = needNotes(machine).join("; ");
   const name = "state machine";
   return [
-    waits.length === 0 ? ok(name, text) : warning(name, text, waitNotes(machine)),
+    waits.length === 0
+      ? ok(name, text)
+      : warning(name, text, waitNotes(machine, canCommit(findings))),
     ...needs === "" ? [] : [
       unknown.length === 0 ? ok("older rules", needs) : warning("older rules", needs, [
         "keep the code for older state machine versions until every member responds",
@@ -256,11 +268,17 @@ function checkCode({ warnings }: ClusterView): Check[] {
   );
 }
 
-function checkStuck(view: ClusterView, { status }: HealthVerdict): Check[] {
+function checkStuck(view: ClusterView, { status, findings }: HealthVerdict): Check[] {
   const exit = status === "no_quorum" ? ExitCode.noQuorum : ExitCode.condition;
   return view.stuck.map(({ nodes, reason, ...past }) => {
     const message = `${namedNodes(nodes)} ${isOrAre(nodes.length)} stuck. ${reason}`;
-    return problem("stuck", { message, fix: [stuckAdvice(past)], exit });
+    const advice = stuckAdvice(past);
+    const canRepair = canCommitWithout({ ...view.state, canCommit: canCommit(findings) }, nodes);
+    return problem("stuck", {
+      message,
+      fix: [canRepair ? advice : withoutQuorumSteps(advice)],
+      exit,
+    });
   });
 }
 

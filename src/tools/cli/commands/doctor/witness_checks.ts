@@ -5,6 +5,7 @@
  * @module
  */
 import { hostOf, isLoopbackHost } from "../../../../base/address.ts";
+import { canCommit } from "../../../../client/health/finding.ts";
 import { actionText } from "../../../../client/health/verdict_text.ts";
 import { formatDuration } from "../../../../core/config/units.ts";
 import { counted, namedNodes } from "../../../../base/counted.ts";
@@ -28,7 +29,7 @@ export function checkWitness(view: ClusterView, { findings }: HealthVerdict): Ch
     }),
     ...checkColocation(view),
     ...checkRoundTrip(view.state.leader),
-    ...alarms.length === 0 ? checkVote(view) : [],
+    ...alarms.length === 0 && canCommit(findings) ? checkVote(view) : [],
   ];
   // The checks of the members and of the quorum report an unreachable witness.
   return found.length > 0 || state === "unknown" ? found : [ok(NAME, `node ${id}, ${text}`)];
