@@ -18,6 +18,11 @@ import { AdminClient, type ProbeOutcome } from "./admin_client.ts";
 /** How long peer connections from an existing cluster can delay a bootstrap. See `noteDial`. */
 const MEMBER_DIAL_MS = 15_000;
 
+interface ProbeTargets {
+  readonly configured: readonly Address[];
+  readonly recorded: readonly Address[];
+}
+
 export interface ProbeRound {
   readonly probes: readonly Probe[];
   readonly outcomes: readonly ProbeOutcome[];
@@ -78,7 +83,7 @@ export class StartupProbes {
 
   async run(
     prober: Prober,
-    targets: { readonly configured: readonly Address[]; readonly recorded: readonly Address[] },
+    targets: ProbeTargets,
   ): Promise<ProbeRound> {
     // Let a bad local certificate throw here. Otherwise every address would appear unreachable.
     await Promise.all([this.admin.open(), this.#announcer.open()]);
@@ -93,10 +98,7 @@ export class StartupProbes {
     const startMs = this.#clock.nowMs();
     const outcomes =
       (await Promise.all([this.#announcer.probe(configured), this.admin.probe(others)])).flat();
-    const leaders = reportedLeaders(outcomes, {
-      prober,
-      via: [...configured, ...targets.recorded],
-    });
+    const leaders = reportedLeaders(outcomes, { prober, configured, recorded: targets.recorded });
     const added = leaders.map(({ address }) => address)
       .filter((address) => !configured.includes(address) && !others.includes(address));
     outcomes.push(...await this.admin.probe(added));
@@ -150,17 +152,20 @@ interface ReportedLeader {
 }
 
 /**
- * Returns the leader addresses that members without data have reported. Such a member may report a
- * dead leader, so only a response from the leader proves that the cluster is alive.
+ * Returns the leaders that must be probed too. A member without data may report a dead leader, so
+ * only a response from the leader proves that the cluster is alive. A member at a recorded address
+ * may have an outdated member list, which must not admit this node.
  */
 function reportedLeaders(
   outcomes: readonly ProbeOutcome[],
-  { prober, via }: { readonly prober: Prober; readonly via: readonly Address[] },
+  { prober, configured, recorded }: ProbeTargets & { readonly prober: Prober },
 ): ReportedLeader[] {
   return outcomes.flatMap((outcome) => {
-    if (outcome.reply === null || !via.includes(outcome.address)) return [];
-    const isStateless = classifyReply(outcome, prober).kind === "stateless";
-    const leader = isStateless ? outcome.status!.leaderAddress : "";
+    const isConfigured = configured.includes(outcome.address);
+    if (outcome.reply === null || !(isConfigured || recorded.includes(outcome.address))) return [];
+    const { kind } = classifyReply(outcome, prober);
+    const needsLeader = kind === "stateless" || (kind === "member" && !isConfigured);
+    const leader = needsLeader ? outcome.status?.leaderAddress ?? "" : "";
     if (leader === "" || leader === prober.address) return [];
     return [{ address: leader, via: outcome.address, clusterId: outcome.reply.clusterId }];
   });

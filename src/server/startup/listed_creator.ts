@@ -36,8 +36,9 @@ export function chooseCreator(
       if (state.isWritten || goesFirst) {
         return wait({ code: "others_create", addresses: [address] });
       }
-    } else if (source === "configured" && !restores && result.kind !== "self") {
-      // Wait, because this peer has not yet confirmed that it sees no backup.
+    } else if (source === "configured" && !restores) {
+      // Wait, because this peer has not yet confirmed that it sees no backup. This also applies if
+      // an outdated DNS record leads the peer's address to this node.
       return wait({ code: "peer_not_ready", address });
     }
   }
