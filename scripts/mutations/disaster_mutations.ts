@@ -66,6 +66,27 @@ const mutations: readonly Mutation[] = [
     replace: "return true ||",
   },
   {
+    name: "stranger_joins_recorded_cluster",
+    fault: "an empty node with a copy of the backups joins the cluster that they record",
+    file: STARTUP,
+    find: "membership.addresses.some((address) => address === facts.options.address)",
+    replace: "true",
+  },
+  {
+    name: "drill_probes_original",
+    fault: "a drill probes the members that the original cluster has recorded",
+    file: "src/server/startup/startup_facts.ts",
+    find: " && !isDrill(backups)",
+    replace: "",
+  },
+  {
+    name: "drill_writes_backups",
+    fault: "a drill that restarts without its setting writes to the original's destination",
+    file: "src/server/node/backup_service.ts",
+    find: "if (isDrillId(identity.clusterId)) {",
+    replace: "if (false) {",
+  },
+  {
     name: "joins_one_of_two_clusters",
     fault: "an empty node joins the first cluster although two cluster ids respond",
     file: STARTUP,

@@ -209,6 +209,8 @@ describe("Raft.start with discovery", () => {
       [{ backup }, /clusterName/],
       [{ ...named, backup: { ...backup, keep: "7" } }, /backup\.keep/],
       [{ ...named, backup: { ...backup, restore: true } }, /backup\.restore/],
+      [{ ...named, backup: { ...backup, restoreFrom: true } }, /backup\.restoreFrom/],
+      [{ ...named, backup: { ...backup, restoreFrom: named.clusterName } }, /clusterName/],
       [{ ...named, backup: { destination: "s3://bucket" } }, /endpoint/],
       [{ ...named, backup: { destination: "s3://bucket", s3 } }, /secretAccessKey/],
     ];

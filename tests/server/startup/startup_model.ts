@@ -3,18 +3,41 @@
  *
  * A step is one round of one machine: it probes all machines atomically, decides, and changes its
  * state. Creating a cluster is a separate step, so other machines run while a restore is in
- * progress. The environment may restart a machine, wipe its disk, heal the partition, or let
- * `--restore-after` expire. The delay before a commitment is not modelled, so any order can occur.
+ * progress. The environment may restart a machine, wipe its disk, heal the partition, correct the
+ * host names, or let `--restore-after` expire. The delay before a commitment is not modelled, so any order can occur.
  */
+import { toDrillId } from "../../../src/base/drill_id.ts";
 import { clusterIdOf } from "../../../src/server/startup/cluster_id.ts";
 import { decideStartup } from "../../../src/server/startup/decide_startup.ts";
 import type { StartupDecision } from "../../../src/server/startup/startup_decision.ts";
-import type { Probe, ProbeResult } from "../../../src/server/startup/startup_facts.ts";
+import {
+  type BackupFacts,
+  type Probe,
+  type ProbeResult,
+  recordedClusters,
+} from "../../../src/server/startup/startup_facts.ts";
 import type { BootstrapState } from "../../../src/core/wire/messages/bootstrap_state.ts";
-import { addressOf, probe, RESTORE_AFTER_MS, stateOf, UNREACHABLE } from "./startup_kit.ts";
+import {
+  addressOf,
+  memberOf,
+  probe,
+  RESTORE_AFTER_MS,
+  stateOf,
+  UNREACHABLE,
+} from "./startup_kit.ts";
 
 /** The cluster that existed before the disaster. */
 const OLD = "old";
+
+/** The machines of the old cluster if it keeps running next to a second installation. */
+const ORIGINAL = [101, 102];
+
+const FLAGS = {
+  "--restore latest --new": {},
+  "--restore-after 0s": { restoreAfterMs: 0 },
+  "--new": { wantsLatest: false },
+  "--restore-from": { mayBeNew: false, restoreFrom: "original" },
+} satisfies Record<string, Partial<BackupFacts>>;
 
 export interface Scenario {
   readonly formation: "find" | "peers";
@@ -33,6 +56,16 @@ export interface Scenario {
   readonly hasPartialDns: boolean;
   /** How often an empty machine may restart or lose its disk. */
   readonly faults: number;
+  /**
+   * Where host names lead until they are corrected. Either the names of machines 1 and 2 are
+   * swapped, or the name of machine 1 leads to its old process, which has the old cluster's data.
+   */
+  readonly names?: "swapped" | "old process";
+  /**
+   * If set, the machines are a second installation with these flags and a copy of the backups. The
+   * old cluster runs on other machines. It has removed a member that had the address of machine 1.
+   */
+  readonly secondWith?: keyof typeof FLAGS;
 }
 
 interface Machine {
@@ -52,6 +85,7 @@ interface World {
   readonly machines: readonly NumberedMachine[];
   readonly isCut: boolean;
   readonly isExpired: boolean;
+  readonly names: Scenario["names"];
   readonly faultsLeft: number;
 }
 
@@ -102,8 +136,8 @@ function bootstrapping(machine: NumberedMachine): NumberedMachine {
   return cached(changes, `bootstrapping ${machine.number}`, compute);
 }
 
-function keyOf({ machines, isCut, isExpired, faultsLeft }: World): string {
-  let key = `${isCut} ${isExpired} ${faultsLeft}`;
+function keyOf({ machines, isCut, isExpired, names, faultsLeft }: World): string {
+  let key = `${isCut} ${isExpired} ${names} ${faultsLeft}`;
   for (const { number } of machines) key += ` ${number}`;
   return key;
 }
@@ -111,18 +145,28 @@ function keyOf({ machines, isCut, isExpired, faultsLeft }: World): string {
 /** Visits every reachable state. */
 export function explore(
   scenario: Scenario,
-): Record<"forks" | "startsEmpty" | "converges", boolean> {
+): Record<"forks" | "startsEmpty" | "converges" | "hasOld" | "hasNew", boolean> {
   const machines = Array.from(
     { length: scenario.machines },
     (_, at) => started(at + 1, scenario.survivors.includes(at + 1) ? OLD : null),
   );
   const isCut = scenario.cutOff.length > 0;
-  const pending: World[] = [{ machines, isCut, isExpired: false, faultsLeft: scenario.faults }];
+  const { names, faults: faultsLeft } = scenario;
+  const pending: World[] = [{ machines, isCut, isExpired: false, names, faultsLeft }];
   const seen = new Set([keyOf(pending[0]!)]);
-  const found = { forks: false, startsEmpty: false, converges: false };
+  const found = {
+    forks: false,
+    startsEmpty: false,
+    converges: false,
+    hasOld: false,
+    hasNew: false,
+  };
   for (let world = pending.pop(); world !== undefined; world = pending.pop()) {
     const ids = world.machines.map(({ clusterId }) => clusterId);
     const clusters = new Set(ids.filter((id) => id !== null));
+    if (world.names === "old process") clusters.add(OLD);
+    found.hasOld ||= clusters.has(OLD);
+    found.hasNew ||= [...clusters].some((id) => id !== OLD);
     found.forks ||= clusters.size > 1;
     found.startsEmpty ||= [...clusters].some((id) => id !== OLD && !id.startsWith("restored"));
     found.converges ||= clusters.size === 1 && !ids.includes(null);
@@ -139,6 +183,7 @@ export function explore(
 
 function* successors(world: World, scenario: Scenario): Generator<World> {
   if (world.isCut) yield { ...world, isCut: false, isExpired: false };
+  if (world.names !== undefined) yield { ...world, names: undefined };
   if (world.isCut && scenario.mayExpire) yield { ...world, isExpired: true };
   for (const [at, machine] of world.machines.entries()) {
     if (machine.clusterId !== null) continue;
@@ -171,6 +216,7 @@ function isUnreachable(world: World, { scenario: { cutOff }, at }: Round, other:
 function runRound(world: World, round: Round): NumberedMachine {
   const { scenario, at } = round;
   let key = `${scenario.formation} ${scenario.hasBackup} ${world.isExpired} ${at}`;
+  key += ` ${world.names} ${scenario.secondWith}`;
   if (scenario.keepsBackingUp) key += " backing up";
   for (const [other, { number }] of world.machines.entries()) {
     if (!isUnreachable(world, round, other)) key += ` ${number}`;
@@ -181,25 +227,29 @@ function runRound(world: World, round: Round): NumberedMachine {
 
 function decide(world: World, round: Round): StartupDecision {
   const { scenario, at } = round;
-  const { formation: kind, hasBackup, hasPartialDns } = scenario;
-  const peers = world.machines.map((_, other) => ({
-    id: other + 1,
-    address: addressOf(other + 1),
-  }));
-  const { own } = world.machines[at]!;
-  const probes = world.machines.flatMap((machine, other): Probe[] => {
-    const id = other + 1;
-    if (other === at) return [];
-    const isCut = isUnreachable(world, round, other);
-    const isCommitted = own.isWritten && own.founders.some((one) => one.address === addressOf(id));
-    const isHidden = isCut && hasPartialDns && !isCommitted;
-    if (isHidden && !hasBackup) return [];
-    return [probe(id, isCut ? UNREACHABLE : resultOf(machine, { id, scenario }), {
-      source: isHidden ? "recorded" : "configured",
-      inconclusiveMs: world.isExpired ? RESTORE_AFTER_MS : 0,
-    })];
-  });
-  const addresses = peers.map(({ address }) => address);
+  const { formation: kind, hasBackup, secondWith } = scenario;
+  const ids = world.machines.map((_, other) => other + 1);
+  const peers = ids.map((id) => ({ id, address: addressOf(id) }));
+  const addresses = (secondWith === undefined ? ids : [1, ...ORIGINAL]).map(addressOf);
+  const backups: BackupFacts = {
+    wantsLatest: true,
+    mayBeNew: true,
+    restoreAfterMs: RESTORE_AFTER_MS,
+    ...(scenario.keepsBackingUp && { newBackupAgeMs: RESTORE_AFTER_MS - 1 }),
+    ...(secondWith && FLAGS[secondWith]),
+    listing: {
+      kind: "listed",
+      latest: hasBackup ? "backup" : "none",
+      backupClusterIds: hasBackup ? [OLD] : [],
+      clusters: hasBackup ? [{ clusterId: OLD, isCurrent: true, addresses }] : [],
+    },
+  };
+  const recorded = recordedClusters(backups).flatMap((cluster) => cluster.addresses);
+  const probes = ids.flatMap((id) => probeName(world, round, { id, recorded }));
+  // The first of these nodes has not received the removal yet.
+  const original = [memberOf(OLD, [1, ...ORIGINAL], 1), memberOf(OLD, ORIGINAL, 2)]
+    .map((result, index) => probe(ORIGINAL[index]!, result, { source: "recorded" }))
+    .filter(({ address }) => recorded.includes(address));
   return decideStartup({
     options: {
       clusterName: "c",
@@ -207,32 +257,45 @@ function decide(world: World, round: Round): StartupDecision {
       address: addressOf(at + 1),
       formation: { kind, peers, expect: 3 },
     },
-    directory: { kind: "empty", own, formingClusterId: null },
-    probes,
+    directory: { kind: "empty", own: world.machines[at]!.own, formingClusterId: null },
+    probes: [...probes, ...original],
     discoveryFailure: null,
-    backups: {
-      wantsLatest: true,
-      mayBeNew: true,
-      restoreAfterMs: RESTORE_AFTER_MS,
-      ...(scenario.keepsBackingUp && { newBackupAgeMs: RESTORE_AFTER_MS - 1 }),
-      listing: {
-        kind: "listed",
-        latest: hasBackup ? "backup" : "none",
-        backupClusterIds: hasBackup ? [OLD] : [],
-        clusters: hasBackup ? [{ clusterId: OLD, isCurrent: true, addresses }] : [],
-      },
-    },
+    backups,
   });
 }
 
-function resultOf(
-  { own, clusterId }: Machine,
-  { id, scenario }: { id: number; scenario: Scenario },
-): ProbeResult {
-  if (clusterId !== null) return { kind: "member", clusterId };
-  const nodeId = scenario.formation === "find" ? 0 : id;
-  const state = { ...own, restores: scenario.hasBackup };
-  return { kind: "empty", nodeId, address: addressOf(id), state };
+/** Probes the address of machine `id`, unless it is neither configured nor recorded. */
+function probeName(
+  world: World,
+  round: Round,
+  { id, recorded }: { readonly id: number; readonly recorded: readonly string[] },
+): Probe[] {
+  const { scenario, at } = round;
+  const { own } = world.machines[at]!;
+  const other = world.names === "swapped" && id <= 2 ? 2 - id : id - 1;
+  const isCut = isUnreachable(world, round, other);
+  const isCommitted = own.isWritten && own.founders.some((one) => one.address === addressOf(id));
+  const isConfigured = id !== at + 1 && !(isCut && scenario.hasPartialDns && !isCommitted);
+  if (!isConfigured && !recorded.includes(addressOf(id))) return [];
+  const isOldProcess = world.names === "old process" && id === 1;
+  const result: ProbeResult = isCut
+    ? UNREACHABLE
+    : other === at && !isOldProcess
+    ? { kind: "self" }
+    : resultOf(isOldProcess ? started(id, OLD) : world.machines[other]!, other + 1, scenario);
+  return [probe(id, result, {
+    source: isConfigured ? "configured" : "recorded",
+    inconclusiveMs: world.isExpired ? RESTORE_AFTER_MS : 0,
+  })];
+}
+
+function resultOf({ own, clusterId }: Machine, id: number, scenario: Scenario): ProbeResult {
+  const { formation, machines, hasBackup, secondWith } = scenario;
+  if (clusterId !== null) {
+    return memberOf(clusterId, Array.from({ length: machines }, (_, at) => at + 1));
+  }
+  const state = { ...own, restores: hasBackup && secondWith !== "--new" };
+  return { kind: "empty", nodeId: formation === "find" ? 0 : id, address: addressOf(id), state };
 }
 
 /** Changes the machine's state as the startup loop does. */
@@ -242,8 +305,10 @@ function follow(decision: StartupDecision, machine: NumberedMachine, scenario: S
   switch (decision.action) {
     case "join":
       return { own: stateOf(0), clusterId: decision.clusterId, creates: null };
-    case "restore":
-      return { ...machine, creates: `restored by ${own.instanceId}` };
+    case "restore": {
+      const id = `restored by ${own.instanceId} with a random id`;
+      return { ...machine, creates: scenario.secondWith === "--restore-from" ? toDrillId(id) : id };
+    }
     case "bootstrap":
       return bootstrapping(machine);
     case "propose": {

@@ -10,7 +10,7 @@ function subsetsOf(count: number): number[][] {
 }
 
 function* scenariosOf(
-  given: Pick<Scenario, "formation" | "machines" | "cutOff">,
+  given: Pick<Scenario, "formation" | "machines" | "cutOff" | "names">,
 ): Generator<Scenario> {
   const isCut = given.cutOff.length > 0;
   for (const survivors of subsetsOf(given.machines)) {
@@ -25,8 +25,16 @@ function* scenariosOf(
 }
 
 /** The only conditions under which a second cluster may be created. */
-function mayFork({ hasBackup, mayExpire, hasPartialDns }: Scenario): boolean {
-  return hasBackup ? mayExpire : hasPartialDns;
+function mayFork({ hasBackup, mayExpire, hasPartialDns, names }: Scenario): boolean {
+  return hasBackup ? mayExpire : hasPartialDns || names === "old process";
+}
+
+function check(scenario: Scenario): void {
+  const { forks, startsEmpty, converges } = explore(scenario);
+  const name = JSON.stringify(scenario);
+  assert.ok(!forks || mayFork(scenario), `a fork: ${name}`);
+  assert.ok(!startsEmpty || !scenario.hasBackup, `empty despite backup: ${name}`);
+  assert.ok(converges, `no path to one cluster: ${name}`);
 }
 
 describe("the startup model", () => {
@@ -39,16 +47,40 @@ describe("the startup model", () => {
         const title = `--${formation}, ${machines} machines, cut off: [${cutOff}]`;
         it(`forms two separate clusters only in the scenarios that are documented to allow it: ${title}`, () => {
           const scenarios = [...scenariosOf({ formation, machines, cutOff })];
-          for (const scenario of sliceOf(scenarios, { oneIn: [1, 13, 127][machines - 3]! })) {
-            const { forks, startsEmpty, converges } = explore(scenario);
-            const name = JSON.stringify(scenario);
-            assert.ok(!forks || mayFork(scenario), `a fork: ${name}`);
-            assert.ok(!startsEmpty || !scenario.hasBackup, `empty despite backup: ${name}`);
-            assert.ok(converges, `no path to one cluster: ${name}`);
-          }
+          sliceOf(scenarios, { oneIn: [1, 13, 127][machines - 3]! }).forEach(check);
         });
       }
     }
+
+    for (const names of ["swapped", "old process"] as const) {
+      it(`forms no further separate clusters if a host name leads to the wrong process: --${formation}, ${names}`, () => {
+        const scenarios = subsetsOf(2)
+          .flatMap((cutOff) => [...scenariosOf({ formation, machines: 3, cutOff, names })]);
+        sliceOf(scenarios, { oneIn: 3 }).forEach(check);
+      });
+    }
+
+    const second = { formation, machines: 3, survivors: [], hasBackup: true, faults: 1 };
+    const partitions = subsetsOf(2)
+      .map((cutOff) => ({ ...second, cutOff, mayExpire: false, hasPartialDns: false }));
+
+    it(`lets a second installation with a copy of the backups neither join nor create a cluster: --${formation}`, () => {
+      for (const secondWith of ["--restore latest --new", "--restore-after 0s", "--new"] as const) {
+        for (const scenario of partitions) {
+          const { hasOld, hasNew } = explore({ ...scenario, mayExpire: true, secondWith });
+          assert.deepEqual([hasOld, hasNew], [false, false], `${secondWith} [${scenario.cutOff}]`);
+        }
+      }
+    });
+
+    it(`restores exactly one drill next to the running original: --${formation}`, () => {
+      for (const scenario of partitions) {
+        assert.deepEqual(
+          explore({ ...scenario, secondWith: "--restore-from" }),
+          { forks: false, startsEmpty: false, converges: true, hasOld: false, hasNew: true },
+        );
+      }
+    });
   }
 
   it("never restores beside a cluster that keeps writing backups, however long a partition lasts", () => {

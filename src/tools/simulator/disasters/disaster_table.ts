@@ -11,6 +11,7 @@ import type { History } from "./disaster_fleet.ts";
 import { type DisasterPlan, RESTORE_AFTER_MS, usesFind } from "./disaster_plan.ts";
 import { REACTION_MS } from "./disaster_rules.ts";
 import { checkForkedName } from "./forked_name.ts";
+import { runDrill, startOnCopy } from "./second_site.ts";
 import { NAME_LATE_MS_MAX, Site } from "./site.ts";
 
 /** Long enough for empty nodes to create a cluster, if they are going to. */
@@ -45,6 +46,8 @@ export const disasters: readonly Disaster[] = [
   { name: "snapshots_unmarked", fits: restores, inject: unmarkSnapshots },
   { name: "site_cut_off", fits: (plan) => usesFind(plan) && restores(plan), inject: cutSiteOff },
   { name: "second_installation", fits: usesFind, inject: installSecond },
+  { name: "backups_copied", fits: ({ restore }) => restore !== null, inject: startOnCopy },
+  { name: "restore_drill", fits: ({ restore }) => restore !== null, inject: runDrill },
   {
     name: "machine_cloned",
     fits: (plan) => usesFind(plan) && plan.voters > 2,

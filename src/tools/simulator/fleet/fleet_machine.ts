@@ -68,6 +68,7 @@ export interface FleetCommand {
     readonly wantsLatest: boolean;
     readonly mayBeNew: boolean;
     readonly restoreAfterMs: number;
+    readonly restoreFrom?: string | undefined;
   };
 }
 
@@ -248,7 +249,7 @@ export class FleetMachine {
     return {
       dataPath: FLEET_DATA_PATH,
       listen: { host: this.host, port: PORT },
-      clusterName: "fleet",
+      clusterName: this.command.node.clusterName ?? "fleet",
       segmentBytes: SEGMENT_BYTES,
       logger,
     };

@@ -84,6 +84,8 @@ export class SimulatedNetwork {
   readonly certificates: Map<string, PeerCertificate> = new Map();
   /** The limit on open files per process that listeners report, or null for none. */
   openFilesMax: number | null = null;
+  /** Called with the host names of each connection attempt. */
+  onConnect: (from: string, to: string) => void = () => {};
   readonly #scheduler: SimulatedScheduler;
   readonly #prng: Prng;
   readonly #hosts = new Map<string, Host>();
@@ -118,7 +120,10 @@ export class SimulatedNetwork {
     });
     return {
       listen: (options) => this.#listen(host, owner, options),
-      connect: (options) => this.#connect(host, owner, options),
+      connect: (options) => {
+        this.onConnect(hostName, options.host);
+        return this.#connect(host, owner, options);
+      },
     };
   }
 
