@@ -174,21 +174,38 @@ struct NodeProcess {
 
   uptimeMs @1 :UInt64;
   # The time since the process started, measured with its monotonic clock.
+
+  log @2 :LogState;
+  # Null until the node's Raft core has started, and from older releases.
+}
+
+struct LogState {
+  # The last entry of a node's log, and the last entry that the node knows to be committed.
+
+  lastIndex @0 :UInt64;
+  lastTerm @1 :UInt64;
+  commitIndex @2 :UInt64;
+  commitTerm @3 :UInt64;
 }
 
 struct ClonePair {
-  # Two processes with the same node id and instance id, in the order in which they started.
+  # Two processes with the same node id and instance id. The survivor keeps running, and the clone
+  # must exit.
 
-  earlierId @0 :Data;
-  laterId @1 :Data;
+  survivorId @0 :Data;
+  cloneId @1 :Data;
   # The process ids, 16 bytes each.
 
-  earlierAddress @2 :Text;
-  laterAddress @3 :Text;
+  survivorAddress @2 :Text;
+  cloneAddress @3 :Text;
   # The advertised addresses of the two processes, for log and error messages.
 
   isConfirmed @4 :Bool;
-  # True if both processes have acknowledged the pair. The later process must then exit.
+  # True if both processes have acknowledged the pair. The clone must then exit.
+
+  isOutdated @5 :Bool;
+  # True if the clone started first, but lacks committed entries that the survivor has. Otherwise
+  # the clone is the process that started later.
 }
 
 enum CallerRole {

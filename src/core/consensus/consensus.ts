@@ -191,6 +191,12 @@ export class Consensus {
     return this.#state.log.lastTerm;
   }
 
+  /** Returns null if the entry is compacted or not in the log yet. */
+  termAt(index: Index): Term | null {
+    const { log } = this.#state;
+    return index < log.baseIndex || index > log.lastIndex ? null : log.term(index);
+  }
+
   get durableIndex(): Index {
     return this.#state.log.durableIndex;
   }

@@ -253,7 +253,8 @@ function refuseClone(
 ): void {
   if (identity === null) return;
   const original = outcomes.find(({ reply }) => reply?.instanceId === identity.instanceId);
-  if (original !== undefined) throw new ClonedNodeError({ identity, path }, original.address);
+  if (original === undefined) return;
+  throw new ClonedNodeError({ identity, path }, { survivorAddress: original.address });
 }
 
 /**

@@ -65,6 +65,7 @@ import { createEmbeddedClient } from "./clients/embedded_client.ts";
 import type { VersionedNode } from "./clients/versioned_client.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
 import { chooseAddress } from "./cluster/own_address.ts";
+import { mayRemoveItself } from "./cluster/replacement.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
 import { isHoldingUpgrade } from "./cluster/upgrade_holds.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
@@ -342,7 +343,8 @@ export class RaftNode implements ServedNode {
       await this.#parts.ownAddress.checkNew(changes);
     }
     checkJoiner(this.#node, this.#running, { ...request, changes });
-    const configurationIndex = await driver.changeMembership({ ...request, changes });
+    const isAutomatic = request.isAutomatic === true || mayRemoveItself(this.#node, changes);
+    const configurationIndex = await driver.changeMembership({ ...request, changes, isAutomatic });
     const joiner = changes.find(({ id }) => id === ANY_ID);
     const given = this.#parts.members.all.find(({ instanceId }) =>
       instanceId === joiner?.instanceId

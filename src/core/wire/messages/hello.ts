@@ -16,6 +16,7 @@ import {
   type MachineVersions,
   type NodeId,
   type Removal,
+  type Term,
 } from "../../../base/types.ts";
 import type { BootstrapState } from "./bootstrap_state.ts";
 
@@ -96,18 +97,30 @@ export interface NodeProcess {
   readonly id: string;
   /** Measured by the process's monotonic clock. */
   readonly uptimeMs: number;
+  /** Omitted until the Raft core has started, and by older releases. */
+  readonly log?: LogState | undefined;
 }
 
-/** Two processes with the same node id and instance id, in the order in which they started. */
+/** The last entry of a node's log, and the last entry that the node knows to be committed. */
+export interface LogState {
+  readonly lastIndex: Index;
+  readonly lastTerm: Term;
+  readonly commitIndex: Index;
+  readonly commitTerm: Term;
+}
+
+/** Two processes with the same node id and instance id. */
 export interface ClonePair {
   /** The id of the process that keeps running. */
-  readonly earlierId: string;
+  readonly survivorId: string;
   /** The id of the process that must exit. */
-  readonly laterId: string;
-  readonly earlierAddress: Address;
-  readonly laterAddress: Address;
+  readonly cloneId: string;
+  readonly survivorAddress: Address;
+  readonly cloneAddress: Address;
   /** True if both processes have acknowledged the pair, which proves that both were running. */
   readonly isConfirmed: boolean;
+  /** True if the clone started first, but lacks committed entries that the survivor has. */
+  readonly isOutdated: boolean;
 }
 
 /**
@@ -118,7 +131,7 @@ export interface CloneFields {
   readonly process?: NodeProcess | undefined;
   /** Notifies the receiver that the sender has seen two processes with the receiver's identity. */
   readonly cloneNotice?: ClonePair | undefined;
-  /** Acknowledges the receiver's `cloneNotice`, with the start order that the sender recorded. */
+  /** Acknowledges the receiver's `cloneNotice`, with the pair that the sender recorded. */
   readonly cloneAck?: ClonePair | undefined;
 }
 

@@ -12,6 +12,7 @@ import {
   peerClonePairLayout,
   peerHelloLayout,
   peerHelloReplyLayout,
+  peerLogStateLayout,
   peerNodeProcessLayout,
 } from "../format/generated/layouts.ts";
 import {
@@ -45,6 +46,7 @@ import {
   HELLO_MAGIC_SECOND,
   HELLO_REFUSALS,
   type HelloReply,
+  type LogState,
   type NodeProcess,
 } from "./hello.ts";
 import { legacyHandshakeCode } from "./legacy_text.ts";
@@ -88,17 +90,26 @@ const machineVersions = optional(
   ({ oldest }) => oldest === 0,
 );
 
+const LOG_STATE = structOf<LogState>(peerLogStateLayout, {
+  lastIndex: integer,
+  lastTerm: integer,
+  commitIndex: integer,
+  commitTerm: integer,
+});
+
 const NODE_PROCESS = structOf<NodeProcess>(peerNodeProcessLayout, {
   id: id,
   uptimeMs: integer,
+  log: optionalStruct(LOG_STATE),
 });
 
 const CLONE_PAIR = structOf<ClonePair>(peerClonePairLayout, {
-  earlierId: id,
-  laterId: id,
-  earlierAddress: text,
-  laterAddress: text,
+  survivorId: id,
+  cloneId: id,
+  survivorAddress: text,
+  cloneAddress: text,
   isConfirmed: bool,
+  isOutdated: bool,
 });
 
 const HELLO_FIELDS = structOf<Hello>(peerHelloLayout, {

@@ -255,6 +255,21 @@ export class Replacement implements NodeService {
   }
 }
 
+/**
+ * Returns true if `changes` remove a connected member that runs an older release. Such a member may
+ * be leaving because it stops (`--leave-on-stop`), but cannot mark its request as automatic. It must
+ * still be able to rejoin after it is upgraded.
+ */
+export function mayRemoveItself(
+  { transport }: ThisNode,
+  changes: readonly MemberChange[],
+): boolean {
+  return changes.some(({ action, id }) =>
+    action === "remove" && transport.isConnected(id) &&
+    transport.peerReply(id)?.process?.log === undefined
+  );
+}
+
 function isFit(running: Running, id: NodeId): boolean {
   return running.consensus.isCaughtUp(id) && faultOf(running, id) === null;
 }

@@ -8,12 +8,13 @@ import type { NodeId } from "../../../base/types.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 
 export function cloneAlarmText(nodeId: NodeId, pair: ClonePair): string {
-  const { earlierAddress, laterAddress } = pair;
-  const where = earlierAddress === laterAddress
-    ? `both advertise ${earlierAddress}`
-    : `the earlier one at ${earlierAddress}, the later one at ${laterAddress}`;
+  const { survivorAddress, cloneAddress } = pair;
+  const [survivor, clone] = pair.isOutdated ? ["up-to-date", "outdated"] : ["earlier", "later"];
+  const where = survivorAddress === cloneAddress
+    ? `both advertise ${survivorAddress}`
+    : `the ${survivor} one at ${survivorAddress}, the ${clone} one at ${cloneAddress}`;
   return `node ${nodeId} was cloned: two processes run on copies of its data directory ` +
-    `(${where}). The later one must exit: empty its data directory so that it joins as a new node`;
+    `(${where}). The ${clone} one must exit: empty its data directory so that it joins as a new node`;
 }
 
 export function cloneFix(path: string): Words[] {

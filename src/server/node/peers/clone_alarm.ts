@@ -33,7 +33,7 @@ export class CloneAlarm {
   /** Raises or extends the alarm. Each clone is logged only once. */
   raise(nodeId: NodeId, pair: ClonePair): void {
     const { clock, logger } = this.#node;
-    const isLogged = this.#latest.get(nodeId)?.pair.laterId === pair.laterId;
+    const isLogged = this.#latest.get(nodeId)?.pair.cloneId === pair.cloneId;
     this.#latest.set(nodeId, { pair, atMs: clock.nowMs() });
     if (isLogged) return;
     logger.error("Alarm: two processes are running as the same member", {

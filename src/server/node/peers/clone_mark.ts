@@ -11,18 +11,21 @@ import { DeniedError } from "../../../base/errors.ts";
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import { setMark } from "../../../core/storage/directory/directory_steps.ts";
-import type { Address } from "../../../base/types.ts";
+import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 import { cloneFix } from "./clone_advice.ts";
 
 type Directory = Pick<DataDirectory, "identity" | "path">;
 
+export type Survivor = Pick<ClonePair, "survivorAddress"> & Partial<Pick<ClonePair, "isOutdated">>;
+
 /** Thrown if another process runs, or ran, on a copy of this node's data directory. */
 export class ClonedNodeError extends DeniedError {
-  /** `otherAddress` is null if the clone was detected in an earlier run. */
-  constructor({ identity, path }: Directory, otherAddress: Address | null) {
-    const evidence = otherAddress === null
+  /** `survivor` is null if the clone was detected in an earlier run. */
+  constructor({ identity, path }: Directory, survivor: Survivor | null) {
+    const which = survivor?.isOutdated ? "has newer committed entries" : "started earlier";
+    const evidence = survivor === null
       ? `an earlier start found another process running on a copy of "${path}"`
-      : `a process that started earlier runs on a copy of "${path}", at ${otherAddress}`;
+      : `a process that ${which} runs on a copy of "${path}", at ${survivor.survivorAddress}`;
     super(`Node ${identity.nodeId} is a clone: ${evidence}`, { fix: cloneFix(path) });
   }
 }

@@ -1,9 +1,10 @@
 /**
  * Detects whether this process is one of two copies of a member, and stops the node if this process
- * started later. clone_pair.ts explains the protocol.
+ * is the clone. clone_pair.ts explains the protocol.
  *
  * @module
  */
+import { pause } from "../../../base/runtime/pause.ts";
 import { randomHexId } from "../../../base/runtime/runtime.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
@@ -11,19 +12,23 @@ import type {
   ClonePair,
   Hello,
   HelloReply,
+  LogState,
   NodeProcess,
 } from "../../../core/wire/messages/hello.ts";
 import { probeNode } from "../probe_node.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { CloneAlarm } from "./clone_alarm.ts";
-import { ClonedNodeError, markAsClone } from "./clone_mark.ts";
+import { ClonedNodeError, markAsClone, type Survivor } from "./clone_mark.ts";
 import { confirmPair, otherInPair, proposePair, remember } from "./clone_pair.ts";
+
+/** How many election timeouts a process waits for a leader to confirm that its entries are committed. */
+const CONFIRMATION_ELECTION_TIMEOUTS = 5;
 
 export class OwnProcess {
   readonly #node: ThisNode;
   readonly #alarm: CloneAlarm;
   readonly #id: string;
-  /** The first start order that was proposed for each other process, keyed by its id. */
+  /** The first pair that was proposed for each other process, keyed by its id. */
   readonly #orders = new Map<string, ClonePair>();
   /** The acknowledgement of the last clone notice from each peer. */
   readonly #acks = new Map<NodeId, ClonePair>();
@@ -38,14 +43,18 @@ export class OwnProcess {
   }
 
   get current(): NodeProcess {
-    return { id: this.#id, uptimeMs: this.#node.uptimeMs };
+    const { running, uptimeMs } = this.#node;
+    if (running === null) return { id: this.#id, uptimeMs };
+    const { lastIndex, lastTerm, commitIndex } = running.consensus;
+    const commitTerm = running.consensus.termAt(commitIndex) ?? 0;
+    return { id: this.#id, uptimeMs, log: { lastIndex, lastTerm, commitIndex, commitTerm } };
   }
 
   ackFor(peer: NodeId): ClonePair | undefined {
     return this.#acks.get(peer);
   }
 
-  /** Returns the first order proposed for a pair, or undefined if this process is not in it. */
+  /** Returns the first proposal for a pair, or undefined if this process is not in the pair. */
   acknowledge(notice: ClonePair | undefined): ClonePair | undefined {
     const otherId = notice === undefined ? null : otherInPair(notice, this.#id);
     if (notice === undefined || otherId === null) return undefined;
@@ -67,13 +76,19 @@ export class OwnProcess {
    * Probes the address that the data directory records for this member. This detects a clone
    * without the help of peers, which may be down or run an older release.
    *
-   * @throws {ClonedNodeError} If this process is the copy that started later.
+   * @throws {ClonedNodeError} If this process is the clone.
    */
   async checkRecordedAddress(): Promise<void> {
     const { identity, port, keptAddress } = this.#node;
     const address = identity.members.find(({ id }) => id === identity.nodeId)?.address ?? "";
     if (address === "" || address === port.address) return;
-    const compared = this.#compareWith(address);
+    const { lastIndex, recovery } = this.#node.storage.log;
+    const lastTerm = recovery.termRuns.at(-1)?.term ?? 0;
+    const compared = this.#compareWith(
+      address,
+      (other) =>
+        identity.members.length > 1 && (lastIndex > other.lastIndex || lastTerm > other.lastTerm),
+    );
     // Wait only if the address has just responded. An unreachable one must not delay a restart.
     if (keptAddress === null) return;
     await compared;
@@ -84,8 +99,9 @@ export class OwnProcess {
     this.#closing.abort();
   }
 
-  async #compareWith(address: Address): Promise<void> {
-    const { clock, identity, port } = this.#node;
+  /** `mayBeAhead` returns true if a leader may yet confirm that the other process is outdated. */
+  async #compareWith(address: Address, mayBeAhead: (other: LogState) => boolean): Promise<void> {
+    const { clock, identity, port, timing } = this.#node;
     const { nodeId, instanceId } = identity;
     const { signal } = this.#closing;
     const send = (hello: Hello) => probe(this.#node, { address, hello, signal });
@@ -93,13 +109,20 @@ export class OwnProcess {
     const first = await send(asClient);
     if (first?.instanceId !== instanceId || first.process?.id === this.#id) return;
     // The other process runs an older release without clone notices, so this process exits.
-    if (first.process === undefined) return this.#stop(address);
-    const { id: otherId, uptimeMs } = first.process;
+    if (first.process === undefined) return this.#stop({ survivorAddress: address });
+    const { id: otherId, uptimeMs, log } = first.process;
+    if (log !== undefined && mayBeAhead(log)) {
+      // Let the node start. The peers normally decide before this delay has passed.
+      const delayMs = CONFIRMATION_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
+      void pause(delayMs, { clock, signal }).then(() => this.#compareWith(address, () => false));
+      return;
+    }
     const nowMs = clock.nowMs();
     const ownAddress = this.#node.options.advertise ?? port.address;
     const order = this.acknowledge(proposePair(
-      { id: otherId, address, startedAtMs: nowMs - uptimeMs },
-      { id: this.#id, address: ownAddress, startedAtMs: nowMs - this.#node.uptimeMs },
+      { id: otherId, address, startedAtMs: nowMs - uptimeMs, log },
+      { ...this.current, address: ownAddress, startedAtMs: nowMs - this.#node.uptimeMs },
+      { nodeId, consensus: this.#node.running?.consensus },
     ))!;
     const second = await send({ ...asClient, cloneNotice: order });
     if (second?.process?.id !== otherId || second.cloneAck === undefined) return;
@@ -110,14 +133,14 @@ export class OwnProcess {
   }
 
   #resolve(pair: ClonePair): void {
-    if (pair.laterId === this.#id) this.#stop(pair.earlierAddress);
+    if (pair.cloneId === this.#id) this.#stop(pair);
     else this.#alarm.raise(this.#node.identity.nodeId, pair);
   }
 
-  #stop(otherAddress: Address): void {
+  #stop(survivor: Survivor): void {
     if (this.#exit !== null || this.#closing.signal.aborted) return;
     const { directory, logger, owner, runtime } = this.#node;
-    const error = new ClonedNodeError(directory, otherAddress);
+    const error = new ClonedNodeError(directory, survivor);
     this.#exit = markAsClone(runtime.files, directory).catch((failure: Error) => {
       logger.warn("Cannot mark the data directory as a clone", {
         event: "clone_not_marked",

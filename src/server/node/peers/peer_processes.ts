@@ -1,8 +1,8 @@
 /**
  * Tracks the process ids that this node has seen for each peer. A new process id means that the
- * peer has restarted or was cloned. This node sends a clone notice to both processes. If both
- * acknowledge it, this node rejects the process that started later. clone_pair.ts explains the
- * protocol.
+ * peer has restarted or was cloned. If the previous process is still running, this node sends a
+ * clone notice to both processes. If both acknowledge it, this node rejects the clone. clone_pair.ts
+ * explains the protocol.
  *
  * The handshake of a new process is delayed only while this node is still connected to the previous
  * process. That does not slow down a restart, because this node sends all responses on the old
@@ -28,13 +28,21 @@ const WAIT_MS_MAX = HANDSHAKE_TIMEOUT_MS / 2;
 /** How often a leader tries to start a new term after it has accepted a clone. */
 const NEW_TERM_ATTEMPTS = 5;
 
+/** How long the log state in a handshake may be used for a notice. Longer than a redial takes. */
+const LOG_STATE_MS_MAX = 2_000;
+
+interface PeerProcess extends SeenProcess {
+  /** The time of the last handshake with the process. */
+  readonly seenAtMs: number;
+}
+
 /** The processes that have used one data directory of a peer. */
 interface Instance {
   readonly instanceId: InstanceId | "";
-  readonly processes: Map<string, SeenProcess>;
+  readonly processes: Map<string, PeerProcess>;
   /** The acknowledgements of clone notices, keyed by pair of processes and then by process id. */
   readonly acks: Map<string, Map<string, ClonePair>>;
-  /** The confirmed clone pairs, keyed by the id of the process that started later. */
+  /** The confirmed clone pairs, keyed by the id of the clone. */
   readonly clones: Map<string, ClonePair>;
   /** The process whose connection was accepted last. */
   accepted: SeenProcess | null;
@@ -72,7 +80,7 @@ export class PeerProcesses {
     const linked = this.#linkedProcess(hello.nodeId, instance);
     if (linked === null || linked.id === dialer.id || instance.clones.has(dialer.id)) return null;
     if (instance.clones.has(linked.id)) return null;
-    const { clock, identity, transport } = this.#node;
+    const { clock } = this.#node;
     return new Promise((resolve) => {
       const end = (): void => {
         clock.clearTimer(timer);
@@ -81,16 +89,15 @@ export class PeerProcesses {
       };
       const timer = clock.setTimer(end, WAIT_MS_MAX);
       instance.waits.add(end);
-      const cloneNotice = proposePair(linked, dialer);
-      void probe(this.#node, {
-        address: transport.dialedAddress(hello.nodeId)!,
-        hello: { ...helloOfClient(identity, hello.nodeId), cloneNotice },
-        signal: this.#closing.signal,
-      }).then((reply) => {
+      void this.#probe(hello.nodeId, instance).then(async (reply) => {
         // After a failed probe, wait until the old connection closes or the timer expires.
         if (reply === null) return;
-        if (reply.instanceId === instance.instanceId) this.#record(reply);
         if (reply.process?.id !== linked.id) instance.successorId = dialer.id;
+        else {await this.#probe(
+            hello.nodeId,
+            instance,
+            this.#notice(hello.nodeId, { dialer, rival: linked }),
+          );}
         end();
       });
     });
@@ -115,7 +122,9 @@ export class PeerProcesses {
     if (role === "bulk") return isRival(instance.accepted) ? busy : {};
     const linked = this.#linkedProcess(nodeId, instance);
     const rival = [linked, instance.accepted].find(isRival);
-    const notice = rival === undefined ? {} : { cloneNotice: proposePair(rival, dialer) };
+    const notice = rival === undefined
+      ? {}
+      : { cloneNotice: this.#notice(nodeId, { dialer, rival }) };
     if (isRival(linked) && instance.successorId !== dialer.id) return { ...busy, ...notice };
     // After an ordinary restart, the new process started after the previous one was accepted. An
     // earlier start means that both ran at the same time.
@@ -143,6 +152,37 @@ export class PeerProcesses {
     for (const peer of this.#instances.keys()) this.lost(peer);
   }
 
+  /** Performs a handshake at the address of the outgoing connection, and records the reply. */
+  async #probe(
+    peer: NodeId,
+    { instanceId }: Instance,
+    cloneNotice?: ClonePair,
+  ): Promise<HelloReply | null> {
+    const { identity, transport } = this.#node;
+    const address = transport.dialedAddress(peer);
+    if (address === null) return null;
+    const hello = { ...helloOfClient(identity, peer), cloneNotice };
+    const reply = await probe(this.#node, { address, hello, signal: this.#closing.signal });
+    if (reply?.instanceId === instanceId) this.#record(reply);
+    return reply;
+  }
+
+  /**
+   * Returns undefined unless the rival was just seen running. A process keeps the first pair that it
+   * receives. A notice about an unreachable rival would therefore choose the survivor long before
+   * the rival returns, and ignore all entries that are committed in the meantime.
+   */
+  #notice(
+    nodeId: NodeId,
+    { dialer, rival }: { readonly dialer: SeenProcess; readonly rival: SeenProcess },
+  ): ClonePair | undefined {
+    const { clock, running } = this.#node;
+    const latest = this.#instances.get(nodeId)?.processes.get(rival.id);
+    const sinceMs = Math.max(dialer.startedAtMs, clock.nowMs() - LOG_STATE_MS_MAX);
+    if (latest === undefined || latest.seenAtMs < sinceMs) return undefined;
+    return proposePair(latest, dialer, { nodeId, consensus: running?.consensus });
+  }
+
   /** Returns the process at the other end of the outgoing connection to `peer`. */
   #linkedProcess(peer: NodeId, instance: Instance): SeenProcess | null {
     const { transport } = this.#node;
@@ -160,12 +200,13 @@ export class PeerProcesses {
   ): { readonly instance: Instance; readonly dialer: SeenProcess } | null {
     if (sender === undefined) return null;
     const instance = this.#instanceOf(nodeId, instanceId);
+    const seenAtMs = this.#node.clock.nowMs();
     // Keep the earliest estimate, because network delay can only make the start appear later.
     const startedAtMs = Math.min(
-      this.#node.clock.nowMs() - sender.uptimeMs,
+      seenAtMs - sender.uptimeMs,
       instance.processes.get(sender.id)?.startedAtMs ?? Infinity,
     );
-    const dialer = { id: sender.id, address, startedAtMs };
+    const dialer = { id: sender.id, address, startedAtMs, seenAtMs, log: sender.log };
     remember(instance.processes, sender.id, dialer);
     const otherId = cloneAck === undefined ? null : otherInPair(cloneAck, sender.id);
     if (cloneAck !== undefined && otherId !== null) {
@@ -183,13 +224,13 @@ export class PeerProcesses {
     nodeId: NodeId,
     { instance, pair }: { readonly instance: Instance; readonly pair: ClonePair },
   ): void {
-    if (instance.clones.has(pair.laterId)) return;
-    remember(instance.clones, pair.laterId, pair);
+    if (instance.clones.has(pair.cloneId)) return;
+    remember(instance.clones, pair.cloneId, pair);
     this.#alarm.raise(nodeId, pair);
     const { transport } = this.#node;
-    if (instance.accepted?.id === pair.laterId) transport.endAccepted(nodeId);
+    if (instance.accepted?.id === pair.cloneId) transport.endAccepted(nodeId);
     transport.recheck((_peer, { process: sender }) => {
-      if (sender?.id === pair.laterId) throw new DeniedError(cloneAlarmText(nodeId, pair));
+      if (sender?.id === pair.cloneId) throw new DeniedError(cloneAlarmText(nodeId, pair));
     });
   }
 

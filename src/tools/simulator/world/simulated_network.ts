@@ -90,6 +90,8 @@ export class SimulatedNetwork {
   readonly #prng: Prng;
   readonly #hosts = new Map<string, Host>();
   readonly #links = new Map<string, SimulatedLink>();
+  /** The host that a name resolves to, keyed by the resolving host and the name. */
+  readonly #records = new Map<string, string>();
   /** Maps the dialing side of each connection to its accepting side. */
   readonly #connections = new Map<SimulatedStream, SimulatedStream>();
 
@@ -144,6 +146,15 @@ export class SimulatedNetwork {
     });
     this.#links.set(name, link);
     return link;
+  }
+
+  /**
+   * Makes `name` resolve to the host `target` on the host `from`, like a moved or stale DNS record.
+   *
+   * @ignore
+   */
+  resolve(from: string, name: string, target: string): void {
+    this.#records.set(`${from} ${name}`, target);
   }
 
   /** Cuts the selected links. Bytes in transit are held, and connection attempts time out. */
@@ -270,7 +281,8 @@ export class SimulatedNetwork {
       const timeout = owner.schedule(() => settle("ETIMEDOUT"), options.timeoutMs);
       const abort = () => settle("ECANCELED");
       options.signal?.addEventListener("abort", abort);
-      const target = LOOPBACKS.has(options.host) ? host : this.#hosts.get(options.host);
+      const name = this.#records.get(`${host.name} ${options.host}`) ?? options.host;
+      const target = LOOPBACKS.has(name) ? host : this.#hosts.get(name);
       if (target === undefined) {
         owner.schedule(() => settle("ENOTFOUND"), 0);
         return;

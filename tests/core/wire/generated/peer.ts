@@ -387,7 +387,7 @@ export class Hello extends __S {
     override toString(): string { return "Hello_" + super.toString(); }
 }
 export class NodeProcess extends __S {
-    static override readonly _capnp = { displayName: "NodeProcess", id: "c6f6e284facfaf74", size: new __O(8, 1) };
+    static override readonly _capnp = { displayName: "NodeProcess", id: "c6f6e284facfaf74", size: new __O(8, 2) };
     adoptId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
     disownId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getId()); }
     getId(): capnp.Data { return __S.getData(0, this); }
@@ -396,28 +396,48 @@ export class NodeProcess extends __S {
     setId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
     getUptimeMs(): bigint { return __S.getUint64(0, this); }
     setUptimeMs(value: bigint): void { __S.setUint64(0, value, this); }
+    adoptLog(value: capnp.Orphan<LogState>): void { __S.adopt(value, __S.getPointer(1, this)); }
+    disownLog(): capnp.Orphan<LogState> { return __S.disown(this.getLog()); }
+    getLog(): LogState { return __S.getStruct(1, LogState, this); }
+    hasLog(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
+    initLog(): LogState { return __S.initStructAt(1, LogState, this); }
+    setLog(value: LogState): void { __S.copyFrom(value, __S.getPointer(1, this)); }
     override toString(): string { return "NodeProcess_" + super.toString(); }
+}
+export class LogState extends __S {
+    static override readonly _capnp = { displayName: "LogState", id: "dfc07890231ecc2f", size: new __O(32, 0) };
+    getLastIndex(): bigint { return __S.getUint64(0, this); }
+    setLastIndex(value: bigint): void { __S.setUint64(0, value, this); }
+    getLastTerm(): bigint { return __S.getUint64(8, this); }
+    setLastTerm(value: bigint): void { __S.setUint64(8, value, this); }
+    getCommitIndex(): bigint { return __S.getUint64(16, this); }
+    setCommitIndex(value: bigint): void { __S.setUint64(16, value, this); }
+    getCommitTerm(): bigint { return __S.getUint64(24, this); }
+    setCommitTerm(value: bigint): void { __S.setUint64(24, value, this); }
+    override toString(): string { return "LogState_" + super.toString(); }
 }
 export class ClonePair extends __S {
     static override readonly _capnp = { displayName: "ClonePair", id: "a338198978847a16", size: new __O(8, 4) };
-    adoptEarlierId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
-    disownEarlierId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getEarlierId()); }
-    getEarlierId(): capnp.Data { return __S.getData(0, this); }
-    hasEarlierId(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
-    initEarlierId(length: number): capnp.Data { return __S.initData(0, length, this); }
-    setEarlierId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
-    adoptLaterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(1, this)); }
-    disownLaterId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getLaterId()); }
-    getLaterId(): capnp.Data { return __S.getData(1, this); }
-    hasLaterId(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
-    initLaterId(length: number): capnp.Data { return __S.initData(1, length, this); }
-    setLaterId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(1, this)); }
-    getEarlierAddress(): string { return __S.getText(2, this); }
-    setEarlierAddress(value: string): void { __S.setText(2, value, this); }
-    getLaterAddress(): string { return __S.getText(3, this); }
-    setLaterAddress(value: string): void { __S.setText(3, value, this); }
+    adoptSurvivorId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownSurvivorId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getSurvivorId()); }
+    getSurvivorId(): capnp.Data { return __S.getData(0, this); }
+    hasSurvivorId(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initSurvivorId(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setSurvivorId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    adoptCloneId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(1, this)); }
+    disownCloneId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getCloneId()); }
+    getCloneId(): capnp.Data { return __S.getData(1, this); }
+    hasCloneId(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
+    initCloneId(length: number): capnp.Data { return __S.initData(1, length, this); }
+    setCloneId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(1, this)); }
+    getSurvivorAddress(): string { return __S.getText(2, this); }
+    setSurvivorAddress(value: string): void { __S.setText(2, value, this); }
+    getCloneAddress(): string { return __S.getText(3, this); }
+    setCloneAddress(value: string): void { __S.setText(3, value, this); }
     getIsConfirmed(): boolean { return __S.getBit(0, this); }
     setIsConfirmed(value: boolean): void { __S.setBit(0, value, this); }
+    getIsOutdated(): boolean { return __S.getBit(1, this); }
+    setIsOutdated(value: boolean): void { __S.setBit(1, value, this); }
     override toString(): string { return "ClonePair_" + super.toString(); }
 }
 export enum CallerRole {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { configurationOf, FORMAT_MIN } from "../../../../src/base/types.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { ClonedNodeError } from "../../../../src/server/node/peers/clone_mark.ts";
 import { confirmPair, proposePair } from "../../../../src/server/node/peers/clone_pair.ts";
@@ -14,6 +15,23 @@ async function expectExit(world: CloneWorld, clone: Host): Promise<void> {
   await world.until(() => clone.error !== null);
   assert.ok(clone.error instanceof ClonedNodeError, clone.error!.stack);
   assert.equal(clone.error.code, "denied");
+}
+
+/** Partitions `original`, and starts a copy that the cluster accepts as a restart. */
+async function takeOver(world: CloneWorld, original: Host, hasSameAddress: boolean): Promise<Host> {
+  const copy = await world.copy(
+    original,
+    hasSameAddress ? { advertise: original.node!.address } : {},
+  );
+  for (const host of world.hosts) {
+    if (host === original) continue;
+    separate(world, original, host);
+    if (hasSameAddress) world.world.network.resolve(host.name, original.name, copy.name);
+  }
+  world.start(copy);
+  await world.until(() => Boolean(copy.node?.leader));
+  await world.pass(5_000);
+  return copy;
 }
 
 const JOIN = { kind: "join", endpoints: ["host-1:7238"] } as const;
@@ -83,18 +101,60 @@ describe("PeerProcesses", () => {
     assert.equal(accepted.length, 0);
   });
 
-  it("stops a node started from a copy of a member's data directory once the partition that hid the original member heals", async () => {
+  for (const role of ["leader", "follower"] as const) {
+    for (const hasSameAddress of [false, true]) {
+      const where = hasSameAddress ? "the same" : "another";
+      it(`stops a returning ${role} that lacks committed entries, and keeps its copy at ${where} address`, async () => {
+        // The seed determines which process has the smaller id. In the last run, the copy leads.
+        for (let seed = 1; seed <= 3; seed += 1) {
+          const world = await CloneWorld.form(3, seed);
+          const original = world[role];
+          const copy = await takeOver(world, original, hasSameAddress);
+          if (seed === 3) {
+            await world.result(
+              world.leader.node!.transferLeadership({ target: copy.options.nodeId! }),
+            );
+          }
+          await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
+          await world.pass(1_000);
+          world.world.network.mendAll();
+          await expectExit(world, original);
+          await world.write();
+          assert.equal(copy.error, null);
+          copy.machine.crash("kill");
+          world.start(original);
+          await expectExit(world, original);
+        }
+      });
+    }
+  }
+
+  it("keeps a returning process that lacks no committed entry, and stops its copy", async () => {
+    const world = await CloneWorld.form(3);
+    await world.pass(1_000);
+    const original = world.follower;
+    const copy = await takeOver(world, original, true);
+    assert.equal(copy.node!.status().commitIndex, original.node!.status().commitIndex);
+    const { network } = world.world;
+    network.mendAll();
+    await expectExit(world, copy);
+    for (const { name } of world.hosts) network.resolve(name, original.name, original.name);
+    await world.write();
+    assert.equal(original.error, null);
+  });
+
+  it("keeps the copy that holds an acknowledged write if the leader fails just before the original returns", async () => {
     const world = await CloneWorld.form(3);
     const original = world.follower;
-    const clone = await world.copy(original);
-    for (const host of world.hosts) if (host !== original) separate(world, original, host);
-    world.start(clone);
-    await world.until(() => Boolean(clone.node?.leader));
-    await world.result(new KeyValueClient(clone.node!.client).put("key", "by the clone"));
-    await world.pass(10_000);
+    const copy = await takeOver(world, original, false);
+    const { leader } = world;
+    await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
+    await world.pass(1_000);
+    leader.machine.crash("power_loss");
     world.world.network.mendAll();
-    await expectExit(world, clone);
+    await expectExit(world, original);
     await world.write();
+    assert.equal(copy.error, null);
   });
 
   for (const kind of ["kill", "power_loss"] as const) {
@@ -130,6 +190,21 @@ describe("OwnProcess", () => {
     await world.write();
   });
 
+  it("keeps a restarted process with newer committed entries, although an outdated copy responds at its recorded address", async () => {
+    const world = await CloneWorld.form(3);
+    const original = world.follower;
+    const copy = await takeOver(world, original, true);
+    await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
+    await world.pass(1_000);
+    copy.machine.crash("kill");
+    world.world.network.resolve(copy.name, original.name, original.name);
+    world.world.network.mend({ from: [original.name], to: [copy.name] });
+    world.start(copy);
+    await expectExit(world, original);
+    await world.write();
+    assert.equal(copy.error, null);
+  });
+
   it("a node that was stopped as a clone exits again when restarted, even if the original node is down", async () => {
     const world = await CloneWorld.form(3);
     const original = world.follower;
@@ -141,6 +216,41 @@ describe("OwnProcess", () => {
     await expectExit(world, clone);
     world.start(original);
     await world.write();
+  });
+});
+
+describe("proposePair", () => {
+  /** The observer has committed entry 20. Entries 1 to 10 have term 1, and the others term 2. */
+  function survivorOf(earlier: number[], later: number[] | null, voterIds = [1, 2, 3]): string {
+    const seen = (id: string, startedAtMs: number, state: number[] | null) => {
+      const [lastIndex = 0, lastTerm = 0, commitIndex = 0, commitTerm = 0] = state ?? [];
+      const log = state === null ? undefined : { lastIndex, lastTerm, commitIndex, commitTerm };
+      return { id, address: "host:1", startedAtMs, log };
+    };
+    const voters = voterIds.map((id) => ({ id, address: "host:1", instanceId: "" }));
+    const consensus = {
+      commitIndex: 20,
+      configuration: configurationOf(voters, FORMAT_MIN),
+      termAt: (index: number) => index <= 10 ? 1 : 2,
+    };
+    const processes = [seen("later", 1, later), seen("earlier", 0, earlier)] as const;
+    return proposePair(...processes, { nodeId: 1, consensus }).survivorId;
+  }
+
+  it("keeps the later process if either commit index shows that the earlier one lacks an entry", () => {
+    assert.equal(survivorOf([20, 2, 20, 2], [21, 2, 21, 2]), "later");
+    assert.equal(survivorOf([12, 2, 12, 2], [15, 2, 0, 0]), "later");
+    assert.equal(survivorOf([30, 1, 10, 1], [15, 2, 15, 2]), "later");
+  });
+
+  it("keeps the earlier process if the additional entries of the later one are not committed", () => {
+    assert.equal(survivorOf([20, 2, 15, 2], [25, 3, 20, 2]), "earlier");
+    assert.equal(survivorOf([10, 1, 10, 1], [30, 1, 10, 1]), "earlier");
+  });
+
+  it("keeps the earlier process of the only voter, and if a process reports no log", () => {
+    assert.equal(survivorOf([20, 2, 20, 2], [21, 3, 21, 3], [1]), "earlier");
+    assert.equal(survivorOf([10, 1, 10, 1], null), "earlier");
   });
 });
 
@@ -162,10 +272,10 @@ describe("selfRepair", () => {
 describe("confirmPair", () => {
   it("picks the same one of two duplicate processes as the clone in any response order, and neither until both have responded", () => {
     const seen = (id: string, startedAtMs: number) => ({ id, address: "host:1", startedAtMs });
-    const ofA = ["a", proposePair(seen("a", 1), seen("b", 0))] as const;
-    const ofB = ["b", proposePair(seen("a", 0), seen("b", 1))] as const;
+    const ofA = ["a", proposePair(seen("a", 1), seen("b", 0), { nodeId: 1 })] as const;
+    const ofB = ["b", proposePair(seen("a", 0), seen("b", 1), { nodeId: 1 })] as const;
     assert.equal(confirmPair(new Map([ofA])), null);
-    assert.equal(confirmPair(new Map([ofA, ofB]))?.laterId, "a");
-    assert.equal(confirmPair(new Map([ofB, ofA]))?.laterId, "a");
+    assert.equal(confirmPair(new Map([ofA, ofB]))?.cloneId, "a");
+    assert.equal(confirmPair(new Map([ofB, ofA]))?.cloneId, "a");
   });
 });
