@@ -328,12 +328,24 @@ export class SimulatedCluster {
 
   /**
    * Number of additional nodes that can fail permanently without loss of the quorum. Nodes with
-   * unrepaired corruption and nodes that are missing from the voters count as already failed.
+   * unrepaired corruption and nodes that are missing from the voters count as already failed. The
+   * witness counts only while it has a vote.
    */
   get spareCount(): number {
-    const spare = Math.floor((this.nodes.length - 1) / 2);
+    const { nodes, servers } = this;
+    const spare = Math.floor(((this.#isWitnessVoter ? nodes : servers).length - 1) / 2);
     const corrupt = this.nodes.filter(({ rot }) => rot !== null).length;
     return spare - corrupt - this.members.missingCount;
+  }
+
+  /** Checks every server, because each one uses the latest configuration in its own log. */
+  get #isWitnessVoter(): boolean {
+    const hasWitness = (voters: readonly { readonly id: NodeId }[]): boolean =>
+      voters.some(({ id }) => id === this.witness?.id);
+    return this.servers.every(({ watch: { configuration } }) =>
+      configuration !== null && hasWitness(configuration.voters) &&
+      (configuration.votersOld.length === 0 || hasWitness(configuration.votersOld))
+    );
   }
 
   /**

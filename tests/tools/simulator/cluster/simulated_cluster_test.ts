@@ -33,6 +33,33 @@ it("the simulated cluster adds a removed node back as a voter even if a bit is f
   assert.equal(cluster.spareCount, 1);
 });
 
+it("the simulated cluster has no node to spare while its witness is a learner", async () => {
+  const world = new SimulatedWorld({ seed: 1 });
+  const cluster = new SimulatedCluster({ world, nodeCount: 3, witness: true });
+  const { scheduler } = world;
+  const runUntil = async (until: () => boolean): Promise<void> => {
+    await scheduler.run({ untilMs: scheduler.nowMs + WAIT_MS_MAX, until });
+    assert.ok(until());
+  };
+  const voters = () => cluster.leader?.watch.configuration?.voters.map(({ id }) => id).join();
+  cluster.startAll();
+  await runUntil(() => cluster.spareCount === 1);
+  const [demoted] = cluster.servers.filter((node) => node !== cluster.leader);
+  cluster.members.takeOut([demoted!.id], "demote");
+  await runUntil(() => voters() === `${cluster.leader?.id}`);
+  // The leader cannot give the vote back to a witness that is down.
+  cluster.crash(cluster.witness!, "kill");
+  const settledMs = scheduler.nowMs + 5_000;
+  await runUntil(() => scheduler.nowMs >= settledMs);
+  cluster.members.takeBack([demoted!.id]);
+  await runUntil(() => cluster.members.missingCount === 0);
+  assert.equal(voters(), "1,2");
+  assert.equal(cluster.spareCount, 0);
+  cluster.start(cluster.witness!);
+  await runUntil(() => cluster.spareCount === 1);
+  assert.equal(voters(), "1,2,3");
+});
+
 it("reports a node that cannot apply an entry as a defect, with the state machine's error", async () => {
   const world = new SimulatedWorld({ seed: 1 });
   const upgrade = () => assert.fail("no such field");
