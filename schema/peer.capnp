@@ -163,6 +163,10 @@ struct Hello {
   dialedAddress @24 :Text;
   # For a discovery probe: the HOST:PORT that was dialed, exactly as it is configured on the dialer.
   # Otherwise empty.
+
+  isAdministrative @25 :Bool;
+  # For a client: true if it inspects or manages the cluster. It may then use the connections that
+  # are reserved for operators, if its certificate allows that.
 }
 
 struct NodeProcess {
@@ -609,4 +613,9 @@ struct SignOfLife {
 
   intervalMs @1 :UInt32;
   # The maximum time until the next keepalive on a healthy connection, in milliseconds.
+
+  acceptance @2 :UInt16;
+  # Whether the sender accepts new connections. 0: it does, or it is an older release. 1: it is full
+  # of clients, and accepts only nodes and operators. 2: it accepts none, because its certificate is
+  # not valid. A receiver treats any other value as 0.
 }

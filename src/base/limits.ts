@@ -238,8 +238,15 @@ export const RESERVED_FILES_SHARE = 0.25;
 /** Enough to open a log with several segments. */
 export const RESERVED_FILES_MIN = 32;
 
-/** The fraction of inbound connections reserved for peers. */
+/** The number of connections to the leader, for forwarding, that may use reserved descriptors. */
+export const FORWARDER_FILES_RESERVED = 4;
+/** The fraction of file descriptors that the HTTP status server may use, out of the reserved ones. */
+export const HTTP_FILES_SHARE = 1 / 16;
+
+/** The fraction of inbound connections reserved for peers and operators, up to `MEMBERS_MAX`. */
 export const PEER_CONNECTIONS_SHARE = 0.25;
+/** The fraction of those reserved connections that stays free for handshakes. */
+export const HANDSHAKE_CONNECTIONS_SHARE = 0.25;
 
 /** The fraction of client connections that one IP address may use. */
 export const ADDRESS_CONNECTIONS_SHARE = 0.75;

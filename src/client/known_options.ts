@@ -149,7 +149,7 @@ function forwarded(known: KnownOptions): KnownOptions {
 }
 
 export const OPTIONS = {
-  client: taking("RaftClient", CLIENT, ["isNameRequired"]),
+  client: taking("RaftClient", CLIENT, ["isNameRequired", "isAdministrative"]),
   tlsTexts: taking("tls", ["ca", "certificate", "key", "serverName"]),
   tlsFiles: taking("tls", ["directory", "caFile", "certificateFile", "keyFile"]),
   propose: forwarded(taking("propose", PROPOSE)),

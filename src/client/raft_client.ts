@@ -98,6 +98,12 @@ export interface RaftClientOptions {
    * @ignore
    */
   readonly isNameRequired?: boolean;
+  /**
+   * Set this in a tool that monitors or manages the cluster. The client can then connect to a node
+   * whose other clients have reached the connection limit. With TLS, the node ignores this option
+   * unless the client is an operator. Default: false.
+   */
+  readonly isAdministrative?: boolean;
   /** The expected cluster id. Default: the cluster id of the first node that responds. */
   readonly clusterId?: ClusterId;
   /**
@@ -300,6 +306,7 @@ export class RaftClient {
       clusterId,
       clusterName,
       isNameRequired: options.isNameRequired ?? false,
+      isAdministrative: options.isAdministrative === true,
     });
     const { slab } = this.#scheduler;
     this[handOver] = { handOver: (bytes) => slab.handOver(bytes) };

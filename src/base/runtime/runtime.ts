@@ -318,6 +318,8 @@ export interface ByteStream {
   readonly refusal?: string | null;
   /** The reason code for `refusal`, if there is one. */
   readonly refusalCode?: ReasonCode | undefined;
+  /** True if the peer of an accepted connection has begun a TLS handshake. */
+  readonly hasTlsStarted?: boolean;
   /** The number of bytes passed to `write` that the operating system has not accepted yet. */
   readonly writeBufferedBytes: number;
   /**

@@ -189,6 +189,8 @@ export interface ClientConnectionOptions {
   readonly clusterName: string;
   /** If true, a node of a cluster with a different name is rejected. Default: false. */
   readonly isNameRequired?: boolean;
+  /** Requests a connection that is reserved for operators. Default: false. */
+  readonly isAdministrative?: boolean;
   /** The expected node id. Default: any node. */
   readonly targetNodeId?: NodeId;
   /** Whether a follower forwards requests to the leader. Default: "none". */
@@ -458,8 +460,8 @@ export class ClientConnection {
   }
 
   get #hello(): Hello {
-    const { forwarding = "none", targetNodeId = 0, caller } = this.#options;
-    const hello = helloOfClient(this.#options, targetNodeId);
+    const { forwarding = "none", targetNodeId = 0, caller, isAdministrative } = this.#options;
+    const hello = { ...helloOfClient(this.#options, targetNodeId), isAdministrative };
     // An older node, which cannot forward, must reject the connection.
     return forwarding === "none"
       ? hello

@@ -31,6 +31,7 @@ export interface EndpointContext {
   readonly runtime: DialingRuntime;
   readonly clusterName: string;
   readonly isNameRequired: boolean;
+  readonly isAdministrative?: boolean;
   /** The expected cluster id. Empty until it is known. */
   clusterId: ClusterId | "";
   readonly opened: (endpoint: Endpoint, reply: HelloReply) => void;
@@ -139,7 +140,7 @@ export class Endpoint {
     if (this.#connection?.isIdleTooLong === false) return this.#connection;
     this.#connection?.retire();
     const context = this.#context;
-    const { runtime, clusterName, isNameRequired } = context;
+    const { runtime, clusterName, isNameRequired, isAdministrative = false } = context;
     this.dialedSinceMs = runtime.clock.nowMs();
     const connection: ClientConnection = new ClientConnection(runtime, {
       address: this.address,
@@ -148,6 +149,7 @@ export class Endpoint {
       },
       clusterName,
       isNameRequired,
+      isAdministrative,
       forwarding: this.direct === null ? "none" : "wanted",
       owner: this.#ownerOf(() => connection),
     });

@@ -21,6 +21,8 @@ export interface LinkOptions {
   readonly clusterName: string;
   /** If true, a cluster with a different name is rejected. Default: false. */
   readonly isNameRequired?: boolean;
+  /** Requests a connection that is reserved for operators. Default: true. */
+  readonly isAdministrative?: boolean;
   /** Aborting this signal closes the link. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -49,6 +51,7 @@ export class Link {
       clusterId,
       clusterName,
       isNameRequired,
+      isAdministrative: options.isAdministrative ?? true,
       owner: {
         connectionOpened: ({ protocol }) => {
           this.protocol = protocol;

@@ -46,7 +46,8 @@ export async function checkNames(
     const clusters = new Map<ClusterId, Address>();
     await Promise.allSettled(hosts.map(async (one) => {
       const address = joinAddress({ host: one, port });
-      const link = new Link(dialing, { address, clusterId: "", clusterName, signal });
+      const options = { address, clusterId: "", clusterName, signal, isAdministrative: false };
+      const link = new Link(dialing, options);
       const answer = await link.request({ type: "status", requestId: 0 }, {
         timeoutMs: CHECK_MS_MAX,
       })

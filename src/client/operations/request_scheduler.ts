@@ -31,6 +31,7 @@ export interface RequestSchedulerOptions {
   readonly clusterId: ClusterId | "";
   readonly clusterName: string;
   readonly isNameRequired: boolean;
+  readonly isAdministrative: boolean;
 }
 
 /** Request counters from which the CLI detects that it is waiting for the cluster. */
@@ -76,6 +77,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       runtime,
       clusterName: options.clusterName,
       isNameRequired: options.isNameRequired,
+      isAdministrative: options.isAdministrative,
       clusterId: options.clusterId,
       opened: (endpoint, reply) => this.#onOpened(endpoint, reply),
       probed: (endpoint, status) => this.finder.learnStatus(endpoint, status),

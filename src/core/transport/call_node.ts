@@ -1,5 +1,6 @@
 /**
- * Sends a single request to a node over a new connection, using the client protocol.
+ * Sends a single request to a node over a new connection, using the client protocol. The
+ * connection is administrative, so that nodes can join and probe a node that is full of clients.
  *
  * @module
  */
@@ -47,7 +48,7 @@ export async function callNode(
     timeoutMs: connectTimeoutMs,
     handshake: () => {
       timer = runtime.clock.setTimer(expire, timeoutMs);
-      return bytesOf({ type: "hello", hello });
+      return bytesOf({ type: "hello", hello: { ...hello, isAdministrative: true } });
     },
   });
   const pending = dial.result.then(async (connection) => {

@@ -32,7 +32,11 @@ import {
   type PeerPayload,
   writePeerMessage,
 } from "../wire/messages/peer_codec.ts";
-import { encodeAppendEntries, type Keepalive } from "../wire/messages/peer_hot_codec.ts";
+import {
+  type Acceptance,
+  encodeAppendEntries,
+  type Keepalive,
+} from "../wire/messages/peer_hot_codec.ts";
 import { Dial, type DialedConnection } from "./dial.ts";
 import { SendWindow } from "./send_window.ts";
 import type { PeerAddress, PeerCounts } from "./transport.ts";
@@ -107,6 +111,8 @@ export class PeerConnection {
   #ratedAtMs = 0;
   #bytesPerMs = 0;
   #window: SendWindow | null = null;
+  /** From the latest keepalive. */
+  acceptance: Acceptance = "open";
   #hasKeepalives = false;
   #keepaliveMs = 0;
   /** True if a message that expects a response was queued since the last flush. */
@@ -308,7 +314,8 @@ export class PeerConnection {
     this.#window = new SendWindow(runtime.clock, { rttMs, delayMsMax });
   }
 
-  #handleKeepalive({ receivedBytes, intervalMs }: Keepalive): void {
+  #handleKeepalive({ receivedBytes, intervalMs, acceptance = "open" }: Keepalive): void {
+    this.acceptance = acceptance;
     this.#keepaliveMs = intervalMs;
     const isProgress = receivedBytes > this.#receivedBytes || receivedBytes >= this.#sentBytes;
     // Count a keepalive only if sent data is arriving, because a link can fail in one direction.

@@ -25,6 +25,7 @@ import {
   encodePeerMessage,
   type PeerPayload,
 } from "../wire/messages/peer_codec.ts";
+import type { Acceptance } from "../wire/messages/peer_hot_codec.ts";
 import { PeerLink } from "./peer_link.ts";
 import type {
   InboundConnection,
@@ -71,6 +72,8 @@ export interface TcpTransportOptions {
   readonly unreceivedBytesMax?: number | undefined;
   readonly handler: TransportHandler;
   readonly countsOf?: (peer: NodeId) => PeerCounts;
+  /** Returns the value that the keepalives report. Default: `open`. */
+  readonly acceptance?: () => Acceptance;
 }
 
 export class TcpTransport implements Transport {
@@ -130,6 +133,11 @@ export class TcpTransport implements Transport {
 
   peerReply(peer: NodeId): HelloReply | null {
     return this.#links.get(peer)?.reply ?? null;
+  }
+
+  /** Returns whether the peer accepts new connections, or null if it is not connected. */
+  acceptanceOf(peer: NodeId): Acceptance | null {
+    return this.#links.get(peer)?.acceptance ?? null;
   }
 
   /** Returns null if the node is not a peer. */
@@ -278,7 +286,9 @@ export class TcpTransport implements Transport {
     const { receivedBytes } = inbound;
     inbound.ackedBytes = receivedBytes;
     const intervalMs = Math.ceil(this.#latestMs);
-    inbound.stream.write(encodePeerMessage({ type: "signOfLife", receivedBytes, intervalMs }));
+    const acceptance = this.#options.acceptance?.() ?? "open";
+    const keepalive = { type: "signOfLife", receivedBytes, intervalMs, acceptance } as const;
+    inbound.stream.write(encodePeerMessage(keepalive));
   }
 }
 

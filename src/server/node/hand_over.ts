@@ -44,13 +44,16 @@ export function handOverAndDrain(
  * they can find the new leader.
  */
 async function drain(
-  { node, clients, etcd, api }: NodeParts,
-  { consensus, driver }: Running,
+  { node, clients, etcd, api, acceptance }: NodeParts,
+  running: Running,
   client: RaftClient | null,
 ): Promise<void> {
+  const { consensus, driver } = running;
   const gatewaysLeft = Promise.all([etcd?.leave(), api?.leave()]);
   await client?.settled();
-  if (consensus.isLeader) await driver.transferLeadership(null).catch(() => {});
+  if (consensus.isLeader) {
+    await driver.transferLeadership(acceptance.targetFor(running, null)).catch(() => {});
+  }
   const clientsLeft = clients.leave().then((streams) => node.port.linger(streams));
   await gatewaysLeft;
   await Promise.all([driver.drain(), clientsLeft]);

@@ -28,6 +28,7 @@ import { createRunning } from "./create_running.ts";
 import type { Gateway } from "./gateway.ts";
 import type { NodeService } from "./node_service.ts";
 import { PeerService } from "./peers/peer_service.ts";
+import { AcceptanceWatch } from "./port/acceptance_watch.ts";
 import { clientService, type Service } from "./port/port.ts";
 import { CatchUp } from "./status/catch_up.ts";
 import { MembershipEvents } from "./status/membership_events.ts";
@@ -63,6 +64,7 @@ export class NodeParts {
   readonly forks: ForkWatch;
   readonly backups: BackupService;
   readonly usage: UsageMeter;
+  readonly acceptance: AcceptanceWatch;
   /** The node calls the hooks and lists the status notes in this order. */
   readonly services: readonly NodeService[];
   /** The position up to which the state machine was restored at startup. */
@@ -104,6 +106,8 @@ export class NodeParts {
       node: owner,
       limitReports: port.limitReports,
       memory: port.memory,
+      connections: port.connections,
+      addressLimitOf: (stream) => port.connections.addressLimitOf(stream, port.clients),
       access: this.access,
       retire: (request) => retireNode(node, { request, members, backups: this.backups.schedule }),
       warn: (event, text) => logger.warn(text, { event }),
@@ -135,6 +139,7 @@ export class NodeParts {
     this.peers.onRulesNotice = (notice) => rules.receive(notice);
     this.backups = new BackupService(node, owner, this.forks);
     this.#membershipEvents = new MembershipEvents(node, members);
+    this.acceptance = new AcceptanceWatch(node);
     this.services = [
       this.forks,
       this.peers.cloneAlarm,
@@ -147,6 +152,7 @@ export class NodeParts {
       this.replacement,
       { onCoreCreated: (running) => warnIgnoredHolds(node, running) },
       this.catchUp,
+      this.acceptance,
       storageService(node, members),
       { onListening: () => void checkAdvertised(node) },
       this.peers,

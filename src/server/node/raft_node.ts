@@ -446,7 +446,8 @@ export class RaftNode implements ServedNode {
   async transferLeadership(target: NodeId | null = null): Promise<TransferResult> {
     checkTarget(target);
     if (this.#running === null) throw this.#parts.init.notFormed();
-    return await this.#running.driver.transferLeadership(target);
+    const chosen = this.#parts.acceptance.targetFor(this.#running, target);
+    return await this.#running.driver.transferLeadership(chosen);
   }
 
   get holdsUpgrade(): boolean {

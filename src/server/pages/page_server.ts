@@ -17,6 +17,7 @@ import { Http1Connection } from "../gateways/http/http1/http1_connection.ts";
 import type { Http1Exchange } from "../gateways/http/http1/http1_exchange.ts";
 import {
   HTTP_CONNECTIONS_MAX,
+  HTTP_FILES_SHARE,
   HTTP_REQUEST_BYTES_MAX,
   HTTP_REQUEST_MS_MAX,
 } from "../../base/limits.ts";
@@ -130,16 +131,19 @@ export function pageHeaders({ status, headers }: Page): Record<string, string> {
 export async function servePages(at: HostAndPort, options: PageServerOptions): Promise<Opened> {
   const { network, tls } = options;
   const connections = new Set<PageConnection>();
+  let connectionsMax = HTTP_CONNECTIONS_MAX;
   const listener = await (tls === undefined ? network : securedNetwork(network, tls)).listen({
     ...at,
     hearsRefused: true,
     ...tls && { beforeHandshake: () => tls.latest() },
     onConnection(stream) {
-      if (connections.size >= HTTP_CONNECTIONS_MAX) firstToEvict(connections)?.cut();
+      if (connections.size >= connectionsMax) firstToEvict(connections)?.cut();
       const connection = new PageConnection(stream, { ...options, connections });
-      if (connections.size > HTTP_CONNECTIONS_MAX) connection.cut();
+      if (connections.size > connectionsMax) connection.cut();
     },
   });
+  const filesMax = Math.ceil((listener.openFilesMax ?? Infinity) * HTTP_FILES_SHARE);
+  connectionsMax = Math.min(connectionsMax, filesMax);
   return {
     port: listener.port,
     close() {

@@ -41,6 +41,8 @@ export interface Connection {
   readonly clusterName?: string;
   /** True if a connection to a cluster with a different name is rejected. */
   readonly isNameRequired?: boolean;
+  /** True for a command that may use the connections that a node reserves for operators. */
+  readonly isAdministrative?: boolean;
   /** Without TLS files, connections are not encrypted. */
   readonly tls?: TlsFiles | undefined;
 }

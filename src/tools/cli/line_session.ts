@@ -12,6 +12,7 @@ import type { HostProcess, OutputStream } from "../../base/runtime/process.ts";
 import { type DialingRuntime, FileError, type Runtime } from "../../base/runtime/runtime.ts";
 import type { TlsFiles } from "../../core/transport/credentials.ts";
 import type { checkClientDates } from "./certificate_dates.ts";
+import { isAdministrative } from "./administrative_commands.ts";
 import type { Cluster, Connection, ConnectOptions } from "./cluster_client.ts";
 import type {
   Catalogue,
@@ -386,7 +387,10 @@ export class LineSession {
     // busy host.
     let { startMs } = line;
     let isLoaded = false;
-    const connection = connectionOf(globals, sources);
+    const connection: Connection = {
+      ...connectionOf(globals, sources),
+      ...isAdministrative(command.name) && { isAdministrative: true },
+    };
     const remainingMs = (): number => Math.max(0, startMs + globals.timeoutMs - host.nowMs());
     const connect = async (): Promise<Cluster> => {
       // Reject a zero timeout only here. It is allowed in the configuration file of a command that

@@ -121,6 +121,7 @@ class PendingSocket implements BunSocketEvents {
   }
 
   #prepare(first: Uint8Array): void {
+    this.opening.hasTlsStarted = true;
     const { beforeHandshake } = this.#options;
     if (beforeHandshake === undefined) return this.#encrypt(first);
     this.#hello = [first];

@@ -40,6 +40,7 @@ export class OpeningStream implements ByteStream {
   /** True if `close` or `destroy` was called before the underlying stream existed. */
   #isClosing = false;
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
+  hasTlsStarted = false;
   refusal: string | null = null;
   refusalCode: ReasonCode | undefined;
 

@@ -157,6 +157,7 @@ export class TlsAcceptor {
       socket.pause();
       socket.unshift(first);
       if (beginsWithTls(first)) {
+        opening.hasTlsStarted = true;
         const { beforeHandshake } = this.#options;
         if (beforeHandshake === undefined) return this.#encrypt(socket, opening);
         return void beforeHandshake().then(() => this.#encrypt(socket, opening));

@@ -185,6 +185,8 @@ export interface Hello extends MachineFields, CloneFields {
   readonly caller?: Caller;
   /** For a discovery probe: the dialed address, as written in the dialer's configuration. */
   readonly dialedAddress?: Address | undefined;
+  /** True if a client requests one of the connections that are reserved for operators. */
+  readonly isAdministrative?: boolean | undefined;
 }
 
 /** A position is the value on the wire, so add new reasons only at the end. */

@@ -134,6 +134,7 @@ const HELLO_FIELDS = structOf<Hello>(peerHelloLayout, {
   cloneNotice: optionalStruct(CLONE_PAIR),
   cloneAck: optionalStruct(CLONE_PAIR),
   dialedAddress: optional(text, ""),
+  isAdministrative: optional(bool, false),
 });
 
 const REPLY_FIELDS = structOf<HelloReply>(peerHelloReplyLayout, {

@@ -29,6 +29,10 @@ export const NOTE_CODES = [
   "store_full",
   /** The certificate of the node or of its CA expires soon, has expired, or was rejected. */
   "certificate",
+  /** The node has reached its connection limit, and accepts only nodes and operators. */
+  "connection_limit",
+  /** A new client cannot write, because it can reach the leader neither directly nor indirectly. */
+  "clients_blocked",
   /** A member rejects this node's connection, or that member's certificate is not trusted. */
   "peer_refused",
   /** Two processes use the same node id. */

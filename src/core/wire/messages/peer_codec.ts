@@ -47,6 +47,7 @@ import {
   checkedRequest,
   encodeKeepalive,
   type Keepalive,
+  keepaliveOf,
   readAccepted,
   readAppendEntries,
   readKeepalive,
@@ -179,7 +180,7 @@ const MESSAGE_TAG = tagOf(layouts.peerPeerMessageLayout);
 const KEEPALIVE = memberOf(
   layouts.peerPeerMessageLayout,
   "signOfLife",
-  struct({ receivedBytes: integer, intervalMs: uint32 }),
+  struct({ receivedBytes: integer, intervalMs: uint32, acceptance: uint16 }),
 );
 
 /**
@@ -300,7 +301,8 @@ export function decodePeerFrame(frame: Uint8Array): PeerFrame | Handshake | Keep
 function readAnyLayout(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   const root = viewFramed(frame, layouts.peerPeerMessageLayout);
   if (MESSAGE_TAG.read(root) === KEEPALIVE.tag) {
-    return { type: "signOfLife", ...KEEPALIVE.read(root) };
+    const { receivedBytes, intervalMs, acceptance } = KEEPALIVE.read(root);
+    return keepaliveOf(receivedBytes, intervalMs, acceptance);
   }
   const message = readHandshake(root) ?? MESSAGES.read(root);
   if (message.type === "appendEntriesRequest") return checkedRequest(message);

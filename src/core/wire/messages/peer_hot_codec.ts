@@ -19,7 +19,8 @@
  *
  * keepalive
  *     40  receivedBytes
- *     48  intervalMs (32 bits), zero
+ *     48  intervalMs (32 bits)
+ *     52  acceptance (16 bits), zero
  * ```
  *
  * @module
@@ -73,6 +74,15 @@ export interface AppendEntriesFrame extends Omit<AppendEntriesRequest, "entries"
   readonly records: Uint8Array;
 }
 
+/** A position is the value on the wire. */
+const ACCEPTANCES = ["open", "full", "invalidCertificate"] as const;
+
+/**
+ * Whether a node accepts new connections. A `full` node accepts only nodes and operators. A node
+ * with an invalid certificate accepts none.
+ */
+export type Acceptance = typeof ACCEPTANCES[number];
+
 /** The node that accepted a connection sends this to the dialer periodically. */
 export interface Keepalive {
   readonly type: "signOfLife";
@@ -80,6 +90,8 @@ export interface Keepalive {
   readonly receivedBytes: number;
   /** The maximum time until the next keepalive. */
   readonly intervalMs: number;
+  /** Omitted for `open`. */
+  readonly acceptance?: Acceptance;
 }
 
 /** Only the index range of `message.entries` is used. */
@@ -274,6 +286,7 @@ export function encodeKeepalive(message: Keepalive): Uint8Array {
   putEnvelope(frame, 0, KEEPALIVE_BYTES, KEEPALIVE, 0);
   putInteger(frame, 40, message.receivedBytes);
   putUint32(frame, 48, message.intervalMs);
+  putUint32(frame, 52, ACCEPTANCES.indexOf(message.acceptance ?? "open"));
   sealFrame(frame);
   return frame;
 }
@@ -282,5 +295,12 @@ export function readKeepalive(frame: Uint8Array): Keepalive | null {
   if (frame.length !== KEEPALIVE_BYTES || !holdsMember(frame, KEEPALIVE)) return null;
   const receivedBytes = getUint64(frame, 40);
   if (receivedBytes > INTEGER_MAX) return null;
-  return { type: "signOfLife", receivedBytes, intervalMs: getUint32(frame, 48) };
+  return keepaliveOf(receivedBytes, getUint32(frame, 48), getUint32(frame, 52) & 0xffff);
+}
+
+/** Takes the values on the wire. */
+export function keepaliveOf(receivedBytes: number, intervalMs: number, code: number): Keepalive {
+  const message = { type: "signOfLife", receivedBytes, intervalMs } as const;
+  const acceptance = ACCEPTANCES[code] ?? "open";
+  return acceptance === "open" ? message : { ...message, acceptance };
 }

@@ -60,7 +60,7 @@ export class ApiPort implements Gateway {
     this.#served = {
       host,
       machine: store === null ? "custom" : "keyValue",
-      forwarders: new Forwarders(node.runtime, requests),
+      forwarders: new Forwarders(node.runtime, requests, node.port.connections),
       commandIds: new RequestIds(node.runtime.random),
       knownHosts: () => [
         this.#options.host,
@@ -95,14 +95,14 @@ export class ApiPort implements Gateway {
   #accept(stream: ByteStream): void {
     const port = this.#port;
     const { clients, connections, memory } = port;
-    if (!connections.began(stream)) {
+    if (!connections.began(stream, clients)) {
       stream.start({ data: () => {}, closed: () => connections.ended(stream) });
       return stream.destroy();
     }
     const connection = new ApiConnection(stream, {
       port,
       served: this.#served,
-      overLimit: connections.refusalOfClient(stream, clients),
+      overLimit: connections.refusalOf(stream),
       gone: () => {
         this.#connections.delete(connection);
         memory.delete(connection);

@@ -36,7 +36,7 @@ export class EtcdGateway {
   constructor(host: StoreNode) {
     this.#host = host;
     this.calls = new ServedCalls(etcdCalls, host.node.clock);
-    this.#forwarders = new Forwarders(host.node.runtime, host.requests);
+    this.#forwarders = new Forwarders(host.node.runtime, host.requests, host.node.port.connections);
     this.#node = new NodeAdapter(host);
     const { node: { options } } = host;
     this.#metrics = new MetricsPage({

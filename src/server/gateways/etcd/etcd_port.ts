@@ -171,8 +171,7 @@ export class EtcdPort implements Gateway {
 
   #accept(stream: ByteStream): void {
     const { clients, connections, memory } = this.#port;
-    const isTaken = connections.began(stream) &&
-      connections.refusalOfClient(stream, clients) === null;
+    const isTaken = connections.began(stream, clients) && connections.refusalOf(stream) === null;
     if (!isTaken) {
       stream.start({ data: () => {}, closed: () => connections.ended(stream) });
       return stream.destroy();

@@ -8,7 +8,6 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { Requests } from "../../../core/driver/requests/requests.ts";
-import { CONNECTIONS_MAX } from "../../../base/limits.ts";
 import { LimitReports } from "../../../core/observability/limit_reports.ts";
 import { silentLogger } from "../../../core/observability/logger.ts";
 import { afterExpiry } from "../../../base/runtime/after_expiry.ts";
@@ -35,7 +34,7 @@ import {
   ClientServiceConnection,
   type ClientServiceConnectionOptions,
 } from "./client_service_connection.ts";
-import { Forwarders } from "./forwarder.ts";
+import { Forwarders, type OutboundLimit } from "./forwarder.ts";
 
 const SLOW_READER_CHECK_MS = 5;
 
@@ -64,6 +63,10 @@ export interface ClientServiceOptions {
   readonly limitReports?: LimitReports;
   /** Limits the total memory held for all clients. Default: no limit. */
   readonly memory?: MemoryLimit;
+  /** Limits the connections for forwarding. Default: no limit. */
+  readonly connections?: OutboundLimit;
+  /** Returns why new clients from the host of `stream` are rejected, or null. */
+  readonly addressLimitOf?: (stream: ByteStream) => string | null;
   /** Called if a client is rejected, violates the protocol or is disconnected. */
   readonly warn: (event: string, message: string) => void;
   /** Default: every client may do everything. */
@@ -88,7 +91,7 @@ export class ClientService {
     this.#clock = runtime.clock;
     this.#options = options;
     this.#limitReports = options.limitReports ?? new LimitReports(runtime.clock, silentLogger);
-    this.#forwarders = new Forwarders(runtime, options.node);
+    this.#forwarders = new Forwarders(runtime, options.node, options.connections);
   }
 
   get connectionCount(): number {
@@ -130,6 +133,7 @@ export class ClientService {
       judge: access?.authorizerOf(origin, certificate) ?? null,
       audit: node.auditLogOf?.(origin),
       retire: this.#options.retire,
+      addressLimitOf: this.#options.addressLimitOf,
       program: client.hello,
       hasEveryWatch: reply.protocol >= EVERY_WATCH_PROTOCOL,
       hasKeepalive: reply.protocol >= KEEPALIVE_PROTOCOL,
@@ -181,10 +185,7 @@ export class ClientService {
   #reply(hello: Hello): HelloReply {
     const reply = this.#options.node.helloReply(hello);
     if (reply.refusal !== "none") return reply;
-    if (this.#isClosed) return { ...reply, refusal: "notReady", reason: STOPPING };
-    if (this.#connections.size < CONNECTIONS_MAX) return reply;
-    const reason = `the limit of ${CONNECTIONS_MAX} client connections is reached`;
-    return { ...reply, refusal: "tooManyConnections", reason };
+    return this.#isClosed ? { ...reply, refusal: "notReady", reason: STOPPING } : reply;
   }
 
   #onClosed(connection: ClientServiceConnection, fault: string | null): void {

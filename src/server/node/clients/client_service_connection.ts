@@ -29,6 +29,7 @@ import { assert, unreachable } from "../../../base/assert.ts";
 import type {
   ProposalSink,
   QuerySink,
+  RaftStatus,
   Requests,
   WatchSink,
 } from "../../../core/driver/requests/requests.ts";
@@ -147,6 +148,8 @@ export interface ClientServiceConnectionOptions {
   readonly audit?: AuditLog | undefined;
   /** Default: requests to retire the node are rejected. */
   readonly retire?: ((request: RetireRequest) => Promise<RetireResponse>) | undefined;
+  /** Returns why new clients from the host of `stream` are rejected, or null. */
+  readonly addressLimitOf?: ((stream: ByteStream) => string | null) | undefined;
   /** The formats and state machine versions that the client supports. */
   readonly program: Pick<Hello, "formatMax" | "machineVersions">;
   /** True if the client supports keepalives and notices, which have request id 0. */
@@ -477,7 +480,7 @@ export class ClientServiceConnection
       case "status":
       case "activity":
         return this.#send({
-          ...this.#node.status(),
+          ...this.#status(),
           activity: message.type === "activity" ? this.#activity() : null,
           type: "statusAnswer",
           requestId,
@@ -560,6 +563,15 @@ export class ClientServiceConnection
   #activity(): NodeActivity {
     const usage = this.judge?.isByRules ? undefined : this.#node.usage?.();
     return { ...this.#node.activity(), ...(usage && { usage }) };
+  }
+
+  /** Adds a note that concerns only this client's host. */
+  #status(): RaftStatus {
+    const status = this.#node.status();
+    const note = this.#options.addressLimitOf?.(this.#stream) ?? null;
+    if (note === null) return status;
+    const { notes, noteCodes = [] } = status;
+    return { ...status, notes: [note, ...notes], noteCodes: ["connection_limit", ...noteCodes] };
   }
 
   #retire(request: RetireRequest): void {

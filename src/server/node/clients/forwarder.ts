@@ -39,6 +39,7 @@ import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
+import type { ConnectionLimits } from "../port/connection_limits.ts";
 
 /** Delay before reconnecting to a leader that rejected a forwarding connection. */
 const REFUSED_MS = 10_000;
@@ -74,22 +75,31 @@ export type LeaderRequests = Pick<
   "proposeTo" | "changeMembership" | "transferLeadership"
 >;
 
+export type OutboundLimit = Pick<ConnectionLimits, "beganOutbound" | "endedOutbound">;
+
+interface ForwarderOptions {
+  /** Null for anonymous clients. */
+  readonly caller: Caller | null;
+  readonly limit: OutboundLimit | undefined;
+}
+
 /** Handles requests locally if this node is the leader or knows no leader. */
 class Forwarder implements LeaderRequests {
   readonly #runtime: Runtime;
   readonly #node: Requests;
   readonly #caller: Caller | null;
+  readonly #limit: OutboundLimit | undefined;
   #link: Link | null = null;
   /** Includes connections to former leaders with pending responses. */
   readonly #connections = new Set<ClientConnection>();
   #bytes = 0;
   #isClosed = false;
 
-  /** `caller` is null for anonymous clients. */
-  constructor(runtime: Runtime, node: Requests, caller: Caller | null) {
+  constructor(runtime: Runtime, node: Requests, { caller, limit }: ForwarderOptions) {
     this.#runtime = runtime;
     this.#node = node;
     this.#caller = caller;
+    this.#limit = limit;
   }
 
   proposeTo(
@@ -150,7 +160,8 @@ class Forwarder implements LeaderRequests {
       } else if (!connection.isClosed && !connection.isIdleTooLong) return link;
     }
     if (link !== null) closeIfIdle(link);
-    return this.#link = this.#connect({ id, address });
+    const isAllowed = this.#limit?.beganOutbound() ?? true;
+    return this.#link = isAllowed ? this.#connect({ id, address }) : null;
   }
 
   #connect(leader: Link["leader"]): Link {
@@ -176,6 +187,7 @@ class Forwarder implements LeaderRequests {
         connectionClosed: ({ kind }) => {
           timer.clear();
           this.#connections.delete(connection);
+          this.#limit?.endedOutbound();
           if (kind === "denied") link.refusedAtMs = this.#runtime.clock.nowMs();
         },
       },
@@ -227,18 +239,21 @@ class Forwarder implements LeaderRequests {
 export class Forwarders {
   readonly #runtime: Runtime;
   readonly #node: Requests;
+  readonly #limit: OutboundLimit | undefined;
   readonly #inUse = new Map<string, { readonly forwarder: Forwarder; count: number }>();
 
-  constructor(runtime: Runtime, node: Requests) {
+  constructor(runtime: Runtime, node: Requests, limit?: OutboundLimit) {
     this.#runtime = runtime;
     this.#node = node;
+    this.#limit = limit;
   }
 
   /** Call `release` when the client disconnects. */
   take(caller: Caller | null): { readonly node: LeaderRequests; readonly release: () => void } {
     const key = JSON.stringify(caller);
+    const options = { caller, limit: this.#limit };
     const used = this.#inUse.get(key) ??
-      { forwarder: new Forwarder(this.#runtime, this.#node, caller), count: 0 };
+      { forwarder: new Forwarder(this.#runtime, this.#node, options), count: 0 };
     this.#inUse.set(key, used);
     used.count += 1;
     const release = (): void => {

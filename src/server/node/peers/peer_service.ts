@@ -71,6 +71,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
       livenessMs: 3 * node.timing.electionTimeoutMs,
       unreceivedBytesMax: node.options.unreceivedBytesMax,
       handler: this,
+      acceptance: () => node.port.acceptance,
       countsOf: (peer) => {
         const counts = this.#counts.get(peer) ??
           { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: new DurationHistogram() };

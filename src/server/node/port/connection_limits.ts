@@ -1,9 +1,14 @@
 /**
- * Limits the connections of a node: in total, for all clients, and per remote address. Peers count
- * only towards the total, so they can still connect after the client limit is reached.
+ * Limits the connections of a node on all its ports: in total, for all clients, and per remote
+ * address. A process without free file descriptors cannot open the next log segment, and may spin
+ * on failing accepts. So the node rejects connections before that point.
  *
- * A process without free file descriptors cannot open the next log segment, and may spin on failing
- * accepts. So the node rejects connections before that point.
+ * Clients cannot lock out peers and operators:
+ *
+ * - A part of the limit is reserved for the ranks above `client` (connection_rank.ts). If that part
+ *   is used up, a new connection replaces one of a lower rank.
+ * - A connection has no claim to its slot before its handshake, or after it was rejected. It is
+ *   closed if a new connection needs the slot. Some slots are always left for handshakes.
  *
  * If nodes of several clusters share a port, half of the client slots are reserved for them in
  * equal parts. A flood of connections to one cluster then cannot lock out the others.
@@ -17,6 +22,8 @@ import { assert } from "../../../base/assert.ts";
 import {
   ADDRESS_CONNECTIONS_SHARE,
   CONNECTIONS_MAX,
+  FORWARDER_FILES_RESERVED,
+  HANDSHAKE_CONNECTIONS_SHARE,
   MEMBERS_MAX,
   PEER_CONNECTIONS_SHARE,
   RESERVED_FILES_MIN,
@@ -25,6 +32,7 @@ import {
 import type { LimitReports } from "../../../core/observability/limit_reports.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { ByteStream } from "../../../base/runtime/runtime.ts";
+import { type Rank, RANKS } from "./connection_rank.ts";
 
 /** A lower connection limit causes a warning. Also the minimum of the default per-address limit. */
 const FEW_CONNECTIONS = 512;
@@ -45,15 +53,19 @@ export interface ConnectionBounds {
   readonly connectionsPerAddress?: number | undefined;
 }
 
-/** The difference between the two limits is reserved for peers. */
 interface Limit {
   readonly connectionsMax: number;
+  /** The connections above this number can only be handshakes. */
+  readonly admittedMax: number;
   readonly clientsMax: number;
 }
 
-interface HostCounts {
-  openCount: number;
-  clientCount: number;
+interface Slot {
+  /** The set that holds the connection: that of its rank, its host's handshakes, or the rejected. */
+  group: Set<ByteStream>;
+  /** Set if the connection counts as a client of that node. */
+  clients: ServedClients | null;
+  refusal: string | null;
 }
 
 /** Counts the client connections of one node. */
@@ -77,11 +89,21 @@ export class ConnectionLimits {
   readonly #bounds: ConnectionBounds;
   readonly #logger: Logger;
   readonly #reports: LimitReports;
-  readonly #streams = new Set<ByteStream>();
-  readonly #clients = new Map<ByteStream, ServedClients>();
+  readonly #slots = new Map<ByteStream, Slot>();
+  /** Each of these sets lists its oldest connection first. */
+  readonly #admitted: Readonly<Record<Rank, Set<ByteStream>>> = {
+    client: new Set(),
+    forwarder: new Set(),
+    operator: new Set(),
+    peer: new Set(),
+  };
+  readonly #rejected = new Set<ByteStream>();
+  /** The connections that have not completed their handshake, by host. */
+  readonly #handshakes = new Map<string, Set<ByteStream>>();
   /** The client counts of each node, if several nodes share the port. */
   readonly #sharers = new Set<ServedClients>();
-  readonly #hosts = new Map<string, HostCounts>();
+  /** The connections that this node has opened to forward requests. */
+  #outboundCount = 0;
   #openFilesMax: number | null = null;
   #limit: Limit;
   /** The number of connections rejected in the current overload, or 0. */
@@ -93,20 +115,20 @@ export class ConnectionLimits {
     this.#bounds = bounds;
     this.#logger = logger;
     this.#reports = reports;
-    this.#limit = limitOf(bounds, null);
+    this.#limit = limitOf(bounds, Infinity);
   }
 
   get streams(): Iterable<ByteStream> {
-    return this.#streams;
+    return this.#slots.keys();
   }
 
   has(stream: ByteStream): boolean {
-    return this.#streams.has(stream);
+    return this.#slots.has(stream);
   }
 
   allowFiles(openFilesMax: number | null): void {
     this.#openFilesMax = openFilesMax;
-    this.#limit = limitOf(this.#bounds, openFilesMax);
+    this.#countOutbound(0);
     const { connectionsMax } = this.#limit;
     if (connectionsMax >= FEW_CONNECTIONS || !this.#isShortOfFiles) return;
     this.#logger.warn("Connection limit reduced because the open file limit is low", {
@@ -125,60 +147,161 @@ export class ConnectionLimits {
     this.#sharers.delete(clients);
   }
 
-  /** Returns false if the new connection exceeds a limit. The caller must then close it. */
-  began(stream: ByteStream): boolean {
-    this.#streams.add(stream);
+  /**
+   * Counts a new connection, and closes another one if that is necessary. Returns false if the
+   * caller must close the new connection instead.
+   *
+   * @param clients Given for a port that serves only clients. The connection is then admitted or
+   *   rejected immediately; see `refusalOf`.
+   */
+  began(stream: ByteStream, clients?: ServedClients): boolean {
     const host = hostOf(stream.remoteAddress);
-    const counts = this.#hosts.get(host) ?? { openCount: 0, clientCount: 0 };
-    this.#hosts.set(host, counts);
-    counts.openCount += 1;
-    if (this.#streams.size > this.#limit.connectionsMax) {
-      this.#overloaded();
-      return false;
-    }
-    // Before its handshake, a connection may belong to a peer, so allow `MEMBERS_MAX` more.
-    const clientsMax = Math.max(this.#perAddressMax, counts.clientCount);
-    if (counts.openCount <= clientsMax + MEMBERS_MAX) return true;
-    this.#refuseHost(host);
-    return false;
+    const handshakes = this.#handshakes.get(host) ?? new Set();
+    this.#handshakes.set(host, handshakes.add(stream));
+    this.#slots.set(stream, { group: handshakes, clients: null, refusal: null });
+    if (clients !== undefined) this.admit(stream, "client", clients);
+    let surplus: ByteStream;
+    if (this.#slots.size > this.#limit.connectionsMax) {
+      if (this.refusalOf(stream) === null) this.#overloaded();
+      surplus = this.#leastNeeded(stream);
+    } else if (handshakes.size > this.#perAddressMax + MEMBERS_MAX) {
+      this.#refuseHost(host);
+      surplus = idlest(handshakes, stream) ?? stream;
+    } else return true;
+    if (surplus === stream) this.ended(stream);
+    else this.#evict(surplus);
+    return surplus !== stream;
   }
 
-  /** Returns the reason for rejecting a client, or counts the client and returns null. */
-  refusalOfClient(stream: ByteStream, clients: ServedClients): string | null {
-    const clientsMax = this.#limit.clientsMax - this.#reservedForOthers(clients);
-    if (this.#streams.size > clientsMax) {
-      this.#overloaded(clientsMax);
-      return `the node has reached its limit of ${clientsMax} connections: close some, or use ` +
-        "another node";
-    }
+  /** Returns the reason for rejecting a connection, or counts it in its rank and returns null. */
+  admit(stream: ByteStream, rank: Rank, clients: ServedClients): string | null {
+    const slot = this.#slots.get(stream);
+    // An evicted connection can still deliver data that it had received.
+    if (slot === undefined) return limitReason(this.#limit.connectionsMax);
     const host = hostOf(stream.remoteAddress);
-    const counts = this.#hosts.get(host);
-    assert(counts !== undefined, () => `nobody is connected from ${host}`);
-    if (clients.at(host) >= this.#perAddressMax) return this.#refuseHost(host);
-    counts.clientCount += 1;
-    clients.add(host, 1);
-    this.#clients.set(stream, clients);
-    return null;
+    slot.refusal = rank === "client" ? this.#clientRefusal(host, clients) : this.#makeRoom(rank);
+    this.#move(stream, slot.refusal === null ? this.#admitted[rank] : this.#rejected);
+    if (slot.refusal === null && rank === "client") {
+      slot.clients = clients;
+      clients.add(host, 1);
+    }
+    return slot.refusal;
+  }
+
+  /** Returns the limit that a connection exceeds, or null. */
+  refusalOf(stream: ByteStream): string | null {
+    return this.#slots.get(stream)?.refusal ?? null;
+  }
+
+  /** Takes the rank away from a connection that is closing, because it was rejected. */
+  reject(stream: ByteStream): void {
+    this.#move(stream, this.#rejected);
+  }
+
+  /** True if the node rejects new clients from every address. */
+  isFull(clients: ServedClients): boolean {
+    const { size } = this.#admitted.operator;
+    // Operators do not count towards the client limit, so a status request does not change it.
+    return this.#admittedCount - size >= this.#clientsMax(clients) ||
+      this.#admittedCount >= this.#limit.admittedMax;
+  }
+
+  /** Returns the reason if only the limit per address rejects new clients from the same host. */
+  addressLimitOf({ remoteAddress }: ByteStream, clients: ServedClients): string | null {
+    const host = hostOf(remoteAddress);
+    const isLimited = clients.at(host) >= this.#perAddressMax && !this.isFull(clients);
+    return isLimited ? this.#hostReason(host) : null;
   }
 
   ended(stream: ByteStream): void {
-    if (!this.#streams.delete(stream)) return;
-    const host = hostOf(stream.remoteAddress);
-    const counts = this.#hosts.get(host)!;
-    counts.openCount -= 1;
-    const clients = this.#clients.get(stream);
-    if (clients !== undefined) {
-      this.#clients.delete(stream);
-      clients.add(host, -1);
-      counts.clientCount -= 1;
-    }
-    if (counts.openCount === 0) this.#hosts.delete(host);
+    this.#move(stream, null);
     this.#checkRecovery();
+  }
+
+  /**
+   * Counts a connection that forwards requests to the leader. There is one for each client name, so
+   * they need the file descriptors of clients. Returns false if none is left.
+   */
+  beganOutbound(): boolean {
+    const { connectionsMax } = this.#limit;
+    this.#countOutbound(1);
+    const limit = this.#limit;
+    if (limit.connectionsMax === connectionsMax || this.#admittedCount <= limit.clientsMax) {
+      return true;
+    }
+    this.#overloaded();
+    this.#countOutbound(-1);
+    return false;
+  }
+
+  endedOutbound(): void {
+    this.#countOutbound(-1);
   }
 
   /** Suppresses the "Accepting new connections again" message during shutdown. */
   close(): void {
     this.#rejectedCount = 0;
+  }
+
+  #countOutbound(change: number): void {
+    this.#outboundCount += change;
+    const files = this.#openFilesMax;
+    const excess = Math.max(0, this.#outboundCount - FORWARDER_FILES_RESERVED);
+    this.#limit = limitOf(this.#bounds, files === null ? Infinity : filesFor(files) - excess);
+  }
+
+  get #admittedCount(): number {
+    return RANKS.reduce((sum, rank) => sum + this.#admitted[rank].size, 0);
+  }
+
+  #clientsMax(clients: ServedClients): number {
+    return this.#limit.clientsMax - this.#reservedForOthers(clients);
+  }
+
+  #clientRefusal(host: string, clients: ServedClients): string | null {
+    if (this.isFull(clients)) {
+      const clientsMax = this.#clientsMax(clients);
+      this.#overloaded(clientsMax);
+      return limitReason(clientsMax);
+    }
+    return clients.at(host) >= this.#perAddressMax ? this.#refuseHost(host) : null;
+  }
+
+  /** Returns a reason if there is no room. The newest connection of the lowest rank is closed. */
+  #makeRoom(rank: Rank): string | null {
+    const { admittedMax } = this.#limit;
+    if (this.#admittedCount < admittedMax) return null;
+    this.#overloaded();
+    const lower = RANKS.slice(0, RANKS.indexOf(rank)).find((one) => this.#admitted[one].size > 0);
+    if (lower === undefined) return rank === "peer" ? null : limitReason(admittedMax);
+    this.#evict([...this.#admitted[lower]].at(-1)!);
+    return null;
+  }
+
+  /** Prefers a rejected connection, and then a handshake from the host that has the most. */
+  #leastNeeded(newest: ByteStream): ByteStream {
+    for (const stream of this.#rejected) return stream;
+    let most = new Set<ByteStream>();
+    for (const one of this.#handshakes.values()) if (one.size > most.size) most = one;
+    return idlest(most, newest) ?? newest;
+  }
+
+  #evict(stream: ByteStream): void {
+    this.#move(stream, null);
+    stream.destroy();
+  }
+
+  /** With null, forgets the connection. */
+  #move(stream: ByteStream, group: Set<ByteStream> | null): void {
+    const slot = this.#slots.get(stream);
+    if (slot === undefined) return;
+    const host = hostOf(stream.remoteAddress);
+    slot.group.delete(stream);
+    if (this.#handshakes.get(host)?.size === 0) this.#handshakes.delete(host);
+    slot.clients?.add(host, -1);
+    slot.clients = null;
+    if (group === null) this.#slots.delete(stream);
+    else slot.group = group.add(stream);
   }
 
   get #isShortOfFiles(): boolean {
@@ -202,9 +325,12 @@ export class ConnectionLimits {
     return reserved;
   }
 
+  #hostReason(host: string): string {
+    return `${host} has reached the limit of ${this.#perAddressMax} client connections per address`;
+  }
+
   #refuseHost(host: string): string {
-    const max = this.#perAddressMax;
-    const reason = `${host} has reached the limit of ${max} client connections per address`;
+    const reason = this.#hostReason(host);
     const fix = `close some, ${cliText(allowMoreFix("connectionsPerAddress"))}`;
     this.#reports.refused("connections_per_address", { client: host, reason, fix });
     return `${reason}: ${fix}`;
@@ -219,7 +345,8 @@ export class ConnectionLimits {
     const openFilesMax = this.#openFilesMax;
     this.#logger.error("Connection limit reached, rejecting new connections", {
       event: "connection_limit_reached",
-      ...this.#limit,
+      connectionsMax: this.#limit.connectionsMax,
+      clientsMax: this.#limit.clientsMax,
       ...(openFilesMax === null ? {} : { openFilesMax }),
       fix: this.#isShortOfFiles ? RAISE_LIMIT : "check which clients open so many connections",
     });
@@ -228,7 +355,7 @@ export class ConnectionLimits {
   #checkRecovery(): void {
     const refusedCount = this.#rejectedCount;
     // End the overload only at 75% of the limit, so that one client cannot flood the log.
-    if (refusedCount === 0 || this.#streams.size > this.#overloadMax * 0.75) return;
+    if (refusedCount === 0 || this.#slots.size > this.#overloadMax * 0.75) return;
     this.#rejectedCount = 0;
     this.#logger.info("Accepting new connections again", {
       event: "connection_limit_ended",
@@ -237,14 +364,32 @@ export class ConnectionLimits {
   }
 }
 
-function limitOf(bounds: ConnectionBounds, openFilesMax: number | null): Limit {
-  const wanted = bounds.connectionsMax ?? CONNECTIONS_MAX;
-  const files = openFilesMax ?? Infinity;
-  const reserved = Math.max(RESERVED_FILES_MIN, files * RESERVED_FILES_SHARE);
-  const allowed = files === Infinity ? wanted : Math.floor(files - reserved);
-  const connectionsMax = Math.max(1, Math.min(wanted, allowed));
-  const forPeers = Math.min(MEMBERS_MAX, Math.floor(connectionsMax * PEER_CONNECTIONS_SHARE));
-  const clientsMax = connectionsMax - forPeers;
+/** Returns the oldest connection that has sent nothing, or else the oldest. Skips `newest`. */
+function idlest(handshakes: ReadonlySet<ByteStream>, newest: ByteStream): ByteStream | undefined {
+  let oldest: ByteStream | undefined;
+  for (const stream of handshakes) {
+    if (stream === newest) continue;
+    if (stream.hasTlsStarted !== true) return stream;
+    oldest ??= stream;
+  }
+  return oldest;
+}
+
+function limitReason(max: number): string {
+  return `the node has reached its limit of ${max} connections: close some, or use another node`;
+}
+
+/** Returns the number of file descriptors that connections may use. */
+function filesFor(openFilesMax: number): number {
+  const reserved = Math.max(RESERVED_FILES_MIN, openFilesMax * RESERVED_FILES_SHARE);
+  return openFilesMax === Infinity ? Infinity : Math.floor(openFilesMax - reserved);
+}
+
+function limitOf(bounds: ConnectionBounds, files: number): Limit {
+  const connectionsMax = Math.max(1, Math.min(bounds.connectionsMax ?? CONNECTIONS_MAX, files));
+  const reserved = Math.min(MEMBERS_MAX, Math.floor(connectionsMax * PEER_CONNECTIONS_SHARE));
+  const clientsMax = connectionsMax - reserved;
   assert(clientsMax >= 1, () => `${clientsMax} of ${connectionsMax} connections are for clients`);
-  return { connectionsMax, clientsMax };
+  const admittedMax = connectionsMax - Math.ceil(reserved * HANDSHAKE_CONNECTIONS_SHARE);
+  return { connectionsMax, admittedMax, clientsMax };
 }

@@ -161,6 +161,12 @@ export class NodeCertificate {
     return notes;
   }
 
+  /** False if peers and clients reject the certificate at this time. */
+  get isValid(): boolean {
+    const { facts } = this;
+    return facts === null || dateProblem(facts, this.#clock.wallMs()) === null;
+  }
+
   get readings(): CertificateReadings | null {
     const { facts } = this;
     if (facts === null) return null;

@@ -15,6 +15,7 @@ import {
   type Listener,
   type ListenOptions,
   NetworkError,
+  type PeerCertificate,
   type Runtime,
 } from "../../../base/runtime/runtime.ts";
 import { beginsWithTls } from "../../../base/runtime/tls_start.ts";
@@ -29,8 +30,11 @@ import {
   encodeHandshake,
   RefusedByDialerError,
 } from "../../../core/wire/messages/hello_codec.ts";
+import type { Acceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import { type ConnectionBounds, ConnectionLimits, ServedClients } from "./connection_limits.ts";
+import { roleOf } from "../clients/caller.ts";
+import { rankOf } from "./connection_rank.ts";
 import { MemoryLimit } from "./memory_limit.ts";
 import { httpNoticeFor } from "./http_notice.ts";
 import { Ipv6Listener } from "./ipv6_listener.ts";
@@ -92,6 +96,9 @@ export class Port {
   readonly clients = new ServedClients();
   /** Set by `listen`. */
   replyTo!: (hello: Hello) => HelloReply;
+  /** True if a client may use the connections that are reserved for operators. */
+  mayOperate = (certificate: PeerCertificate): boolean =>
+    (roleOf(certificate) ?? "operator") === "operator";
   #listener: NamedListener<Listener> | null = null;
   #ipv6: Ipv6Listener | null = null;
   /**
@@ -117,6 +124,11 @@ export class Port {
   /** Has the actual port after `listen`. */
   get address(): Address {
     return this.#listener?.address ?? joinAddress(this.#options.listen);
+  }
+
+  get acceptance(): Acceptance {
+    if (this.certificate?.isValid === false) return "invalidCertificate";
+    return this.connections.isFull(this.clients) ? "full" : "open";
   }
 
   /** The service receives the connections that no earlier service takes. */
@@ -211,6 +223,7 @@ export class Port {
     const { reason, refusal } = reply;
     stream.write(encodeHandshake({ type: "helloReply", reply }));
     stream.close();
+    this.connections.reject(stream);
     if (this.#isNewReason(nodeId, reason)) {
       const { remoteAddress } = stream;
       // `notReady` is normal if nodes start at the same time, and the peer retries.
@@ -286,8 +299,8 @@ export class Port {
   /** Passes a connection to a service. Rejects it if it exceeds a limit or no service takes it. */
   dispatch(connection: InboundConnection): void {
     const { hello, stream } = connection;
-    const isClient = hello.role === "client";
-    const reason = isClient ? this.connections.refusalOfClient(stream, this.clients) : null;
+    const rank = rankOf(hello, stream.certificate ?? null, this.mayOperate);
+    const reason = this.connections.admit(stream, rank, this.clients);
     if (reason === null && this.take(connection)) return;
     const reply = this.replyTo(hello);
     if (reason === null) {

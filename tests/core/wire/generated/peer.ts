@@ -384,6 +384,8 @@ export class Hello extends __S {
     setCloneAck(value: ClonePair): void { __S.copyFrom(value, __S.getPointer(8, this)); }
     getDialedAddress(): string { return __S.getText(9, this); }
     setDialedAddress(value: string): void { __S.setText(9, value, this); }
+    getIsAdministrative(): boolean { return __S.getBit(322, this); }
+    setIsAdministrative(value: boolean): void { __S.setBit(322, value, this); }
     override toString(): string { return "Hello_" + super.toString(); }
 }
 export class NodeProcess extends __S {
@@ -775,5 +777,7 @@ export class SignOfLife extends __S {
     setReceivedBytes(value: bigint): void { __S.setUint64(0, value, this); }
     getIntervalMs(): number { return __S.getUint32(8, this); }
     setIntervalMs(value: number): void { __S.setUint32(8, value, this); }
+    getAcceptance(): number { return __S.getUint16(12, this); }
+    setAcceptance(value: number): void { __S.setUint16(12, value, this); }
     override toString(): string { return "SignOfLife_" + super.toString(); }
 }

@@ -10,7 +10,6 @@ import {
 import {
   CLIENT_REQUEST_BYTES_MAX,
   CLIENT_REQUESTS_MAX,
-  CONNECTIONS_MAX,
   FRAME_BYTES_MAX,
   VALUE_BYTES_MAX,
   WRITE_BUFFER_BYTES_MAX,
@@ -19,13 +18,8 @@ import {
   PAUSE_BYTES,
   REFUSE_READS_BYTES,
 } from "../../../../src/server/node/clients/client_service_connection.ts";
-import type { ByteStream } from "../../../../src/base/runtime/runtime.ts";
 import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
-import { FrameDecoder } from "../../../../src/core/wire/format/frame.ts";
-import {
-  decodeClientMessage,
-  writeClientMessage,
-} from "../../../../src/core/wire/messages/client_codec.ts";
+import { writeClientMessage } from "../../../../src/core/wire/messages/client_codec.ts";
 import { KEEPALIVE_PROTOCOL } from "../../../../src/core/wire/messages/hello.ts";
 import { isQueryNotice } from "../../../../src/core/wire/messages/query_notice.ts";
 import { plainHello } from "../../../kit/plain_messages.ts";
@@ -289,25 +283,6 @@ describe("ClientService: limits", () => {
     assert.equal(world.backend.taken.length, 1);
   });
 
-  it("rejects clients above the connection limit", async () => {
-    const world = await ServiceWorld.start();
-    const streams: string[] = [];
-    for (let i = 0; i <= CONNECTIONS_MAX; i++) {
-      const stream = new NullStream((bytes) => {
-        const decoder = new FrameDecoder();
-        decoder.push(bytes);
-        const frame = decoder.next();
-        const message = frame === null ? null : decodeClientMessage(frame);
-        if (message?.type === "helloReply") streams.push(message.reply.refusal);
-      });
-      world.service.accept({ stream, hello: plainHello, bufferedBytes: NOTHING });
-    }
-    assert.equal(streams.filter((refusal) => refusal === "none").length, CONNECTIONS_MAX);
-    assert.equal(streams.at(-1), "tooManyConnections");
-    world.service.close();
-    assert.equal(world.service.connectionCount, 0);
-  });
-
   it("stops reading from a client that does not read", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.stream.pause();
@@ -376,25 +351,4 @@ function countWrites({ accepted }: ServiceWorld): () => number {
     return write(bytes);
   };
   return () => writes;
-}
-
-/** Passes written bytes to a callback, and never receives any. */
-class NullStream implements ByteStream {
-  readonly remoteAddress = "nobody:1";
-  readonly writeBufferedBytes = 0;
-  readonly #write: (bytes: Uint8Array) => void;
-
-  constructor(write: (bytes: Uint8Array) => void) {
-    this.#write = write;
-  }
-
-  write(bytes: Uint8Array): boolean {
-    this.#write(bytes);
-    return false;
-  }
-  start(): void {}
-  pause(): void {}
-  resume(): void {}
-  close(): void {}
-  destroy(): void {}
 }

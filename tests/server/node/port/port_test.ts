@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { putUint32 } from "../../../../src/base/bytes.ts";
-import { CONNECTIONS_MAX, HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX } from "../../../../src/base/limits.ts";
+import {
+  CONNECTIONS_MAX,
+  FORWARDER_FILES_RESERVED,
+  HANDSHAKE_TIMEOUT_MS,
+  MEMBERS_MAX,
+} from "../../../../src/base/limits.ts";
 import type { ConnectionBounds } from "../../../../src/server/node/port/connection_limits.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
 import type { LogFields } from "../../../../src/core/observability/logger.ts";
@@ -237,7 +242,7 @@ describe("Port", () => {
     assert.deepEqual(world.rejected, []);
   });
 
-  it("rejects a connection over the limit, and accepts one after another closes", async () => {
+  it("closes a connection without a handshake to accept a peer at the limit", async () => {
     const world = await start("many");
     const ends: RawEnd[] = [];
     // Dial from two machines, because one address cannot take all slots.
@@ -246,19 +251,38 @@ describe("Port", () => {
       void dial(dialers[i % 2]!, "node-1").then((end) => ends.push(end));
     }
     await world.until(() => ends.length === CONNECTIONS_MAX);
-    const tooMany = await world.dial();
-    await world.until(() => tooMany.isClosed);
+    await world.pass(100);
+    const peer = await world.dial();
+    peer.write(HELLO);
+    await world.until(() => world.accepted.length === 1 && ends.some(({ isClosed }) => isClosed));
+    assert.equal(ends.filter(({ isClosed }) => isClosed).length, 1);
     const limits = { connectionsMax: CONNECTIONS_MAX, clientsMax: CONNECTIONS_MAX - MEMBERS_MAX };
     assert.deepEqual(world.capacityLogs, [{
       event: "connection_limit_reached",
       ...limits,
       fix: "check which clients open so many connections",
     }]);
-    ends[0]!.stream.destroy();
-    await world.pass(100);
-    const next = await world.dial();
-    next.write(HELLO);
+  });
+
+  it("keeps a slow handshake while another host opens many connections", async () => {
+    const world = await new PortWorld("slow", { connectionsMax: 8 }).start();
+    const slow = await world.dial(world.boot(3));
+    for (let i = 0; i < 20; i += 1) await world.dial();
+    slow.write(HELLO);
     await world.until(() => world.accepted.length === 1);
+  });
+
+  it("rejects clients earlier if forwarding uses their file descriptors", async () => {
+    const world = new PortWorld("outbound");
+    world.world.network.openFilesMax = 48;
+    const { connections, clients } = (await world.start()).port;
+    for (let i = 0; i < 10; i += 1) (await world.dial()).write(CLIENT_HELLO);
+    await world.until(() => world.accepted.length === 10);
+    const allowed = Array.from({ length: 12 }, () => connections.beganOutbound());
+    assert.equal(allowed.filter(Boolean).length, FORWARDER_FILES_RESERVED + 3);
+    assert.equal(connections.isFull(clients), true);
+    connections.endedOutbound();
+    assert.equal(connections.isFull(clients), false);
   });
 
   it("applies the per-address limit only to clients from that address", async () => {
@@ -302,7 +326,10 @@ describe("Port", () => {
     world.world.network.openFilesMax = 48;
     await world.start();
     const ends: RawEnd[] = [];
-    for (let i = 0; i < 20; i += 1) ends.push(await world.dial());
+    for (let i = 0; i < 16; i += 1) {
+      ends.push(await world.dial());
+      ends[i]!.write(CLIENT_HELLO);
+    }
     await world.until(() => ends.filter(({ isClosed }) => isClosed).length === 4);
     const limits = { connectionsMax: 16, clientsMax: 12, openFilesMax: 48 };
     assert.deepEqual(world.capacityLogs.map(({ fix: _, ...fields }) => fields), [{
@@ -310,19 +337,15 @@ describe("Port", () => {
       ...limits,
     }]);
     const open = ends.filter(({ isClosed }) => !isClosed);
-    // The remaining slots are reserved for peers.
-    const client = open.shift()!;
-    client.write(CLIENT_HELLO);
-    await world.until(() => client.isClosed);
-    assert.deepEqual(client.types, ["helloReply"]);
-    for (const end of open.splice(0, 3)) end.stream.destroy();
+    assert.deepEqual(ends.find(({ isClosed }) => isClosed)!.types, ["helloReply"]);
+    open.pop()!.stream.destroy();
     await world.pass(100);
-    open[0]!.write(CLIENT_HELLO);
-    await world.until(() => world.accepted.length === 1);
+    (await world.dial()).write(CLIENT_HELLO);
+    await world.until(() => world.accepted.length === 13);
     assert.equal(world.capacityLogs.length, 1, "it is still almost full");
     for (const end of open.splice(0, 3)) end.stream.destroy();
     await world.pass(100);
-    assert.deepEqual(world.capacityLogs[1], { refusedCount: 5 });
+    assert.deepEqual(world.capacityLogs[1], { event: "connection_limit_ended", refusedCount: 4 });
     assert.deepEqual(world.rejected, []);
   });
 

@@ -1,0 +1,140 @@
+/**
+ * Keeps writes available if the leader cannot accept connections, and reports it if they are not.
+ *
+ * A leader that is full of clients still accepts forwarded writes (connection_limits.ts), so it
+ * remains the leader. A leader with an invalid certificate keeps its peer connections and so its
+ * quorum, but neither clients nor forwarding followers can connect to it. It transfers leadership.
+ *
+ * Each node reports in its keepalives whether it accepts connections. The leader transfers only to
+ * a server that does, so leadership stays in place if no server does.
+ *
+ * @module
+ */
+import { RefusedError } from "../../../base/errors.ts";
+import type { TimerHandle } from "../../../base/runtime/runtime.ts";
+import type { NodeId } from "../../../base/types.ts";
+import { allServers, votingServers } from "../../../core/consensus/witness_quorum.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Acceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
+import type { NodeService } from "../node_service.ts";
+import type { Running, ThisNode } from "../this_node.ts";
+
+/** A transfer blocks writes for up to one election timeout, so repeated failures are spaced out. */
+const RETRY_TIMEOUTS_MAX = 32;
+
+const FULL_NOTE: Note = {
+  code: "connection_limit",
+  message: "it rejects new clients, because it has reached its connection limit",
+};
+
+export class AcceptanceWatch implements NodeService {
+  readonly #node: ThisNode;
+  #timer: TimerHandle | null = null;
+  /** True if the certificate was already invalid at the previous check. */
+  #wasInvalid = false;
+  /** The number of consecutive failed transfers, and the earliest time for the next one. */
+  #failedCount = 0;
+  #retryAtMs = -Infinity;
+
+  constructor(node: ThisNode) {
+    this.#node = node;
+  }
+
+  onDriverStarted(running: Running): void {
+    if (this.#node.port.certificate !== null) this.#check(running);
+  }
+
+  close(): void {
+    if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
+  }
+
+  get notes(): Note[] {
+    const message = this.#writeObstacle;
+    return [
+      ...this.#node.port.acceptance === "full" ? [FULL_NOTE] : [],
+      ...message === null ? [] : [{ code: "clients_blocked", message } as const],
+    ];
+  }
+
+  /**
+   * Returns the target for a requested leadership transfer. Null lets the consensus core choose.
+   *
+   * @throws {RefusedError} If no client could write to the requested target.
+   */
+  targetFor(running: Running, requested: NodeId | null): NodeId | null {
+    const { consensus } = running;
+    if (!consensus.isLeader || requested === consensus.nodeId) return requested;
+    const isInvalid = (id: NodeId): boolean => this.#acceptanceOf(id) === "invalidCertificate";
+    if (requested === null) {
+      const needsChoice = consensus.configuration.voters.some(({ id }) => isInvalid(id));
+      return needsChoice ? this.#successors(running)[0] ?? null : null;
+    }
+    if (!isInvalid(requested)) return requested;
+    throw new RefusedError(`Cannot transfer leadership to node ${requested}`, [
+      "its certificate is not valid, so it accepts no connections",
+    ], { fix: [`renew the certificate of node ${requested}, or choose another node`] });
+  }
+
+  /** Returns why a new client cannot write, or null. */
+  get #writeObstacle(): string | null {
+    const { leader, running } = this.#node;
+    if (leader === null || running === null) return null;
+    if (this.#acceptanceOf(leader.id) === "invalidCertificate") {
+      return `new clients cannot write, because the certificate of leader ${leader.id} is not valid`;
+    }
+    const servers = allServers(running.consensus.configuration);
+    const isOpen = servers.some(({ id }) => this.#acceptanceOf(id) === "open");
+    const isFull = !isOpen && this.#acceptanceOf(leader.id) === "full";
+    return isFull ? "new clients cannot write, because no server accepts their connections" : null;
+  }
+
+  /** Null for a peer that is not connected. */
+  #acceptanceOf(id: NodeId): Acceptance | null {
+    const { options, port, transport } = this.#node;
+    return id === options.nodeId ? port.acceptance : transport.acceptanceOf(id);
+  }
+
+  /** Polls, because a change of the wall clock can also invalidate a certificate. */
+  #check(running: Running): void {
+    const { clock, port, timing } = this.#node;
+    this.#timer = clock.setTimer(() => this.#check(running), timing.electionTimeoutMs / 2);
+    const isInvalid = port.acceptance === "invalidCertificate";
+    // Certificates often expire together, so wait one keepalive interval for the peers' reports.
+    const isDue = isInvalid && this.#wasInvalid && clock.nowMs() >= this.#retryAtMs;
+    this.#wasInvalid = isInvalid;
+    if (isDue && running.consensus.isLeader) void this.#transfer(running);
+  }
+
+  async #transfer(running: Running): Promise<void> {
+    const { clock, identity, logger, timing } = this.#node;
+    const successors = this.#successors(running);
+    const isBusy = running.consensus.status().transferTarget !== null;
+    if (successors.length === 0 || isBusy || identity.isWitness === true) return;
+    const target = successors[this.#failedCount % successors.length]!;
+    logger.warn("Transferring leadership, because this node's certificate is not valid", {
+      event: "certificate_transfer",
+      target,
+    });
+    const isDone = await running.driver.transferLeadership(target).then(() => true, () => false);
+    this.#failedCount = isDone ? 0 : this.#failedCount + 1;
+    const timeouts = Math.min(2 ** this.#failedCount, RETRY_TIMEOUTS_MAX);
+    this.#retryAtMs = clock.nowMs() + timeouts * timing.electionTimeoutMs;
+  }
+
+  /**
+   * Returns the caught-up servers that accept connections. Excludes those that would not campaign,
+   * or would transfer leadership back.
+   */
+  #successors({ consensus, driver }: Running): NodeId[] {
+    const unfit = [
+      consensus.nodeId,
+      ...consensus.status().withoutRoom,
+      ...consensus.applyBehind,
+      ...[...driver.stuckNodes.all, ...driver.states.alarms].map(({ nodeId }) => nodeId),
+    ];
+    return votingServers(consensus.configuration).map(({ id }) => id).filter((id) =>
+      !unfit.includes(id) && this.#acceptanceOf(id) === "open" && consensus.isUp(id) &&
+      consensus.isCaughtUp(id)
+    );
+  }
+}
