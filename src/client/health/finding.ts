@@ -17,6 +17,7 @@ const CRITICAL: readonly FindingCode[] = [
   "leader_unconfirmed",
   "all_stuck",
   "writes_blocked",
+  "clients_blocked",
   "state_divergence",
   "stuck",
   "one_copy",

@@ -85,8 +85,13 @@ function witnessFindings(state: ClusterState): HealthFinding[] {
   ];
 }
 
-/** `witnessFindings` covers the first two notes, and the last is only advice for another note. */
-const SKIPPED_NOTES: readonly NoteCode[] = ["one_copy", "witness_filling", "other_cluster_fix"];
+/** Other functions cover these notes, except the last, which is only advice for another note. */
+const SKIPPED_NOTES: readonly NoteCode[] = [
+  "one_copy",
+  "witness_filling",
+  "clients_blocked",
+  "other_cluster_fix",
+];
 
 function noteFindings(status: NodeStatus, earlier: readonly NodeStatus[]): HealthFinding[] {
   const { nodeId, forkedClusterIds = [] } = status;

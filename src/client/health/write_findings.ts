@@ -7,6 +7,7 @@ import { namedNodes } from "../../base/counted.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
+import { blockedClientFindings } from "./blocked_clients.ts";
 import { action, alternatives, finding } from "./finding.ts";
 import { checkHostsAction, recoverAction, WAIT_FOR_LEADER } from "./health_advice.ts";
 import {
@@ -51,7 +52,7 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
     const message = `writes fail, because ${namedNodes(nodes)} cannot store entries`;
     return [finding("writes_blocked", message, { nodes })];
   }
-  return [];
+  return blockedClientFindings(state);
 }
 
 export function votersText({ members, reference }: ClusterState): string {

@@ -1,0 +1,46 @@
+/**
+ * Detects a cluster that has a leader and a quorum, but to which a new client cannot send a write.
+ * A linearizable read does not show this, because followers confirm reads over peer connections.
+ *
+ * @module
+ */
+import { isValidityCode } from "../../base/reason_codes.ts";
+import type { HealthFinding } from "../../core/wire/messages/health_verdict.ts";
+import { notesOf } from "../../core/wire/messages/status_notes.ts";
+import type { ClusterState, MemberState } from "./cluster_state.ts";
+import { action, finding } from "./finding.ts";
+
+/**
+ * Uses the reference node's note, and also the observer's own evidence. The note can be a keepalive
+ * interval old, and older nodes do not send it.
+ */
+export function blockedClientFindings(state: ClusterState): HealthFinding[] {
+  const { members, reference, leaderId } = state;
+  const servers = members.filter(({ id, presence }) =>
+    id !== reference.witness?.id && (presence === "responding" || presence === "connected")
+  );
+  const leader = servers.find(({ id }) => id === leaderId);
+  if (leader === undefined) return [];
+  const evidence = hasInvalidCertificate(leader)
+    ? `new clients cannot write, because leader ${leader.id} accepts no connections: ` +
+      leader.failure!.detail
+    : servers.every((one) => isFull(one) || hasInvalidCertificate(one))
+    ? "new clients cannot write, because no server accepts their connections"
+    : undefined;
+  const message = evidence ??
+    notesOf(reference).find(({ code }) => code === "clients_blocked")?.message;
+  if (message === undefined) return [];
+  const fix = action(
+    "check_node",
+    "renew each node certificate that has expired, and close unused client connections",
+  );
+  return [finding("clients_blocked", message, { nodes: [leader.id], actions: [fix] })];
+}
+
+function hasInvalidCertificate({ failure }: MemberState): boolean {
+  return isValidityCode(failure?.reasonCode);
+}
+
+function isFull({ own }: MemberState): boolean {
+  return own !== null && notesOf(own).some(({ code }) => code === "connection_limit");
+}
