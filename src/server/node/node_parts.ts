@@ -28,8 +28,8 @@ import { createRunning } from "./create_running.ts";
 import type { Gateway } from "./gateway.ts";
 import type { NodeService } from "./node_service.ts";
 import { PeerService } from "./peers/peer_service.ts";
-import { AcceptanceWatch } from "./port/acceptance_watch.ts";
 import { clientService, type Service } from "./port/port.ts";
+import { AcceptanceWatch } from "./status/acceptance_watch.ts";
 import { CatchUp } from "./status/catch_up.ts";
 import { MembershipEvents } from "./status/membership_events.ts";
 import type { NodeEmitter } from "./status/node_events.ts";
@@ -102,6 +102,7 @@ export class NodeParts {
       hasTls: port.certificate !== null,
       sessionOwner: (session) => this.gate.sessionOwner(session),
     });
+    port.rankMaxOf = (certificate) => this.access.rankMaxOf(certificate);
     this.clients = new ClientService(port.runtime, {
       node: owner,
       limitReports: port.limitReports,

@@ -37,6 +37,7 @@ import type {
 } from "../../../core/state_machine/machine_access.ts";
 import type { Address, Index, MemberChange, NodeId } from "../../../base/types.ts";
 import type { Caller, Hello, Role } from "../../../core/wire/messages/hello.ts";
+import type { Rank } from "../port/connection_rank.ts";
 import {
   type AccessFacts,
   decideAccess,
@@ -130,6 +131,17 @@ export class AccessControl {
   mayReadEverything(certificate: PeerCertificate): boolean {
     const caller = this.callerOf(certificate, { forwarding: "none" });
     return decideAccess("openSnapshot", new CallerFacts(caller, this.#options), NO_BYTES) === null;
+  }
+
+  /** Returns the highest connection rank that a certificate supports. */
+  rankMaxOf(certificate: PeerCertificate): Rank {
+    const caller = this.callerOf(certificate, { forwarding: "none" });
+    // A joining node is not a member yet, so its certificate cannot be matched to an address.
+    if (this.isOfNode(certificate) || (certificate.isForServers && caller?.role === null)) {
+      return "peer";
+    }
+    const facts = new CallerFacts(caller, this.#options);
+    return decideAccess("transferLeadership", facts, NO_BYTES) === null ? "operator" : "client";
   }
 
   #deny(client: AuditedClient, missing: Missing): DeniedError {

@@ -3,10 +3,7 @@
  *
  * @module
  */
-import type { PeerCertificate } from "../../../base/runtime/runtime.ts";
-import { nodeNamedBy } from "../../../core/transport/node_identity.ts";
 import type { Hello } from "../../../core/wire/messages/hello.ts";
-import { roleOf } from "../clients/caller.ts";
 
 /**
  * From the lowest priority to the highest. A `forwarder` carries the writes of another node's
@@ -20,22 +17,12 @@ export type Rank = typeof RANKS[number];
  * With TLS, the certificate must support what the handshake claims. An operator's certificate alone
  * is not enough, because applications use such certificates too.
  *
- * @param certificate Null for a plaintext connection, which may claim any rank.
+ * @param rankMax The highest rank that the certificate supports: `peer` for a node's certificate
+ *   or a plaintext connection.
  */
-export function rankOf(
-  hello: Hello,
-  certificate: PeerCertificate | null,
-  mayOperate: (certificate: PeerCertificate) => boolean,
-): Rank {
-  const isNode = certificate === null || mayBeNode(certificate);
+export function rankOf(hello: Hello, rankMax: Rank): Rank {
+  const isNode = rankMax === "peer";
   if (hello.role !== "client") return isNode ? "peer" : "client";
   if (hello.forwarding === "done") return isNode ? "forwarder" : "client";
-  if (hello.isAdministrative !== true) return "client";
-  return isNode || mayOperate(certificate) ? "operator" : "client";
-}
-
-/** Does not use the membership, because a joining node is not a member yet. */
-function mayBeNode(certificate: PeerCertificate): boolean {
-  return certificate.isForServers &&
-    (nodeNamedBy(certificate) !== null || roleOf(certificate) === null);
+  return hello.isAdministrative === true && rankMax !== "client" ? "operator" : "client";
 }

@@ -145,7 +145,7 @@ export class NodeCertificate {
     const holder = hostNamedBy(own) ?? this.#options.nodeId;
     const notes = refused;
     const nowMs = this.#clock.wallMs();
-    if (own.ids?.some((id) => this.revoked.has(id))) {
+    if (this.#isRevoked) {
       notes.push(`its certificate has been revoked: ${certificateRenewalFix(holder)}`);
     }
     if (isRenewalDue({ ...own, expiresAtMs }, { nowMs, isAuthority: false })) {
@@ -164,7 +164,12 @@ export class NodeCertificate {
   /** False if peers and clients reject the certificate at this time. */
   get isValid(): boolean {
     const { facts } = this;
-    return facts === null || dateProblem(facts, this.#clock.wallMs()) === null;
+    return facts === null ||
+      (!this.#isRevoked && dateProblem(facts, this.#clock.wallMs()) === null);
+  }
+
+  get #isRevoked(): boolean {
+    return this.facts?.own.ids?.some((id) => this.revoked.has(id)) ?? false;
   }
 
   get readings(): CertificateReadings | null {

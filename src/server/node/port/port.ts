@@ -33,8 +33,7 @@ import {
 import type { Acceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import { type ConnectionBounds, ConnectionLimits, ServedClients } from "./connection_limits.ts";
-import { roleOf } from "../clients/caller.ts";
-import { rankOf } from "./connection_rank.ts";
+import { type Rank, rankOf } from "./connection_rank.ts";
 import { MemoryLimit } from "./memory_limit.ts";
 import { httpNoticeFor } from "./http_notice.ts";
 import { Ipv6Listener } from "./ipv6_listener.ts";
@@ -96,9 +95,8 @@ export class Port {
   readonly clients = new ServedClients();
   /** Set by `listen`. */
   replyTo!: (hello: Hello) => HelloReply;
-  /** True if a client may use the connections that are reserved for operators. */
-  mayOperate = (certificate: PeerCertificate): boolean =>
-    (roleOf(certificate) ?? "operator") === "operator";
+  /** Returns the highest rank that a certificate supports. A node replaces this default. */
+  rankMaxOf = ({ isForServers }: PeerCertificate): Rank => isForServers ? "peer" : "client";
   #listener: NamedListener<Listener> | null = null;
   #ipv6: Ipv6Listener | null = null;
   /**
@@ -299,7 +297,7 @@ export class Port {
   /** Passes a connection to a service. Rejects it if it exceeds a limit or no service takes it. */
   dispatch(connection: InboundConnection): void {
     const { hello, stream } = connection;
-    const rank = rankOf(hello, stream.certificate ?? null, this.mayOperate);
+    const rank = rankOf(hello, stream.certificate ? this.rankMaxOf(stream.certificate) : "peer");
     const reason = this.connections.admit(stream, rank, this.clients);
     if (reason === null && this.take(connection)) return;
     const reply = this.replyTo(hello);

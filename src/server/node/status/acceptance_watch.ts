@@ -1,7 +1,7 @@
 /**
  * Keeps writes available if the leader cannot accept connections, and reports it if they are not.
  *
- * A leader that is full of clients still accepts forwarded writes (connection_limits.ts), so it
+ * A leader that is full of clients still accepts forwarded writes (port/connection_limits.ts), so it
  * remains the leader. A leader with an invalid certificate keeps its peer connections and so its
  * quorum, but neither clients nor forwarding followers can connect to it. It transfers leadership.
  *
