@@ -21,6 +21,7 @@ import {
 } from "./client_connection.ts";
 import { liveLeader } from "./live_leader.ts";
 import { isName } from "./name_check.ts";
+import { withoutQuorumSteps } from "../../core/wire/messages/legacy_text.ts";
 import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
 
 /** The minimum time between two DNS lookups that recheck an endpoint's host name. */
@@ -426,5 +427,5 @@ function describeStatus(status: StatusResponse): string {
   } else {
     parts.push(`its leader is node ${leaderId}`);
   }
-  return [parts.join(", "), ...notes].join("; ");
+  return [parts.join(", "), ...notes.map(withoutQuorumSteps)].join("; ");
 }

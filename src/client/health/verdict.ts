@@ -22,7 +22,11 @@ const SEVERITIES: readonly HealthFinding["severity"][] = ["critical", "warning",
  * @param readError The error message of a failed linearizable read, if the caller tried one.
  */
 export function assessCluster(state: ClusterState | null, readError?: string): HealthVerdict {
-  if (state === null) return unknownVerdict("no node responded");
+  if (state === null) {
+    return unknownVerdict("no node responded", [
+      "check the addresses, and that the nodes are running",
+    ]);
+  }
   const blockers = writeFindings(state);
   if (readError !== undefined) {
     // The read error would only repeat the alarm of a stuck node.
@@ -57,7 +61,7 @@ export function assessFromNode(reported: Omit<WireStatus, "type" | "requestId">)
 
 export function unknownVerdict(
   message: string,
-  steps: readonly string[] = ["check the addresses, and that the nodes are running"],
+  steps: readonly string[],
 ): HealthVerdict {
   const actions = steps.map((step) => action("check_client_access", step));
   const findings = [finding("no_response", message, { actions })];

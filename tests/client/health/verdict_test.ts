@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
+import { divergenceMessage, UNDECIDED_STATE_FIX } from "../../../src/core/driver/driver_advice.ts";
+import { stuckAdvice } from "../../../src/core/state_machine/state_machine_advice.ts";
+import { keptHolderNote } from "../../../src/server/node/cluster/hold_advice.ts";
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
 import { downNode, memberOf, statusOf } from "../../tools/cli/fake_status.ts";
 import { note, type StateOptions, survey, verdictOf } from "./sample_states.ts";
@@ -156,6 +159,14 @@ const states: Record<string, readonly [string, StateOptions]> = {
     "degraded true 0 witness_active",
     { all: { witness: { ...witness, isCalled: true, standsInFor: [2] } } },
   ],
+  "a follower that only the leader reports as replaying its log": [
+    "degraded true 0 apply_behind",
+    { fields: { 1: { applyBehind: [3] } } },
+  ],
+  "an idle witness that is still full": [
+    "degraded true 0 witness_filling",
+    { all: { witness: { ...witness, isFull: true } } },
+  ],
   "a witness that leads": ["degraded false 0 witness_leading", { leader: 3, all: { witness } }],
 };
 
@@ -200,6 +211,36 @@ describe("the health verdict", () => {
     assert.ok(actionsOf(survey({ unreachable: [3] })).includes("replace_member"));
     assert.ok(!actionsOf(survey({ hidden: [3] })).includes("replace_member"));
     assert.ok(!actionsOf(survey({ hidden: [1], unreachable: [3] })).includes("replace_member"));
+  });
+
+  it("gives no advice that needs a quorum while a leader has none", () => {
+    const actions = actionsOf(
+      survey({ count: 4, learners: [4], down: [2, 3], all: { drained: [4] } }),
+    );
+    assert.deepEqual(actions, ["start_node", "start_node"]);
+  });
+
+  it("removes the steps that need a quorum from the notes of nodes", () => {
+    const notes = [
+      keptHolderNote(4),
+      stuckAdvice({ passed: [2], unknown: [2] }),
+      divergenceMessage(2, 7),
+      `States differ. To fix this, ${UNDECIDED_STATE_FIX}`,
+    ];
+    const commandsIn = (options: StateOptions): number =>
+      verdictOf(survey({ ...options, fields: { 1: { notes } } })).reasons
+        .filter((reason) => /raft (member|recover)/.test(reason)).length;
+    assert.deepEqual([commandsIn({}), commandsIn({ down: [2, 3] })], [notes.length, 0]);
+  });
+
+  it("advises the removal of a failed voter only if enough voters are up", () => {
+    const removes = (options: StateOptions): boolean =>
+      actionsOf(survey({ down: [2], ...options })).includes("remove_member");
+    assert.deepEqual([3, 4, 5, 6].map((count) => removes({ count })), [false, true, false, true]);
+    assert.equal(removes({ count: 5, all: { targetVoters: 3 } }), true);
+    assert.equal(removes({ count: 4, all: { targetVoters: 5 } }), false);
+    assert.equal(removes({ all: { witness } }), false);
+    assert.equal(removes({ count: 4, learners: [3], all: { witness } }), true);
   });
 
   it("names the data format as a possible cause if a disconnected member reports an older format than the leader", () => {

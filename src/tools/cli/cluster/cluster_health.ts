@@ -44,7 +44,7 @@ export async function checkHealth(
     view = viewCluster(probes);
   } catch (error) {
     if (!(error instanceof CommandFailure) || error.exit === ExitCode.denied) throw error;
-    return { verdict: unknownVerdict(error.message), view: null, failures: error.why };
+    return { verdict: unknownVerdict(error.message, error.fix), view: null, failures: error.why };
   }
   return { verdict: await confirmVerdict(context, { view, probes, times }), view, failures: [] };
 }

@@ -1,0 +1,634 @@
+/** For each finding of the health report: how to cause it, and how to follow its advice. */
+import assert from "node:assert/strict";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../../src/client/raft_client.ts";
+import type { ActionCode, FindingCode } from "../../../../src/core/wire/messages/health_verdict.ts";
+import { LAG_MAX } from "../../../../src/client/health/tolerance.ts";
+import { healthyDisk } from "../../../../src/tools/simulator/world/simulated_disk.ts";
+import { nodeAddress } from "../node_lines.ts";
+import { type AdviceWorld, FIND, JOIN, PEERS } from "./advice_world.ts";
+
+export interface Scenario {
+  /** The findings that the fault causes, and that the advice removes. */
+  readonly findings: readonly FindingCode[];
+  /**
+   * The code of the advised action, or a pattern for the advice in a finding's message. The first
+   * group of a pattern captures the command.
+   */
+  readonly advice: ActionCode | RegExp;
+  cause(world: AdviceWorld): Promise<unknown>;
+  /** `command` is the printed command without `raft`. It is empty if the advice has none. */
+  follow(world: AdviceWorld, command: string): unknown;
+}
+
+/** Long enough for `raft health` to observe a state that ends with the next election. */
+const SLOW = "--election-timeout 5s";
+const COUNTER = "--state-machine counter.ts";
+const SMALL_SEGMENTS = "--segment-bytes 64KiB";
+const BACKUP = "--cluster prod --backup backups --backup-every 10s";
+const AUTOPILOT = "--voters 3 --replace-after 4s";
+
+const run = (world: AdviceWorld, command: string) => world.exec(command);
+const wait = (): void => {};
+const repairNetwork = (world: AdviceWorld) => world.world.network.mendAll();
+
+async function diagnoseNetwork(world: AdviceWorld, command: string): Promise<void> {
+  await world.exec(command);
+  repairNetwork(world);
+}
+
+function startNode(number: number): Scenario["follow"] {
+  return (world, command) => world.startOn(number, command.replace("DIR", "data"));
+}
+
+/** Runs `raft member replace`, and then the start command that it prints. */
+async function replaceWithNode4(world: AdviceWorld, command: string): Promise<void> {
+  const { next } = await world.document(command.replace("NEW HOST:PORT", `4 ${nodeAddress(4)}`));
+  world.startOn(4, next.replace(/^raft /, ""));
+  world.endpoints = [1, 4].map(nodeAddress);
+}
+
+async function removeNode(world: AdviceWorld, command: string): Promise<void> {
+  const { address } = await world.document(command);
+  world.endpoints = world.endpoints.filter((one) => one !== address);
+}
+
+/** Recovers from node 1, with the command that `raft recover plan` prints. */
+async function recover(world: AdviceWorld, command: string): Promise<void> {
+  world.kill(1);
+  const plan = await world.execOn(1, command.replace("DIR…", "data"));
+  await world.execOn(
+    1,
+    /raft (recover apply .*--confirm \w+)/.exec(plan)?.[1] ?? assert.fail(plan),
+  );
+  world.up(1);
+}
+
+async function loseThirdVoter(world: AdviceWorld): Promise<void> {
+  await world.form();
+  world.kill(3);
+}
+
+async function loseSecondServer(world: AdviceWorld, fills: number): Promise<void> {
+  await world.formWithWitness();
+  world.kill(2);
+  await world.fill(fills);
+}
+
+async function fillStore(world: AdviceWorld, quota: string): Promise<void> {
+  await world.form();
+  await world.exec(`quota set ${quota}`);
+  await world.fill(2);
+}
+
+async function breakWitnessDisk(world: AdviceWorld): Promise<void> {
+  await world.formWithWitness();
+  world.breakWrites(3, "data");
+}
+
+async function drainTwo(world: AdviceWorld): Promise<void> {
+  await world.form();
+  for (const id of [2, 3]) await world.exec(`drain ${id}`);
+}
+
+export const scenarios: Readonly<Record<string, Scenario>> = {
+  "all nodes are stopped": {
+    findings: ["no_response"],
+    advice: "check_client_access",
+    cause: (world) => world.form(1).then(() => world.kill(1)),
+    follow: (world) => world.up(1),
+  },
+  "an election takes long": {
+    findings: ["no_leader"],
+    advice: "wait",
+    async cause(world) {
+      await world.form(5);
+      for (const id of [2, 3, 4, 5]) world.host(id).disk.stall(1_500);
+      world.up(1);
+    },
+    follow: wait,
+  },
+  "the leader is cut off": {
+    findings: ["leader_unconfirmed"],
+    advice: "wait",
+    cause: (world) => world.form(3, SLOW).then(() => world.cut(1, 2, 3)),
+    follow: repairNetwork,
+  },
+  "a majority is stopped while a node is drained and the store is full": {
+    findings: ["no_quorum", "no_leader"],
+    advice: "start_node",
+    async cause(world) {
+      await fillStore(world, "64KiB");
+      await world.exec("drain 3");
+      world.kill(2);
+    },
+    async follow(world) {
+      world.up(2);
+      await world.exec("quota set 1MiB -t 20s");
+    },
+  },
+  "one voter is stopped and another is cut off": {
+    findings: ["no_quorum", "no_leader", "member_unreachable"],
+    advice: "start_node",
+    async cause(world) {
+      await world.form();
+      world.kill(2);
+      world.host(3).crash("power_loss");
+    },
+    async follow(world) {
+      world.up(2);
+      await world.exec("put a 1 -t 20s");
+      world.up(3);
+    },
+  },
+  "no voters are connected": {
+    findings: ["no_quorum", "link_down"],
+    advice: "check_network",
+    async cause(world) {
+      await world.form();
+      world.cut(1, 2, 3);
+      world.cut(2, 3);
+      await world.pass(10_000);
+    },
+    follow: repairNetwork,
+  },
+  "two of three nodes with fixed ids return without data": {
+    findings: ["no_quorum", "member_down"],
+    advice: "recover_cluster",
+    async cause(world) {
+      await world.form();
+      await world.wipe(2, 3);
+    },
+    follow: recover,
+  },
+  "two of three nodes with discovery return without data": {
+    findings: ["no_quorum", "member_down", "uninitialized_node"],
+    advice: "recover_cluster",
+    async cause(world) {
+      await world.formByDiscovery(3, AUTOPILOT);
+      await world.wipe(2, 3);
+    },
+    follow: recover,
+  },
+  "a voter is stopped": {
+    findings: ["member_down"],
+    advice: "start_node",
+    cause: loseThirdVoter,
+    follow: startNode(3),
+  },
+  "a voter with discovery is stopped": {
+    findings: ["member_down"],
+    advice: "start_node",
+    cause: (world) => world.formByDiscovery(3, "--voters 3").then(() => world.kill(3)),
+    follow: startNode(3),
+  },
+  "a voter is lost": {
+    findings: ["member_down"],
+    advice: "replace_member",
+    cause: loseThirdVoter,
+    follow: replaceWithNode4,
+  },
+  "a learner is lost": {
+    findings: ["member_down"],
+    advice: "replace_member",
+    async cause(world) {
+      await world.form();
+      await world.exec("member demote 3");
+      world.kill(3);
+    },
+    follow: removeNode,
+  },
+  "one of four voters is lost": {
+    findings: ["member_down"],
+    advice: "remove_member",
+    cause: (world) => world.form(4).then(() => world.kill(4)),
+    follow: removeNode,
+  },
+  "one of five voters is switched off after --voters was lowered to 3": {
+    findings: ["member_down"],
+    advice: "remove_member",
+    async cause(world) {
+      await world.formByDiscovery(5, "--voters 5");
+      for (const id of [1, 2, 3, 4]) world.up(id, `${FIND} ${AUTOPILOT}`);
+      world.kill(5);
+      await world.pass(15_000);
+      assert.doesNotMatch(await world.exec("health", 4), /spare/);
+    },
+    follow: removeNode,
+  },
+  "a host is off": {
+    findings: ["member_unreachable"],
+    advice: "check_node",
+    cause: (world) => world.form().then(() => world.host(3).crash("power_loss")),
+    follow: (world) => world.up(3),
+  },
+  "a voter fails, and a spare is ready": {
+    findings: ["member_down"],
+    advice: "wait",
+    async cause(world) {
+      await world.formByDiscovery(4, AUTOPILOT);
+      world.kill(3);
+    },
+    follow: wait,
+  },
+  "a voter fails, and there is no spare": {
+    findings: ["voters_missing", "member_down"],
+    advice: /start another node with the same command/,
+    cause: (world) => world.formByDiscovery(3, AUTOPILOT).then(() => world.kill(3)),
+    follow: (world) => world.up(4, `${FIND} ${AUTOPILOT}`),
+  },
+  "a spare that holds back an upgrade is lost": {
+    findings: ["removal_blocked"],
+    advice: /raft (member remove \d+)/,
+    async cause(world) {
+      await world.formByDiscovery(4, `${AUTOPILOT} --hold-format`);
+      for (const id of [1, 2, 3]) world.up(id, `${FIND} ${AUTOPILOT}`);
+      world.kill(4);
+    },
+    follow: removeNode,
+  },
+  "the client cannot reach a node": {
+    findings: ["unreachable_from_client"],
+    advice: "check_client_access",
+    cause: (world) => world.form().then(() => world.hiddenFromClients.add("node-3")),
+    follow: (world) => world.hiddenFromClients.clear(),
+  },
+  "another cluster runs at the address of a member": {
+    findings: ["client_denied"],
+    advice: "check_client_access",
+    async cause(world) {
+      await world.form();
+      world.endpoints = [nodeAddress(1)];
+      world.up(3, "--id 9 --bootstrap --cluster other --data other");
+    },
+    follow: (world) => world.up(3, "--id 3"),
+  },
+  "the leader has no connection to a follower": {
+    findings: ["member_disconnected"],
+    advice: "check_network",
+    cause: (world) => world.form().then(() => world.cut(1, 3)),
+    follow: diagnoseNetwork,
+  },
+  "two followers have no connection": {
+    findings: ["link_down"],
+    advice: "check_network",
+    cause: (world) => world.form().then(() => world.cut(2, 3)),
+    follow: diagnoseNetwork,
+  },
+  "a follower misses some heartbeats": {
+    findings: ["member_not_following"],
+    advice: "wait",
+    cause: (world) => world.form(3, SLOW).then(() => world.cut(1, 3)),
+    follow: repairNetwork,
+  },
+  "a repaired voter waits for the member list": {
+    findings: ["member_not_admitted"],
+    advice: "wait",
+    async cause(world) {
+      await loseThirdVoter(world);
+      await world.execOn(3, "recover rejoin --data data --force --keep-nothing");
+      world.cut(3, 1, 2);
+      world.up(3);
+    },
+    follow: repairNetwork,
+  },
+  "a follower is far behind": {
+    findings: ["member_lagging"],
+    advice: "wait",
+    async cause(world) {
+      await world.form(1);
+      world.up(2, `--id 2 --learner ${JOIN}`);
+      await world.exec("wait member 2 caught-up -t 20s");
+      world.host(2).disk.stall(30_000);
+      const client = new RaftClient(world.beside(1).boot(), { endpoints: world.endpoints });
+      const store = new KeyValueClient(client);
+      for (let count = 0; count <= LAG_MAX; count += 2_000) {
+        await world.result(Promise.all(Array.from({ length: 2_000 }, () => store.put("a", ""))));
+      }
+    },
+    follow: wait,
+  },
+  "a restarted node replays its log slowly": {
+    findings: ["apply_behind"],
+    advice: "wait",
+    async cause(world) {
+      await world.form();
+      await world.exec("put a 1");
+      world.cut(2, 1, 3);
+      world.up(2);
+      await world.pass(200);
+      const { faults } = world.host(2).disk;
+      faults.readLatency = { minMs: 6_000, typicalMs: 6_000, tailChance: 0, tailMs: 0 };
+      repairNetwork(world);
+      await world.pass(2_000);
+      faults.readLatency = healthyDisk().readLatency;
+    },
+    follow: wait,
+  },
+  "a membership change waits for a slow disk": {
+    findings: ["membership_change"],
+    advice: "wait",
+    async cause(world) {
+      await world.form(3, SLOW);
+      world.host(2).disk.stall(5_000);
+      world.start("member demote 3");
+    },
+    follow: wait,
+  },
+  "a node is drained": {
+    findings: ["drained"],
+    advice: "undrain",
+    cause: (world) => world.form().then(() => world.exec("drain 3")),
+    follow: run,
+  },
+  "two nodes are drained": {
+    findings: ["single_voter"],
+    advice: "undrain",
+    cause: drainTwo,
+    follow: run,
+  },
+  "the disks of a majority are full": {
+    findings: ["writes_blocked", "disk_full"],
+    advice: "check_disk",
+    async cause(world) {
+      await world.form(3, SMALL_SEGMENTS);
+      for (const id of [2, 3]) world.host(id).disk.faults.capacityBytes = 0;
+      await world.fill(5);
+    },
+    follow(world) {
+      for (const id of [2, 3]) world.host(id).disk.faults.capacityBytes = Infinity;
+    },
+  },
+  "a disk stalls until it is repaired": {
+    findings: ["disk_stalled"],
+    advice: "check_disk",
+    async cause(world) {
+      await world.form();
+      world.host(3).disk.stall(10_000);
+      await world.exec("put a 1");
+    },
+    follow: wait,
+  },
+  "a data directory is moved": {
+    findings: ["data_directory_lost"],
+    advice: /put it back/,
+    cause: (world) => world.form().then(() => world.rename(3, "data", "moved")),
+    follow: (world) => world.rename(3, "moved", "data"),
+  },
+  "the data directory of the last running voter is lost": {
+    findings: ["data_directory_lost", "no_quorum"],
+    advice: "save_backup",
+    async cause(world) {
+      await world.form(2);
+      await world.exec("put a 1");
+      world.kill(2);
+      await world.rename(1, "data", "lost");
+      await world.pass(10_000);
+    },
+    async follow(world, command) {
+      await world.execOn(1, command.replace("FILE", "saved"));
+      world.kill(1);
+      await world.execOn(1, "snapshot restore saved --data restored --id 1");
+      world.up(1, "--id 1 --data restored");
+      world.endpoints = [nodeAddress(1)];
+      await world.exec("get a -t 20s");
+    },
+  },
+  "a follower cannot store the leader's snapshot": {
+    findings: ["snapshot_failed"],
+    advice: "check_disk",
+    async cause(world) {
+      await world.form(3, `${SMALL_SEGMENTS} --trailing-entries 0`);
+      world.kill(3);
+      await world.fill(4);
+      await world.exec("snapshot trigger 1");
+      await world.pass(30_000);
+      world.breakWrites(3, "snapshots/");
+      world.up(3);
+    },
+    follow: (world) => world.breakWrites(3, null),
+  },
+  "the store is nearly full": {
+    findings: ["store_nearly_full"],
+    advice: /raft (quota set SIZE)/,
+    cause: (world) => fillStore(world, "86KiB"),
+    follow: (world, command) => world.exec(command.replace("SIZE", "1MiB")),
+  },
+  "the store is full": {
+    findings: ["store_full"],
+    advice: /raft (quota set SIZE)/,
+    cause: (world) => fillStore(world, "64KiB"),
+    follow: (world, command) => world.exec(command.replace("SIZE", "1MiB")),
+  },
+  "every state machine fails on an entry": {
+    findings: ["all_stuck", "stuck"],
+    advice: /restart the nodes one at a time with code that can apply it/,
+    async cause(world) {
+      for (const id of [1, 2, 3]) world.steps.set(id, 0);
+      await world.form(3, COUNTER);
+      await world.run("propose add -t 5s");
+    },
+    async follow(world) {
+      world.steps.clear();
+      for (const id of [1, 2, 3]) {
+        world.up(id);
+        await world.pass(3_000);
+      }
+    },
+  },
+  "one state machine diverges": {
+    findings: ["state_divergence"],
+    advice: /raft (recover rejoin --data DIR)/,
+    async cause(world) {
+      world.steps.set(3, 2);
+      await world.form(3, COUNTER);
+      for (let count = 0; count < 3; count += 1) {
+        await world.exec("propose add");
+        await world.pass(6_000);
+      }
+      // The repair is not advised while the diverged node is needed for the quorum.
+      world.kill(2);
+      await world.pass(1_000);
+      assert.doesNotMatch(await world.exec("status"), /recover rejoin/);
+      world.up(2);
+      await world.pass(3_000);
+    },
+    async follow(world, command) {
+      world.kill(3);
+      await world.execOn(3, command.replace("DIR", "data"));
+      world.steps.clear();
+      world.up(3);
+    },
+  },
+  "one node runs another state machine": {
+    findings: ["state_machine_mismatch"],
+    advice: /start all nodes with the same --state-machine/,
+    async cause(world) {
+      await world.form(2, COUNTER);
+      world.up(3, `--id 3 ${JOIN}`);
+    },
+    follow: (world) => world.up(3, `--id 3 ${JOIN} ${COUNTER}`),
+  },
+  "a server of a cluster with a witness is stopped": {
+    findings: ["witness_active", "witness_filling"],
+    advice: "start_node",
+    cause: (world) => loseSecondServer(world, 1),
+    follow: (world) => world.up(2),
+  },
+  "a server of a cluster with a witness is lost": {
+    findings: ["witness_active", "member_down"],
+    advice: "replace_member",
+    cause: (world) => loseSecondServer(world, 1),
+    follow: replaceWithNode4,
+  },
+  "the witness is full": {
+    findings: ["one_copy"],
+    advice: "save_backup",
+    cause: (world) => loseSecondServer(world, 2),
+    async follow(world, command) {
+      await world.exec(command.replace("FILE", "saved"));
+      world.up(2);
+    },
+  },
+  "the witness leads until a slow server has caught up": {
+    findings: ["witness_leading"],
+    advice: "wait",
+    async cause(world) {
+      await loseSecondServer(world, 1);
+      world.kill(1);
+      const { faults } = world.host(2).disk;
+      faults.syncLatency = { minMs: 300, typicalMs: 300, tailChance: 0, tailMs: 0 };
+      world.up(2);
+    },
+    async follow(world) {
+      await world.exec("put a 1 -t 20s");
+      world.up(1);
+    },
+  },
+  "the witness is stopped": {
+    findings: ["witness_unreachable"],
+    advice: "start_node",
+    cause: (world) => world.formWithWitness().then(() => world.kill(3)),
+    follow: startNode(3),
+  },
+  "the witness is lost": {
+    findings: ["witness_unreachable"],
+    advice: "replace_member",
+    cause: (world) => world.formWithWitness().then(() => world.kill(3)),
+    async follow(world, command) {
+      await removeNode(world, command);
+      world.up(4, `--id 4 --witness ${JOIN}`);
+    },
+  },
+  "the disk of the witness is read-only": {
+    findings: ["witness_disk"],
+    advice: "check_disk",
+    cause: breakWitnessDisk,
+    follow: (world) => world.breakWrites(3, null),
+  },
+  "the disk of the witness is broken": {
+    findings: ["witness_disk"],
+    advice: "replace_member",
+    cause: breakWitnessDisk,
+    follow: replaceWithNode4,
+  },
+  "the backup destination rejects writes": {
+    findings: ["backup_late"],
+    advice: "check_backups",
+    async cause(world) {
+      await world.makeDirectory(1, "backups");
+      await world.form(1, BACKUP);
+      world.breakWrites(1, "backups/");
+    },
+    async follow(world, command) {
+      assert.match(await world.exec(command), /Read-only file system/);
+      world.breakWrites(1, null);
+    },
+  },
+  "a new cluster uses the backup destination of an earlier one": {
+    findings: ["backup_conflict"],
+    advice: /raft (backup retire \S+ \w+)/,
+    async cause(world) {
+      await world.makeDirectory(1, "backups");
+      await world.form(1, "--cluster prod");
+      await world.exec("put a 1");
+      await world.execOn(1, "backup run backups");
+      world.up(1, "--id 1 --bootstrap --cluster prod --data new");
+      await world.exec("put a 2 -t 20s");
+      world.up(1, `--id 1 --data new ${BACKUP}`);
+    },
+    follow: (world, command) => world.execOn(1, command),
+  },
+  "a disk is copied to a second machine": {
+    findings: ["cloned_node"],
+    advice: /empty its data directory so that it joins as a new node/,
+    async cause(world) {
+      await world.form();
+      world.host(4).disk.copyFrom(world.host(3).disk);
+      world.up(4, "--id 3");
+    },
+    follow: (world) => world.up(4, `--id 4 --data empty ${JOIN}`),
+  },
+  "two clusters have the same name": {
+    findings: ["forked_cluster"],
+    advice: /The other side.*\n +raft (recover retire .*)/,
+    async cause(world) {
+      for (const id of [1, 2]) {
+        world.up(id, `--id ${id} --bootstrap --cluster prod`);
+        await world.exec(`put a ${id} -t 20s -e ${nodeAddress(id)}`);
+      }
+      world.up(1, `${FIND} --expect 1 --cluster prod`);
+    },
+    follow: run,
+  },
+  "--join points to another cluster": {
+    findings: ["other_cluster"],
+    advice: /start it without --join and --peers/,
+    async cause(world) {
+      await world.form(1);
+      await world.exec("put a 1");
+      world.up(2, "--id 2 --bootstrap --cluster other");
+      world.up(1, `--id 1 --join ${nodeAddress(2)}`);
+    },
+    follow: (world) => world.up(1, "--id 1"),
+  },
+  "--join points to a node with an untrusted certificate": {
+    findings: ["other_cluster_suspected"],
+    advice: /start it without --join and --peers/,
+    async cause(world) {
+      await world.form(1);
+      world.untrusted.add("node-2");
+      world.up(1, `--id 1 --join ${nodeAddress(2)}`);
+    },
+    follow: (world) => world.up(1, "--id 1"),
+  },
+  "a member has an untrusted certificate": {
+    findings: ["peer_refused"],
+    advice: "check_node",
+    async cause(world) {
+      await world.form();
+      world.untrusted.add("node-3");
+      world.up(3);
+    },
+    follow: (world) => world.untrusted.clear(),
+  },
+  "a certificate expires soon": {
+    findings: ["certificate"],
+    advice: /"raft (tls issue 1 --renew)"/,
+    async cause(world) {
+      await world.issue("tls ca", "tls issue 1 --san node-1 --valid 10d");
+      await world.form(1, "--tls-ca ca.crt --tls-cert node.crt --tls-key node.key --tls-optional");
+      world.host(1).clock.stepWall(9 * 24 * 3_600_000);
+    },
+    follow: (world, command) => world.issue(command),
+  },
+  "an initial member has not started": {
+    findings: ["not_formed"],
+    advice: /waiting for node 3/,
+    async cause(world) {
+      for (const id of [1, 2]) world.up(id, `--id ${id} ${PEERS}`);
+      await world.pass(3_000);
+    },
+    follow: (world) => world.up(3, `--id 3 ${PEERS}`),
+  },
+};

@@ -1,0 +1,209 @@
+/** A simulated cluster whose nodes and operator both use the CLI, on virtual time. */
+import assert from "node:assert/strict";
+import { readTlsFacts } from "../../../../src/base/runtime/shared/tls_facts.ts";
+import { FileError, NetworkError, type TlsOptions } from "../../../../src/base/runtime/runtime.ts";
+import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
+import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
+import { loadLeave, loadSupervisor } from "../../../../src/server/library/optional_parts.ts";
+import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import { FakeHost } from "../fake_host.ts";
+import { runLine } from "../run_line.ts";
+import { LineWorld, type RunningLine, textOf } from "../line_world.ts";
+import { nodeAddress } from "../node_lines.ts";
+
+await Promise.all([loadSupervisor(), loadLeave()]);
+
+export const JOIN = `--join ${nodeAddress(1)}`;
+export const PEERS = `--peers ${[1, 2, 3].map((id) => `${id}=${nodeAddress(id)}`).join(",")}`;
+export const FIND = `--find ${[1, 2, 3].map(nodeAddress).join(",")}`;
+
+const POLL_MS = 500;
+const WAIT_MS_MAX = 120_000;
+
+/** Counts commands by `step`. With a step of 0, it throws on every command. */
+function counter(step: number): StateMachine {
+  let total = 0;
+  return {
+    apply() {
+      if (step === 0) throw new Error("A bug in the state machine");
+      return Uint8Array.of(total += step);
+    },
+    query: () => Uint8Array.of(total),
+    takeSnapshot: () => [Uint8Array.of(total)].values() as Iterator<Uint8Array, void>,
+    async restoreSnapshot(chunks) {
+      for await (const chunk of chunks) total = chunk[0] ?? total;
+    },
+    stateHash: () => ({ version: 1, value: total }),
+  };
+}
+
+export class AdviceWorld extends LineWorld {
+  /** The hosts whose certificates no node trusts. */
+  readonly untrusted = new Set<string>();
+  /** The hosts that `raft health` cannot reach. */
+  readonly hiddenFromClients = new Set<string>();
+  /** The step of `counter.ts` on each host. The default is 1. */
+  readonly steps = new Map<number, number>();
+  readonly #machines = new Map<number, SimulatedMachine>();
+  readonly #authority = new FakeHost();
+  readonly #flags = new Map<number, string>();
+
+  constructor() {
+    super(1, { nodeCount: 0 });
+    this.endpoints = [nodeAddress(1)];
+  }
+
+  /** Starts `count` voters, each with `flags`. Node 1 is the leader. */
+  async form(count = 3, flags = ""): Promise<void> {
+    for (let id = 1; id <= count; id += 1) {
+      this.up(id, `--id ${id} ${id === 1 ? "--bootstrap" : JOIN} ${flags}`);
+    }
+    await this.ready(count);
+  }
+
+  /** Starts servers 1 and 2, and witness 3 with a capacity of 64 KiB. */
+  async formWithWitness(): Promise<void> {
+    await this.form(2);
+    this.up(3, `--id 3 --witness --witness-store 64KiB ${JOIN}`);
+    await this.ready(3);
+    await this.pass(3_000);
+  }
+
+  /** Starts `count` nodes with discovery. Each gets the number of its host as its id. */
+  async formByDiscovery(count: number, flags: string): Promise<void> {
+    this.endpoints = [1, 2, 3].map(nodeAddress);
+    for (let id = 1; id <= count; id += 1) {
+      this.up(id, `${FIND} --expect 3 ${flags}`);
+      if (id >= 3) await this.exec(`wait member ${id} caught-up -t 20s`);
+    }
+    await this.exec("wait healthy -t 20s");
+    await this.exec("transfer 1");
+  }
+
+  async ready(voters: number): Promise<void> {
+    this.endpoints = Array.from({ length: voters }, (_, at) => nodeAddress(at + 1));
+    await this.exec(`wait healthy --voters ${voters} -t 25s`);
+    await this.exec("transfer 1");
+  }
+
+  host(number: number): SimulatedMachine {
+    const machine = this.#machines.get(number) ?? this.world.addMachine(`node-${number}`);
+    this.#machines.set(number, machine);
+    return machine;
+  }
+
+  /** Starts or restarts the node on a host, by default with its previous flags. */
+  up(number: number, flags = this.#flags.get(number)!): RunningLine {
+    this.#flags.set(number, flags);
+    const data = flags.includes("--data") ? "" : "--data data";
+    const advertise = flags.includes("--find") ? `--advertise ${nodeAddress(number)}` : "";
+    return this.startOn(
+      number,
+      `start --listen ${nodeAddress(number)} ${advertise} ${data} ${flags}`,
+    );
+  }
+
+  /** Runs a `raft start` line on a host. */
+  startOn(number: number, line: string): RunningLine {
+    this.kill(number);
+    const running = this.start(
+      `${line} --insecure --log-level error`.split(/ +/),
+      this.host(number),
+    );
+    const { host } = running;
+    host.files.set("counter.ts", "");
+    const step = this.steps.get(number) ?? 1;
+    host.modules.set("counter.ts", () => Promise.resolve({ default: counter(step) }));
+    const { network } = running.machine.runtime!;
+    const { connect, listen } = network;
+    // The node checks its certificate, but the simulated connections are not encrypted.
+    Object.assign(network, { examineTls: (tls: TlsOptions) => Promise.resolve(readTlsFacts(tls)) });
+    network.listen = ({ tls: _, ...options }) => listen(options);
+    network.connect = (options) =>
+      this.untrusted.has(options.host)
+        ? Promise.reject(new NetworkError("ETLSCERTIFICATE", "The certificate is not trusted"))
+        : connect(options);
+    return running;
+  }
+
+  kill(...numbers: number[]): void {
+    for (const number of numbers) this.host(number).crash("kill");
+  }
+
+  /** Returns a machine for a second process on the disk of a host. */
+  beside(number: number): SimulatedMachine {
+    const machine = this.world.addMachine(`shell-${this.world.machines.length}`);
+    return Object.assign(machine, { disk: this.host(number).disk });
+  }
+
+  async execOn(number: number, line: string): Promise<string> {
+    return textOf(await this.outcome(this.start(line, this.beside(number))), 0);
+  }
+
+  async makeDirectory(number: number, path: string): Promise<void> {
+    await this.result(this.beside(number).boot().files.makeDirectory(path));
+  }
+
+  async rename(number: number, from: string, to: string): Promise<void> {
+    await this.result(this.beside(number).boot().files.rename(from, to));
+  }
+
+  /** Runs `raft tls` lines on the machine of the CA, and copies the files of node 1 to its host. */
+  async issue(...lines: string[]): Promise<void> {
+    const runtime = this.beside(1).boot();
+    for (const line of lines) {
+      const { exit, errors } = await runLine(line, { host: this.#authority, runtime });
+      assert.equal(exit, 0, errors);
+    }
+    for (const name of ["ca.crt", "node.crt", "node.key"]) {
+      const content = await this.#authority.files.read(`tls/node-1/${name}`);
+      const file = await this.result(runtime.files.open("new", "create"));
+      file.write([content], 0);
+      await this.result(runtime.files.rename("new", name));
+    }
+  }
+
+  /** Restarts the nodes with empty data directories. The old ones are kept as `unmounted`. */
+  async wipe(...numbers: number[]): Promise<void> {
+    this.kill(...numbers);
+    for (const number of numbers) await this.rename(number, "data", "unmounted");
+    await this.pass(5_000);
+    for (const number of numbers) this.up(number);
+  }
+
+  /** Makes the writes below `folder` fail on a host. Null repairs the disk. */
+  breakWrites(number: number, folder: string | null): void {
+    this.host(number).disk.faults.onCall = ({ kind, path }) =>
+      folder !== null && path.includes(folder) &&
+        ["open", "write", "rename", "reserve"].includes(kind)
+        ? new FileError("EROFS", path, "Read-only file system")
+        : "ok";
+  }
+
+  cut(one: number, ...others: number[]): void {
+    this.world.network.cut({ from: [`node-${one}`], to: others.map((other) => `node-${other}`) });
+  }
+
+  /** Writes `count` values of 40 KiB, and ignores whether they are accepted. */
+  async fill(count = 1): Promise<void> {
+    for (let at = 0; at < count; at += 1) {
+      await this.run(`put large${at} ${"x".repeat(40 * 1024)} -t 5s`);
+      await this.pass(3_000);
+    }
+  }
+
+  /** Runs `raft health` until its verdict satisfies `holds`. */
+  async healthUntil(
+    holds: (verdict: HealthVerdict) => boolean,
+    what: string,
+  ): Promise<HealthVerdict> {
+    for (const endMs = this.nowMs + WAIT_MS_MAX;; await this.pass(POLL_MS)) {
+      const running = this.start("health -o json");
+      this.world.network.cut({ from: [running.machine.name], to: [...this.hiddenFromClients] });
+      const { output, errors } = await this.outcome(running);
+      const verdict: HealthVerdict = JSON.parse(output || "null") ?? assert.fail(errors);
+      if (holds(verdict)) return verdict;
+      assert.ok(this.nowMs < endMs, `expected ${what}, but the verdict is ${output}`);
+    }
+  }
+}
