@@ -383,6 +383,13 @@ struct StatusAnswer {
 
   targetVoters @44 :UInt64;
   # The number of voting servers that the node maintains as leader (--voters); 0 if it has none.
+
+  formerClusterIds @45 :Data;
+  # The clusters that this cluster was restored or recovered from, as far as this node knows, 16
+  # bytes each.
+
+  revisionOffset @46 :UInt64;
+  # The difference between the key-value store's revisions and the log indexes.
 }
 
 struct RevocationStatus {

@@ -127,6 +127,10 @@ struct Identity {
 
   hasRules @27 :Bool;
   # The value that the leader reported. False unless knowsRules is set.
+
+  forkRevision @28 :UInt64;
+  # If not 0, the other side of a fork may have issued revisions up to this one. After the fork has
+  # ended, the cluster raises its revision above it.
 }
 
 struct Newcomer {

@@ -263,7 +263,8 @@ const configurableSettings = configurable({
   restoreAfterMs: duration({
     flag: "restore-after",
     summary: "With --backup, on the first start: how long to wait for an unreachable member " +
-      "that may have data, before a cluster is restored or created. 0s skips the wait",
+      "that may have data, before a cluster is restored or created. 0s skips the wait. For a " +
+      "witness with --find: how long to wait for its servers before it joins a restored cluster",
     min: 0,
     defaultText: formatDuration(RESTORE_AFTER_MS_DEFAULT),
   }),

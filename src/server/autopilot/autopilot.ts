@@ -4,6 +4,7 @@
  *
  * - It gets a node id for a directory that has none (provision.ts).
  * - It quarantines the data of a member that was replaced, and rejoins the cluster as a spare.
+ * - It moves a witness to a cluster that was restored from its own (restore_follower.ts).
  * - It repairs a damaged directory (self_repair.ts).
  *
  * The leader chooses the voters (node/cluster/replacement.ts).
@@ -21,6 +22,7 @@ import { isDrillId } from "../../base/drill_id.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../base/errors.ts";
 import { JOINER_PROBE_MS } from "../../base/limits.ts";
 import { RemovalRecordedError, RemovedError, removedError } from "../node/cluster/removed_error.ts";
+import { FormerClusterError } from "../node/cluster/superseded_cluster.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
 import type { LogFields } from "../../core/observability/logger.ts";
 import { pause } from "../../base/runtime/pause.ts";
@@ -30,7 +32,7 @@ import {
   writeIdentity,
 } from "../../core/storage/directory/identity_file.ts";
 import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
-import type { Address } from "../../base/types.ts";
+import type { Address, ClusterId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import { provision, provisionNamed } from "./provision.ts";
 import type {
@@ -40,6 +42,7 @@ import type {
   NodeOverrides,
 } from "./autopilot_options.ts";
 import { DiscoveryLoop } from "./discovery_loop.ts";
+import { RestoreFollower } from "./restore_follower.ts";
 import { selfRepair } from "./self_repair.ts";
 import { WaitReporter } from "./wait_reporter.ts";
 
@@ -93,7 +96,9 @@ class Autopilot {
     // bootstrapped by mistake. Start the node instead, which rejects such a directory.
     const isOwn = identity.clusterName === this.#options.clusterName && !identity.earlierCluster;
     if (identity.isRemovedByOperator && isOwn) throw removedError({ identity, path: dataPath });
-    if (!(identity.removed && isOwn) && !await this.#serve(identity, find)) return "stopped";
+    const ending = identity.removed && isOwn || await this.#serve(identity, find);
+    if (ending === false) return "stopped";
+    if (ending !== true) return await this.#follow(ending.restoredId);
     const { nodeId, clusterId, deviatesSince } = await readIdentity(runtime, dataPath);
     if (deviatesSince > 0) {
       throw new DeniedError(
@@ -117,14 +122,32 @@ class Autopilot {
     return "again";
   }
 
-  /** Runs the node until it stops. Returns true if the cluster has replaced the node. */
-  async #serve(identity: Identity, find: FindOptions): Promise<boolean> {
+  /** The witness's files may hold the last acknowledged writes of the lost cluster. */
+  async #follow(clusterId: ClusterId): Promise<"again"> {
+    const { runtime, dataPath } = this.#options;
+    const aside = await resetToJoiner(runtime, dataPath, { clusterId, reason: "removed" });
+    this.#report("came_back", "Moved the old data aside, joining the restored cluster", {
+      reason: `cluster ${clusterId} was restored from this witness's cluster`,
+      aside,
+    });
+    return "again";
+  }
+
+  /**
+   * Runs the node until it stops. Returns true if the cluster has replaced the node, and the id of
+   * the restored cluster if a witness must join that.
+   */
+  async #serve(
+    identity: Identity,
+    find: FindOptions,
+  ): Promise<boolean | { readonly restoredId: ClusterId }> {
     const { voters, replaceAfterMs } = find;
     const { nodeId, members } = identity;
     const stored = members.find(({ id }) => id === nodeId)?.address || null;
     const address = await this.#awaitAddress(find, stored);
     if (address === null) return false;
     const loop = new DiscoveryLoop(this.#options, { find, identity, address });
+    const follower = identity.isWitness && new RestoreFollower(this.#options, { find, identity });
     try {
       await this.#runNode({
         nodeId,
@@ -132,15 +155,24 @@ class Autopilot {
         formation: this.#formationOf(identity),
         ...(stored !== null && stored !== address && { knownAs: stored }),
         found: { voters, replaceAfterMs, members: () => loop.members },
-      }, (node) => void loop.watch(node).catch(() => {}));
+      }, (node) => {
+        void loop.watch(node).catch(() => {});
+        follower?.watch(node);
+      });
+      if (follower?.move) return follower.move;
       if (!loop.isRemoved) return false;
       throw removedError({ identity, path: this.#options.dataPath });
     } catch (error) {
+      if (follower && error instanceof FormerClusterError) {
+        loop.close();
+        return await follower.waitAfter(error) ?? false;
+      }
       if (!(error instanceof RemovedError)) throw error;
       await this.#checkRejoin(error, loop);
       return !this.#options.signal.aborted;
     } finally {
       loop.close();
+      follower?.close();
     }
   }
 
@@ -202,11 +234,8 @@ class Autopilot {
     const { runtime, backups, waits, run, signal } = this.#options;
     if (backups !== undefined) await this.#prepareBackups(backups);
     if (signal.aborted) return;
-    const schedule = backups && backups.restoreFrom === undefined && new BackupSchedule({
-      ...backups,
-      runtime,
-      startsNewHistory: backups.mayBeNew && !backups.wantsLatest,
-    });
+    const schedule = backups && backups.restoreFrom === undefined &&
+      new BackupSchedule({ ...backups, runtime });
     waits?.(null);
     try {
       await run({

@@ -55,6 +55,8 @@ export interface FindOptions {
   readonly voters: number;
   /** How long a voter may be unreachable before it is replaced. Null disables replacement. */
   readonly replaceAfterMs: number | null;
+  /** How long a witness's servers must be unreachable before it joins a restored cluster. */
+  readonly restoreAfterMs?: number | undefined;
   /** Only a node with `addSpare` may bootstrap a cluster. */
   readonly joinsAs: "addSpare" | "addLearner" | "addWitness";
 }

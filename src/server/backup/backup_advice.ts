@@ -56,6 +56,18 @@ export function ambiguityAdvice(url: string, clusterIds: readonly ClusterId[]): 
     `raft backup retire ${shellQuote(url)} CLUSTER_ID`;
 }
 
+/** Advice for a running cluster whose backups compete with those of other clusters. */
+export function competitorsAdvice(url: string, otherIds: readonly ClusterId[]): string {
+  return `--restore latest would not restore this cluster, because cluster ` +
+    `${otherIds.join(", ")} has written competing backups to ${url}. To keep this cluster, stop ` +
+    `the other one if it is still running, and run: ${retireCommands(url, otherIds)}`;
+}
+
+export function unrestorableAdvice(url: string, reason: string): string {
+  return `--restore latest would fail at ${url}: ${reason}. Check that the destination is ` +
+    `mounted and readable, and write a new backup: raft backup run ${shellQuote(url)}`;
+}
+
 function retireCommands(url: string, clusterIds: readonly ClusterId[]): string {
   return clusterIds.map((id) => `raft backup retire ${shellQuote(url)} ${id}`).join(" && ");
 }

@@ -83,6 +83,11 @@ export class BackupKeeper {
     return { ageMs: this.#ageMs, isLate: this.#isLate, failedCount: this.#failedCount };
   }
 
+  /** Makes a backup due now, unless the next listing finds the last one. */
+  forgetLast(): void {
+    this.#last = null;
+  }
+
   /** Runs until `signal` is aborted, then cancels the current attempt and waits for its cleanup. */
   async run(signal: AbortSignal): Promise<void> {
     const { runtime: { clock }, keep, everyMs, logger } = this.#options;

@@ -125,7 +125,7 @@ export async function membersOf(
  * Handles snapshots that were copied without their `.verified` files. If a cluster could have the
  * latest backup but has no verified one, its newest intact snapshot counts as verified.
  */
-async function verifyUnmarked(
+export async function verifyUnmarked(
   io: DestinationIo,
   histories: readonly History[],
   { runtime, cache }: Pick<Required<ScanOptions>, "runtime" | "cache">,

@@ -11,26 +11,22 @@
 import { BACKUP_POLL_MS } from "../../base/limits.ts";
 import type { BackedUpNode, ClusterAtDestination } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
-import type { ClusterId } from "../../base/types.ts";
+import type { ClusterId, Index } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
-import {
-  ambiguityAdvice,
-  foreignBackupAdvice,
-  heldAdvice,
-  retiredAdvice,
-} from "./backup_advice.ts";
+import { foreignBackupAdvice, heldAdvice, retiredAdvice } from "./backup_advice.ts";
 import { type KeeperOptions, reasonOf } from "./backup_keeper.ts";
 import { type Backup, prefixOf } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 import { membersOf, readHistories, ScanCache } from "./destination_survey.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import {
+  ancestorsOf,
   firstLineage,
+  forkRevisionOf,
   type History,
   holdersOf,
   nextLineage,
   positionOf,
-  resolveHistories,
 } from "./histories.ts";
 import {
   encodeRecord,
@@ -40,6 +36,7 @@ import {
   recordFileOf,
   retiredFileOf,
 } from "./membership_record.ts";
+import { RestoreCheck, type RestoreCheckOptions } from "./restore_check.ts";
 
 /** How often to check whether the configuration or the leadership has changed. */
 const TICK_MS = 250;
@@ -53,14 +50,13 @@ const BUSY_POLL_MS = 2_000;
  */
 const EVIDENCE_MS = BACKUP_POLL_MS + 3 * BUSY_POLL_MS;
 
-export interface WatchOptions extends Pick<KeeperOptions, "runtime" | "place" | "everyMs"> {
-  readonly startsNewHistory: boolean;
-}
+type WatchOptions = RestoreCheckOptions & Pick<KeeperOptions, "everyMs">;
 
 export class DestinationWatch {
   readonly #node: BackedUpNode;
   readonly #options: WatchOptions;
   readonly #io: DestinationIo;
+  readonly #restoreCheck: RestoreCheck;
   readonly #cache = new ScanCache();
   /** The result of the last listing, plus any record that this node has written since. */
   #histories: readonly History[] = [];
@@ -78,7 +74,7 @@ export class DestinationWatch {
   #sawNoBackups = false;
   #foreign: Backup | null = null;
   #alarm: string | null = null;
-  #ambiguity: string | null = null;
+  #reported: string | null = null;
   #isFailing = false;
   #queue: Promise<unknown> = Promise.resolve();
 
@@ -86,12 +82,23 @@ export class DestinationWatch {
     this.#node = node;
     this.#options = options;
     this.#io = options.place.open(node.stopping);
+    this.#restoreCheck = new RestoreCheck(node, options);
   }
 
   /** Any note marks the cluster as unhealthy. */
   get notes(): Note[] {
-    if (this.#alarm === null) return [];
-    return [{ code: "backup_conflict", message: `ALARM: ${this.#alarm}` }];
+    const { note } = this.#restoreCheck;
+    if (this.#conflict === null) return note === null ? [] : [note];
+    return [{ code: "backup_conflict", message: `ALARM: ${this.#conflict}` }];
+  }
+
+  get ancestorIds(): ClusterId[] {
+    return ancestorsOf(this.#node.cluster.clusterId, this.#histories);
+  }
+
+  get forkRevision(): Index {
+    const own = this.#own;
+    return own === undefined ? 0 : forkRevisionOf(own, this.#histories);
   }
 
   get otherClusters(): ClusterAtDestination[] {
@@ -103,14 +110,18 @@ export class DestinationWatch {
     const { runtime: { clock }, everyMs } = this.#options;
     const { stopping: signal, leads, membership } = this.#node;
     let nextMs = 0;
+    let polledMs = 0;
     let ledIndex = null;
     for (; !signal.aborted; await pause(TICK_MS, { clock, signal })) {
       const before: number | null = ledIndex;
       ledIndex = leads() ? membership().index : null;
+      // Clear a finding soon after it is fixed.
+      if (this.#restoreCheck.note !== null) nextMs = Math.min(nextMs, polledMs + BUSY_POLL_MS);
       if (clock.nowMs() < nextMs && (ledIndex === null || ledIndex === before)) continue;
       await this.#enqueue().catch(() => {});
       const isBusy = this.#isFailing || this.otherClusters.some(({ isWriting }) => isWriting);
       nextMs = clock.nowMs() + Math.min(everyMs, isBusy ? BUSY_POLL_MS : BACKUP_POLL_MS);
+      polledMs = clock.nowMs();
     }
   }
 
@@ -125,6 +136,11 @@ export class DestinationWatch {
       if (!isAlone && !this.#own?.record) throw error;
     });
     if (this.#foreign !== null) throw new ForeignBackupError(this.#foreign);
+  }
+
+  get #conflict(): string | null {
+    const { note } = this.#restoreCheck;
+    return this.#alarm ?? (note?.code === "backup_conflict" ? note.message : null);
   }
 
   get #own(): History | undefined {
@@ -151,7 +167,11 @@ export class DestinationWatch {
   }
 
   async #poll(): Promise<void> {
-    const histories = await readHistories(this.#io, this.#node.cluster.clusterName, this.#cache);
+    const histories = await readHistories(this.#io, this.#node.cluster.clusterName, this.#cache)
+      .catch((error) => {
+        this.#restoreCheck.listingFailed(error);
+        throw error;
+      });
     this.#noteEvidence(histories);
     this.#histories = histories;
     this.#sawNoBackups ||= histories.every((one) => one === this.#own || one.backups.length === 0);
@@ -160,7 +180,8 @@ export class DestinationWatch {
       // Leave the record unchanged if it describes another cluster with the same id.
       if (this.#foreign === null) await this.#updateRecord();
     } finally {
-      this.#report();
+      this.#updateAlarm();
+      void this.#restoreCheck.listed(this.#histories, this.#cache).then(() => this.#report());
     }
     const others = [];
     for (const history of this.#histories) {
@@ -241,7 +262,7 @@ export class DestinationWatch {
     if (known !== undefined) return known;
     if (own?.recordFiles.at(-1)?.isHeld) return "empty";
     if (hasBackups) return "existing";
-    return this.#options.startsNewHistory ? "new" : "empty";
+    return this.#options.mayBeNew && !this.#options.wantsLatest ? "new" : "empty";
   }
 
   async #write(record: MembershipRecord): Promise<void> {
@@ -293,32 +314,24 @@ export class DestinationWatch {
   }
 
   #report(): void {
-    const { logger, cluster: { clusterName, clusterId } } = this.#node;
+    const reason = this.#conflict;
+    if (reason !== null && reason !== this.#reported) {
+      this.#node.logger.error(
+        "Backup conflict: an automatic restore would not use this cluster's backups",
+        { event: "backup_conflict", reason },
+      );
+    }
+    this.#reported = reason;
+  }
+
+  #updateAlarm(): void {
+    const { clusterName, clusterId } = this.#node.cluster;
     const place = this.#options.place.name;
     const own = this.#own;
     const holderIds = this.#holderIds();
     let alarm = holderIds.length > 0 ? heldAdvice(place, holderIds) : null;
     if (own?.isRetired) alarm = retiredAdvice(place, retiredFileOf(clusterName, clusterId));
     if (this.#foreign !== null) alarm = foreignBackupAdvice(place, this.#foreign);
-    if (alarm !== null && alarm !== this.#alarm) {
-      const fields = { event: "backup_conflict", reason: alarm };
-      logger.error(
-        "Backup conflict: an automatic restore would not use this cluster's backups",
-        fields,
-      );
-    }
     this.#alarm = alarm;
-    const { latest } = resolveHistories(this.#histories);
-    const ambiguity = latest.kind === "ambiguous"
-      ? ambiguityAdvice(place, latest.clusterIds.toSorted((a, b) => a < b ? -1 : 1))
-      : null;
-    if (ambiguity !== null && ambiguity !== this.#ambiguity) {
-      const fields = { event: "backup_conflict", reason: ambiguity };
-      logger.warn(
-        "Backup conflict: several clusters have competing backups, so none is the latest",
-        fields,
-      );
-    }
-    this.#ambiguity = ambiguity;
   }
 }

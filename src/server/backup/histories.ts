@@ -13,7 +13,7 @@
  *
  * @module
  */
-import type { ClusterId } from "../../base/types.ts";
+import type { ClusterId, Index } from "../../base/types.ts";
 import { type Backup, latestOf } from "./backup_names.ts";
 import type { Lineage, MembershipRecord, RecordName, WritePosition } from "./membership_record.ts";
 
@@ -156,6 +156,39 @@ export function nextLineage(own: History, lineage: Lineage, all: readonly Histor
   );
   if (found.length === 0) return lineage;
   return { ...lineage, yieldsTo: [...lineage.yieldsTo, ...found.map((one) => one.clusterId)] };
+}
+
+/** Returns the clusters that a cluster was restored or recovered from, directly or indirectly. */
+export function ancestorsOf(clusterId: ClusterId, all: readonly History[]): ClusterId[] {
+  const ids = new Set([clusterId]);
+  for (const id of ids) {
+    for (const source of all.filter((one) => one.clusterId === id).flatMap(sourcesOf)) {
+      ids.add(source);
+    }
+  }
+  return [...ids].slice(1);
+}
+
+/**
+ * Returns the highest recorded revision of the clusters that have run since `own` started, or 0.
+ * Retired clusters count, because their fencing tokens may still be stored elsewhere.
+ */
+export function forkRevisionOf(own: History, all: readonly History[]): Index {
+  if (own.record === null) return 0;
+  const { sinceMs, supersedes } = own.record.lineage;
+  const hasRunSince = (other: History): boolean => {
+    const { clusterId, backupNumber, sequence } = positionOf(other);
+    const known = supersedes.find((one) => one.clusterId === clusterId);
+    if (known !== undefined) return backupNumber > known.backupNumber || sequence > known.sequence;
+    return predecessorsOf(other).includes(own.clusterId) ||
+      (other.record?.lineage.sinceMs ?? 0) > sinceMs ||
+      other.backups.some(({ timeMs }) => timeMs > sinceMs);
+  };
+  const revisions = all.filter((one) => one !== own && hasRunSince(one)).map((one) =>
+    one.backups.reduce((highest, { index }) => Math.max(highest, index), one.record?.index ?? 0) +
+    (one.record?.revisionOffset ?? 0)
+  );
+  return Math.max(0, ...revisions);
 }
 
 /**

@@ -57,6 +57,8 @@ export interface MembershipRecord {
   /** The log index of the configuration that `members` was taken from. */
   readonly index: Index;
   readonly members: readonly RecordedMember[];
+  /** The difference between the cluster's revisions and its log indexes. Omitted if 0. */
+  readonly revisionOffset?: Index;
   readonly lineage: Lineage;
 }
 

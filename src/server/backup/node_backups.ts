@@ -9,6 +9,7 @@ import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
 import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { BackupFacts } from "../startup/startup_facts.ts";
 import { BackupKeeper } from "./backup_keeper.ts";
 import type { Destination } from "./destination.ts";
 import { DestinationWatch } from "./destination_watch.ts";
@@ -18,14 +19,12 @@ import type { OpenedSnapshot } from "./take_backup.ts";
 /** How long to wait for the cleanup of an aborted upload after the node stops. */
 const CLEANUP_MS = 1_000;
 
-export interface ScheduleOptions {
+export interface ScheduleOptions extends Pick<BackupFacts, "wantsLatest" | "mayBeNew"> {
   readonly runtime: Runtime;
   readonly place: Destination;
   readonly everyMs: number;
   /** Null keeps all backups. */
   readonly keep: RetentionPolicy | null;
-  /** True if the node was started with `--new` and without `--restore`. */
-  readonly startsNewHistory: boolean;
 }
 
 export class BackupSchedule {
@@ -40,12 +39,15 @@ export class BackupSchedule {
   /** Starts the backup tasks, which run until the node stops. */
   keep(node: BackedUpNode): NodeBackups {
     const { place, everyMs } = this.#options;
-    const watch = new DestinationWatch(node, this.#options);
+    const watch = new DestinationWatch(node, {
+      ...this.#options,
+      onNoBackup: () => keeper.forgetLast(),
+    });
     const openSnapshot = async (): Promise<OpenedSnapshot> => {
       await watch.beforeBackup();
       return await snapshotOf(node);
     };
-    const keeper = new BackupKeeper({
+    const keeper: BackupKeeper = new BackupKeeper({
       ...this.#options,
       logger: node.logger,
       writes: node.leads,
@@ -55,13 +57,23 @@ export class BackupSchedule {
     return {
       everyMs,
       get notes() {
-        return [...watch.notes, ...keeper.notes];
+        // The keeper's note on a late backup has the more specific reason.
+        const late = keeper.notes;
+        return [...watch.notes.filter(({ code }) => code !== late[0]?.code), ...late];
       },
       get readings() {
-        return { ...keeper.readings, hasConflict: watch.notes.length > 0 };
+        const codes = this.notes.map(({ code }) => code);
+        const isLate = codes.includes("backup_late");
+        return { ...keeper.readings, isLate, hasConflict: codes.includes("backup_conflict") };
       },
       get otherClusters() {
         return watch.otherClusters;
+      },
+      get ancestorIds() {
+        return watch.ancestorIds;
+      },
+      get forkRevision() {
+        return watch.forkRevision;
       },
       retire: () => retireCluster(place.open(new AbortController().signal), node.cluster),
     };

@@ -77,18 +77,7 @@ export async function restoreFrom(
   const { clusterName } = backup;
   const io = place.open(site.signal);
   const files = await io.list(prefixOf(clusterName));
-  const file = `${place.name}/${backup.file}`;
-  const runtime = withBackupFile(site.runtime, { io, backup, path: file });
-  const damaged = (message: string, cause?: unknown): BadDataError =>
-    new BadDataError(message, [damageFix], { cause });
-  const explained = (error: unknown): never => {
-    const isDamage = error instanceof DamagedSnapshotError && error.path === file;
-    throw isDamage ? damaged(error.message, error) : error;
-  };
-  const { meta } = await readBackupEnds(runtime, file).catch(explained);
-  if (!matchesName(meta, backup)) {
-    throw damaged(`Cannot restore "${file}": its content does not match its file name`);
-  }
+  const { file, runtime, explained } = await openBackup({ ...site, io }, { backup, damageFix });
   return await restoreDirectory(runtime, {
     ...options,
     file,
@@ -100,6 +89,35 @@ export async function restoreFrom(
     above: Math.max(above, highestRevisionOf(files) + INDEX_LEAP / 2),
     aboveOf: (kept) => issuedRevisions(runtime, kept),
   }).catch(explained);
+}
+
+interface OpenedBackup {
+  readonly file: string;
+  /** A runtime in which the backup can be read at the path `file`. */
+  readonly runtime: Runtime;
+  /** Rethrows an error, with advice if the backup is damaged. */
+  readonly explained: (error: unknown) => never;
+}
+
+/** Rejects if the header or the end of the backup is damaged or unreadable. */
+export async function openBackup(
+  site: Pick<RestoreContext, "runtime" | "place"> & { readonly io: DestinationIo },
+  { backup, damageFix }: { readonly backup: Backup; readonly damageFix: string | null },
+): Promise<OpenedBackup> {
+  const { place, io } = site;
+  const file = `${place.name}/${backup.file}`;
+  const runtime = withBackupFile(site.runtime, { io, backup, path: file });
+  const damaged = (message: string, cause?: unknown): BadDataError =>
+    new BadDataError(message, damageFix === null ? [] : [damageFix], { cause });
+  const explained = (error: unknown): never => {
+    const isDamage = error instanceof DamagedSnapshotError && error.path === file;
+    throw isDamage ? damaged(error.message, error) : error;
+  };
+  const { meta } = await readBackupEnds(runtime, file).catch(explained);
+  if (!matchesName(meta, backup)) {
+    throw damaged(`Cannot restore "${file}": its content does not match its file name`);
+  }
+  return { file, runtime, explained };
 }
 
 /** Records a restored cluster's first revision, so that a later restore starts above it. */

@@ -39,6 +39,7 @@ const DISCOVERY = knownOptions("discovery", {
     "expect",
     "replaceAfterMs",
     "learner",
+    "restoreAfterMs",
   ] satisfies (keyof DiscoveryOptions)[],
 });
 const BACKUP = knownOptions("backup", {
@@ -128,6 +129,7 @@ function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
   if (voters !== undefined) checkNumber("discovery.voters", voters, count);
   if (expect !== undefined) checkNumber("discovery.expect", expect, count);
   checkFlag("discovery.learner", learner);
+  checkNumber("discovery.restoreAfterMs", discovery.restoreAfterMs ?? 0, { min: 0 });
   if (learner && node.witness) {
     throw cannotUse("discovery.learner with witness: a witness must vote", "omit one of them");
   }

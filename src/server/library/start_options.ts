@@ -60,6 +60,11 @@ export interface DiscoveryOptions {
   readonly replaceAfterMs?: number | undefined;
   /** If true, the node joins as a learner and never votes. Default: false. */
   readonly learner?: boolean | undefined;
+  /**
+   * For a witness: how long its servers must be unreachable before it joins a cluster that was
+   * restored from theirs, in milliseconds. Default: `backup.restoreAfterMs`, or 5 minutes.
+   */
+  readonly restoreAfterMs?: number | undefined;
 }
 
 /** Scheduled backups, and what a cluster does if all of its data directories are empty. */

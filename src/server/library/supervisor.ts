@@ -142,7 +142,7 @@ function withNetwork(runtime: Runtime, absoluteNames: ReadonlySet<string>): Runt
 }
 
 function findOptionsOf(
-  { discovery, cli, runtime }: SupervisedOptions & { readonly runtime: Runtime },
+  { discovery, backup, cli, runtime }: SupervisedOptions & { readonly runtime: Runtime },
   { base, absoluteNames }: { readonly base: NodeOptions; readonly absoluteNames: Set<string> },
 ): FindOptions {
   const { expect, voters, learner, replaceAfterMs = REPLACE_AFTER_MS_DEFAULT } = discovery!;
@@ -157,6 +157,7 @@ function findOptionsOf(
     expect: expect ?? voters ?? 1,
     voters: voters ?? expect ?? 1,
     replaceAfterMs: voters === undefined ? null : replaceAfterMs,
+    restoreAfterMs: discovery!.restoreAfterMs ?? backup?.restoreAfterMs,
     joinsAs: witness ? "addWitness" : learner ? "addLearner" : "addSpare",
   };
 }

@@ -45,7 +45,8 @@ export class BackupService implements NodeService {
         const { index, configuration } = consensus.membership.latest;
         const members = allMembers(configuration)
           .map(({ id, address }) => ({ id, address, isWitness: id === configuration.witness }));
-        return { index, members };
+        const { revisionOffset } = this.#forks.statusFields;
+        return { index, members, ...(revisionOffset && { revisionOffset }) };
       },
       confirmedMembership: () => {
         const { configuration } = consensus.membership.latest;
@@ -63,8 +64,14 @@ export class BackupService implements NodeService {
   }
 
   get statusFields(): Partial<RaftStatus> {
-    if (this.schedule === null) return {};
+    // Only the node that ran a restore has the former ids in its identity file.
+    const ids = new Set([
+      ...this.#node.identity.formerClusterIds,
+      ...this.schedule?.ancestorIds ?? [],
+    ]);
+    const lineage = ids.size === 0 ? {} : { formerClusterIds: [...ids] };
+    if (this.schedule === null) return lineage;
     const { readings: { ageMs }, everyMs } = this.schedule;
-    return { backup: { ageMs: ageMs === null ? null : Math.floor(ageMs), everyMs } };
+    return { ...lineage, backup: { ageMs: ageMs === null ? null : Math.floor(ageMs), everyMs } };
   }
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Address } from "../../base/types.ts";
+import type { RaftClient } from "../../client/raft_client.ts";
 import type { BlackBox } from "../../core/black_box/black_box.ts";
 import { NOTHING_APPLIED } from "../../core/driver/apply/apply_loop.ts";
 import type { AppliedPosition } from "../../core/driver/inbox.ts";
@@ -23,6 +24,7 @@ import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, OwnAddress } from "./cluster/own_address.ts";
 import { Replacement } from "./cluster/replacement.ts";
 import { retireNode } from "./cluster/retire_node.ts";
+import { RevisionFloor } from "./cluster/revision_floor.ts";
 import { warnIgnoredHolds } from "./cluster/upgrade_holds.ts";
 import { createRunning } from "./create_running.ts";
 import type { Gateway } from "./gateway.ts";
@@ -42,6 +44,7 @@ import type { ThisNode } from "./this_node.ts";
 
 interface PartsOwner extends ServedNode {
   readonly emitter: NodeEmitter | null;
+  readonly client: RaftClient;
 }
 
 export class NodeParts {
@@ -130,6 +133,12 @@ export class NodeParts {
     this.forks = new ForkWatch(node, {
       succeededBy: (clusterId) => members.succeededBy(clusterId),
       atDestination: () => this.backups.schedule?.otherClusters ?? [],
+      floor: this.store && new RevisionFloor(node, {
+        store: this.store,
+        save: (floor) => members.saveForkRevision(floor),
+        recorded: () => this.backups.schedule?.forkRevision ?? 0,
+        client: () => owner.client,
+      }),
     });
     this.peers.onReply = (peer, reply) => {
       named.memberReplied(peer, reply);

@@ -6,7 +6,7 @@
  */
 import { deriveClusterId } from "./cluster_id.ts";
 import type { StartupReason } from "./startup_decision.ts";
-import type { StartupFacts } from "./startup_facts.ts";
+import type { BackupFacts, BackupListing, StartupFacts } from "./startup_facts.ts";
 
 /** The initial data of a new cluster. */
 export type Origin = "empty" | "backup";
@@ -29,6 +29,14 @@ export function chooseOrigin(
   if (listing.kind === "unreadable") return { code: "destination_unreadable" };
   const { latest } = listing;
   if (!wantsLatest) return latest === "none" ? "empty" : { code: "backups_exist" };
+  return originOfRestore(latest, backups);
+}
+
+/** The result of `--restore latest`. The health check of a running cluster also calls this. */
+export function originOfRestore(
+  latest: (BackupListing & { readonly kind: "listed" })["latest"],
+  { mayBeNew }: Pick<BackupFacts, "mayBeNew">,
+): Origin | StartupReason {
   if (latest === "none") return mayBeNew ? "empty" : { code: "no_backup" };
   if (latest === "backup") return "backup";
   return { code: latest === "unusable" ? "backups_unusable" : "backups_ambiguous" };

@@ -377,6 +377,8 @@ const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswe
   withoutSpace: unlessEmpty(memberIds),
   revocations: optionalStruct(REVOCATIONS),
   targetVoters: optional(integer, 0),
+  formerClusterIds: unlessEmpty(ids),
+  revisionOffset: optional(integer, 0),
 });
 
 type Message = Exclude<ClientMessage, Handshake>;

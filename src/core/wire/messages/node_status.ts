@@ -148,6 +148,14 @@ export interface NodeStatus {
   readonly spares?: readonly NodeId[] | undefined;
   /** The ids of other running clusters with the same name (split brain). Omitted if empty. */
   readonly forkedClusterIds?: readonly ClusterId[] | undefined;
+  /** The ids of the clusters that this cluster was restored or recovered from. Omitted if empty. */
+  readonly formerClusterIds?: readonly ClusterId[] | undefined;
+  /**
+   * The difference between the key-value store's revisions and the log indexes. Omitted if 0.
+   *
+   * @ignore
+   */
+  readonly revisionOffset?: Index | undefined;
   /**
    * The last applied command. Omitted if the node has applied no command and no snapshot.
    *

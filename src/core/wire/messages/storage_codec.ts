@@ -136,6 +136,8 @@ export interface Identity {
   readonly isRemovedByOperator?: true;
   /** For a witness: whether the cluster has access rules. Omitted if that is unknown. */
   readonly hasRules?: boolean | undefined;
+  /** After a fork has ended, the cluster must raise its revision above this one. */
+  readonly forkRevision?: Index | undefined;
 }
 
 /** A range of the log, which ends where the next range starts. */
@@ -249,6 +251,7 @@ const IDENTITY = structOf<Identity>(storageIdentityLayout, {
   isRemovedByOperator: flag,
   hasRules,
   automaticOriginId: omittable(id),
+  forkRevision: optional(integer, 0),
   earlierCluster,
 });
 

@@ -24,6 +24,7 @@ import type { ClusterAtDestination } from "../options/node_wiring.ts";
 import type { ThisNode } from "../this_node.ts";
 import { forkAlarmText, type ForkSide } from "../../../client/administration/fork_advice.ts";
 import { askStatus } from "./new_start.ts";
+import type { RevisionFloor } from "./revision_floor.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { NodeService } from "../node_service.ts";
 
@@ -34,6 +35,8 @@ const LINK_TTL_MS = 10_000;
 
 interface ForkWatchParts {
   readonly atDestination: () => readonly ClusterAtDestination[];
+  /** Null if the state machine is not the key-value store. */
+  readonly floor: RevisionFloor | null;
   /** Called with the id of a cluster that an operator has recovered or restored from this one. */
   readonly succeededBy: (clusterId: ClusterId) => void;
 }
@@ -55,8 +58,16 @@ export class ForkWatch implements NodeService {
     this.#parts = parts;
   }
 
+  onDriverStarted(): void {
+    if (this.#node.identity.forkRevision !== undefined) void this.watch();
+  }
+
   get statusFields(): Partial<RaftStatus> {
-    return this.#forks.size === 0 ? {} : { forkedClusterIds: [...this.#forks.keys()] };
+    const revisionOffset = this.#parts.floor?.offset ?? 0;
+    return {
+      ...(this.#forks.size > 0 && { forkedClusterIds: [...this.#forks.keys()] }),
+      ...(revisionOffset > 0 && { revisionOffset }),
+    };
   }
 
   /**
@@ -64,6 +75,7 @@ export class ForkWatch implements NodeService {
    * such a note as unhealthy.
    */
   get notes(): Note[] {
+    if (this.#forks.size === 0) return this.#parts.floor?.notes ?? [];
     return [...this.#forks.keys()].map((id) => ({
       code: "forked_cluster",
       message: `ALARM: ${this.#describe(id)}`,
@@ -122,6 +134,8 @@ export class ForkWatch implements NodeService {
       if (!isWriting || forks.has(clusterId)) continue;
       forks.set(clusterId, { clusterId, addresses, seen: "backup", last: lastBackup ?? undefined });
     }
+    // Two running clusters must not outbid each other, so wait until the other side has stopped.
+    if (forks.size === 0) void this.#parts.floor?.raise();
     const before = this.#forks;
     // The alarm survives one round of failed probes.
     const missed = [...before.values()].filter(({ clusterId, seen }) =>
@@ -155,6 +169,10 @@ export class ForkWatch implements NodeService {
     const { clusterId, lastWrite: last } = status;
     const link = this.#links.get(clusterId);
     if (link === undefined) return;
+    // A cluster that has applied no command has issued no fencing token.
+    if (last !== undefined) {
+      this.#parts.floor?.observe(status.lastIndex + (status.revisionOffset ?? 0));
+    }
     if (isBetterEvidence(last, forks.get(clusterId)?.last)) {
       forks.set(clusterId, { clusterId, addresses: [address], seen: "node", last });
     }

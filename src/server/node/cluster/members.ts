@@ -440,6 +440,10 @@ export class Members {
     this.#supersededCluster.successorId = clusterId;
   }
 
+  saveForkRevision(forkRevision: Index | undefined): Promise<void> {
+    return this.#writer.save((before) => ({ ...before, forkRevision }));
+  }
+
   /** Records durably that an operator has retired the cluster. The caller stops the node. */
   async saveRetired(): Promise<void> {
     this.#isLeaving = true;

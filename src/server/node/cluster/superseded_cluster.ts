@@ -12,8 +12,8 @@
  *   this node has the real data. A cluster with the same name may come from an automatic restore,
  *   so it counts only if an operator created it from this cluster. Otherwise it is a fork (see
  *   fork_watch.ts).
- * - All other voters, if this node is a witness and they belong to another cluster with the same
- *   name. A witness has no state to protect.
+ * - All other voters, if this node is a witness without discovery and they belong to another
+ *   cluster with the same name. For a witness with discovery, see restore_follower.ts.
  * - Members that have a different data directory registered for this node, or that reject its
  *   certificate, if the remaining members are not a quorum.
  *
@@ -50,6 +50,9 @@ interface Rejection {
   readonly lastMs: number;
 }
 
+/** Thrown if an operator has recovered or restored this node's cluster as a new cluster. */
+export class FormerClusterError extends DeniedError {}
+
 export class SupersededCluster {
   readonly #node: ThisNode;
   /** The rejections from each peer since this node lost contact with a leader. */
@@ -64,7 +67,7 @@ export class SupersededCluster {
 
   /** Records a peer's rejection. Returns the error with which the node must stop, or null. */
   rejected(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
-    const { clock, identity, leader, running, timing } = this.#node;
+    const { clock, identity, leader, options, running, timing } = this.#node;
     const timeoutMs = 3 * timing.electionTimeoutMs;
     // A learner never campaigns, so it keeps its leader id however old the last contact is.
     if (leader !== null && (running?.driver.contact.ageMs ?? 0) < timeoutMs) {
@@ -97,7 +100,8 @@ export class SupersededCluster {
       const isAlone = configuration.voters.every(({ id }) =>
         id === identity.nodeId || lasting.includes(id)
       );
-      if (identity.isWitness === true && isAlone) return this.#abandoned(reply);
+      const isFixedWitness = identity.isWitness === true && options.found === undefined;
+      if (isFixedWitness && isAlone) return this.#abandoned(reply);
       if (clusterId !== this.successorId) return null;
     }
     return lasting.length > 1 ? this.#foreign(reply, lasting) : null;
@@ -109,13 +113,12 @@ export class SupersededCluster {
 
   #recovered({ reason, address }: HelloReply): DeniedError {
     const { nodeId } = this.#node.identity;
-    return new DeniedError(
+    return new FormerClusterError(
       `Node ${nodeId} belongs to a former cluster that has been replaced: ${reason}`,
       { fix: this.#joinFix(address, "it may hold writes that the new cluster does not have") },
     );
   }
 
-  /** With discovery, this error makes the witness quarantine its files and join again. */
   #abandoned({ clusterId, address }: HelloReply): RemovedError {
     const { identity } = this.#node;
     return new RemovedError(abandonedWitnessText(identity, clusterId), {

@@ -141,6 +141,7 @@ export interface BackedUpNode {
   readonly membership: () => {
     readonly index: number;
     readonly members: readonly { id: number; address: Address; isWitness: boolean }[];
+    readonly revisionOffset?: number;
   };
   /**
    * Returns the latest configuration, and the log index since which this node has been a member.
@@ -164,6 +165,10 @@ export interface NodeBackups {
   readonly readings: BackupReadings;
   /** The other clusters at the backup destination that have the same name and are not retired. */
   readonly otherClusters: readonly ClusterAtDestination[];
+  /** The clusters that this cluster descends from, as recorded at the backup destination. */
+  readonly ancestorIds: readonly string[];
+  /** The highest revision that the destination records for the other side of a fork, or 0. */
+  readonly forkRevision: number;
   /** Marks this cluster as retired at the backup destination. Deletes nothing. */
   retire(): Promise<void>;
 }

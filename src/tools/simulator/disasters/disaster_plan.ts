@@ -75,7 +75,12 @@ export function commandOf(
       learner: role === "learner",
     };
   const joinsAs = { server: "addSpare", witness: "addWitness", learner: "addLearner" } as const;
-  const finding = { expect: voters, voters, replaceAfterMs: REPLACE_AFTER_MS };
+  const finding = {
+    expect: voters,
+    voters,
+    replaceAfterMs: REPLACE_AFTER_MS,
+    restoreAfterMs: RESTORE_AFTER_MS,
+  };
   const mayCreate = usesFind(plan) || formation.kind !== "join";
   const backups = {
     everyMs: BACKUP_EVERY_MS,

@@ -740,7 +740,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(128, 27) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(136, 28) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -935,6 +935,14 @@ export class StatusAnswer extends __S {
     setRevocations(value: RevocationStatus): void { __S.copyFrom(value, __S.getPointer(26, this)); }
     getTargetVoters(): bigint { return __S.getUint64(120, this); }
     setTargetVoters(value: bigint): void { __S.setUint64(120, value, this); }
+    adoptFormerClusterIds(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(27, this)); }
+    disownFormerClusterIds(): capnp.Orphan<capnp.Data> { return __S.disown(this.getFormerClusterIds()); }
+    getFormerClusterIds(): capnp.Data { return __S.getData(27, this); }
+    hasFormerClusterIds(): boolean { return !__S.isNull(__S.getPointer(27, this)); }
+    initFormerClusterIds(length: number): capnp.Data { return __S.initData(27, length, this); }
+    setFormerClusterIds(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(27, this)); }
+    getRevisionOffset(): bigint { return __S.getUint64(128, this); }
+    setRevisionOffset(value: bigint): void { __S.setUint64(128, value, this); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class RevocationStatus extends __S {

@@ -3,7 +3,7 @@ import * as capnp from "capnp-ts";
 import { ObjectSize as __O, Struct as __S } from 'capnp-ts';
 export const _capnpFileId = "dc109562fa23b5d3";
 export class Identity extends __S {
-    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(40, 12) };
+    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(48, 12) };
     static _Members: capnp.ListCtor<Member>;
     static _Codes: capnp.ListCtor<CodeRun>;
     getFormatVersion(): number { return __S.getUint32(0, this); }
@@ -102,6 +102,8 @@ export class Identity extends __S {
     setKnowsRules(value: boolean): void { __S.setBit(40, value, this); }
     getHasRules(): boolean { return __S.getBit(41, this); }
     setHasRules(value: boolean): void { __S.setBit(41, value, this); }
+    getForkRevision(): bigint { return __S.getUint64(40, this); }
+    setForkRevision(value: bigint): void { __S.setUint64(40, value, this); }
     override toString(): string { return "Identity_" + super.toString(); }
 }
 export class Newcomer extends __S {

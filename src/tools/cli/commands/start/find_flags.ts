@@ -78,8 +78,15 @@ export function checkFindFlags(values: Values): void {
 
 /** The flags must have passed {@link checkFindFlags}. */
 export function discoveryOf(values: Values): DiscoveryOptions {
-  const { find, expect, voters, replaceAfterMs, learner } = values;
-  return { find: find!, expect, voters, learner, ...(voters !== undefined && { replaceAfterMs }) };
+  const { find, expect, voters, replaceAfterMs, learner, restoreAfterMs } = values;
+  return {
+    find: find!,
+    expect,
+    voters,
+    learner,
+    restoreAfterMs,
+    ...(voters !== undefined && { replaceAfterMs }),
+  };
 }
 
 export function cannotUse(what: string, fix: string): UsageError {

@@ -1,0 +1,149 @@
+/**
+ * Decides when a witness with discovery leaves its lost cluster for a restored one. The witness
+ * moves only if both conditions hold:
+ *
+ * - A cluster at the discovered addresses has the same name, and reports that it was restored or
+ *   recovered from the witness's cluster. A restore drill never counts.
+ * - No server of the witness's cluster has responded for `--restore-after`. A server that is only
+ *   restarting may need the witness's vote and its stored writes.
+ *
+ * @module
+ */
+import { isDrillId } from "../../base/drill_id.ts";
+import { DISCOVERY_MS, RESTORE_AFTER_MS_DEFAULT } from "../../base/limits.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import type { Address, ClusterId } from "../../base/types.ts";
+import { formatDuration } from "../../core/config/units.ts";
+import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
+import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import { AdminClient } from "./admin_client.ts";
+import type { AutopilotOptions, FindOptions, PilotedNode } from "./autopilot_options.ts";
+import { WaitReporter } from "./wait_reporter.ts";
+
+/** A longer round means that the process was paused, and could not have noticed a response. */
+const ROUND_MS_MAX = 5 * DISCOVERY_MS;
+
+export class RestoreFollower {
+  /** The restored cluster that the witness must join, or null. */
+  move: { readonly restoredId: ClusterId } | null = null;
+  /** Null after the node has stopped. */
+  #node: PilotedNode | null = null;
+  #watching: Promise<void> = Promise.resolve();
+  readonly #options: AutopilotOptions;
+  readonly #find: FindOptions;
+  readonly #identity: Identity;
+  readonly #admin: AdminClient;
+  /** For how long no server has responded. */
+  #unreachableMs = 0;
+  #wasUnreachable = false;
+  #logged = "";
+
+  constructor(
+    options: AutopilotOptions,
+    { find, identity }: { readonly find: FindOptions; readonly identity: Identity },
+  ) {
+    this.#options = options;
+    this.#find = find;
+    this.#identity = identity;
+    this.#admin = new AdminClient(options, { nodeId: identity.nodeId, clusterId: "" });
+  }
+
+  /** Stops the node after it has set `move`. */
+  watch(node: PilotedNode): void {
+    this.#node = node;
+    this.#watching = this.#run().catch(() => {});
+  }
+
+  /**
+   * Keeps watching after a manual restore or a recovery has stopped the node, which must not vote in
+   * its old cluster again. Resolves with null if the process is stopped first.
+   */
+  async waitAfter(error: Error): Promise<RestoreFollower["move"]> {
+    if (this.#node === null) throw error;
+    this.#node = null;
+    new WaitReporter(this.#options, "Waiting to join the restored cluster").report(error.message);
+    await this.#watching;
+    return this.move;
+  }
+
+  close(): void {
+    this.#admin.close();
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#admin;
+    const { clock } = this.#options.runtime;
+    for (let lastMs = clock.nowMs(); this.move === null;) {
+      await pause(DISCOVERY_MS, { clock, signal });
+      const others = signal.aborted ? null : await this.#probe();
+      if (signal.aborted) return;
+      const roundMs = Math.min(clock.nowMs() - lastMs, ROUND_MS_MAX);
+      lastMs = clock.nowMs();
+      const contactAgeMs = this.#node?.status().leaderContactAgeMs ?? Infinity;
+      // Start counting only with the first round in which no server responded.
+      const isCounting = others !== null && this.#wasUnreachable;
+      this.#unreachableMs = isCounting ? Math.min(this.#unreachableMs + roundMs, contactAgeMs) : 0;
+      this.#wasUnreachable = others !== null;
+      const restoredId = this.#choose(others ?? []);
+      if (restoredId !== null) this.move = { restoredId };
+    }
+    await this.#node?.stop({ handOver: false });
+  }
+
+  /** Returns the status of other clusters' nodes, or null if a server of this cluster responds. */
+  async #probe(): Promise<StatusResponse[] | null> {
+    const { nodeId, clusterId } = this.#identity;
+    if (this.#isConnected) return null;
+    const found = await this.#find.discovery.addresses().catch((): Address[] => []);
+    const members = (this.#node?.status() ?? this.#identity).members.map(({ address }) => address);
+    const outcomes = (await this.#admin.probe([...found, ...members].filter(Boolean)))
+      .filter((outcome) => outcome.reply !== null);
+    const responds = outcomes.some(({ reply }) =>
+      reply.clusterId === clusterId && reply.nodeId !== nodeId
+    );
+    if (responds || this.#isConnected) return null;
+    // The admin client requests a status only from nodes with this node's cluster name.
+    return outcomes.filter(({ address, reply }) =>
+      found.includes(address) && reply.clusterId !== clusterId && !isDrillId(reply.clusterId)
+    ).flatMap(({ status }) => status ?? []);
+  }
+
+  get #isConnected(): boolean {
+    const { nodeId } = this.#identity;
+    return this.#node?.status().members.some((one) => one.id !== nodeId && one.reachable) ?? false;
+  }
+
+  #choose(others: readonly StatusResponse[]): ClusterId | null {
+    const [first] = others;
+    const reason = first === undefined ? "" : this.#reasonToStay(others);
+    if (reason === null) return first!.clusterId;
+    if (reason !== "" && reason !== this.#logged) {
+      this.#options.logger.warn("This witness has lost its servers, and sees another cluster", {
+        event: "witness_stays",
+        clusterId: first!.clusterId,
+        reason,
+      });
+    }
+    this.#logged = reason;
+    return null;
+  }
+
+  #reasonToStay(others: readonly StatusResponse[]): string | null {
+    const { restoreAfterMs = RESTORE_AFTER_MS_DEFAULT } = this.#find;
+    if (new Set(others.map(({ clusterId }) => clusterId)).size > 1) {
+      return "discovery returns several other clusters with this name: retire all but one";
+    }
+    const ownId = this.#identity.clusterId;
+    if (!others.some(({ formerClusterIds }) => formerClusterIds?.includes(ownId))) {
+      return "that cluster does not report being restored from the witness's cluster; to join it " +
+        "anyway, stop the witness, move its data directory away, and start it again";
+    }
+    const leader = others.find(({ role }) => role === "leader") ?? others[0]!;
+    if (leader.members.some(({ id, reachable }) => id === leader.witness?.id && reachable)) {
+      return "the restored cluster already has a witness, so this one is no longer needed";
+    }
+    if (this.#unreachableMs >= restoreAfterMs) return null;
+    return "the witness joins the restored cluster after its own servers have been unreachable " +
+      `for ${formatDuration(restoreAfterMs)} (--restore-after)`;
+  }
+}

@@ -1,0 +1,111 @@
+/**
+ * Checks, on a running node, whether `--restore latest` would bring this cluster's data back. It
+ * calls the functions that the restore itself uses, so the two cannot disagree.
+ *
+ * @module
+ */
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { ClusterId } from "../../base/types.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { BackedUpNode } from "../node/options/node_wiring.ts";
+import { originOfRestore } from "../startup/choose_origin.ts";
+import type { BackupFacts } from "../startup/startup_facts.ts";
+import { competitorsAdvice, unrestorableAdvice } from "./backup_advice.ts";
+import { reasonOf } from "./backup_keeper.ts";
+import type { Backup } from "./backup_names.ts";
+import type { Destination, DestinationIo } from "./destination.ts";
+import { type ScanCache, verifyUnmarked } from "./destination_survey.ts";
+import { isMissing } from "./file_head.ts";
+import { type History, resolveHistories } from "./histories.ts";
+import { openBackup } from "./restore_backup.ts";
+
+/** A single failed listing may be a network glitch. */
+const FAILED_LISTINGS_MIN = 2;
+
+export interface RestoreCheckOptions extends Pick<BackupFacts, "wantsLatest" | "mayBeNew"> {
+  readonly runtime: Runtime;
+  readonly place: Destination;
+  /** Called if the destination has no usable backup. */
+  readonly onNoBackup: () => void;
+}
+
+export class RestoreCheck {
+  /** Why a restore would fail or use another cluster's data, or null. */
+  note: Note | null = null;
+  readonly #node: BackedUpNode;
+  readonly #options: RestoreCheckOptions;
+  readonly #io: DestinationIo;
+  /** The name and size of the backup that was last opened successfully. */
+  #opened = "";
+  #failedListings = 0;
+  #isChecking = false;
+  /** True after the destination has shown that a leader of this cluster writes to it. */
+  #isInUse = false;
+
+  constructor(node: BackedUpNode, options: RestoreCheckOptions) {
+    this.#node = node;
+    this.#options = options;
+    this.#io = options.place.open(node.stopping);
+  }
+
+  listingFailed(error: unknown): void {
+    this.#failedListings += 1;
+    if (this.#failedListings >= FAILED_LISTINGS_MIN) this.note = this.#refusal(reasonOf(error));
+  }
+
+  /** Never rejects. It may read a whole backup, so the caller should not wait for it. */
+  async listed(histories: readonly History[], cache: ScanCache): Promise<void> {
+    this.#failedListings = 0;
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    try {
+      const { runtime } = this.#options;
+      this.note = await this.#check(await verifyUnmarked(this.#io, histories, { runtime, cache }));
+    } catch (error) {
+      // The leader may have deleted a file after the listing.
+      const isStale = isMissing(error) || isMissing((error as Error).cause);
+      if (!isStale) this.note = this.#refusal(reasonOf(error));
+    } finally {
+      this.#isChecking = false;
+    }
+  }
+
+  async #check(histories: readonly History[]): Promise<Note | null> {
+    const { clusterId } = this.#node.cluster;
+    const { latest, currentIds } = resolveHistories(histories);
+    const own = histories.find((one) => one.clusterId === clusterId);
+    this.#isInUse ||= own !== undefined;
+    if (latest.kind === "ambiguous") return this.#conflict(latest.clusterIds);
+    if (latest.kind === "backup") {
+      if (own !== undefined && !currentIds.includes(clusterId)) return this.#conflict(currentIds);
+      await this.#open(latest.backup);
+      return null;
+    }
+    // While backups are being enabled node by node, the leader may have no destination yet.
+    if (!this.#isInUse) return null;
+    this.#options.onNoBackup();
+    if (typeof originOfRestore(latest.kind, this.#options) === "string") return null;
+    return this.#refusal("it has no intact backup of this cluster");
+  }
+
+  async #open(backup: Backup): Promise<void> {
+    const key = `${backup.file} ${backup.bytes}`;
+    if (key === this.#opened || !this.#options.wantsLatest) return;
+    await openBackup({ ...this.#options, io: this.#io }, { backup, damageFix: null });
+    this.#opened = key;
+  }
+
+  /** Also applies without `--restore latest`, because a manual restore makes the same choice. */
+  #conflict(clusterIds: readonly ClusterId[]): Note {
+    const otherIds = clusterIds.filter((id) => id !== this.#node.cluster.clusterId)
+      .sort((a, b) => a < b ? -1 : 1);
+    const message = competitorsAdvice(this.#options.place.name, otherIds);
+    return { code: "backup_conflict", message };
+  }
+
+  #refusal(reason: string): Note | null {
+    const { wantsLatest, place } = this.#options;
+    if (!wantsLatest) return null;
+    return { code: "backup_late", message: unrestorableAdvice(place.name, reason) };
+  }
+}
