@@ -8,6 +8,7 @@ import type { Mutation } from "./mutation.ts";
 const FORKS = "src/server/node/cluster/fork_watch.ts";
 const REPLACEMENT = "src/server/node/cluster/replacement_plan.ts";
 
+const FOLLOWER = "src/server/autopilot/restore_follower.ts";
 const STARTUP = "src/server/startup/decide_startup.ts";
 
 const mutations: readonly Mutation[] = [
@@ -23,6 +24,48 @@ const mutations: readonly Mutation[] = [
     fault: "an empty node restores immediately although a member is unreachable",
     file: STARTUP,
     find: "if (waitedMs < backups!.restoreAfterMs) addresses.push(address);",
+    replace: "",
+  },
+  {
+    name: "restored_despite_new_backups",
+    fault: "an empty node restores although the unreachable cluster keeps writing backups",
+    file: STARTUP,
+    find: "backups!.newBackupAgeMs ?? Infinity",
+    replace: "Infinity",
+  },
+  {
+    name: "blocked_restore_not_reported",
+    fault: "a cluster reports healthy although competing backups block the automatic restore",
+    file: "src/server/backup/restore_check.ts",
+    find: "return this.#conflict(latest.clusterIds);",
+    replace: "return null;",
+  },
+  {
+    name: "witness_stays_with_lost_cluster",
+    fault: "a witness never joins the cluster that was restored from its own",
+    file: FOLLOWER,
+    find: "if (restoredId !== null) this.move = { restoredId };",
+    replace: "",
+  },
+  {
+    name: "witness_follows_stranger",
+    fault: "a witness without servers joins any cluster with the same name",
+    file: FOLLOWER,
+    find: "formerClusterIds?.includes(ownId)",
+    replace: "true",
+  },
+  {
+    name: "witness_follows_without_waiting",
+    fault: "a witness joins a restored cluster before `--restore-after` has passed",
+    file: FOLLOWER,
+    find: "this.#unreachableMs >= restoreAfterMs",
+    replace: "true",
+  },
+  {
+    name: "token_falls_after_fork",
+    fault: "the remaining side of a fork issues lower fencing tokens than the other side did",
+    file: FORKS,
+    find: "if (forks.size === 0) void this.#parts.floor?.raise();",
     replace: "",
   },
   {

@@ -34,6 +34,8 @@ export class History implements ClusterCheckers {
   isAccidental = false;
   /** The cluster that `raft recover apply` created from this one, or null. */
   successor: History | null = null;
+  /** The cluster that this one was restored or recovered from. */
+  source: History | undefined;
 
   constructor(clusterId: ClusterId, installation: SimulatedDns) {
     this.clusterId = clusterId;
@@ -42,6 +44,10 @@ export class History implements ClusterCheckers {
 
   get name(): string {
     return `cluster ${this.clusterId.slice(0, 6)}`;
+  }
+
+  descendsFrom(other: History): boolean {
+    return this.source !== undefined && (this.source === other || this.source.descendsFrom(other));
   }
 
   get addresses(): Address[] {

@@ -21,6 +21,9 @@ const SAMPLE_MS = 250;
 /** Time within which a starting node must have probed every address and listed the backup store. */
 const PROBE_MS = 6_000;
 
+/** Time within which a witness must have had a response from a reachable server. */
+const CONTACT_MS = 2_500;
+
 /** Time within which a node must raise or clear an alarm, or exit if it is required to. */
 export const REACTION_MS = 20_000 + 4 * BACKUP_EVERY_MS;
 
@@ -39,6 +42,8 @@ export class DisasterRules {
   readonly #firstSeenMs = new Map<FleetMachine, number>();
   readonly #sawUnmounted = new Set<FleetMachine>();
   readonly #backups = new Map<SimulatedBackupStore, Map<string, StoredBackup>>();
+  /** For each witness, a time after which a server of its cluster has certainly responded. */
+  readonly #contactMs = new Map<FleetMachine, number>();
   /** The member addresses that must by now be recorded in the backup destination. */
   readonly #recorded = new Map<History, readonly Address[]>();
   /**
@@ -96,7 +101,7 @@ export class DisasterRules {
     const mayExit = hasData
       ? outcome instanceof DeniedError &&
         (this.#fleet.clones.has(machine) || history.successor !== null ||
-          machine.isOrphanedWitness ||
+          (machine.isOrphanedWitness && machine.command.finding === null) ||
           (history.addresses.length <= 1 && history.keys.size === 0))
       : outcome instanceof RaftError;
     if (!mayExit) this.#fail("No needless exit", `${name} exits: ${String(outcome)}`);
@@ -105,6 +110,9 @@ export class DisasterRules {
   #onCreated(history: History, creator: FleetMachine): void {
     const fleet = this.#fleet;
     const formerId = creator.storedIdentity?.formerClusterIds.at(-1);
+    history.source = fleet.histories.findLast((one) =>
+      one !== history && one.clusterId === formerId
+    );
     const recovered = fleet.checkersOfId(creator.identity?.clusterId ?? "");
     if (recovered !== undefined && recovered.clusterId === formerId) {
       recovered.successor = history;
@@ -123,6 +131,9 @@ export class DisasterRules {
       const wasDown = downMs > 0 && downMs >= waitedMs && !fleet.reached(creator, address);
       if (wasDown && waitedMs < RESTORE_AFTER_MS - 4 * SAMPLE_MS) {
         this.#fail("Restore delay", `${what} after ${waitedMs} ms; ${address} is unreachable`);
+      }
+      if (wasDown && this.#hasSeenNewBackup(creator, ranMs)) {
+        this.#fail("Restore delay", `${what} soon after a new backup; ${address} is unreachable`);
       }
     }
     const expected = this.#latestFor(creator);
@@ -153,6 +164,15 @@ export class DisasterRules {
     }
     if (history.installation === machine.dns || this.#joinable.get(machine)?.has(history)) return;
     this.#fail("Own installation", `${machine.name} joins ${history.name} of another installation`);
+  }
+
+  /** True if a host that has run for `ranMs` saw a backup appear during its last restore delay. */
+  #hasSeenNewBackup({ mount }: FleetMachine, ranMs: number): boolean {
+    if (mount?.state !== "mounted") return false;
+    return [...this.#backups.get(mount.store)!.values()].some(({ atMs }) => {
+      const ageMs = this.#fleet.nowMs - atMs;
+      return ageMs > PROBE_MS && ageMs < Math.min(RESTORE_AFTER_MS, ranMs) - PROBE_MS / 2;
+    });
   }
 
   /** Returns the latest backup at the host's first start. A restore must contain its data. */
@@ -218,6 +238,7 @@ export class DisasterRules {
    */
   #sampleMember(machine: FleetMachine, history: History): void {
     const fleet = this.#fleet;
+    if (machine.identity?.isWitness === true) this.#sampleWitness(machine, history);
     const isClone = fleet.clones.has(machine);
     const current = isClone ? history : history.successor;
     if (current === null || machine.node === null) return;
@@ -227,6 +248,22 @@ export class DisasterRules {
     );
     if (!isSeen || this.#holds(`obsolete ${machine.name}`) < REACTION_MS) return;
     this.#fail(isClone ? "One process" : "Old members exit", `${machine.name} still runs`);
+  }
+
+  /** A witness may follow only a restore of its own cluster, and only after the restore delay. */
+  #sampleWitness(witness: FleetMachine, history: History): void {
+    const fleet = this.#fleet;
+    for (const server of witness.node === null ? [] : fleet.nodesOf(history)) {
+      const isConnected = server !== witness && history.addresses.includes(server.address) &&
+        fleet.reached(witness, server.address) && fleet.reached(server, witness.address);
+      if (!isConnected || this.#holds(`contact ${witness.name} ${server.name}`) < CONTACT_MS) {
+        continue;
+      }
+      this.#contactMs.set(witness, fleet.nowMs - CONTACT_MS);
+    }
+    witness.mayFollowRestore = () =>
+      fleet.histories.some((one) => one.descendsFrom(history)) &&
+      fleet.nowMs - (this.#contactMs.get(witness) ?? -Infinity) >= RESTORE_AFTER_MS;
   }
 
   #sampleCluster(history: History, running: readonly History[]): void {
@@ -241,10 +278,16 @@ export class DisasterRules {
     if (isMounted(leader) && this.#holds(stable) >= PROBE_MS) {
       this.#recorded.set(history, addresses);
     }
-    const { forkedClusterIds: forked = [], notes, warnings = [] } = leader.node!.status();
+    const { forkedClusterIds: forked = [], notes, noteCodes, warnings = [] } = leader.node!
+      .status();
     const isQuiet = history.isAccidental && isMounted(leader) && notes.length === warnings.length;
     if (isQuiet && this.#holds(`quiet ${name}`) >= REACTION_MS) {
       this.#fail("Empty cluster alarm", `${name} sees the real backups, and reports healthy`);
+    }
+    const isBlocked = isMounted(leader) && this.#isInterleaved(leader.mount!.store);
+    const hidesConflict = isBlocked && !noteCodes?.includes("backup_conflict");
+    if (hidesConflict && this.#holds(`unrestorable ${name}`) >= REACTION_MS) {
+      this.#fail("Restore alarm", `${name} cannot be restored automatically, and raises no alarm`);
     }
     for (const other of running.filter((one) => one !== history)) {
       const theirs = fleet.leaderOf(other);

@@ -5,6 +5,7 @@
  * @module
  */
 import { recoverDirectory } from "../../../core/storage/repair/recover_directory.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";
 import { StoreMount } from "../fleet/simulated_backup_store.ts";
 import type { History } from "./disaster_fleet.ts";
@@ -45,6 +46,11 @@ export const disasters: readonly Disaster[] = [
   { name: "store_unmounted", fits: mayBeNew, inject: unmountStore },
   { name: "snapshots_unmarked", fits: restores, inject: unmarkSnapshots },
   { name: "site_cut_off", fits: (plan) => usesFind(plan) && restores(plan), inject: cutSiteOff },
+  {
+    name: "witness_survives",
+    fits: (plan) => usesFind(plan) && restores(plan) && plan.roles.includes("witness"),
+    inject: loseAllButWitness,
+  },
   { name: "second_installation", fits: usesFind, inject: installSecond },
   { name: "backups_copied", fits: ({ restore }) => restore !== null, inject: startOnCopy },
   { name: "restore_drill", fits: ({ restore }) => restore !== null, inject: runDrill },
@@ -133,6 +139,36 @@ async function loseAll(site: Site): Promise<History | null> {
 }
 
 /**
+ * Only the witness survives. New servers restore its cluster, at the old addresses or at new ones.
+ * Before that, the witness may discover an unrelated cluster with the same name.
+ */
+async function loseAllButWitness(site: Site): Promise<History> {
+  const { fleet, plan, prng } = site.context;
+  await site.endFaults();
+  const at = plan.roles.indexOf("witness");
+  const witness = site.machines.find(({ identity }) => identity?.isWitness)!;
+  const lost = site.machines.filter((one) => one !== witness);
+  const provision = (on: Site): FleetMachine[] => {
+    const machines = on.provision();
+    fleet.retire(machines[at]!);
+    return machines.toSpliced(at, 1);
+  };
+  const keepsAddresses = prng.chance(0.5);
+  if (!keepsAddresses) { for (const one of lost) fleet.retire(one); }
+  const servers = keepsAddresses ? site.wipe(lost) : provision(site);
+  if (mayBeNew(plan) && !keepsAddresses && prng.chance(0.5)) {
+    const strangers = provision(new Site(site.context));
+    witness.resolver.list = strangers.map(({ address }) => address);
+    await site.start(strangers);
+    await fleet.runFor(BOOTSTRAP_MS);
+    for (const one of strangers) fleet.retire(one);
+  }
+  witness.resolver.list = servers[0]!.resolver.list;
+  await site.start(servers);
+  return await site.settle();
+}
+
+/**
  * Wipes all disks while the backup store is unmounted, so an empty cluster may start. Then mounts
  * the store and wipes all disks again. This time the nodes must restore the original cluster's
  * backups.
@@ -175,8 +211,12 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
   const isPowerOff = prng.chance(0.5);
   if (isPowerOff) site.powerOff(olds);
   else faults.partition(added, downMs);
+  // No restore happens while the old hosts keep writing backups.
+  const mounts = prng.chance(0.5) ? olds.flatMap(({ mount }) => mount ?? []) : [];
+  for (const mount of mounts) mount.state = "unreachable";
   await site.start(added);
   await fleet.runFor(downMs);
+  for (const mount of mounts) mount.state = "mounted";
   if (isPowerOff) await site.powerOn(olds);
   else for (const { address } of olds) site.dns.set(address, true);
   await fleet.runFor(REACTION_MS + 10_000);
@@ -189,9 +229,25 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
     await fleet.runFor(BOOTSTRAP_MS);
     return null;
   }
-  site.powerOff(added.filter((one) => fleet.historyOf(one) !== history));
-  await fleet.runFor(REACTION_MS + 1_000);
+  await endFork(site);
   return null;
+}
+
+/** Powers off one side of a fork. The other side must then issue higher fencing tokens. */
+async function endFork(site: Site): Promise<void> {
+  const { fleet, prng } = site.context;
+  const [kept, dropped] = prng.shuffle(site.live) as [History, History];
+  const token = await site.write(dropped);
+  site.powerOff(site.machines.filter((one) => fleet.historyOf(one) === dropped));
+  if (prng.chance(0.3)) {
+    const restarted = site.machines;
+    site.powerOff(restarted);
+    await site.powerOn(restarted);
+  }
+  await fleet.runFor(REACTION_MS + 1_000);
+  const next = await site.write(kept);
+  if (next > token) return;
+  throw new PropertyViolation("Token after fork", `${kept.name} issues ${next} after ${token}`);
 }
 
 /**
@@ -286,7 +342,10 @@ async function recover(site: Site, history: History): Promise<null> {
   await site.result(recoverDirectory(runtime, { path: FLEET_DATA_PATH, nodeId, confirm }));
   survivor.crash("kill");
   await site.powerOn([survivor]);
-  const isAlone = (): boolean => site.machines.every((one) => one === survivor || !one.isUp);
+  // A witness with discovery stops its node, and later joins the recovered cluster.
+  const hasLeft = (one: FleetMachine): boolean =>
+    !one.isUp || (one.identity?.isWitness === true && !fleet.nodesOf(history).includes(one));
+  const isAlone = (): boolean => site.machines.every((one) => one === survivor || hasLeft(one));
   await fleet.until(() => history.successor !== null && isAlone(), "the old members exit");
   await site.verify(history.successor!);
   return null;

@@ -6,6 +6,7 @@
  */
 import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import { allMembers } from "../../../core/consensus/quorum.ts";
+import type { Index } from "../../../base/types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isExpected } from "../expected_error.ts";
 import type { FleetFaults } from "../fleet/fleet_faults.ts";
@@ -119,15 +120,17 @@ export class Site {
 
   /**
    * Writes a key. If backups are enabled, waits until a backup contains at least one of the
-   * cluster's keys.
+   * cluster's keys. Returns the revision of the write.
    */
-  async write(history: History): Promise<void> {
+  async write(history: History): Promise<Index> {
     const { fleet, plan, rules } = this.context;
     const key = `key-${Math.round(fleet.nowMs)}`;
     const { revision } = await this.#send(history, (client) => client.put(key, "value"));
     history.keys.set(key, revision);
-    if (plan.restore === null || fleet.leaderOf(history)?.mount?.state !== "mounted") return;
-    await fleet.until(() => rules.isBackedUp(history), "a backup is written");
+    if (plan.restore !== null && fleet.leaderOf(history)?.mount?.state === "mounted") {
+      await fleet.until(() => rules.isBackedUp(history), "a backup is written");
+    }
+    return revision;
   }
 
   /** The hosts keep their disks and their DNS entries. */

@@ -138,6 +138,8 @@ export class FleetMachine {
    * event.
    */
   onStep: (step: Step) => void = () => {};
+  /** Returns true if this host is a witness that may leave its cluster for a restored one. */
+  mayFollowRestore: () => boolean = () => false;
   /** Called after the host's process ends, for any reason. */
   onEnd: () => void = () => {};
   readonly #context: FleetContext;
@@ -386,7 +388,7 @@ export class FleetMachine {
         one.#reportCommitted(one.node?.status().commitIndex ?? 0);
       }
       const instanceId = this.identity?.instanceId ?? "";
-      if (!this.isOrphanedWitness) this.#check((rules) => rules.onQuarantine(instanceId));
+      if (!this.mayFollowRestore()) this.#check((rules) => rules.onQuarantine(instanceId));
       this.onStep("aside");
     }
     if (number !== this.crashAtCall) return "ok";
