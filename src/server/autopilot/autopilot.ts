@@ -22,7 +22,6 @@ import { isDrillId } from "../../base/drill_id.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../base/errors.ts";
 import { JOINER_PROBE_MS } from "../../base/limits.ts";
 import { RemovalRecordedError, RemovedError, removedError } from "../node/cluster/removed_error.ts";
-import { FormerClusterError } from "../node/cluster/superseded_cluster.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
 import type { LogFields } from "../../core/observability/logger.ts";
 import { pause } from "../../base/runtime/pause.ts";
@@ -157,16 +156,12 @@ class Autopilot {
         found: { voters, replaceAfterMs, members: () => loop.members },
       }, (node) => {
         void loop.watch(node).catch(() => {});
-        follower?.watch(node);
+        void follower?.watch(node).catch(() => {});
       });
       if (follower?.move) return follower.move;
       if (!loop.isRemoved) return false;
       throw removedError({ identity, path: this.#options.dataPath });
     } catch (error) {
-      if (follower && error instanceof FormerClusterError) {
-        loop.close();
-        return await follower.waitAfter(error) ?? false;
-      }
       if (!(error instanceof RemovedError)) throw error;
       await this.#checkRejoin(error, loop);
       return !this.#options.signal.aborted;

@@ -18,7 +18,6 @@ import type { StatusResponse } from "../../core/wire/messages/client_messages.ts
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import { AdminClient } from "./admin_client.ts";
 import type { AutopilotOptions, FindOptions, PilotedNode } from "./autopilot_options.ts";
-import { WaitReporter } from "./wait_reporter.ts";
 
 /** A longer round means that the process was paused, and could not have noticed a response. */
 const ROUND_MS_MAX = 5 * DISCOVERY_MS;
@@ -26,9 +25,6 @@ const ROUND_MS_MAX = 5 * DISCOVERY_MS;
 export class RestoreFollower {
   /** The restored cluster that the witness must join, or null. */
   move: { readonly restoredId: ClusterId } | null = null;
-  /** Null after the node has stopped. */
-  #node: PilotedNode | null = null;
-  #watching: Promise<void> = Promise.resolve();
   readonly #options: AutopilotOptions;
   readonly #find: FindOptions;
   readonly #identity: Identity;
@@ -48,38 +44,21 @@ export class RestoreFollower {
     this.#admin = new AdminClient(options, { nodeId: identity.nodeId, clusterId: "" });
   }
 
-  /** Stops the node after it has set `move`. */
-  watch(node: PilotedNode): void {
-    this.#node = node;
-    this.#watching = this.#run().catch(() => {});
-  }
-
-  /**
-   * Keeps watching after a manual restore or a recovery has stopped the node, which must not vote in
-   * its old cluster again. Resolves with null if the process is stopped first.
-   */
-  async waitAfter(error: Error): Promise<RestoreFollower["move"]> {
-    if (this.#node === null) throw error;
-    this.#node = null;
-    new WaitReporter(this.#options, "Waiting to join the restored cluster").report(error.message);
-    await this.#watching;
-    return this.move;
-  }
-
   close(): void {
     this.#admin.close();
   }
 
-  async #run(): Promise<void> {
+  /** Runs until the follower is closed, or until it has set `move` and stopped the node. */
+  async watch(node: PilotedNode): Promise<void> {
     const { signal } = this.#admin;
     const { clock } = this.#options.runtime;
     for (let lastMs = clock.nowMs(); this.move === null;) {
       await pause(DISCOVERY_MS, { clock, signal });
-      const others = signal.aborted ? null : await this.#probe();
+      const others = signal.aborted ? null : await this.#probe(node);
       if (signal.aborted) return;
       const roundMs = Math.min(clock.nowMs() - lastMs, ROUND_MS_MAX);
       lastMs = clock.nowMs();
-      const contactAgeMs = this.#node?.status().leaderContactAgeMs ?? Infinity;
+      const contactAgeMs = node.status().leaderContactAgeMs;
       // Start counting only with the first round in which no server responded.
       const isCounting = others !== null && this.#wasUnreachable;
       this.#unreachableMs = isCounting ? Math.min(this.#unreachableMs + roundMs, contactAgeMs) : 0;
@@ -87,30 +66,25 @@ export class RestoreFollower {
       const restoredId = this.#choose(others ?? []);
       if (restoredId !== null) this.move = { restoredId };
     }
-    await this.#node?.stop({ handOver: false });
+    await node.stop({ handOver: false });
   }
 
   /** Returns the status of other clusters' nodes, or null if a server of this cluster responds. */
-  async #probe(): Promise<StatusResponse[] | null> {
+  async #probe(node: PilotedNode): Promise<StatusResponse[] | null> {
     const { nodeId, clusterId } = this.#identity;
-    if (this.#isConnected) return null;
+    if (isConnected(node)) return null;
     const found = await this.#find.discovery.addresses().catch((): Address[] => []);
-    const members = (this.#node?.status() ?? this.#identity).members.map(({ address }) => address);
+    const members = node.status().members.map(({ address }) => address);
     const outcomes = (await this.#admin.probe([...found, ...members].filter(Boolean)))
       .filter((outcome) => outcome.reply !== null);
     const responds = outcomes.some(({ reply }) =>
       reply.clusterId === clusterId && reply.nodeId !== nodeId
     );
-    if (responds || this.#isConnected) return null;
+    if (responds || isConnected(node)) return null;
     // The admin client requests a status only from nodes with this node's cluster name.
     return outcomes.filter(({ address, reply }) =>
       found.includes(address) && reply.clusterId !== clusterId && !isDrillId(reply.clusterId)
     ).flatMap(({ status }) => status ?? []);
-  }
-
-  get #isConnected(): boolean {
-    const { nodeId } = this.#identity;
-    return this.#node?.status().members.some((one) => one.id !== nodeId && one.reachable) ?? false;
   }
 
   #choose(others: readonly StatusResponse[]): ClusterId | null {
@@ -146,4 +120,9 @@ export class RestoreFollower {
     return "the witness joins the restored cluster after its own servers have been unreachable " +
       `for ${formatDuration(restoreAfterMs)} (--restore-after)`;
   }
+}
+
+function isConnected(node: PilotedNode): boolean {
+  const { nodeId, members } = node.status();
+  return members.some(({ id, reachable }) => id !== nodeId && reachable);
 }

@@ -151,10 +151,12 @@ describe("backups of several clusters with the same name at one destination", ()
     }
     world.stopNode(1);
     await world.pass(25_000);
-    assert.ok(await isHealthy(world, 2));
+    assert.equal(await isHealthy(world, 2), false);
     assert.equal(await latestId(world), "ambiguous");
     await world.document(`backup retire ${SHARE} ${old}`);
     assert.equal(await latestId(world), restored);
+    await world.pass(3_000);
+    assert.ok(await isHealthy(world, 2));
   });
 
   it("`raft backup retire` exits with code 3 and writes nothing if the destination has no backup with the given cluster id", async () => {

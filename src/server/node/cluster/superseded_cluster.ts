@@ -50,9 +50,6 @@ interface Rejection {
   readonly lastMs: number;
 }
 
-/** Thrown if an operator has recovered or restored this node's cluster as a new cluster. */
-export class FormerClusterError extends DeniedError {}
-
 export class SupersededCluster {
   readonly #node: ThisNode;
   /** The rejections from each peer since this node lost contact with a leader. */
@@ -113,7 +110,7 @@ export class SupersededCluster {
 
   #recovered({ reason, address }: HelloReply): DeniedError {
     const { nodeId } = this.#node.identity;
-    return new FormerClusterError(
+    return new DeniedError(
       `Node ${nodeId} belongs to a former cluster that has been replaced: ${reason}`,
       { fix: this.#joinFix(address, "it may hold writes that the new cluster does not have") },
     );

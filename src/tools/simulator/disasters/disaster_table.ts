@@ -342,9 +342,9 @@ async function recover(site: Site, history: History): Promise<null> {
   await site.result(recoverDirectory(runtime, { path: FLEET_DATA_PATH, nodeId, confirm }));
   survivor.crash("kill");
   await site.powerOn([survivor]);
-  // A witness with discovery stops its node, and later joins the recovered cluster.
+  // A witness with discovery may join the recovered cluster instead.
   const hasLeft = (one: FleetMachine): boolean =>
-    !one.isUp || (one.identity?.isWitness === true && !fleet.nodesOf(history).includes(one));
+    !one.isUp || (one.identity?.isWitness === true && fleet.historyOf(one) !== history);
   const isAlone = (): boolean => site.machines.every((one) => one === survivor || hasLeft(one));
   await fleet.until(() => history.successor !== null && isAlone(), "the old members exit");
   await site.verify(history.successor!);
