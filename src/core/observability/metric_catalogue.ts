@@ -140,8 +140,8 @@ export const alarms: readonly Alarm[] = [
     isRaised: ({ backups }) => backups?.isLate ?? false,
   }),
   alarm("backup_conflict", {
-    help: "a restore would not use this cluster's backups, because the cluster is retired or " +
-      "started empty while other backups existed",
+    help: "a restore would not use this cluster's backups, because the cluster is retired, " +
+      "started empty while other backups existed, or competes with another cluster's backups",
     isRaised: ({ backups }) => backups?.hasConflict ?? false,
   }),
 ];
