@@ -50,6 +50,7 @@ const RECORDED_EVENTS = new Set([
   "other_code",
   "quarantine_deleted",
   "quota",
+  "revision_raised",
   "snapshot",
   "snapshot_failed",
   "snapshot_installed",
