@@ -82,6 +82,7 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "capnp-ts", home: "src/core/wire/messages/kv_request_decoder.ts" },
   { name: "@peculiar/x509", home: "src/tools/cli/commands/tls/x509_library.ts" },
   { name: "aws4fetch", home: "src/server/backup/s3_client.ts" },
+  { name: "jose", home: "src/server/gateways/api/bearer_token.ts" },
   { name: "preact", home: "src/tools/browser/" },
   { name: "prom-client", home: "src/core/observability/prometheus_metrics.ts" },
 ];

@@ -18,6 +18,8 @@ export type RefusalCode =
   | "untrusted_authority"
   /** A certificate or its CA certificate is not valid yet. */
   | "certificate_not_yet_valid"
+  /** The other side presented no certificate. */
+  | "certificate_missing"
   /** A certificate has expired. */
   | "certificate_expired"
   /** A certificate is on the other side's revocation list. */

@@ -299,6 +299,10 @@ const configurableSettings = configurable({
       "of a load balancer",
     defaultNote: "IP addresses, localhost and the members' names",
   })),
+  apiTokens: toggle({
+    summary:
+      "With --api and TLS: accept the tokens of raft tls token in place of a client certificate",
+  }),
   etcd: optional(address({
     summary: "Serve the etcd v3 API on this address",
     defaultNote: "disabled",

@@ -45,7 +45,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "blackBoxBytes",
     "trace",
   ],
-  "HTTP API": ["api", "apiAllowHost"],
+  "HTTP API": ["api", "apiAllowHost", "apiTokens"],
   "etcd API": ["etcd", "etcdWatchProgressMs", "etcdMaxRequestBytes"],
   "State machine and upgrades": ["stateMachine", "holdFormat", "holdVersion", "rehearsalBytes"],
   "Readiness and shutdown": ["ready", "readyFile", "stopTimeoutMs"],

@@ -91,7 +91,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> 
     "error": () => import("./commands/help_command.ts"),
   },
   "SETUP": {
-    "tls ca, tls issue, tls host, tls client, tls revoke, tls check": () =>
+    "tls ca, tls issue, tls host, tls client, tls token, tls revoke, tls check": () =>
       import("./commands/tls/tls_command.ts"),
     "config show, config check, config schema": () => import("./commands/config_command.ts"),
     "completion, man, help, version": () => import("./commands/help_command.ts"),

@@ -61,7 +61,8 @@ export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   const chain = chainOf(handshake.shown);
   const [shown] = chain;
   if (shown === undefined) {
-    return refusal(`the ${side === "dialer" ? "client" : side} presented no certificate`);
+    const reason = `the ${side === "dialer" ? "client" : side} presented no certificate`;
+    return { ...refusal(reason), reasonCode: "certificate_missing" };
   }
   const certificate = readPeerCertificate(shown);
   const name = certificate.commonName || certificate.hosts[0] || "?";

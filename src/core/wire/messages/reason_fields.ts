@@ -15,6 +15,7 @@ const KNOWN_CODES: Readonly<Record<RefusalCode, true>> = {
   "tls_unsupported": true,
   "untrusted_authority": true,
   "certificate_not_yet_valid": true,
+  "certificate_missing": true,
   "certificate_expired": true,
   "certificate_revoked": true,
   "authority_expired": true,

@@ -3,6 +3,14 @@
 export const TLS_FIX = "use https:// and a client certificate, as in curl --cacert ca.crt --cert " +
   "client.crt --key client.key; see raft help tls client";
 
+export const NEW_TOKEN_FIX = "issue a new token: raft tls token NAME";
+
+export const SEND_TOKEN_FIX =
+  'use https:// and send a token, as in curl --cacert ca.crt -H "Authorization: Bearer $TOKEN"';
+
+export const ACCEPT_TOKENS_FIX =
+  "to use tokens, start the nodes with --api-tokens (option api.tokens)";
+
 export const HOST_FIX =
   "use the node's IP address, or allow the name with --api-allow-host (option api.allowedHosts)";
 

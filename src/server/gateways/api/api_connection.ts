@@ -1,6 +1,7 @@
 /**
- * One HTTP/1.1 connection to the API. The client is authenticated once, by its certificate, and all
- * of its requests run with the permissions of that certificate.
+ * One HTTP/1.1 connection to the API. A request runs with the permissions of its token if it has
+ * one, and otherwise with those of the connection's certificate. Each request is authenticated on
+ * its own, because a proxy sends the requests of several clients on one connection.
  *
  * @module
  */
@@ -18,25 +19,43 @@ import type { HttpExchange, HttpResponse } from "../http/calls.ts";
 import { HttpConnection } from "../http/connection.ts";
 import { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { STARTING } from "../probe_pages.ts";
-import { TLS_FIX } from "./api_advice.ts";
+import { ACCEPT_TOKENS_FIX, SEND_TOKEN_FIX, TLS_FIX } from "./api_advice.ts";
+import type { TokenClaims } from "./bearer_token.ts";
 import { pageProblem } from "./browser_guard.ts";
 import { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, rejectionStream } from "./event_source.ts";
 import { PROBES, serveProbe, statusOnly } from "./probes.ts";
-import { Problem, PROBLEM_TYPE, protocolProblem } from "./problems.ts";
+import { Problem, PROBLEM_TYPE, protocolProblem, unauthenticated } from "./problems.ts";
 import { handleRequest, type RouterContext } from "./router.ts";
+import type { TokenVerifier } from "./token_verifier.ts";
+
+const BEARER = /^Bearer(?: +|$)/i;
+
+/** The maximum number of tokens for which a connection keeps its links to the cluster. */
+const CLIENTS_MAX = 32;
+
+/** How long a request may continue after its token has become invalid. */
+const REJECTED_GRACE_MS = 1_000;
 
 /** The state that all connections share after the node has started. */
 export interface ServedApi extends Omit<RouterContext, "cluster" | "clock"> {
   readonly host: ServingNode;
   readonly forwarders: Forwarders;
   readonly commandIds: RequestIds;
+  /** Null if the node accepts no tokens. */
+  readonly tokens: TokenVerifier | null;
+}
+
+interface AdmittedClient {
+  readonly cluster: ClusterCalls;
+  readonly release: () => void;
 }
 
 interface ApiConnectionOptions {
   readonly port: Port;
   /** Null while the node is starting. The connection then rejects one request and closes. */
   readonly served: ServedApi | null;
+  readonly acceptsTokens: boolean;
   /** The reason why the connection exceeds a limit, or null. */
   readonly overLimit: string | null;
   /** Called when the socket has closed. */
@@ -48,12 +67,12 @@ export class ApiConnection implements Holder, WatchConnection {
   readonly #options: ApiConnectionOptions;
   readonly #http: HttpConnection;
   readonly #context: RouterContext;
-  /** Created for the first request, because the client's certificate is not known earlier. */
-  #cluster: ClusterCalls | null = null;
-  #release: () => void = () => {};
+  /** The clients that have sent a request, by token id. The certificate's holder has the id "". */
+  readonly #clients = new Map<string, AdmittedClient>();
+  #isClosed = false;
   /** The latest lock request. It needs the cluster after a disconnect, to leave the lock's queue. */
   #waiting: Promise<void> | null = null;
-  /** Closes the connection of a rejected client that does not complete a request. */
+  /** Closes the connection of a rejected client that does not complete a request in time. */
   #refusedTimer: TimerHandle | null = null;
   /** True after a probe, which is not rejected for a missing certificate. */
   #isProbe = false;
@@ -67,7 +86,7 @@ export class ApiConnection implements Holder, WatchConnection {
       clock,
       machine: served?.machine ?? "keyValue",
       knownHosts: served?.knownHosts ?? (() => []),
-      cluster: () => this.#cluster ??= this.#admit(),
+      cluster: () => this.#clients.get("")?.cluster ?? this.#admit(null),
     };
     this.#http = new HttpConnection(stream, {
       clock,
@@ -77,18 +96,16 @@ export class ApiConnection implements Holder, WatchConnection {
       errorPage,
       received: () => {
         port.memory.begin();
-        if (this.#cluster !== null || this.#refusal() === null) return;
+        if (this.#clients.size > 0 || this.#refusal() === null) return;
         this.#refusedTimer ??= clock.setTimer(() => this.cut(), HANDSHAKE_TIMEOUT_MS);
       },
       closed: (fault) => {
-        const close = (): void => {
-          this.#cluster?.close();
-          this.#release();
-        };
-        if (this.#waiting === null) close();
-        else void this.#waiting.then(close);
+        this.#isClosed = true;
+        const isServed = this.#isProbe || this.#clients.size > 0;
+        if (this.#waiting === null) this.#releaseClients();
+        else void this.#waiting.then(() => this.#releaseClients());
         if (this.#refusedTimer !== null) clock.clearTimer(this.#refusedTimer);
-        const reason = fault ?? (this.#isProbe ? null : stream.refusal ?? null);
+        const reason = fault ?? (isServed ? null : stream.refusal ?? null);
         if (reason !== null) port.logOnce(stream, reason);
       },
       gone,
@@ -125,7 +142,10 @@ export class ApiConnection implements Holder, WatchConnection {
     assert(exchange instanceof Http1Exchange, "the API accepts only HTTP/1.1");
     const probe = exchange.path.startsWith("/v1/") ? undefined : PROBES.get(exchange.path);
     if (probe === undefined || this.stream.refusalCode === "tls_required") {
-      const handled = handleRequest(exchange, this.#context);
+      const header = this.#options.acceptsTokens ? exchange.header("authorization") : null;
+      const handled = header !== null && BEARER.test(header)
+        ? this.#handleWithToken(exchange, header.replace(BEARER, ""))
+        : handleRequest(exchange, this.#context);
       if (exchange.method === "POST" && exchange.path.startsWith("/v1/locks/")) {
         this.#waiting = handled;
       }
@@ -139,10 +159,36 @@ export class ApiConnection implements Holder, WatchConnection {
     serveProbe(exchange, isTrusted ? page : statusOnly(page));
   }
 
-  #refusal(): Problem | null {
-    const { served, overLimit } = this.#options;
-    const { refusal = null, refusalCode } = this.stream;
-    if (refusal !== null) {
+  async #handleWithToken(exchange: Http1Exchange, token: string): Promise<void> {
+    const tokens = this.#options.served?.tokens;
+    const result = this.#refusal({ hasToken: true }) ?? await tokens!.verify(token);
+    if (this.#isClosed) return;
+    if (result instanceof Problem) {
+      return handleRequest(exchange, { ...this.#context, cluster: () => this.#reject(result) });
+    }
+    const endMonitoring = tokens!.monitor(token, ({ message }) => {
+      const { clock } = this.#context;
+      this.#http.dismiss(message);
+      if (!this.#isClosed) this.#refusedTimer = clock.setTimer(() => this.cut(), REJECTED_GRACE_MS);
+    });
+    const cluster = (): ClusterCalls =>
+      this.#clients.get(result.id)?.cluster ?? this.#admit(result);
+    await handleRequest(exchange, { ...this.#context, cluster, knownHosts: null });
+    endMonitoring();
+  }
+
+  #refusal({ hasToken = false } = {}): Problem | null {
+    const { served, overLimit, acceptsTokens } = this.#options;
+    const { certificate, refusal = null, refusalCode } = this.stream;
+    if (refusalCode === "certificate_missing") {
+      const fix = acceptsTokens ? [SEND_TOKEN_FIX, TLS_FIX] : [TLS_FIX, ACCEPT_TOKENS_FIX];
+      const detail = `This port requires a client certificate${acceptsTokens ? " or a token" : ""}`;
+      if (!hasToken) return unauthenticated(detail, ...fix);
+    } else if (refusal === null) {
+      if (hasToken && !certificate) {
+        return unauthenticated("A token requires HTTPS", SEND_TOKEN_FIX);
+      }
+    } else {
       const detail = refusalCode === "tls_required" ? "This port requires TLS" : refusal;
       return new Problem("denied", detail, { fix: [TLS_FIX] });
     }
@@ -150,28 +196,44 @@ export class ApiConnection implements Holder, WatchConnection {
     return served === null ? new Problem("shutdown", "The node is starting") : null;
   }
 
-  #admit(): ClusterCalls {
-    const refusal = this.#refusal();
-    if (refusal !== null) {
-      this.stop();
-      throw refusal;
-    }
+  #reject(problem: Problem): never {
+    this.stop();
+    throw problem;
+  }
+
+  #admit(token: TokenClaims | null): ClusterCalls {
+    const refusal = this.#refusal({ hasToken: token !== null });
+    if (refusal !== null) this.#reject(refusal);
+    if (this.#refusedTimer !== null) this.#context.clock.clearTimer(this.#refusedTimer);
+    // The earlier requests have ended, because a connection handles one request at a time.
+    if (this.#clients.size >= CLIENTS_MAX) this.#releaseClients();
     const { host: { access, node, requests }, forwarders, commandIds } = this.#options.served!;
-    const { certificate } = this.stream;
-    const caller = access.callerOf(certificate, { forwarding: "none" });
+    const certificate = token === null ? this.stream.certificate : null;
+    const caller = token === null
+      ? access.callerOf(certificate, { forwarding: "none" })
+      : { name: token.name, role: token.role };
     const forwarder = forwarders.take(caller);
-    this.#release = forwarder.release;
     const origin = { caller, address: this.stream.remoteAddress };
-    return new ClusterCalls({
+    const cluster = new ClusterCalls({
       clock: node.clock,
       requests,
       forwarder: access.auditLogOf(origin).watch(forwarder.node),
       commandIds,
       judge: access.authorizerOf(origin, certificate),
-      clientName: this.clientName,
+      clientName: token?.name ?? this.clientName,
       line: this,
       appliedIndex: () => node.running?.driver.appliedIndex ?? 0,
     });
+    this.#clients.set(token?.id ?? "", { cluster, release: forwarder.release });
+    return cluster;
+  }
+
+  #releaseClients(): void {
+    for (const { cluster, release } of this.#clients.values()) {
+      cluster.close();
+      release();
+    }
+    this.#clients.clear();
   }
 }
 

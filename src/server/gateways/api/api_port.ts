@@ -18,6 +18,7 @@ import type { ApiOptions } from "../../node/options/node_options.ts";
 import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
 import { ApiConnection, type ServedApi } from "./api_connection.ts";
+import { TokenVerifier } from "./token_verifier.ts";
 
 export class ApiPort implements Gateway {
   readonly calls: Gateway["calls"] = [];
@@ -62,6 +63,7 @@ export class ApiPort implements Gateway {
       machine: store === null ? "custom" : "keyValue",
       forwarders: new Forwarders(node.runtime, requests, node.port.connections),
       commandIds: new RequestIds(node.runtime.random),
+      tokens: this.#options.tokens === true ? this.#tokenVerifier(node) : null,
       knownHosts: () => [
         this.#options.host,
         ...this.#options.allowedHosts ?? [],
@@ -89,7 +91,19 @@ export class ApiPort implements Gateway {
   stop(): void {
     void this.#listener?.close();
     this.#served?.forwarders.close();
+    this.#served?.tokens?.close();
     for (const connection of this.#connections) connection.stop();
+  }
+
+  #tokenVerifier({ clock, logger, identity }: ServingNode["node"]): TokenVerifier {
+    const { certificate } = this.#port;
+    return new TokenVerifier({
+      clock,
+      logger,
+      cluster: identity.clusterName,
+      authorities: () => certificate?.authorities ?? "",
+      isRevoked: (id) => certificate?.revoked.has(id) ?? true,
+    });
   }
 
   #accept(stream: ByteStream): void {
@@ -103,6 +117,7 @@ export class ApiPort implements Gateway {
       port,
       served: this.#served,
       overLimit: connections.refusalOf(stream),
+      acceptsTokens: this.#options.tokens === true,
       gone: () => {
         this.#connections.delete(connection);
         memory.delete(connection);

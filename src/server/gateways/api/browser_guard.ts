@@ -24,10 +24,10 @@ export const PASSIVE_HEADER_LINES: string = "cache-control: no-store, no-transfo
 
 const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+(?:%[\w.-]+)?\])(?::\d*)?$/i;
 
-/** Returns null unless a web page may have sent the request. `knownHosts` is called only if the request uses a host name. */
+/** Returns null unless a web page may have sent the request. `knownHosts` is called only if the request uses a host name. If it is null, any name is accepted. */
 export function pageProblem(
   exchange: Pick<HttpExchange, "header" | "client">,
-  knownHosts: () => readonly string[],
+  knownHosts: (() => readonly string[]) | null,
 ): Problem | null {
   // `none` means that the user typed the address.
   const site = exchange.header("sec-fetch-site") ?? "none";
@@ -38,7 +38,7 @@ export function pageProblem(
   }
   const header = exchange.header("host");
   // Browsers always send the header, but HTTP/1.0 health checks may omit it.
-  if (header === null || exchange.client.certificate !== null) return null;
+  if (header === null || knownHosts === null || exchange.client.certificate !== null) return null;
   if (IP_ADDRESS.test(header)) return null;
   const host = normalized(header.replace(/:\d*$/, ""));
   if (host === "localhost") return null;

@@ -49,14 +49,17 @@ export function openApiDocument(routes: readonly Route[]): JsonObject {
       title: "raft HTTP API",
       version: "1",
       description: "Any node serves any request. If the node uses TLS, the client needs a " +
-        "certificate, and the cluster's access rules apply.",
+        "certificate or a token, and the cluster's access rules apply.",
     },
     servers: [{ url: "/" }],
-    security: [{}, { certificate: [] }],
+    security: [{}, { certificate: [] }, { token: [] }],
     paths,
     components: {
       schemas: Object.fromEntries(components),
-      securitySchemes: { certificate: { type: "mutualTLS" } },
+      securitySchemes: {
+        certificate: { type: "mutualTLS" },
+        token: { type: "http", scheme: "bearer", bearerFormat: "JWT" },
+      },
     },
   };
 }
@@ -75,6 +78,10 @@ function operationOf(route: Route): JsonObject {
       .map((code) => `\`${code}\`: ${PROBLEMS[code].title}.`).join(" ");
     responses[status] = contentOf({ description, ...problem });
   }
+  responses[401] = contentOf({
+    description: "`denied`: No certificate and no valid token.",
+    ...problem,
+  });
   responses.default = contentOf({ description: "Any other error.", ...problem });
   return {
     operationId,

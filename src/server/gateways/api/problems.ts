@@ -122,6 +122,11 @@ export function invalidRequest(detail: string, ...fix: string[]): Problem {
   return new Problem("invalid_request", detail, { fix });
 }
 
+/** The client presented no credential, or an invalid token. */
+export function unauthenticated(detail: string, ...fix: string[]): Problem {
+  return new Problem("denied", detail, { status: 401, fix });
+}
+
 export function compactedProblem(keptFrom: Index): Problem {
   const detail = `The revision has been compacted: history is available from revision ${keptFrom}`;
   return new Problem("compacted", detail, { keptFrom });

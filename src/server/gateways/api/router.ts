@@ -25,7 +25,8 @@ import { watchRoutes } from "./watch_routes.ts";
 export interface RouterContext {
   readonly clock: Clock;
   readonly machine: NonNullable<Route["machine"]>;
-  readonly knownHosts: () => readonly string[];
+  /** Null if the request has a valid token, which a web page cannot have obtained. */
+  readonly knownHosts: (() => readonly string[]) | null;
   /** @throws {Problem} If the node does not serve this client. */
   readonly cluster: () => ClusterCalls;
 }
@@ -99,6 +100,7 @@ export async function handleRequest(
       exchange.write(events);
       return exchange.endAfter(REJECTION_MS);
     }
+    if (problem.status === 401) responseHeaders["www-authenticate"] = "Bearer";
     if (problem.status === 415) responseHeaders["accept-encoding"] = "identity";
     if (problem.status === 429 || problem.status === 503) responseHeaders["retry-after"] = "1";
     exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);

@@ -111,6 +111,11 @@ export class HttpConnection implements ByteStreamHandler {
     return this.#over;
   }
 
+  /** Ends an endless response with `reason`, and closes after the pending responses. */
+  dismiss(reason: string): void {
+    this.#protocol?.dismiss(reason);
+  }
+
   /** Like `stop`, but also serves the requests that are still in transit. */
   drain(reason: string): Promise<void> {
     this.#drainReason = reason;

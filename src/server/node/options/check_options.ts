@@ -139,7 +139,7 @@ const ETCD = knownOptions("etcd", {
   ] satisfies (keyof EtcdOptions)[],
 });
 const API = knownOptions("api", {
-  names: ["host", "port", "allowedHosts"] satisfies (keyof ApiOptions)[],
+  names: ["host", "port", "allowedHosts", "tokens"] satisfies (keyof ApiOptions)[],
 });
 const LISTEN = knownOptions("listen", { names: ["host", "port"] });
 const PEER = knownOptions("a peer", { names: ["id", "address"] });
@@ -189,7 +189,7 @@ export function checkNodeOptions(options: NodeOptions): void {
     warnOfTls(options.tls);
   }
   if (options.etcd !== undefined) checkEtcd(options);
-  if (options.api !== undefined) checkApi(options.api);
+  if (options.api !== undefined) checkApi(options.api, options);
   checkFormation(options.formation);
   checkNumbers(options);
   for (const other of options.otherAddresses ?? []) {
@@ -207,11 +207,15 @@ export function checkNodeOptions(options: NodeOptions): void {
   checkMethods("the options", options, given);
 }
 
-function checkApi(api: ApiOptions): void {
+function checkApi(api: ApiOptions, { tls }: NodeOptions): void {
   checkObject("api", api, 'an object such as { host: "127.0.0.1", port: 8080 }');
   checkText("api.host", api.host);
   checkNumber("api.port", api.port, { min: 0, max: PORT_MAX, isInteger: true });
-  const { allowedHosts = [] } = api;
+  const { allowedHosts = [], tokens = false } = api;
+  if (typeof tokens !== "boolean") throw invalid("api.tokens", tokens, "true or false");
+  if (tokens && tls === undefined) {
+    throw invalid("api.tokens", tokens, "false without the option tls");
+  }
   if (!Array.isArray(allowedHosts)) throw invalid("api.allowedHosts", allowedHosts, "an array");
   for (const host of allowedHosts) {
     if (typeof host === "string" && isHostName(host)) continue;

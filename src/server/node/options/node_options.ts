@@ -61,6 +61,11 @@ export interface ApiOptions {
    * allowed. Other names are rejected, to prevent DNS rebinding.
    */
   readonly allowedHosts?: readonly string[] | undefined;
+  /**
+   * Accepts the bearer tokens of `raft tls token` in place of a client certificate. Requires `tls`.
+   * Default: false.
+   */
+  readonly tokens?: boolean | undefined;
 }
 
 /** The options for serving the etcd v3 API. */

@@ -3,6 +3,7 @@ import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { ANY_ID, type NodeId } from "../../../../base/types.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import { nodeSettings, startSettings } from "../../../../core/config/start_settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
 import { TraceWriter } from "../../../../core/observability/trace_writer.ts";
 import { readMembership } from "../../../../core/storage/directory/identity_file.ts";
@@ -115,6 +116,12 @@ function commonOptions(
   context: CommandContext,
   { values, logger, monitor, runtime }: NodeRun,
 ): Partial<FixedIdOptions> {
+  const tls = tlsFilesOf(context.globals);
+  if (values.apiTokens && values.api !== undefined && tls === undefined) {
+    throw new UsageError("Cannot use --api-tokens without TLS: a token requires HTTPS", {
+      fix: ["add --tls-dir DIR, or omit --api-tokens"],
+    });
+  }
   const names = Object.keys(nodeSettings) as NodeSettingName[];
   const unchanged = Object.fromEntries(names.map((name) => [name, values[name]]));
   return {
@@ -127,6 +134,7 @@ function commonOptions(
     api: values.api === undefined ? undefined : {
       ...parseAddress(values.api),
       allowedHosts: values.apiAllowHost,
+      tokens: values.apiTokens,
     },
     etcd: values.etcd === undefined ? undefined : {
       ...parseAddress(values.etcd),
@@ -135,7 +143,7 @@ function commonOptions(
     },
     usage: () => context.host.usage(),
     savesBlackBox: true,
-    tls: tlsFilesOf(context.globals),
+    tls,
     tlsOptional: values.tlsOptional,
     insecure: values.insecure,
     version: context.program.version,

@@ -54,8 +54,11 @@ export interface CertificateSpec extends Subject, Validity {
 /** Returns the key as PKCS #8 PEM. */
 export async function newPrivateKey(): Promise<string> {
   const { privateKey } = await crypto.subtle.generateKey(CURVE, true, ["sign", "verify"]);
-  const content = await crypto.subtle.exportKey("pkcs8", privateKey);
-  return `${PemConverter.encode(content, "PRIVATE KEY")}\n`;
+  return pemOfKey(new Uint8Array(await crypto.subtle.exportKey("pkcs8", privateKey)));
+}
+
+export function pemOfKey(pkcs8: Uint8Array): string {
+  return `${PemConverter.encode(asSource(pkcs8), "PRIVATE KEY")}\n`;
 }
 
 export function createAuthority(

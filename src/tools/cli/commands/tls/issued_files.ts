@@ -113,6 +113,20 @@ async function readAuthority(
   );
 }
 
+/** Like `readAuthority`, but rejects an expired CA. */
+export async function readValidAuthority(
+  files: UserFiles,
+  ca: string,
+  nowMs: number,
+): ReturnType<typeof readAuthority> {
+  const authority = await readAuthority(files, ca);
+  if (authority.certificate.expiresAtMs > nowMs) return authority;
+  throw new CommandFailure(`The certificate authority in "${ca}" has expired`, {
+    exit: ExitCode.denied,
+    fix: [`renew it, then copy ${ca}/ca.crt to all nodes and clients: raft tls ca --renew`],
+  });
+}
+
 /**
  * Returns the new contents of a holder's `ca.crt`, or null if it needs no change. On renewal,
  * previously trusted CAs stay in the file, so that the CA can be rotated without downtime.
@@ -170,14 +184,8 @@ export async function writeCertificate(
 ): Promise<CommandResult> {
   const { out } = options;
   const { kind, name, newKey } = holder;
-  const authority = await readAuthority(files, ca);
+  const authority = await readValidAuthority(files, ca, options.nowMs);
   const authorityEndsMs = authority.certificate.expiresAtMs;
-  if (authorityEndsMs <= options.nowMs) {
-    throw new CommandFailure(`The certificate authority in "${ca}" has expired`, {
-      exit: ExitCode.denied,
-      fix: [`renew it, then copy ${ca}/ca.crt to all nodes and clients: raft tls ca --renew`],
-    });
-  }
   const trusted = await newlyTrusted(files, authority.trusted, options);
   const [before] = await readPrevious(files, kind, options) ?? [];
   if (before !== undefined && before.commonName !== name) {

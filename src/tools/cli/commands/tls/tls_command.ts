@@ -1,5 +1,5 @@
 /**
- * The `raft tls` commands, which issue and check certificates. The X.509 library is imported
+ * The `raft tls` commands, which issue, revoke and check certificates and tokens. The X.509 library is imported
  * lazily, so that other commands do not load it.
  *
  * @module
@@ -197,6 +197,26 @@ export const tlsHost = declareCommand({
   },
 });
 
+const clientRole = optional(
+  choice(["reader", "writer", "operator"], { summary: "The permissions of the client" }),
+);
+
+function checkClientName(name: string): void {
+  checkName(name, "the name of a client");
+  const id = nodeNamedBy({ commonName: name });
+  if (id !== null) {
+    throw new UsageError(
+      `Cannot use "${name}" as the name of a client: it is reserved for a node`,
+      {
+        fix: [
+          `to issue the node's certificate: raft tls issue ${id}`,
+          "for a client on that machine, choose another name",
+        ],
+      },
+    );
+  }
+}
+
 export const tlsClient = declareCommand({
   name: "tls client",
   confirms: true,
@@ -213,32 +233,44 @@ export const tlsClient = declareCommand({
   },
   arguments: settings({ name: text({ placeholder: "NAME", summary: "The name of the client" }) }),
   options: settings({
-    role: optional(
-      choice(["reader", "writer", "operator"], { summary: "The permissions of the client" }),
-    ),
+    role: clientRole,
     ...issueSettings,
   }),
   async run(context, { arguments: { name }, options }) {
     const { out, role } = options;
-    checkName(name, "the name of a client");
-    const id = nodeNamedBy({ commonName: name });
-    if (id !== null) {
-      throw new UsageError(
-        `Cannot use "${name}" as the name of a client: it is reserved for a node`,
-        {
-          fix: [
-            `to issue the node's certificate: raft tls issue ${id}`,
-            "for a client on that machine, choose another name",
-          ],
-        },
-      );
-    }
+    checkClientName(name);
     const isFileName = /^[^/\\]+$/.test(name) && !/^\.\.?$/.test(name);
     if (out === undefined && !isFileName) {
       throw new UsageError(`Cannot use "${name}" as a directory name`, { fix: ["add --out DIR"] });
     }
     const usage = "raft status";
     return await issueFor(context, options, { name, kind: "client", role, folder: name, usage });
+  },
+});
+
+export const tlsToken = declareCommand({
+  name: "tls token",
+  summary: "Issue a bearer token for the HTTP API",
+  description: "Prints a token that nodes with --api-tokens accept over HTTPS in place of a " +
+    "client certificate. NAME and the role have the same meaning as for raft tls client.\n\n" +
+    "The token is signed with ca.key, and is valid only for one cluster name. It is not stored. " +
+    "To revoke it, pass the token or its id to raft tls revoke.",
+  examples: {
+    "raft tls token ci --role writer": "issue a token that can read and write for 30 days",
+    "raft tls token web --valid 1h": "issue a token for the access rules of web, for one hour",
+  },
+  arguments: settings({ name: text({ placeholder: "NAME", summary: "The name of the client" }) }),
+  options: settings({
+    role: clientRole,
+    ca: issueSettings.ca,
+    cluster: issueSettings.cluster,
+    valid: duration({ summary: "How long the token is valid", defaultText: "30d", min: 1_000 }),
+  }),
+  async run(context, { arguments: { name }, options: { ca, cluster, role = null, valid } }) {
+    checkClientName(name);
+    if (name === "") throw new UsageError("The name is empty", { fix: ["raft tls token NAME"] });
+    const { issueToken } = await import("./issue_token.ts");
+    return await issueToken(context, { name, role, ca, cluster, validMs: valid });
   },
 });
 
