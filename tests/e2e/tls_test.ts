@@ -3,7 +3,7 @@
  * in this process. For the binary, see tls_refusals_test.ts.
  */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -266,6 +266,65 @@ describe("a cluster with TLS", () => {
     // Both new and existing connections must work.
     await cluster.writer("after it/", "bob").then(([another, its]) => assertAllKept(another, its));
     await assertAllKept(writer, store);
+  });
+});
+
+describe("the connections between nodes", () => {
+  it("survive a CA rotation without a failed write, and end if a node is revoked", {
+    timeout,
+  }, async () => {
+    const cluster = await SecuredCluster.create();
+    const { folder, authority } = cluster;
+    const next = await (await TestAuthority.create({ name: "next" })).intermediate(30);
+    const names = [...IDS.map((id) => `node-${id}`), "alice"];
+    const put = (name: string, file: string, text: string): void => {
+      writeFileSync(join(folder, "new"), text);
+      renameSync(join(folder, "new"), join(folder, name, file));
+    };
+    const reload = () => Promise.all(IDS.map((id) => cluster.node(id).renewCertificate()));
+    const reached = (id: number): number[] =>
+      cluster.node(id).status().members.filter((one) => one.reachable).map((one) => one.id);
+    const awaitLinks = (what: string, wanted: string) =>
+      eventually({ what, look: () => IDS.map(reached).join(" ") === wanted || null });
+    try {
+      await Promise.all(IDS.map(async (id) => cluster.start(id, await cluster.certificate(id))));
+      const [writer, store] = await cluster.writer("rotated/", "alice");
+      await awaitLinks("all connections", "1,2,3 1,2,3 1,2,3");
+      const { term } = cluster.node(1).status();
+      for (const name of names) put(name, "ca.crt", `${next.ca}\n${authority.ca}`);
+      await reload();
+      for (const name of names) {
+        const isForServers = name !== "alice";
+        const { certificate, key } = await next.issue({
+          name,
+          isForServers,
+          organization: "orders",
+        });
+        put(name, `${isForServers ? "node" : "client"}.key`, key);
+        put(name, `${isForServers ? "node" : "client"}.crt`, certificate);
+      }
+      await reload();
+      assert.doesNotMatch(cluster.log, /connection_distrusted/);
+      for (const name of names) put(name, "ca.crt", next.ca);
+      await reload();
+      assert.match(cluster.log, /connection_distrusted/);
+      await store.put("after the rotation", "");
+      await assertAllKept(writer, store);
+      assert.equal(cluster.node(1).status().term, term);
+
+      // The revoked node itself does not get the list, so its peers must close both directions.
+      const victim = IDS.find((id) => cluster.node(id).status().role !== "leader")!;
+      const others = IDS.filter((id) => id !== victim);
+      for (const id of others) {
+        const words = ["tls", "revoke", `node-${victim}`, "--ca", `node-${id}`];
+        assertExit(await runRaft(words, { folder }), 0);
+      }
+      const links = IDS.map((id) => id === victim ? [id] : others).join(" ");
+      await awaitLinks("the revoked node to be isolated", links);
+      await store.put("after the revocation", "");
+    } finally {
+      await cluster.dispose();
+    }
   });
 });
 

@@ -7,6 +7,7 @@ import { Buffer } from "node:buffer";
 import { InvalidRequestError } from "../../src/base/errors.ts";
 import { readPeerCertificate } from "../../src/base/runtime/shared/peer_certificate.ts";
 import { readPem } from "../../src/core/transport/pem_file.ts";
+import { readRevocationList } from "../../src/core/transport/revocation_list.ts";
 import type { Target } from "./fuzzer.ts";
 
 /** A certificate for `node-2` with names, addresses and key usages. Its key was discarded. */
@@ -44,6 +45,14 @@ export const certificateTargets: readonly Target[] = [
     samples: () => [new TextEncoder().encode(pem), new Uint8Array(sample)],
     words: ["-----BEGIN CERTIFICATE-----", "-----END ", "-----BEGIN PRIVATE KEY-----", "\r\n", "="],
     read: (content) => readPem(content, { path: "node.crt", wanted: "certificate" }),
+    refusals: [InvalidRequestError],
+  },
+  {
+    name: "revocation-list",
+    samples:
+      () => [new TextEncoder().encode(`key:${"a".repeat(64)} # web\n${"0".repeat(32)}\nend\n`)],
+    words: ["key:", "serial=", "#", "end", "\r\n"],
+    read: (content) => readRevocationList(content, "revoked.txt"),
     refusals: [InvalidRequestError],
   },
 ];

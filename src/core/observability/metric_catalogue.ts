@@ -132,7 +132,7 @@ export const alarms: readonly Alarm[] = [
     isRaised: (_, { snapshots }) => snapshots.notReceived,
   }),
   alarm("certificate_due", {
-    help: "the node or CA certificate expires soon, or the new certificate is unusable",
+    help: "the node or CA certificate expires soon or is revoked, or a new TLS file is unusable",
     isRaised: ({ certificate }) => certificate?.isDue ?? false,
   }),
   alarm("backup_late", {

@@ -577,13 +577,13 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Reloads the certificate from the files in the `tls` option. New connections use the new
-   * certificate.
+   * Reloads the certificate, the CAs and the revocation list from the files in the `tls` option.
+   * New connections use the new certificate. Connections that are no longer trusted are closed.
    *
    * The node also checks the files automatically every few seconds. If they are invalid, it logs
    * the problem and keeps the previous certificate.
    *
-   * @returns True if the certificate has changed.
+   * @returns True if one of the files has changed.
    * @throws {RaftError} If the files are unreadable or invalid.
    * @example
    * ```ts

@@ -11,6 +11,7 @@ import {
   Credentials,
   type TlsSource,
 } from "../../../src/core/transport/credentials.ts";
+import { RevocationListError } from "../../../src/core/transport/revocation_list.ts";
 
 const { clock, files } = await detectRuntime();
 
@@ -79,11 +80,76 @@ describe("Credentials", () => {
     assert.deepEqual(seen, ["one", "two"]);
   });
 
+  it("keep the last good revocation list, and load it even if the certificate is unusable", async () => {
+    const [first, second] = ["1".repeat(32), "2".repeat(32)];
+    const list = join(directory, "revoked.txt");
+    for (const name of ["node.crt", "node.key"]) write(name, "one");
+    const credentials = open("node");
+    await credentials.read();
+    writeFileSync(list, `${first}\nend\n`);
+    assert.equal(await credentials.read(), true);
+    const damages = [() => writeFileSync(list, `${second}\n`), () => rmSync(list)];
+    for (const [position, damage] of damages.entries()) {
+      damage();
+      for (const name of ["node.crt", "node.key"]) write(name, `renewed ${position}`);
+      await assert.rejects(credentials.read(), RevocationListError);
+      const { revoked, key } = credentials.current!;
+      assert.deepEqual([revoked, key], [[first], pem("PRIVATE KEY", `renewed ${position}`)]);
+    }
+    rmSync(join(directory, "ca.crt"));
+    writeFileSync(list, `${second}\nend\n`);
+    await assert.rejects(credentials.read(), /ca\.crt/);
+    assert.deepEqual([...credentials.revoked], [second]);
+  });
+
+  it("find the revocation list next to the CA file, and do not start with a damaged or missing one", async () => {
+    const id = "1".repeat(32);
+    for (const name of ["node.crt", "node.key"]) write(name, "one");
+    const [caFile, certificateFile, keyFile, list] = [
+      "ca.crt",
+      "node.crt",
+      "node.key",
+      "revoked.txt",
+    ]
+      .map((name) => join(directory, name)) as [string, string, string, string];
+    const source = { caFile, certificateFile, keyFile };
+    await assert.rejects(
+      open("node", { ...source, revokedFile: list }).read(),
+      RevocationListError,
+    );
+    writeFileSync(list, id);
+    await assert.rejects(open("node", source).read(), RevocationListError);
+    writeFileSync(list, `${id}\nend`);
+    assert.deepEqual((await open("node", source).latest()).revoked, [id]);
+  });
+
+  it("keep the CAs if their file ends in the middle of a certificate", async () => {
+    for (const name of ["node.crt", "node.key"]) write(name, "one");
+    const first = pem("CERTIFICATE", "authority");
+    const both = first + pem("CERTIFICATE", "second");
+    writeFileSync(join(directory, "ca.crt"), both);
+    const credentials = open("node");
+    await credentials.read();
+    for (let length = first.length + 1; length < both.length - 1; length += 1) {
+      writeFileSync(join(directory, "ca.crt"), both.slice(0, length));
+      await assert.rejects(credentials.read(), InvalidRequestError);
+    }
+    assert.equal(credentials.current!.ca, both);
+  });
+
   it("report which file is missing", async () => {
     await assert.rejects(open("node").read(), /node\.crt/);
     const part = { caFile: join(directory, "ca.crt") };
     await assert.rejects(open("node", part).read(), /no file was given for the certificate/);
-    const wrong = [{}, { directory: 1 }, { ca: "", key: "" }, "tls"] as unknown as TlsSource[];
+    const texts = { ca: "a", certificate: "b", key: "c" };
+    const lists = [{ ...texts, revoked: ["web"] }, { directory, revoked: ["1".repeat(32)] }];
+    const wrong = [
+      {},
+      { directory: 1 },
+      { ca: "", key: "" },
+      "tls",
+      ...lists,
+    ] as unknown as TlsSource[];
     for (const source of wrong) {
       assert.throws(() => checkTlsSource(source), InvalidRequestError);
     }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import {
   copyFileSync,
   mkdirSync,
@@ -36,11 +37,12 @@ class TlsDir {
   }
 
   /** Runs `raft tls …`. An `@` in `words` expands to the path of the folder. */
-  run(words: string): Promise<Ran> {
+  run(words: string, input = ""): Promise<Ran> {
     const host = Object.assign(new FakeHost(), {
       files: new SystemUserFiles(),
       machine: systemMachine,
     });
+    host.standardInput.bytes = new TextEncoder().encode(input);
     return runLine(["tls", ...words.replaceAll("@", `${this.folder}/`).split(" ")], { host });
   }
 
@@ -146,6 +148,65 @@ describe("raft tls", () => {
       assert.equal(ran.exit, exit, line);
       assert.match(ran.errors, message);
     }
+  });
+});
+
+describe("raft tls revoke", () => {
+  const idsIn = (text: string): string[] => text.match(/^(?:key:)?[\da-f]{32,}/gm) ?? [];
+  const tokenWith = (claims: object): string =>
+    [{ alg: "ES256" }, claims, "signature"]
+      .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+
+  itWithCa(
+    "lists a certificate in every TLS directory, and a renewal replaces its key",
+    async (dir) => {
+      await dir.make("issue 1 --ca @tls");
+      const { id } = JSON.parse((await dir.make("client web --ca @tls -o json")).output);
+      for (const what of ["@tls/web/client.crt", "@tls/web", "web", id]) {
+        assert.equal(
+          JSON.parse((await dir.make(`revoke ${what} --ca @tls -o json`)).output).id,
+          id,
+        );
+      }
+      await dir.make("issue 2 --ca @tls");
+      for (const folder of ["tls", "tls/node-1", "tls/node-2"]) {
+        assert.deepEqual(idsIn(dir.read(folder, "revoked.txt")), [id]);
+      }
+      assert.equal((await dir.check("@tls/web")).exit, 8);
+      // The new CA has no list, so only the list in the client's directory shows the revocation.
+      await dir.make("ca --cluster prod --out @new");
+      const key = dir.read("tls/web/client.key");
+      await dir.make("client web --renew --ca @new --out @tls/web");
+      assert.notEqual(dir.read("tls/web/client.key"), key);
+      assert.deepEqual(await dir.check("@tls/web"), { exit: 0, problems: "" });
+    },
+  );
+
+  itWithCa("lists tokens from concurrent commands, and never prints one", async (dir) => {
+    const ids = ["1", "2", "3", "4"].map((digit) => digit.repeat(32));
+    const tokens = ids.map((jti) => tokenWith({ sub: "ci", jti }));
+    writeFileSync(dir.path("token"), `Bearer ${tokens[0]}\r\n`);
+    const runs = await Promise.all([
+      ...["@token", "-", tokens[2], ids[3]].map((what) =>
+        dir.run(`revoke ${what} --ca @tls`, tokens[1])
+      ),
+      dir.run(`revoke ${tokenWith({ sub: "ci" })} --ca @tls`),
+      dir.run(`revoke ${tokens[0]!.slice(0, 40)} --ca @tls`),
+    ]);
+    assert.deepEqual(runs.map(({ exit }) => exit), [0, 0, 0, 0, 9, 3]);
+    const list = dir.read("tls/revoked.txt");
+    assert.deepEqual(idsIn(list).sort(), ids);
+    for (const { output, errors } of runs) assert.doesNotMatch(output + errors + list, /eyJ/);
+  });
+
+  itWithCa("changes nothing for a CA, a key, an unknown name or a damaged list", async (dir) => {
+    await dir.make("client web --ca @tls");
+    const exitOf = async (what: string) => (await dir.run(`revoke ${what} --ca @tls`)).exit;
+    const wrong = ["@tls/ca.crt", "@tls/web/client.key", "wbe", "ab".repeat(32)];
+    assert.deepEqual(await Promise.all(wrong.map(exitOf)), [10, 9, 3, 3]);
+    writeFileSync(dir.path("tls/web/revoked.txt"), "1".repeat(32));
+    assert.notEqual(await exitOf("web"), 0);
+    assert.throws(() => dir.read("tls/revoked.txt"), { code: "ENOENT" });
   });
 });
 
