@@ -150,8 +150,8 @@ function forwarded(known: KnownOptions): KnownOptions {
 
 export const OPTIONS = {
   client: taking("RaftClient", CLIENT, ["isNameRequired", "isAdministrative"]),
-  tlsTexts: taking("tls", ["ca", "certificate", "key", "serverName"]),
-  tlsFiles: taking("tls", ["directory", "caFile", "certificateFile", "keyFile"]),
+  tlsTexts: taking("tls", ["ca", "certificate", "key", "revoked", "serverName"]),
+  tlsFiles: taking("tls", ["directory", "caFile", "certificateFile", "keyFile", "revokedFile"]),
   propose: forwarded(taking("propose", PROPOSE)),
   query: forwarded(taking("query", QUERY)),
   request: taking("this call", REQUEST),

@@ -3,7 +3,7 @@
  * in this process. For the binary, see tls_refusals_test.ts.
  */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -322,6 +322,14 @@ describe("the connections between nodes", () => {
       const links = IDS.map((id) => id === victim ? [id] : others).join(" ");
       await awaitLinks("the revoked node to be isolated", links);
       await store.put("after the revocation", "");
+
+      const revokedFile = join(folder, `node-${others[0]}`, "revoked.txt");
+      const revoked = readFileSync(revokedFile, "utf8").match(/^key:\w+/gm)!;
+      const texts = { ...await next.issue({ name: "bob" }), ca: next.ca, revoked };
+      for (const tls of [{ directory: join(folder, "alice"), revokedFile }, texts]) {
+        using client = new RaftClient({ endpoints: [cluster.addresses[victim - 1]!], tls });
+        await assert.rejects(client.status(), /has been revoked/);
+      }
     } finally {
       await cluster.dispose();
     }
