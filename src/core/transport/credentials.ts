@@ -110,7 +110,7 @@ export class Credentials {
     return this.#current;
   }
 
-  /** The ids on the revocation list, sorted. */
+  /** The ids on the revocation list. */
   get revoked(): ReadonlySet<string> {
     return this.#revoked;
   }
@@ -158,12 +158,13 @@ export class Credentials {
     const list = await settle(this.#readRevoked());
     const failure = set.failure ?? list.failure;
     if (failure !== undefined && before === null) throw failure;
-    const revoked = list.value ?? before!.revoked!;
-    const isNew = set.value != null || revoked.join() !== before!.revoked!.join();
+    const revoked = list.value ?? this.#revoked;
+    const isNew = Boolean(set.value) || revoked.size !== this.#revoked.size ||
+      [...revoked].some((id) => !this.#revoked.has(id));
     if (isNew) {
-      const current = this.#current = { ...set.value?.tls ?? before!, revoked };
+      const current = this.#current = { ...set.value?.tls ?? before!, revoked: [...revoked] };
       if (set.value) this.facts = set.value.facts;
-      this.#revoked = new Set(revoked);
+      this.#revoked = revoked;
       this.connections.review();
       for (const listener of this.#listeners) listener(current);
     }
@@ -189,17 +190,16 @@ export class Credentials {
     }
   }
 
-  /** Returns the sorted ids. */
-  async #readRevoked(): Promise<readonly string[]> {
+  async #readRevoked(): Promise<ReadonlySet<string>> {
     const source = this.#source;
-    if (isPem(source)) return (source.revoked ?? []).map((id) => credentialIdOf(id) ?? id).sort();
+    if (isPem(source)) return new Set(source.revoked?.map((id) => credentialIdOf(id) ?? id));
     const path = revokedFileOf(source);
     try {
-      return [...readRevocationList(await (await this.#files()).read(path), path).keys()].sort();
+      return new Set(readRevocationList(await (await this.#files()).read(path), path).keys());
     } catch (cause) {
       if (!(cause instanceof FileError)) throw cause;
       const isOptional = source.revokedFile === undefined && this.#revoked.size === 0;
-      if (isOptional && cause.code === "ENOENT") return [];
+      if (isOptional && cause.code === "ENOENT") return new Set();
       throw new RevocationListError(path, cause.message, { cause });
     }
   }

@@ -84,7 +84,7 @@ export class NodeCertificate {
     return this.#credentials.current?.ca ?? "";
   }
 
-  /** The ids of the revoked certificates and tokens, sorted. */
+  /** The ids of the revoked certificates and tokens. */
   get revoked(): ReadonlySet<string> {
     return this.#credentials.revoked;
   }

@@ -195,7 +195,7 @@ describe("raft tls revoke", () => {
     ]);
     assert.deepEqual(runs.map(({ exit }) => exit), [0, 0, 0, 0, 9, 3]);
     const list = dir.read("tls/revoked.txt");
-    assert.deepEqual(idsIn(list).sort(), ids);
+    assert.deepEqual(new Set(idsIn(list)), new Set(ids));
     for (const { output, errors } of runs) assert.doesNotMatch(output + errors + list, /eyJ/);
   });
 
