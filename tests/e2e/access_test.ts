@@ -47,6 +47,8 @@ describe("access", () => {
 
     assertExit(await as("web", "access allow web write web/"), 8);
     assertExit(await as("root", "access allow web write web/"), 0);
+    match((await as("root", "access allow web read cfg/* -q")).stderr, /warning: .* literal/);
+    assertExit(await as("root", "access forbid web cfg/*"), 0);
     assertExit(await as("web", "put web/1 two"), 0);
     for (const line of ["get other", "ls", "export"]) assertExit(await as("web", line), 8);
     for (const line of ["get web/1 --history", "ls web/ --one-level", "ls --match web/*"]) {

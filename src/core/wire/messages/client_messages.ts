@@ -347,7 +347,7 @@ export type ClientRequest =
   | BackupRequest;
 
 /** The compiler checks that this table lists every request. */
-const REQUEST_TYPES: Readonly<Record<ClientRequest["type"], true>> = {
+export const REQUEST_TYPES: Readonly<Record<ClientRequest["type"], true>> = {
   propose: true,
   query: true,
   watch: true,

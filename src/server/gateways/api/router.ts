@@ -45,7 +45,7 @@ const describe = route({
   handle: () => Promise.resolve(document ??= jsonReply(openApiDocument(ROUTES))),
 });
 
-const ROUTES: readonly Route[] = [
+export const ROUTES: readonly Route[] = [
   ...keyRoutes,
   ...watchRoutes,
   ...leaseRoutes,

@@ -17,6 +17,7 @@ import type {
 } from "../../../core/state_machine/machine_access.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import { decodeKvResult, tryDecode } from "../../../core/wire/messages/kv_codec.ts";
+import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
 import type { LeaderRequests } from "./forwarder.ts";
 
 export interface AuditedClient {
@@ -72,7 +73,7 @@ export class AuditLog {
   }
 
   #sink(command: AdministrativeCommand, sink: ProposalSink): ProposalSink {
-    const [action, details] = describe(command);
+    const [action, details] = describe(command, this.#machine!.rules.rules);
     return {
       judge: sink.judge ?? null,
       client: sink.client ?? sink,
@@ -114,10 +115,10 @@ export function clientFields({ caller, address, isForwarded }: AuditedClient): L
 }
 
 /** Omits the prefixes of the rules, because a log line must not contain key names. */
-function describe(command: AdministrativeCommand): [action: string, details: LogFields] {
+function describe(command: AdministrativeCommand, rules: readonly KvAccessRule[]): [action: string, details: LogFields] {
   switch (command.type) {
     case "setAccess":
-      return ["set_access_rules", { rules: command.rules.length }];
+      return ["set_access_rules", { rules: command.rules.length, changedFor: changedNames(rules, command.rules).join(", ") }];
     case "setQuota":
       return ["set_quota", { quotaBytes: command.quotaBytes }];
     case "compact":
@@ -127,4 +128,12 @@ function describe(command: AdministrativeCommand): [action: string, details: Log
     case "raiseRevision":
       return ["raise_revision", { above: command.above }];
   }
+}
+
+/** Returns the names in the rules that were added or removed. */
+function changedNames(before: readonly KvAccessRule[], after: readonly KvAccessRule[]): string[] {
+  const idOf = ({ name, may, prefix }: KvAccessRule): string => `${may} ${prefix} ${name}`;
+  const [old, next] = [new Set(before.map(idOf)), new Set(after.map(idOf))];
+  const changed = [...before, ...after].filter((rule) => old.has(idOf(rule)) !== next.has(idOf(rule)));
+  return [...new Set(changed.map(({ name }) => name))];
 }

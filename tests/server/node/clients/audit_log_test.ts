@@ -1,0 +1,95 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { PORTS, TlsWorld } from "./tls_world.ts";
+
+/** Returns the audit lines since the last call, without port numbers. */
+function takeLines(world: TlsWorld): string[] {
+  return world.logged.splice(0).filter(({ event }) => event === "audit").map((line) => {
+    const { on, action, outcome, client, address, forwardedBy } = line;
+    const origin = forwardedBy === undefined ? `at ${address}` : `through ${forwardedBy}`;
+    return `${on}: ${action} ${outcome} by ${client} ${origin}`.replace(/:\d+$/, "");
+  });
+}
+
+describe("the audit log", () => {
+  it("names the client of a forwarded action on the follower and on the leader", async () => {
+    const world = await TlsWorld.open();
+    const { leader, follower } = world;
+    const client = world.clientAt(follower, "alice", "operator");
+    const store = new KeyValueClient(client);
+    const both = (action: string) => [
+      `${leader}: ${action} done by alice through node-${follower}`,
+      `${follower}: ${action} done by alice at alice`,
+    ];
+    takeLines(world);
+    const rules = [{ name: "web", may: "write", prefix: "hidden/" }] as const;
+    await world.result(store.setAccess({ rules, revision: 0 }));
+    assert.equal(world.logged.find(({ event }) => event === "audit")!.changedFor, "web");
+    assert.doesNotMatch(JSON.stringify(world.logged), /hidden/);
+    assert.deepEqual(takeLines(world), both("set_access_rules"));
+
+    await assert.rejects(world.result(store.setAccess({ rules, revision: 0 })));
+    const { revision } = await world.result(store.put("a", "1"));
+    assert.deepEqual(takeLines(world), []);
+
+    const alice = world.client("alice", "operator");
+    const compact = {
+      port: PORTS.etcd,
+      line: "POST /v3/kv/compaction",
+      body: `{"revision":${revision}}`,
+    };
+    await world.result(world.http(alice, follower, compact));
+    assert.deepEqual(takeLines(world), both("compact_history"));
+
+    await world.result(client.transferLeadership({ target: follower }));
+    assert.deepEqual(takeLines(world), both("transfer_leadership"));
+  });
+
+  it("has the actions of every port", async () => {
+    const world = await TlsWorld.open();
+    const { leader, follower } = world;
+    const bob = world.client("bob");
+    const { clusterId } = world.node(leader);
+    const changes = [{
+      action: "addLearner",
+      id: 7,
+      address: "node-7:7238",
+      instanceId: "",
+    }] as const;
+    takeLines(world);
+    for (
+      const request of [
+        { type: "triggerSnapshot" },
+        { type: "openSnapshot", consistency: "stale" },
+        { type: "openRecording", version: 1 },
+        { type: "changeMembership", changes, force: true },
+      ] as const
+    ) assert.equal(await world.result(world.send(bob, leader, { ...request, requestId: 0 })), "ok");
+    await world.result(world.store.setQuota(1_000_000));
+    const line = "POST /v3/maintenance/transfer-leadership";
+    const body = `{"targetID":${follower}}`;
+    await world.result(world.http(bob, leader, { port: PORTS.etcd, line, body }));
+    await world.result(world.send(bob, leader, { type: "retire", requestId: 0, clusterId }));
+    assert.deepEqual(takeLines(world), [
+      `${leader}: trigger_snapshot done by bob at bob`,
+      `${leader}: download_snapshot done by bob at bob`,
+      `${leader}: download_log done by bob at bob`,
+      `${leader}: change_membership done by bob at bob`,
+      `${leader}: set_quota done by  at this process`,
+      `${leader}: transfer_leadership done by bob at bob`,
+      `${leader}: retire done by bob at bob`,
+    ]);
+  });
+
+  it("has a change of the rules whose outcome is unknown", async () => {
+    const world = await TlsWorld.open();
+    const { leader, follower } = world;
+    const store = new KeyValueClient(world.clientAt(leader, "alice", "operator"));
+    await world.result(store.access());
+    takeLines(world);
+    world.kill(follower, 3);
+    await assert.rejects(world.result(store.setAccess({ rules: [], revision: 0 })));
+    assert.deepEqual(takeLines(world), [`${leader}: set_access_rules unknown by alice at alice`]);
+  });
+});
