@@ -293,4 +293,7 @@ struct SnapshotHeader {
   # True if this is a witness's snapshot, called a base. A base records only a log position and
   # contains no state, so a state machine must never be restored from it. Its logTimeMs may be later
   # than the log time of the entry at lastIncludedIndex. Since format 7.
+
+  usesTls @9 :Bool;
+  # True if the node that took the snapshot used TLS. It affects only the advice after a restore.
 }

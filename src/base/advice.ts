@@ -103,10 +103,7 @@ export function startEmpty(
     ...["--id", String(id), "--data", data, `--${how[0]}`, how[1], "--listen", listen],
     ...(address === listen ? [] : ["--advertise", address]),
     ...(clusterName === "" ? [] : ["--cluster", clusterName]),
-    // `raft tls issue` writes to a directory named `node-ID`, so the TLS paths need the new id.
-    ...start.flags.map((flag, at, flags) =>
-      flags[at - 1]?.startsWith("--tls-") ? flag.replace(/\bnode-\d+(?=\/|$)/, `node-${id}`) : flag
-    ),
+    ...tlsFlagsFor(id, start.flags),
   ];
   const formation = how[0] === "join"
     ? `{ kind: "join", endpoints: ["${how[1]}"], learner: false }`
@@ -122,6 +119,13 @@ export function startEmpty(
     ...startWithOptions(then, options),
     command: `${then}: raft start ${args.map(shellQuote).join(" ")}`,
   }];
+}
+
+/** `raft tls issue` writes to a directory named `node-ID`, so each node id has its own paths. */
+export function tlsFlagsFor(id: number | string, flags: readonly string[]): string[] {
+  return flags.map((flag, at) =>
+    flags[at - 1]?.startsWith("--tls-") ? flag.replace(/\bnode-\d+(?=\/|$)/, `node-${id}`) : flag
+  );
 }
 
 /** An existing member whose id or address is claimed by a node with a different data directory. */

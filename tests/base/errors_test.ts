@@ -111,6 +111,7 @@ type InCommandsOnly =
   | "justStartFix"
   | "shellQuote"
   | "TLS_ONLY"
+  | "tlsFlagsFor"
   | "UNDECIDED_STATE_FIX"
   | "UNKNOWN_MEMBER_FIX";
 
@@ -216,6 +217,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   SEE_STATUS_FIX: [advice.SEE_STATUS_FIX],
   setAddressFix: [advice.setAddressFix(3, "a:1")],
   severalClustersFix: advice.severalClustersFix("a:1"),
+  tlsRequiredFix: advice.tlsRequiredFix("d/tls_settings", ["--tls-dir", "t"]),
   WRONG_CLUSTER_FIX: [advice.WRONG_CLUSTER_FIX],
   WRONG_JOIN_FIX: [advice.WRONG_JOIN_FIX],
 };

@@ -2,6 +2,7 @@
 import { byCommand, shellQuote, type Words } from "../../base/advice.ts";
 import { RefusedError } from "../../base/errors.ts";
 import type { ClusterId, Index, NodeId } from "../../base/types.ts";
+import { flagsText } from "../../base/tls_command.ts";
 
 interface SourceNode {
   readonly nodeId: NodeId;
@@ -9,6 +10,7 @@ interface SourceNode {
   readonly lastIndex: Index;
   /** Only the node itself knows the path of its data directory. */
   readonly dataPath?: string;
+  readonly tlsFlags?: readonly string[];
 }
 
 /** The copy listens on this address, where no node of the old cluster can reach it. */
@@ -28,12 +30,36 @@ export function saveWholeLogFix(node: SourceNode): Words[] {
       `cp -a ${shellQuote(dataPath)} ${copyPath}`,
     ),
     byCommand("turn the copy into a cluster", `raft recover apply ${copy} --confirm ${clusterId}`),
+    ...saveCopySteps({ nodeId, copyPath, flags: node.tlsFlags ?? [] }),
+  ];
+}
+
+/** True if `path` has the name that `saveWholeLogFix` gives to the copy. */
+export function isRescueCopy(path: string): boolean {
+  return /(?:^|\/)raft-copy(?:-\d+)?\/*$/.test(path);
+}
+
+/** The steps after the copy was recovered. `flags` are the node's settings that the copy needs. */
+export function saveCopySteps(
+  { nodeId, copyPath, flags }: {
+    readonly nodeId: NodeId;
+    readonly copyPath: string;
+    readonly flags: readonly string[];
+  },
+): Words[] {
+  const copy = `--data ${shellQuote(copyPath)} --id ${nodeId} --listen ${COPY_ADDRESS}`;
+  const machine = flags.includes("--state-machine") ? "" : ", except a custom --state-machine";
+  const hasTls = flags.some((flag) => flag.startsWith("--tls-"));
+  return [
     // With the node's RAFT_BACKUP, the copy would write backups that compete with the cluster's own.
     byCommand(
-      "start the copy without the node's settings; add only its state machine and TLS flags",
-      `env -i PATH="$PATH" raft start ${copy} --listen ${COPY_ADDRESS}`,
+      `start the copy without the node's other settings${machine}`,
+      `env -i PATH="$PATH" raft start ${copy}${flagsText(flags)}`,
     ),
-    byCommand("save its data", `raft snapshot save FILE -e ${COPY_ADDRESS}`),
+    byCommand(
+      `save its data${hasTls ? ", using your client certificate" : ""}`,
+      `raft snapshot save FILE -e ${COPY_ADDRESS}`,
+    ),
     `stop the copy, and start node ${nodeId} again`,
   ];
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { withTlsFlags } from "../../base/tls_command.ts";
 import type { HealthFinding, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import { nodeStatusOf, type WireStatus } from "../../core/wire/messages/node_status.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
@@ -43,14 +44,24 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
     findings.push(...unreadyFindings(state));
   }
   findings.sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
+  // Only a node with TLS reports a revocation list.
+  const usesTls = state.statuses.some(({ revocations }) => revocations !== undefined);
   const isOutage = blockers.some(({ code }) => OUTAGES.includes(code));
   const isDegraded = findings.some(({ severity }) => severity !== "info");
   return {
     status: isOutage ? "no_quorum" : isDegraded ? "degraded" : "healthy",
     canWrite: blockers.length === 0 && !findings.some(({ code }) => code === "store_full"),
     failuresTolerated: blockers.length > 0 ? 0 : failuresTolerated(state),
-    findings,
+    findings: usesTls ? findings.map(keepingTls) : findings,
   };
+}
+
+/** Adds the TLS flag to the start commands of a finding. */
+function keepingTls(found: HealthFinding): HealthFinding {
+  const actions = found.actions.map((one) =>
+    one.command ? { ...one, command: withTlsFlags(one.command) } : one
+  );
+  return { ...found, actions };
 }
 
 /** The result covers that node's connections, but not faults that only another node can report. */

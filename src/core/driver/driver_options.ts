@@ -111,6 +111,8 @@ export interface DriverOptions extends NodeSettings {
   readonly snapshots: SnapshotStore;
   readonly limitReports: LimitReports;
   readonly clusterId: ClusterId;
+  /** Recorded in each snapshot. */
+  readonly usesTls?: boolean;
   /** The log time of the last log entry at startup. */
   readonly lastTimestampMs: LogTimeMs;
   /** The position of the state machine at startup. */

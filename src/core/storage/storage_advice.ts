@@ -1,6 +1,7 @@
 /** Advice texts for data directory errors: damage, recovery and file ownership. */
 import { byCommand, shellQuote, START_ONCE, type Words } from "../../base/advice.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
+import { flagsText } from "../../base/tls_command.ts";
 
 const MOUNT_FIX = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";
@@ -92,8 +93,26 @@ export function restoreInterrupted(path: string): Interruption {
 export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan DIR…";
 
 /** Advice for a node that is a quorum by itself. A recovery would create a second cluster. */
-export function justStartFix(path: string, id: NodeId): string {
-  return `start it: raft start --id ${id} --data ${path}`;
+export function justStartFix(path: string, id: NodeId, tlsFlags: readonly string[]): string {
+  return `start it: raft start --id ${id} --data ${shellQuote(path)}${flagsText(tlsFlags)}`;
+}
+
+/** `file` records that TLS is required, and `flags` are the TLS flags of the last run. */
+export function tlsRequiredFix(file: string, flags: readonly string[]): Words[] {
+  const disable = "to disable TLS, first restart every node with its certificate and with";
+  return [
+    {
+      program: "start the node with its certificate: the option tls",
+      command: `start the node with its certificate:${flagsText(flags)}`,
+    },
+    { program: `${disable} tlsOptional: true`, command: `${disable} --tls-optional` },
+    byCommand(
+      "if all certificates are lost, create a new CA and issue new ones; the data is not encrypted",
+      "raft tls ca",
+    ),
+    "or, to give every client that reaches this node full access, delete this file and start " +
+    `again: ${shellQuote(file)}`,
+  ];
 }
 
 /** Returns the error for a missing or wrong `--confirm`. `wanted` describes the expected value. */

@@ -30,6 +30,7 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../core/storage/directory/identity_file.ts";
+import { checkPlaintextAllowed } from "../../core/storage/directory/tls_settings_file.ts";
 import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
@@ -63,7 +64,9 @@ class Autopilot {
   }
 
   async run(): Promise<void> {
-    const { find, repairs, signal } = this.#options;
+    const { runtime, dataPath, tls, find, repairs, signal } = this.#options;
+    // The node checks this too, but a repair or a restore would run first.
+    if (tls === undefined) await checkPlaintextAllowed(runtime.files, dataPath);
     while (!signal.aborted) {
       try {
         if (find === null) return await this.#runNamed();

@@ -9,6 +9,7 @@
  */
 import { ShutdownError } from "../../base/errors.ts";
 import { incompleteStateError } from "../../client/administration/snapshot_advice.ts";
+import { tlsFlagsOf } from "./options/derived_options.ts";
 import type { Running, ThisNode } from "./this_node.ts";
 
 const POLL_MS = 20;
@@ -43,7 +44,8 @@ export async function awaitCompleteState(node: ThisNode, { driver }: Running): P
     if (isStalled) {
       const { identity: { nodeId, clusterId }, directory: { path: dataPath } } = node;
       const indexes = { appliedIndex, commitIndex, lastIndex };
-      throw incompleteStateError({ nodeId, clusterId, dataPath, ...indexes });
+      const tlsFlags = tlsFlagsOf(node.options);
+      throw incompleteStateError({ nodeId, clusterId, dataPath, tlsFlags, ...indexes });
     }
     await new Promise<void>((resolve) => clock.setTimer(resolve, POLL_MS));
   }

@@ -65,6 +65,7 @@ export function createRunning(
     owedMs,
     gate,
     clusterId,
+    usesTls: node.port.certificate !== null,
     lastTimestampMs: contents.lastTimestampMs,
     appliedPosition,
     deviatesSince: identity.deviatesSince,

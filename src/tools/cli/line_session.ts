@@ -51,7 +51,8 @@ import { formatJson, type Json, type JsonObject } from "./format/json.ts";
 import { type OutputOptions, type Renderer, renderError, renderResult } from "./output/output.ts";
 import { styleFor, wrapMessage } from "./format/style.ts";
 import { WaitingNotice } from "./output/waiting_notice.ts";
-import { tlsFilesOf } from "./tls_flags.ts";
+import { flagsOfTls, tlsFilesOf } from "./tls_flags.ts";
+import { TLS_PLACEHOLDER, withTlsFlags } from "../../base/tls_command.ts";
 
 export interface LineSessionOptions {
   readonly host: HostProcess;
@@ -181,7 +182,12 @@ export class LineSession {
         document: printed instanceof CollectedOutput ? printed.addTo(document) : document,
       };
     } catch (error) {
-      const report = await this.#addClockHint(reportError(error, failed), { ...failed, tls });
+      let report = await this.#addClockHint(reportError(error, failed), { ...failed, tls });
+      if (tls !== undefined) {
+        // Other commands use a client certificate, with which no node can start.
+        const flags = failed.name === "start" ? flagsOfTls(tls, host.files) : TLS_PLACEHOLDER;
+        report = { ...report, fix: report.fix.map((step) => withTlsFlags(step, flags)) };
+      }
       const renderer = this.#renderer(color);
       // Set the exit code before printing, because the process may be terminated during the write
       // if the output pipe is closed.

@@ -27,3 +27,12 @@ export function tlsFilesOf(
 export function authoritiesFileOf({ directory, caFile }: TlsFiles = {}): string | null {
   return caFile ?? (directory === undefined ? null : `${directory}/ca.crt`);
 }
+
+/** Converts `tls` back into flags. The paths are absolute, so that they work from any directory. */
+export function flagsOfTls(
+  { directory, caFile, certificateFile, keyFile }: TlsFiles = {},
+  files: { absolute(path: string): string },
+): string[] {
+  return Object.entries({ dir: directory, ca: caFile, cert: certificateFile, key: keyFile })
+    .flatMap(([name, path]) => path === undefined ? [] : [`--tls-${name}`, files.absolute(path)]);
+}

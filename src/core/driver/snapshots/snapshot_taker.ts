@@ -62,7 +62,7 @@ type SnapshotTakerOptions = Pick<
   DriverOptions,
   | ("clock" | "random" | "logger" | "log" | "gate" | "snapshots" | "clusterId")
   | ("appliedPosition" | "snapshotEvery" | "snapshotBytes" | "trailingEntries" | "trailingBytes")
-  | "rehearsalBytes"
+  | ("rehearsalBytes" | "usesTls")
 >;
 
 /**
@@ -464,7 +464,7 @@ export class SnapshotTaker {
   }
 
   #metaOf({ index, term, logTimeMs, configuration }: AppliedPosition): SnapshotMeta {
-    const { random, clusterId } = this.#options;
+    const { random, clusterId, usesTls } = this.#options;
     assert(configuration !== null, () => `no configuration was applied up to ${index}`);
     assert(configuration.index <= index, () => `configuration ${configuration.index} at ${index}`);
     return {
@@ -475,6 +475,7 @@ export class SnapshotTaker {
       logTimeMs,
       configurationIndex: configuration.index,
       configuration: configuration.configuration,
+      ...(usesTls === true && { usesTls }),
     };
   }
 

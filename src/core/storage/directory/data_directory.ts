@@ -9,6 +9,7 @@
  *   spare/         preallocated segments and a witness's probe file; emptied at startup
  *   snapshots/     snapshots (snapshot_directory.ts)
  *   black_box      the flight recorder; not needed to run (black_box/pages.ts)
+ *   tls_settings   only if the node last ran with TLS (tls_settings_file.ts)
  *   lock.*         identifies the process that is using the directory
  *   newcomer       only until the cluster has assigned a node id (bootstrap_file.ts)
  *   creating       only while the directory is being created

@@ -58,7 +58,9 @@ export async function withLock<Result>(
 /** Returns the names that prevent a directory from counting as empty. */
 export function unexpectedNames(names: readonly string[]): string[] {
   return names.filter((name) =>
-    !/^(?:lost\+found$|lock|newcomer(?:\.new)?$|black_box$|machine_state$)/.test(name)
+    !/^(?:lost\+found$|lock|(?:newcomer|tls_settings)(?:\.new)?$|black_box$|machine_state$)/.test(
+      name,
+    )
   );
 }
 

@@ -17,7 +17,7 @@ import {
 } from "../../../base/runtime/runtime.ts";
 
 const OWN_NAME = new RegExp(
-  "^(?:(?:identity|hard_state|newcomer)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|" +
+  "^(?:(?:identity|hard_state|newcomer|tls_settings)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|" +
     "lock\\..+|creating|restoring|rejoining|state-machine|black_box|machine_state)$",
 );
 /** The paths to which a node needs write access. */
@@ -25,7 +25,7 @@ const WRITTEN = /^(?:\.|hard_state|\w+\.new|log|log\/.+|spare|snapshots)$/;
 /**
  * The paths that a node only reads, replaces or removes. The same applies to the newest lock file.
  */
-const READ = /^(?:identity|state-machine|snapshots\/.+)$/;
+const READ = /^(?:identity|state-machine|tls_settings|snapshots\/.+)$/;
 
 /** Throws a FileError if a file that the node needs belongs to another user and is inaccessible. */
 export async function checkUsable(files: FileSystem, path: string): Promise<void> {

@@ -54,6 +54,7 @@ import {
 } from "../directory/identity_file.ts";
 import { writeBootstrap } from "../directory/bootstrap_file.ts";
 import { replaceFile } from "../directory/replace_file.ts";
+import { copyTlsFlags, TLS_SETTINGS_FILE } from "../directory/tls_settings_file.ts";
 import { NewerFormatError } from "../storage_errors.ts";
 import { moveFiles, quarantineName } from "./rejoin_directory.ts";
 
@@ -193,7 +194,7 @@ async function isBlank(runtime: Runtime, path: string, folder: Quarantine): Prom
  */
 async function removeQuarantine(files: FileSystem, path: string): Promise<void> {
   await deleteQuarantinedData(files, path);
-  await removeFiles(files, path, (name) => OWN_FILES.includes(name));
+  await removeFiles(files, path, (name) => [...OWN_FILES, TLS_SETTINGS_FILE].includes(name));
   await removeFiles(files, path, (name) => name === "identity");
   await removeFiles(files, path, (name) => NOTE.test(name));
   await files.removeDirectory?.(path).catch(ignoring(...NOT_REMOVABLE));
@@ -294,6 +295,7 @@ async function quarantine(
   const name = await retire(runtime, path);
   const folder = `${path}/${name}`;
   await beginQuarantine(runtime, path, { name, reason });
+  await copyTlsFlags(files, path, folder);
   for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside: folder, name });
   for (const name of OWN_FILES) {
     await files.rename(`${path}/${name}`, `${folder}/${name}`).catch(ignoring("ENOENT"));

@@ -61,6 +61,7 @@ import {
 import { type DataDirectory, openDataDirectory } from "../directory/data_directory.ts";
 import { type KeptState, leapFrom } from "../directory/directory_steps.ts";
 import type { HardStateFile } from "../directory/hard_state_file.ts";
+import { readTlsFlags } from "../directory/tls_settings_file.ts";
 import { refuseWitness } from "../directory/witness_files.ts";
 import { readOwner } from "../inspection/directory_contents.ts";
 import { syncLog } from "../log/log.ts";
@@ -152,7 +153,10 @@ export async function recoverDirectory(
     const parts: Parts = { directory, log, hardState, snapshot };
     const extent = await verify(runtime, parts);
     if (isDone) return outcomeOf(identity, extent, { former: options.confirm, wasDone: true });
-    checkAllowed(identity, extent, options);
+    checkAllowed(identity, extent, {
+      ...options,
+      tlsFlags: await readTlsFlags(runtime.files, path),
+    });
     const snapshotFile = snapshot === null ? null : snapshotPath(path, snapshot, "snapshot");
     const given = await options.aboveOf?.({ snapshotFile, log }) ?? 0;
     const renumberTo = leapFrom(extent.lastIndex, Math.max(options.above ?? 0, given));
@@ -201,8 +205,12 @@ async function verify(runtime: Runtime, parts: Parts): Promise<Extent> {
   };
 }
 
-function checkAllowed(identity: Identity, extent: Extent, options: RecoverOptions): void {
-  const { path, nodeId, confirm } = options;
+function checkAllowed(
+  identity: Identity,
+  extent: Extent,
+  options: RecoverOptions & { readonly tlsFlags: readonly string[] },
+): void {
+  const { path, nodeId, confirm, tlsFlags } = options;
   const { clusterId, clusterName, recovery } = identity;
   const { lastIndex, lastTerm, configuration: { voters, votersOld } } = extent;
   const ids = [...voters, ...votersOld].map(({ id }) => id);
@@ -219,7 +227,7 @@ function checkAllowed(identity: Identity, extent: Extent, options: RecoverOption
     throw new RefusedError(
       `Cannot recover "${path}": node ${nodeId} forms a quorum by itself, so it needs no recovery`,
       [],
-      { fix: [justStartFix(path, nodeId)] },
+      { fix: [justStartFix(path, nodeId, tlsFlags)] },
     );
   }
   if (confirm === clusterId) return;

@@ -79,6 +79,7 @@ import { verifyBackup } from "../snapshots/snapshot_file.ts";
 import { type SnapshotMeta, snapshotPath } from "../snapshots/snapshot_format.ts";
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
 import { openIfExists } from "../sync_file.ts";
+import { copyTlsFlags } from "../directory/tls_settings_file.ts";
 
 export interface RejoinOptions {
   readonly path: string;
@@ -184,6 +185,7 @@ async function replace(
   const folder = `${path}/${quarantineName(before.instanceId)}`;
   await files.makeDirectory(folder);
   await files.syncDirectory(path);
+  await copyTlsFlags(files, path, folder);
   await writeIdentity(runtime, folder, before);
   await setMark(files, path, REJOINING_MARK);
   for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside: folder, name });

@@ -91,6 +91,8 @@ export interface SnapshotMeta {
   readonly configuration: Configuration;
   /** True for a "base": a witness's snapshot, which records a log position but no state. */
   readonly isBase?: true;
+  /** True if the node that took the snapshot used TLS. */
+  readonly usesTls?: true;
 }
 
 interface PartHeader {

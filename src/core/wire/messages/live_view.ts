@@ -29,12 +29,14 @@ export interface LiveStatus extends CopiedFields {
   readonly leaderId: NodeId;
   /** The other members to which this member is connected. */
   readonly reaches: readonly NodeId[];
+  readonly usesTls?: true;
 }
 
 export function liveStatusOf(status: NodeStatus): LiveStatus {
   const { leader, nodeId, members } = status;
   return {
     ...Object.fromEntries(COPIED_FIELDS.map((name) => [name, status[name]])) as CopiedFields,
+    ...(status.revocations && { usesTls: true }),
     leaderId: leader?.id ?? 0,
     reaches: members.filter(({ id, reachable }) => reachable && id !== nodeId).map(({ id }) => id),
   };

@@ -172,6 +172,7 @@ export interface SnapshotHeader {
   readonly configuration: Configuration;
   /** True for a witness's snapshot, which records a log position but no state. */
   readonly isBase?: true;
+  readonly usesTls?: true;
 }
 
 /** The same shape as the `HardState` of the storage layer. */
@@ -293,6 +294,7 @@ const SNAPSHOT_HEADER = structOf<SnapshotHeader>(storageSnapshotHeaderLayout, {
     sizeOf,
   ),
   isBase: flag,
+  usesTls: flag,
 });
 
 export function encodeIdentity(identity: Identity): Uint8Array {

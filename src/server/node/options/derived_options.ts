@@ -12,6 +12,7 @@ import { type Format, FORMAT_MAX, MACHINE_VERSION_MIN } from "../../../base/type
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
 import type { Hello, MachineFields } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "./node_options.ts";
+import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_command.ts";
 
 export interface RaftTiming {
   readonly heartbeatMs: number;
@@ -58,4 +59,10 @@ export function timingOf(options: NodeOptions): RaftTiming {
  */
 export function heartbeatsPerAnswerOf({ heartbeatMs, electionTimeoutMs }: RaftTiming): number {
   return electionTimeoutMs >= 6 * heartbeatMs ? 2 : 1;
+}
+
+/** Returns the flags of `raft start` for the node's TLS settings. Empty if it does not use TLS. */
+export function tlsFlagsOf({ tls, tlsOptional, commandLine }: NodeOptions): readonly string[] {
+  if (tls === undefined) return [];
+  return [...commandLine?.tlsFlags ?? TLS_PLACEHOLDER, ...tlsOptional ? [TLS_OPTIONAL_FLAG] : []];
 }

@@ -56,6 +56,8 @@ export interface NodeWiring {
   readonly commandLine?: {
     readonly named: readonly { readonly id?: NodeId; readonly address: Address }[];
     readonly flags: readonly string[];
+    /** The flags that name the TLS files, with absolute paths. */
+    readonly tlsFlags?: readonly string[];
   };
   /**
    * The settings of a node that uses discovery (`--find`).

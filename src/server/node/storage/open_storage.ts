@@ -17,6 +17,10 @@ import {
 } from "../../../core/storage/directory/data_directory.ts";
 import type { HardStateStore } from "../../../core/storage/directory/hard_state_store.ts";
 import { foreignInstance } from "../../../core/storage/directory/log_owner.ts";
+import {
+  checkPlaintextAllowed,
+  saveTlsFlags,
+} from "../../../core/storage/directory/tls_settings_file.ts";
 import type { Log } from "../../../core/storage/log/log.ts";
 import { neededVersions } from "../../../core/storage/needed_versions.ts";
 import { openSnapshotObjects } from "../../../core/storage/snapshots/object_files.ts";
@@ -36,7 +40,7 @@ import { removedError } from "../cluster/removed_error.ts";
 import { startupAction } from "../cluster/startup_action.ts";
 import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
 import { checkNotClone } from "../peers/clone_mark.ts";
-import { formatMaxOf, timingOf } from "../options/derived_options.ts";
+import { formatMaxOf, timingOf, tlsFlagsOf } from "../options/derived_options.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import { allowPromises } from "./remembered_promises.ts";
 
@@ -55,6 +59,8 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
   try {
     // With a lowered `formatMax`, this rejects the directory as an older release would.
     checkFormatVersion(directory.path, directory.identity.formatVersion, formatMaxOf(options));
+    const tlsFlags = tlsFlagsOf(options);
+    if (tlsFlags.length === 0) await checkPlaintextAllowed(runtime.files, directory.path);
     await checkNotClone(runtime.files, directory);
     const { witness = false } = optionsFor(directory, options);
     await chooseCluster(runtime, directory, options);
@@ -88,6 +94,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     if (!witness) await checkMachine(options, { log, meta });
     await allowPromises(directory, timingOf(options), options.logger);
     await lowerFormat(directory, configurations);
+    await saveTlsFlags(runtime.files, directory.path, tlsFlags);
     return { directory, log, hardState, snapshots };
   } catch (error) {
     for (const part of opened) await part.close();

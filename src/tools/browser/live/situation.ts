@@ -12,6 +12,7 @@ import type {
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { capital } from "../../incident/report/wording.ts";
 import { nodesOf } from "../parts/sentences.ts";
+import { flagsText, TLS_PLACEHOLDER } from "../../../base/tls_command.ts";
 
 /**
  * `waiting` means that writes are paused briefly, and `alarm` that they fail or data is at risk.
@@ -99,6 +100,7 @@ function isForming({ members }: LiveView): boolean {
 function forming({ members }: LiveView): Situation {
   const peers = members.filter(({ isVoter }) => isVoter)
     .map(({ id, address }) => `${id}=${address}`).join(",");
+  const tls = members.some(({ status }) => status?.usesTls) ? flagsText(TLS_PLACEHOLDER) : "";
   const absent = members.filter(({ status }) => status === null);
   const missing = absent.length === 0 ? "" : ` Waiting for ${nodesOf(absent.map(({ id }) => id))}.`;
   return {
@@ -110,7 +112,7 @@ function forming({ members }: LiveView): Situation {
       what: `Node ${id} at ${address} has not responded yet.`,
       remedies: [{
         text: "Start the node on that machine, with the same --peers list",
-        command: `raft start --id ${id} --listen ${address} --peers ${peers}`,
+        command: `raft start --id ${id} --listen ${address} --peers ${peers}${tls}`,
       }],
     })),
   };

@@ -32,6 +32,7 @@ import { probeTimes } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
+import { withTlsFlags } from "../../../base/tls_command.ts";
 
 const COLUMNS = ["id", "address", "voter"];
 
@@ -53,12 +54,14 @@ async function changeVote(
 }
 
 function startCommand(
+  context: CommandContext,
   { clusterName, members }: Membership,
   { id, address, flags = "" }: { id: NodeId; address: Address; flags?: string },
 ): string {
   const join = members.filter((member) => member.id !== id).map((member) => member.address);
-  return `raft start --id ${id} --listen ${address} --join ${join.join(",")}${flags}` +
+  const command = `raft start --id ${id} --listen ${address} --join ${join.join(",")}${flags}` +
     (clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`);
+  return context.reach.tls === undefined ? command : withTlsFlags(command);
 }
 
 export const memberLs = declareCommand({
@@ -153,7 +156,7 @@ export const memberAdd = declareCommand({
       memberChange(learner ? "addLearner" : witness ? "addWitness" : "add", id, address),
     ];
     const configurationIndex = await changeMembers(context, { membership, changes });
-    const next = startCommand(membership, { id, address, flags });
+    const next = startCommand(context, membership, { id, address, flags });
     const becomes = learner ? "" : ", and becomes a voter once it has caught up";
     return {
       document: { id, address, voter: known?.voter ?? false, configurationIndex, next },
@@ -288,7 +291,11 @@ export const memberReplace = declareCommand({
     // witness, even during joint consensus.
     if (isWitness) await changeMembers(context, { membership, changes: changes.splice(0, 1) });
     const configurationIndex = await changeMembers(context, { membership, changes });
-    const next = startCommand(others, { id, address, flags: isWitness ? " --witness" : "" });
+    const next = startCommand(context, others, {
+      id,
+      address,
+      flags: isWitness ? " --witness" : "",
+    });
     return {
       document: { removed: old, id, address, voter: false, configurationIndex, next },
       text: [

@@ -34,6 +34,12 @@ import type { JsonObject } from "../format/json.ts";
 import { type Progress, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/style.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
+import { readMachinePath } from "./start/user_machine.ts";
+import { cliText, tlsFlagsFor } from "../../../base/advice.ts";
+import { flagsText } from "../../../base/tls_command.ts";
+import type { NodeId } from "../../../base/types.ts";
+import { isRescueCopy, saveCopySteps } from "../../../client/administration/snapshot_advice.ts";
+import { readTlsFlags } from "../../../core/storage/directory/tls_settings_file.ts";
 
 async function readAll(context: CommandContext, paths: readonly string[]): Promise<Survivor[]> {
   const runtime = await context.runtime();
@@ -131,7 +137,22 @@ const SAME_COMMAND = "use the same start command as before";
 
 const COLUMNS = ["ID", "DIR", "TERM", "VOTE", "LAST ENTRY", "SNAPSHOT", "VOTERS", "STATE"];
 
-function nextCommands(survivors: readonly Survivor[], plan: RecoveryPlan): string[] {
+/** Returns the flags of `raft start` that the node in a data directory needs. */
+async function flagsOf(context: CommandContext, path: string): Promise<string[]> {
+  const machine = await readMachinePath(context, path);
+  const tls = await readTlsFlags((await context.runtime()).files, path);
+  return [...machine === null ? [] : ["--state-machine", machine], ...tls];
+}
+
+function startCommand(id: NodeId, path: string, flags: readonly string[]): string {
+  return `raft start --id ${id} --data ${shellPath(path)}${flagsText(flags)}`;
+}
+
+async function nextCommands(
+  context: CommandContext,
+  survivors: readonly Survivor[],
+  plan: RecoveryPlan,
+): Promise<string[]> {
   const { keep } = plan;
   if (keep === null) return [];
   const { nodeId, clusterId } = keep.identity;
@@ -141,11 +162,14 @@ function nextCommands(survivors: readonly Survivor[], plan: RecoveryPlan): strin
     ];
   }
   const voters = votersOf(plan.configuration!.configuration);
-  return survivors
-    .filter(({ identity, problems, excluded }) =>
-      voters.includes(identity.nodeId) && problems.length === 0 && excluded === null
-    )
-    .map(({ identity, path }) => `raft start --id ${identity.nodeId} --data ${shellPath(path)}`);
+  const startable = survivors.filter(({ identity, problems, excluded }) =>
+    voters.includes(identity.nodeId) && problems.length === 0 && excluded === null
+  );
+  return await Promise.all(
+    startable.map(async ({ identity, path }) =>
+      startCommand(identity.nodeId, path, await flagsOf(context, path))
+    ),
+  );
 }
 
 function advice(plan: RecoveryPlan, commands: readonly string[]): string[] {
@@ -234,7 +258,7 @@ export const recoverPlan = declareCommand({
     const plan = planRecovery(survivors);
     const { clusterId, clusterName: cluster } = survivors[0]!.identity;
     const rows = survivors.map((survivor) => rowOf(survivor, plan));
-    const commands = nextCommands(survivors, plan);
+    const commands = await nextCommands(context, survivors, plan);
     const addresses = plan.keep?.identity.members.map(({ address }) => address).filter(Boolean);
     // Directories alone cannot show that the quorum is lost: one directory of a healthy cluster
     // gives the same plan.
@@ -271,7 +295,10 @@ export const recoverPlan = declareCommand({
   },
 });
 
-function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: string }): string[] {
+function describe(
+  outcome: RecoverOutcome,
+  { id, data, flags }: { id: NodeId; data: string; flags: readonly string[] },
+): string[] {
   const { clusterId, clusterName, formerClusterId, lastIndex, lastTerm } = outcome;
   const { lockedOut, revision, wasDone } = outcome;
   const { length } = lockedOut;
@@ -284,11 +311,16 @@ function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: str
     : `cluster ${formerClusterId} is replaced by the new cluster ${clusterId}: node ${id} is ` +
       `its only member, has all entries up to index ${lastIndex}, term ${lastTerm}, and ` +
       `continues from revision ${revision}${others}`;
+  if (isRescueCopy(data)) {
+    const steps = saveCopySteps({ nodeId: id, copyPath: data, flags });
+    return [first, ...steps.map((step) => `next: ${cliText(step)}`)];
+  }
   return [
     first,
-    `next: raft start --id ${id} --data ${shellPath(data)}`,
+    `next: ${startCommand(id, data, flags)}`,
     "then, on other machines, with empty data directories: " +
-    `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT`,
+    `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT` +
+    flagsText(tlsFlagsFor("N", flags)),
     `if the nodes run with --find instead: ${SAME_COMMAND} on every machine; the other machines ` +
     "need empty data directories",
   ];
@@ -341,7 +373,7 @@ export const recoverApply = declareCommand({
     const { clusterName: cluster, lockedOut, revision, wasDone, ...clusters } = outcome;
     return {
       document: { id, data, cluster, ...clusters, revision, lockedOut, wasDone },
-      text: describe(outcome, { id, data }),
+      text: describe(outcome, { id, data, flags: await flagsOf(context, data) }),
     };
   },
 });
@@ -436,7 +468,7 @@ export const recoverRejoin = declareCommand({
         : `node ${nodeId} is ready to rejoin, and will get the missing data from the leader; the ` +
           `old files are in ${asidePath}\n${describeKept(kept)}`,
       notes: [
-        `next: raft start --id ${nodeId} --data ${shellPath(path)}`,
+        `next: ${startCommand(nodeId, path, await flagsOf(context, path))}`,
         `or, if the node runs with --find: ${SAME_COMMAND}`,
       ],
     };

@@ -275,6 +275,8 @@ export class SnapshotHeader extends __S {
     setConfiguration(value: Configuration): void { __S.copyFrom(value, __S.getPointer(2, this)); }
     getIsBase(): boolean { return __S.getBit(32, this); }
     setIsBase(value: boolean): void { __S.setBit(32, value, this); }
+    getUsesTls(): boolean { return __S.getBit(33, this); }
+    setUsesTls(value: boolean): void { __S.setBit(33, value, this); }
     override toString(): string { return "SnapshotHeader_" + super.toString(); }
 }
 Identity._Members = capnp.CompositeList(Member);

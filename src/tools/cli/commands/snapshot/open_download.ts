@@ -4,6 +4,7 @@
  * @module
  */
 import { cliText } from "../../../../base/advice.ts";
+import { TLS_PLACEHOLDER } from "../../../../base/tls_command.ts";
 import { saveWholeLogFix } from "../../../../client/administration/snapshot_advice.ts";
 import type { SnapshotDownload } from "../../../../client/administration/snapshot_download.ts";
 import type { CommandContext } from "../../command.ts";
@@ -25,7 +26,8 @@ export async function openDownload(
         `at ${lastIndex}. The node does not know whether the ` +
         "remaining entries are committed, so they may contain acknowledged writes",
     );
-    const steps = saveWholeLogFix({ ...source, lastIndex });
+    const tlsFlags = context.reach.tls === undefined ? [] : TLS_PLACEHOLDER;
+    const steps = saveWholeLogFix({ ...source, lastIndex, tlsFlags });
     for (const step of steps) context.warn(`fix: ${cliText(step)}`);
   }
   return download;

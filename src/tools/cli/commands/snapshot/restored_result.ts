@@ -4,6 +4,7 @@
  * @module
  */
 import { shellQuote } from "../../../../base/advice.ts";
+import { flagsText, TLS_PLACEHOLDER } from "../../../../base/tls_command.ts";
 import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import type { FileSystem } from "../../../../base/runtime/runtime.ts";
@@ -35,7 +36,8 @@ export async function restoredResult(
   const { id, data, clusterName, from, revision, totalBytes, clusterId } = node;
   const { lastIncludedIndex: index, lastIncludedTerm: term } = from;
   const needs = machineVersionText(from.configuration);
-  const flag = needs !== "" || node.hasCustomMachine ? " --state-machine FILE" : "";
+  const flag = (needs !== "" || node.hasCustomMachine ? " --state-machine FILE" : "") +
+    flagsText(from.usesTls ? TLS_PLACEHOLDER : []);
   const name = clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`;
   return {
     document: {

@@ -14,7 +14,7 @@ import type { NodeOptions } from "../../../../server/node/options/node_options.t
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
 import { readTextFile } from "../../settings/read_configuration.ts";
-import { tlsFilesOf } from "../../tls_flags.ts";
+import { flagsOfTls, tlsFilesOf } from "../../tls_flags.ts";
 import { backupOptionsOf, startCommandOf } from "./backup_flags.ts";
 import { discoveryOf } from "./find_flags.ts";
 import {
@@ -130,7 +130,10 @@ function commonOptions(
     logger,
     monitor,
     leaveOnStop: values.leaveOnStop,
-    commandLine: commandLineOf(values, context.resolvedWith(startSettings)),
+    commandLine: {
+      ...commandLineOf(values, context.resolvedWith(startSettings)),
+      tlsFlags: flagsOfTls(tlsFilesOf(context.globals), context.host.files),
+    },
     api: values.api === undefined ? undefined : {
       ...parseAddress(values.api),
       allowedHosts: values.apiAllowHost,
