@@ -167,6 +167,10 @@ struct Hello {
   isAdministrative @25 :Bool;
   # For a client: true if it inspects or manages the cluster. It may then use the connections that
   # are reserved for operators, if its certificate allows that.
+
+  recoveries @26 :List(Storage.Recovery);
+  # From a peer: its Identity.recoveries. A node that is being retired sends its retirement to the
+  # other side of the split brain, with the role `client`.
 }
 
 struct NodeProcess {

@@ -131,6 +131,42 @@ struct Identity {
   forkRevision @28 :UInt64;
   # If not 0, the other side of a fork may have issued revisions up to this one. After the fork has
   # ended, the cluster raises its revision above it.
+
+  recoveries @29 :List(Recovery);
+  # The latest recoveries that this node knows of, oldest first.
+}
+
+struct Recovery {
+  # An operation that can lose acknowledged writes: a recovery, a restore, or the retirement of one
+  # side of a split brain. It is used only for events and incident reports.
+
+  event @0 :RecoveryEvent;
+
+  clusterId @1 :Data;
+  # The id of the new cluster, or of the retired cluster, 16 bytes.
+
+  formerClusterId @2 :Data;
+  # The id of the cluster whose data was recovered or restored, 16 bytes. Empty for a retirement.
+
+  nodeId @3 :UInt64;
+  # The node that performed the operation, or 0 if it is unknown.
+
+  index @4 :UInt64;
+  # The last log index of the old cluster that was kept.
+
+  timeMs @5 :UInt64;
+  # The Unix time of the operation, in milliseconds.
+
+  isAutomatic @6 :Bool;
+  # True for a restore without an operator.
+}
+
+enum RecoveryEvent {
+  # The kind of a Recovery.
+
+  recovered @0;
+  restored @1;
+  retired @2;
 }
 
 struct Newcomer {

@@ -328,6 +328,9 @@ export const SEED_PROBE_MS = 2_000;
 /** The timeout for writing the retirement marker to the backup destination. */
 export const RETIRE_BACKUPS_MS = 5_000;
 
+/** How long a node that is being retired tries to notify the other side of the fork. */
+export const RETIRE_NOTICE_MS = 2_000;
+
 /** How long a node caches that an address in its start options belongs to another cluster. */
 export const SEED_CACHE_MS = 30_000;
 
@@ -406,6 +409,9 @@ export const REPLACED_INSTANCES_MAX = 16;
 
 /** Earlier cluster ids that a recovered node stores in its identity file. */
 export const FORMER_CLUSTERS_MAX = 16;
+
+/** The recoveries, restores and retirements that a node remembers. They must fit in a handshake. */
+export const RECOVERIES_KEPT = 8;
 
 /**
  * The nodes compare state hashes after this many entries, or after `STATE_HASH_INTERVAL_MS` of log

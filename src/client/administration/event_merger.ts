@@ -16,6 +16,7 @@ import type {
   Term,
 } from "../../base/types.ts";
 import type { EventsResponse, WireEvent } from "../../core/wire/messages/client_messages.ts";
+import { RECOVERY_EVENTS, recoveryKey } from "../../base/recovery_record.ts";
 
 export interface ClusterEvent {
   /** The time of the event on the local wall clock. */
@@ -24,6 +25,10 @@ export interface ClusterEvent {
   readonly event: string;
   readonly message: string;
   readonly fields: JsonObject;
+}
+
+function isRecovery({ name }: NodeEvent): boolean {
+  return RECOVERY_EVENTS.some((event) => event === name);
 }
 
 export function isAlarm({ event }: Pick<ClusterEvent, "event">): boolean {
@@ -82,6 +87,8 @@ export class EventMerger {
   #term: Term = 0;
   #machineVersion: MachineVersion = 0;
   #members: KnownMembers | null = null;
+  /** Every member reports each recovery. These are the reports that were taken for them. */
+  readonly #recoveries = new Map<string, NodeEvent>();
   /** This set and the next two suppress duplicate reports. */
   readonly #leaderless = new Set<NodeId>();
   readonly #lost = new Set<NodeId>();
@@ -96,8 +103,22 @@ export class EventMerger {
       // log.
       const isInSync = Math.abs(nowMs - ageMs - number) <= CLOCK_DIFFERENCE_MS_MAX;
       const timeMs = isInSync ? number : nowMs - ageMs;
-      this.#waiting.push({ nodeId, number, name, message, timeMs, details: JSON.parse(details) });
+      const event = { nodeId, number, name, message, timeMs, details: JSON.parse(details) };
+      if (!isRecovery(event) || this.#isFirstReport(event)) this.#waiting.push(event);
     }
+  }
+
+  /** Merges a repeated report into the first one. The report with the highest index prevails. */
+  #isFirstReport(event: NodeEvent): boolean {
+    const key = recoveryKey({ event: event.name, clusterId: event.details["clusterId"] });
+    const first = this.#recoveries.get(key);
+    if (first === undefined) this.#recoveries.set(key, event);
+    else {
+      const isHigher = (event.details.index ?? -1) > (first.details.index ?? -1);
+      const [best, other] = isHigher ? [event, first] : [first, event];
+      Object.assign(first, best, { details: { ...other.details, ...best.details } });
+    }
+    return first === undefined;
   }
 
   /** Removes and returns the buffered events up to `untilMs`, oldest first. */
@@ -139,6 +160,9 @@ export class EventMerger {
       case "one_copy":
       case "witness_filling":
         return [{ ...ofNode(event, ""), message: `ALARM: ${details.reason}` }];
+      case "recovered":
+      case "restored":
+      case "retired":
       case "witness_called":
       case "witness_at_rest":
       case "witness_full":

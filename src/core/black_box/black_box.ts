@@ -23,6 +23,7 @@ import type { ConsensusOptions } from "../consensus/state.ts";
 import { RaftError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, NodeId } from "../../base/types.ts";
+import type { RecoveryRecord } from "../../base/recovery_record.ts";
 import { BoxFile, type SavedFile } from "./box_file.ts";
 import type { BoxEvent, BoxOwner, BoxRecord } from "./box_record.ts";
 import { RecordBuffer } from "./record_buffer.ts";
@@ -71,6 +72,7 @@ export class BlackBox {
   readonly #offsetMs: number;
   /** Nothing is recorded while this is null: before `createCore` and after `close`. */
   #owner: BoxOwner | null = null;
+  #recoveries: readonly RecoveryRecord[] = [];
   #packer = this.#createPacker();
   #packedAtMs = 0;
   #section = { endMs: 0, bytes: 0, bytesMin: 0 };
@@ -108,6 +110,12 @@ export class BlackBox {
     const numbers = EVENT_NUMBERS.filter((name) => typeof fields[name] === "number");
     const kept = Object.fromEntries(numbers.map((name) => [name, fields[name]]));
     this.#recordNow({ type: "event", event, ...kept }, FAULT_EVENTS.has(event));
+  }
+
+  /** Records the recoveries now, and again in each later section. */
+  setRecoveries(recoveries: readonly RecoveryRecord[]): void {
+    this.#recoveries = recoveries;
+    this.#recordRecoveries(true);
   }
 
   read(fromSection: number): PagesRead {
@@ -171,7 +179,14 @@ export class BlackBox {
     this.#buffer.noteState(core);
     this.#buffer.items.push(atMs);
     this.#pack(atMs);
+    this.#recordRecoveries(false);
     this.#section.bytesMin = CHECKPOINT_TIMES * this.#section.bytes;
+  }
+
+  #recordRecoveries(isFault: boolean): void {
+    for (const recovery of this.#recoveries) {
+      this.#recordNow({ type: "event", event: "recovery", recovery }, isFault);
+    }
   }
 
   /** Records something that happens outside a turn of the core. */

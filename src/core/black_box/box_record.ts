@@ -18,6 +18,7 @@ import type {
   Term,
   TermRun,
 } from "../../base/types.ts";
+import type { RecoveryRecord } from "../../base/recovery_record.ts";
 
 export interface BoxOwner {
   readonly nodeId: NodeId;
@@ -106,6 +107,8 @@ export interface BoxEvent {
   /** Set on a `stopped` event if the node failed. */
   readonly code?: string;
   readonly systemCode?: string;
+  /** Set on a `recovery` event, which every section repeats. */
+  readonly recovery?: RecoveryRecord;
 }
 
 export type BoxRecord =

@@ -77,6 +77,7 @@ export class Journal implements Logger {
   readonly #logger: Logger;
   readonly #clock: Clock;
   #events: KeptEvent[] = [];
+  readonly #lasting = new Map<string, KeptEvent>();
   #last = 0;
   readonly #urgent: Set<string>;
   readonly #waiters = new Set<() => void>();
@@ -108,11 +109,8 @@ export class Journal implements Logger {
     this.listener?.(name, fields);
     const details = JSON.stringify(fields);
     const isLarge = details.length > EVENT_CHARACTERS_MAX;
-    // Use the wall clock so that event numbers keep increasing across restarts. Add 1 if two events
-    // occur in the same millisecond.
-    this.#last = Math.max(this.#last + 1, Math.floor(this.#clock.wallMs()));
     this.#events.push({
-      number: this.#last,
+      number: this.#nextNumber(),
       atMs: this.#clock.nowMs(),
       name,
       message: message.slice(0, EVENT_CHARACTERS_MAX),
@@ -123,6 +121,18 @@ export class Journal implements Logger {
     this.#wake();
   }
 
+  /** Records an event of any age that is never evicted. It replaces the one with the same `key`. */
+  keep(
+    key: string,
+    event: { name: string; message: string; fields: LogFields; wallMs: number },
+  ): void {
+    const { name, message, fields, wallMs } = event;
+    const atMs = this.#clock.nowMs() - (this.#clock.wallMs() - wallMs);
+    const details = JSON.stringify(fields);
+    this.#lasting.set(key, { number: this.#nextNumber(), atMs, name, message, details });
+    this.#wake();
+  }
+
   /** If there are no events after `after`, waits up to `waitMs` for one. */
   async since(after: number, waitMs = 0): Promise<WireEvent[]> {
     // A cursor in the future comes from before a restart, when this node's clock was ahead.
@@ -130,12 +140,21 @@ export class Journal implements Logger {
     if (this.#last <= cursor() && waitMs > 0) await this.#next(waitMs);
     const from = cursor();
     const nowMs = this.#clock.nowMs();
-    return this.#events.slice(-EVENTS_KEPT).filter(({ number }) => number > from)
+    return [...this.#lasting.values(), ...this.#events.slice(-EVENTS_KEPT)]
+      .filter(({ number }) => number > from).sort((a, b) => a.number - b.number)
       .map(({ atMs, ...event }) => ({ ...event, ageMs: Math.max(0, Math.round(nowMs - atMs)) }));
   }
 
   close(): void {
     this.#wake();
+  }
+
+  /**
+   * Uses the wall clock so that event numbers keep increasing across restarts. Adds 1 if two events
+   * occur in the same millisecond.
+   */
+  #nextNumber(): number {
+    return this.#last = Math.max(this.#last + 1, Math.floor(this.#clock.wallMs()));
   }
 
   #next(waitMs: number): Promise<void> {

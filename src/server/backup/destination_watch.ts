@@ -183,6 +183,10 @@ export class DestinationWatch {
       this.#updateAlarm();
       void this.#restoreCheck.listed(this.#histories, this.#cache).then(() => this.#report());
     }
+    for (const { clusterId, lastBackup } of this.#others) {
+      const isRetired = histories.some((one) => one.clusterId === clusterId && one.isRetired);
+      if (isRetired) this.#node.onRetired?.(clusterId, lastBackup?.index ?? 0);
+    }
     const others = [];
     for (const history of this.#histories) {
       if (history === this.#own || history.isRetired) continue;

@@ -11,6 +11,7 @@ import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { ForkWatch } from "./cluster/fork_watch.ts";
 import type { NodeService } from "./node_service.ts";
 import type { NodeBackups } from "./options/node_wiring.ts";
+import type { RecoveryHistory } from "./status/recovery_history.ts";
 import type { Running, ThisNode } from "./this_node.ts";
 
 export class BackupService implements NodeService {
@@ -19,11 +20,17 @@ export class BackupService implements NodeService {
   readonly #node: ThisNode;
   readonly #requests: Requests;
   readonly #forks: ForkWatch;
+  readonly #history: RecoveryHistory;
 
-  constructor(node: ThisNode, requests: Requests, forks: ForkWatch) {
+  constructor(
+    node: ThisNode,
+    requests: Requests,
+    { forks, history }: { readonly forks: ForkWatch; readonly history: RecoveryHistory },
+  ) {
     this.#node = node;
     this.#requests = requests;
     this.#forks = forks;
+    this.#history = history;
   }
 
   onDriverStarted({ consensus }: Running): void {
@@ -54,6 +61,8 @@ export class BackupService implements NodeService {
         const isMember = allMembers(configuration).some((one) => one.instanceId === instanceId);
         return isMember && requests.leader !== null ? { configuration, sinceIndex } : null;
       },
+      onRetired: (clusterId, index) =>
+        void this.#history.addRetirement({ clusterId, nodeId: 0, index }),
       openSnapshot: () => requests.openSnapshot("linearizable"),
     });
     void this.#forks.watch();

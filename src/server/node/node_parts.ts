@@ -36,6 +36,7 @@ import { CatchUp } from "./status/catch_up.ts";
 import { MembershipEvents } from "./status/membership_events.ts";
 import type { NodeEmitter } from "./status/node_events.ts";
 import { ReadinessWaiters } from "./status/readiness.ts";
+import { RecoveryHistory } from "./status/recovery_history.ts";
 import { QuotaWatch } from "./status/quota_watch.ts";
 import { UsageMeter } from "./status/usage_meter.ts";
 import { WitnessWatch } from "./status/witness_watch.ts";
@@ -96,6 +97,7 @@ export class NodeParts {
     this.members = members;
     const rules = new RulesInForce(node, members, this.gate.access);
     this.rules = rules;
+    const history = new RecoveryHistory(node, { members, blackBox: () => this.blackBox });
     this.access = new AccessControl({
       clock,
       logger,
@@ -113,7 +115,13 @@ export class NodeParts {
       connections: port.connections,
       addressLimitOf: (stream) => port.connections.addressLimitOf(stream, port.clients),
       access: this.access,
-      retire: (request) => retireNode(node, { request, members, backups: this.backups.schedule }),
+      retire: (request) =>
+        retireNode(node, {
+          request,
+          members,
+          backups: this.backups.schedule,
+          record: () => history.retireOwn(this.forks.otherAddresses),
+        }),
       warn: (event, text) => logger.warn(text, { event }),
     });
     this.waiters = new ReadinessWaiters((readiness) => {
@@ -129,7 +137,7 @@ export class NodeParts {
     this.init = new Initialization(node, members, () => this.#startDriver());
     this.catchUp = new CatchUp(node, this.init);
     const named = new NamedNodes(node, { members, isBlank: () => this.#isBlank });
-    this.peers = new PeerService(node, members, this.init);
+    this.peers = new PeerService(node, members, { init: this.init, history });
     this.forks = new ForkWatch(node, {
       succeededBy: (clusterId) => members.succeededBy(clusterId),
       atDestination: () => this.backups.schedule?.otherClusters ?? [],
@@ -147,12 +155,13 @@ export class NodeParts {
       if (port.certificate !== null) clock.defer(() => rules.notifyWitness());
     };
     this.peers.onRulesNotice = (notice) => rules.receive(notice);
-    this.backups = new BackupService(node, owner, this.forks);
+    this.backups = new BackupService(node, owner, { forks: this.forks, history });
     this.#membershipEvents = new MembershipEvents(node, members);
     this.acceptance = new AcceptanceWatch(node);
     this.services = [
       this.forks,
       this.peers.cloneAlarm,
+      history,
       this.#membershipEvents,
       members,
       { onCoreCreated: () => this.#followConfiguration() },

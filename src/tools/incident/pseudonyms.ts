@@ -23,6 +23,7 @@ const ID_FIELDS: ReadonlySet<string> = new Set([
   "instanceId",
   "replaces",
   "clusterId",
+  "formerClusterId",
   "snapshotId",
 ]);
 

@@ -39,7 +39,7 @@ import { assert } from "../../../base/assert.ts";
 import { successorIdOf } from "../../../base/drill_id.ts";
 import { hasQuorum, memberOf } from "../../consensus/quorum.ts";
 import { BadDataError, RefusedError } from "../../../base/errors.ts";
-import { FORMER_CLUSTERS_MAX } from "../../../base/limits.ts";
+import { FORMER_CLUSTERS_MAX, RECOVERIES_KEPT } from "../../../base/limits.ts";
 import { randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
 import {
   type ClusterId,
@@ -58,6 +58,7 @@ import {
   encodeConfiguration,
   type Identity,
 } from "../../wire/messages/storage_codec.ts";
+import type { RecoveryRecord } from "../../../base/recovery_record.ts";
 import { type DataDirectory, openDataDirectory } from "../directory/data_directory.ts";
 import { type KeptState, leapFrom } from "../directory/directory_steps.ts";
 import type { HardStateFile } from "../directory/hard_state_file.ts";
@@ -290,7 +291,17 @@ async function apply(
     const newest = { ...kept, state: "snapshot" } as const;
     await removeOldSnapshots(files, { path: `${path}/snapshots`, newest, isNewCluster: true });
   }
-  await appendConfiguration(parts, extent, aloneAt(extent.configuration));
+  const isAppended = extent.isInLog && known?.instanceId === target.instanceId;
+  if (!isAppended) await appendConfiguration(parts, extent, aloneAt(extent.configuration));
+  const record: RecoveryRecord = {
+    event: "recovered",
+    clusterId: target.clusterId,
+    formerClusterId: identity.clusterId,
+    nodeId,
+    index: extent.lastIndex - (isAppended ? 1 : 0),
+    timeMs: Math.floor(runtime.clock.wallMs()),
+    isAutomatic: false,
+  };
   const former = [...identity.formerClusterIds, identity.clusterId];
   const { isRetired: _, isRemovedByOperator: _byOperator, ...unchanged } = identity;
   const recovered: Identity = {
@@ -304,19 +315,19 @@ async function apply(
     earlierCluster: null,
     renumberTo: extent.renumberTo,
     formerClusterIds: former.slice(-FORMER_CLUSTERS_MAX),
+    recoveries: [...identity.recoveries ?? [], record].slice(-RECOVERIES_KEPT),
   };
   await directory.replaceIdentity(recovered);
   return outcomeOf(recovered, extent, { former: identity.clusterId, wasDone: false });
 }
 
-/** Appends the configuration in a new term, unless an earlier attempt already did. */
+/** Appends the configuration in a new term. */
 async function appendConfiguration(
   { log, hardState, directory }: Parts,
-  { lastIndex, lastTerm, logTimeMs, configuration, isInLog }: Extent,
+  { lastIndex, lastTerm, logTimeMs }: Extent,
   alone: Configuration,
 ): Promise<void> {
-  const { id, instanceId } = alone.voters[0]!;
-  if (isInLog && memberOf(configuration, id)?.instanceId === instanceId) return;
+  const { id } = alone.voters[0]!;
   assert(log.lastIndex === lastIndex, () => `the log ends at ${log.lastIndex}, not ${lastIndex}`);
   assert(directory.identity.recovery !== null, "an entry is appended under the mark only");
   const term = Math.max(hardState.state.currentTerm, lastTerm) + 1;

@@ -168,6 +168,15 @@ async function make(
     born: true,
     renumberTo: revision,
     members,
+    recoveries: [{
+      event: "restored",
+      clusterId,
+      formerClusterId: from.clusterId,
+      nodeId,
+      index: from.lastIncludedIndex,
+      timeMs: Math.floor(runtime.clock.wallMs()),
+      isAutomatic: options.isAutomatic === true,
+    }],
     // Lets this node notify members of the old cluster that it was restored.
     formerClusterIds: isDrill ? [] : [from.clusterId],
     ...(options.isAutomatic === true && !isDrill && { automaticOriginId: from.clusterId }),

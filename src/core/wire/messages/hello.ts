@@ -19,6 +19,7 @@ import {
   type Term,
 } from "../../../base/types.ts";
 import type { BootstrapState } from "./bootstrap_state.ts";
+import type { RecoveryRecord } from "../../../base/recovery_record.ts";
 
 /** A `Hello` starts with the magic bytes "RAFT2026". This is "RAFT" as a little-endian number. */
 export const HELLO_MAGIC_FIRST = 0x54464152;
@@ -187,6 +188,8 @@ export interface Hello extends MachineFields, CloneFields {
   readonly dialedAddress?: Address | undefined;
   /** True if a client requests one of the connections that are reserved for operators. */
   readonly isAdministrative?: boolean | undefined;
+  /** From a peer: the recoveries that it knows of. From a retired node: its retirement. */
+  readonly recoveries?: readonly RecoveryRecord[] | undefined;
 }
 
 /** A position is the value on the wire, so add new reasons only at the end. */

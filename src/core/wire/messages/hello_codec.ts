@@ -52,6 +52,7 @@ import {
 import { legacyHandshakeCode } from "./legacy_text.ts";
 import { BOOTSTRAP_STATE } from "./bootstrap_state.ts";
 import { reasonCodeField } from "./reason_fields.ts";
+import { RECOVERIES } from "./recovery_codec.ts";
 
 /**
  * Handshake messages have the same layout in the peer and client root structs. This file uses the
@@ -135,6 +136,7 @@ const HELLO_FIELDS = structOf<Hello>(peerHelloLayout, {
   cloneAck: optionalStruct(CLONE_PAIR),
   dialedAddress: optional(text, ""),
   isAdministrative: optional(bool, false),
+  recoveries: RECOVERIES,
 });
 
 const REPLY_FIELDS = structOf<HelloReply>(peerHelloReplyLayout, {

@@ -11,6 +11,7 @@
 import { assert } from "../../../base/assert.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 import { MEMBERS_MAX, PROMISE_MS_MAX } from "../../../base/limits.ts";
+import type { RecoveryRecord } from "../../../base/recovery_record.ts";
 import {
   type Address,
   type ClusterId,
@@ -57,6 +58,7 @@ import {
 import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructSize, type StructWriter } from "../format/struct_writer.ts";
 import { BOOTSTRAP_STATE, type BootstrapState, MEMBERS } from "./bootstrap_state.ts";
+import { RECOVERIES } from "./recovery_codec.ts";
 
 /**
  * The contents of the identity file. A node writes it when it creates its data directory, and again
@@ -138,6 +140,8 @@ export interface Identity {
   readonly hasRules?: boolean | undefined;
   /** After a fork has ended, the cluster must raise its revision above this one. */
   readonly forkRevision?: Index | undefined;
+  /** The latest recoveries, restores and retirements, oldest first. Omitted if there are none. */
+  readonly recoveries?: readonly RecoveryRecord[] | undefined;
 }
 
 /** A range of the log, which ends where the next range starts. */
@@ -251,6 +255,7 @@ const IDENTITY = structOf<Identity>(storageIdentityLayout, {
   isRetired: flag,
   isRemovedByOperator: flag,
   hasRules,
+  recoveries: RECOVERIES,
   automaticOriginId: omittable(id),
   forkRevision: optional(integer, 0),
   earlierCluster,

@@ -82,6 +82,12 @@ export class ForkWatch implements NodeService {
     }));
   }
 
+  /** The addresses at which other clusters with this name may be running. */
+  get otherAddresses(): Address[] {
+    const sides = [...this.#forks.values(), ...this.#parts.atDestination()];
+    return [...this.#suspects, ...sides.flatMap(({ addresses }) => addresses)];
+  }
+
   /** Schedules a probe if the remote side belongs to another cluster with the same name. */
   onHandshake(other: Hello | HelloReply): void {
     if (!this.#isFork(other)) return;

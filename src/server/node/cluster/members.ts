@@ -387,6 +387,11 @@ export class Members {
     this.#writer.save((before) => ({ ...before, promiseMs })).catch(() => {});
   }
 
+  saveRecoveries(recoveries: Identity["recoveries"]): void {
+    if (this.#writer.isClosed) return;
+    this.#writer.save((before) => ({ ...before, recoveries })).catch(() => {});
+  }
+
   /** Stops the address rotation, and waits for pending writes to the identity file. */
   settled(): Promise<void> {
     this.addresses.close();

@@ -17,6 +17,8 @@ interface Retirement {
   readonly request: RetireRequest;
   readonly members: Members;
   readonly backups: NodeBackups | null;
+  /** Adds the retirement to the events of both sides of the fork. */
+  readonly record: () => Promise<void>;
 }
 
 /**
@@ -25,7 +27,7 @@ interface Retirement {
  */
 export async function retireNode(
   node: ThisNode,
-  { request: { requestId, clusterId }, members, backups }: Retirement,
+  { request: { requestId, clusterId }, members, backups, record }: Retirement,
 ): Promise<RetireResponse> {
   const { clock, directory, identity, logger, owner } = node;
   if (clusterId !== identity.clusterId) {
@@ -40,7 +42,10 @@ export async function retireNode(
     event: "retired",
     clusterId,
   });
-  const backupFailure = backups === null ? "" : await markDestination(node, backups);
+  const [backupFailure] = await Promise.all([
+    backups === null ? "" : markDestination(node, backups),
+    record(),
+  ]);
   clock.setTimer(() => owner.fail(removedError(directory)), 0);
   return { type: "retireAnswer", requestId, backupFailure };
 }

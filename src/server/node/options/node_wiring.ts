@@ -151,6 +151,8 @@ export interface BackedUpNode {
    * then be outdated.
    */
   readonly confirmedMembership: () => { configuration: Configuration; sinceIndex: number } | null;
+  /** Called after another cluster was marked as retired. `index` is that of its last backup. */
+  readonly onRetired?: (clusterId: string, index: number) => void;
   /** Opens a snapshot that contains every write that was acknowledged before the call. */
   readonly openSnapshot: () => Promise<SnapshotReader>;
 }

@@ -38,6 +38,7 @@ import { checkHello, commonProtocol } from "../cluster/hello_policy.ts";
 import type { ForeignConnection, Service } from "../port/port.ts";
 import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
 import type { NodeService } from "../node_service.ts";
+import type { RecoveryHistory } from "../status/recovery_history.ts";
 
 export class PeerService implements NodeService, Service, TransportHandler {
   /** Called with the hello reply, or rejection, of every outgoing connection. */
@@ -46,6 +47,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
   readonly code: CodeWarnings;
   readonly cloneAlarm: CloneAlarm;
   readonly ownProcess: OwnProcess;
+  readonly #history: RecoveryHistory;
   readonly #processes: PeerProcesses;
   readonly #node: ThisNode;
   readonly #members: Members;
@@ -56,7 +58,11 @@ export class PeerService implements NodeService, Service, TransportHandler {
   readonly #failures = new Map<NodeId, string>();
 
   /** Also creates `node.transport`. */
-  constructor(node: ThisNode, members: Members, init: Initialization) {
+  constructor(
+    node: ThisNode,
+    members: Members,
+    { init, history }: { readonly init: Initialization; readonly history: RecoveryHistory },
+  ) {
     this.code = new CodeWarnings(node);
     this.cloneAlarm = new CloneAlarm(node);
     this.ownProcess = new OwnProcess(node, this.cloneAlarm);
@@ -64,6 +70,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     this.#node = node;
     this.#members = members;
     this.#init = init;
+    this.#history = history;
     this.#bootstrapGuard = new BootstrapGuard(node, members);
     node.transport = new TcpTransport({
       runtime: node.runtime,
@@ -100,6 +107,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
       configurationIndex: this.#members.standing.latestIndex,
       cloneNotice: this.#processes.confirmedPair(peer),
       cloneAck: this.ownProcess.ackFor(peer),
+      recoveries: this.#history.records,
     };
   }
 
@@ -150,7 +158,10 @@ export class PeerService implements NodeService, Service, TransportHandler {
     if (connection.hello === null) return false;
     const { hello } = connection;
     const objection = this.#certificateObjection(connection);
-    if (objection === null && hello.role === "client") return false;
+    if (objection === null && hello.role === "client") {
+      this.#history.receiveRetirement(connection);
+      return false;
+    }
     const reply = objection === null ? this.reply(hello) : this.#deny(hello, objection);
     if (objection === null) this.ownProcess.receive(hello);
     if (reply.refusal !== "none") {
@@ -309,6 +320,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
   #accept(connection: InboundConnection, reply: HelloReply): void {
     const { nodeId } = connection.hello;
     this.#failures.delete(nodeId);
+    this.#history.add(connection.hello.recoveries);
     this.code.checkPeer(nodeId, connection.hello);
     this.#node.port.accepted(nodeId);
     this.#node.transport.accept(connection, reply);

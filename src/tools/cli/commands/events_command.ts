@@ -115,8 +115,8 @@ class Reporter {
 export const events = declareCommand({
   name: "events",
   summary: "Show recent events: leaders, members, snapshots, alarms",
-  description:
-    "Each node keeps the last 1,000 events since it started. This command collects them from " +
+  description: "Each node keeps the last 1,000 events since it started. Recoveries, restores and " +
+    "retirements are also kept across restarts. This command collects the events from " +
     "all members, and prints an event once even if several members report it. Times use this " +
     "machine's clock.\n\nWith --follow, it keeps printing new events until Ctrl-C.",
   examples: {

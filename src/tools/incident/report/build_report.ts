@@ -13,7 +13,7 @@ import {
   type IncidentHeader,
   type IncidentRecord,
 } from "../incident_file.ts";
-import { checkRecord } from "./check_record.ts";
+import { checkRecord, WALL_MS_MAX } from "./check_record.ts";
 import { Elections } from "./elections.ts";
 import { Journal } from "./journal.ts";
 import { Liveness } from "./liveness.ts";
@@ -21,11 +21,9 @@ import { Hosts } from "./hosts.ts";
 import { Outages } from "./outages.ts";
 import { type Analyzer, Context } from "./context.ts";
 import type { IncidentReport, ReportNode, Span } from "./report.ts";
+import { Recoveries } from "./recoveries.ts";
 import { summarize } from "./summary.ts";
 import { Links } from "./links.ts";
-
-/** Ensures that every year has four digits. */
-const WALL_MS_MAX = Date.UTC(9999, 0);
 
 const NAME_CHARACTERS_MAX = 260;
 
@@ -35,12 +33,14 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
   const context = new Context();
   const links = new Links(context);
   const outages = new Outages(context, links);
+  const recoveries = new Recoveries(context, header);
   // `finish` is called in this order, and the outage analyzer must be last.
   const analyzers: readonly Analyzer[] = [
     new Liveness(context),
     new Hosts(context, header),
     new Elections(context),
     new Journal(context),
+    recoveries,
     links,
     outages,
   ];
@@ -76,9 +76,11 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
     ...summarize(moments, {
       context,
       recorded,
+      recoveries: recoveries.found,
       outages: outages.found,
       wasWritable: outages.wasWritable,
     }),
+    recoveries: recoveries.found,
     outages: outages.found,
     moments,
     nodes: nodesOf(context, header),

@@ -4,7 +4,11 @@
  *
  * @module
  */
+import { RECOVERY_EVENTS } from "../../../base/recovery_record.ts";
 import { damaged, type IncidentRecord } from "../incident_file.ts";
+
+/** Ensures that every year has four digits. */
+export const WALL_MS_MAX = Date.UTC(9999, 0);
 
 const ROLES: readonly unknown[] = ["follower", "preCandidate", "candidate", "leader"];
 
@@ -48,12 +52,19 @@ function isValid(one: IncidentRecord): boolean {
       return isWord(one.result);
     case "event":
       return [one.event, one.code ?? "", one.systemCode ?? ""].every(isWord) &&
-        are(...[one.peer, one.node, one.index].filter((field) => field !== undefined));
+        are(...[one.peer, one.node, one.index].filter((field) => field !== undefined)) &&
+        (one.recovery === undefined || isValidRecovery(one.recovery));
     case "clock":
       return Number.isFinite(one.jumpMs) && Number.isFinite(one.wallMs);
     default:
       return true;
   }
+}
+
+function isValidRecovery(recovery: unknown): boolean {
+  const { event, clusterId, nodeId, index, timeMs } = Object(recovery);
+  return RECOVERY_EVENTS.includes(event) && isWord(clusterId) && are(nodeId, index, timeMs) &&
+    timeMs < WALL_MS_MAX;
 }
 
 function isValidMessage(message: unknown): boolean {

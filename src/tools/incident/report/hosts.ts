@@ -33,6 +33,9 @@ interface Onset {
 }
 
 class Host {
+  /** The node's own settings, which determine when its timers are due. */
+  timing = { heartbeatMs: 0, electionTimeoutMs: 0 };
+  isWitness = false;
   /** The latest time at which each armed timer should fire. */
   readonly dueMs = new Map<Timer, number>();
   /**
@@ -93,7 +96,11 @@ export class Hosts implements Analyzer {
         return;
       case "effects":
         return this.#effects(node, host, record);
+      case "members":
+        host.isWitness = record.configuration.witness === node.id;
+        return;
       case "begin":
+        host.timing = record;
         // The disk may already have been full before the recording began.
         node.isFull = record.checkpoint?.fields?.storageFull === true;
         if (node.isFull) this.#setFull(node, host, true);
@@ -115,9 +122,12 @@ export class Hosts implements Analyzer {
   }
 
   #effects(node: NodeView, host: Host, effects: Output & { readonly type: "effects" }): void {
-    const { nowMs, heartbeatMs, electionTimeoutMs } = this.#context;
+    const { nowMs } = this.#context;
+    const { heartbeatMs, electionTimeoutMs } = host.timing;
+    // A witness waits one election timeout longer than a server (driver/timers.ts).
+    const electionTimeouts = host.isWitness ? 3 : 2;
     for (const { timer, armed } of effects.timers) {
-      const timeouts = timer === "election" ? 2 : timer === "leaderContact" ? 1 : 0;
+      const timeouts = timer === "election" ? electionTimeouts : timer === "leaderContact" ? 1 : 0;
       const afterMs = timer === "heartbeat" ? heartbeatMs : timeouts * electionTimeoutMs;
       if (armed && afterMs > 0) host.dueMs.set(timer, nowMs + afterMs);
       else host.dueMs.delete(timer);

@@ -31,6 +31,10 @@ interface Absence {
   finders: NodeId[];
   /** The period in which other nodes repeatedly sent requests to the node. */
   asked: [fromMs: number, untilMs: number] | null;
+  /** For each sender: since when its recording would have shown a response. */
+  readonly waitingSince: Map<NodeId, number>;
+  /** True if one sender has waited for a response for longer than an election timeout. */
+  isUnanswered: boolean;
   /** When the node completed a handshake. A starting node does this before it begins to record. */
   reachedMs: number | null;
 }
@@ -76,7 +80,9 @@ export class Liveness implements Analyzer {
       if (lost !== null) lost.cut ??= { atMs: nowMs, by: node };
     } else if (record.type === "send") {
       const { send } = record;
-      if ("message" in send && send.message.type.endsWith("Request")) this.#onRequest(send.to);
+      if ("message" in send && send.message.type.endsWith("Request")) {
+        this.#onRequest(send.to, node);
+      }
     } else if (record.type === "input") {
       const { input, cause } = record;
       if (input.type === "message" && cause === 0) this.#onMessage(input.from, node);
@@ -115,18 +121,22 @@ export class Liveness implements Analyzer {
     return this.#of(id);
   }
 
-  #onRequest(id: NodeId): void {
+  #onRequest(id: NodeId, sender: NodeView): void {
     const { nowMs, electionTimeoutMs } = this.#context;
     const absent = this.#of(id);
     if (absent === null || absent.reachedMs !== null) return;
     // Start a new period after a long pause, because the senders' recordings can also have gaps.
     const continues = absent.asked !== null &&
-      (nowMs - absent.asked[1] < 3 * electionTimeoutMs || this.#isUnanswered(absent));
+      (nowMs - absent.asked[1] < 3 * electionTimeoutMs || absent.isUnanswered);
     absent.asked = [continues ? absent.asked![0] : nowMs, nowMs];
-  }
-
-  #isUnanswered({ asked }: Absence): boolean {
-    return asked !== null && asked[1] - asked[0] > this.#context.electionTimeoutMs;
+    // Only the sender receives the response, and only while it is running and recording.
+    const sinceMs = absent.waitingSince.get(sender.id) ?? -Infinity;
+    const listensSinceMs = Math.max(
+      sender.runs.at(-1)?.[0] ?? nowMs,
+      sender.pauses.at(-1)?.[1] ?? 0,
+    );
+    if (!continues || sinceMs < listensSinceMs) absent.waitingSince.set(sender.id, nowMs);
+    else absent.isUnanswered ||= nowMs - sinceMs > electionTimeoutMs;
   }
 
   #onMessage(id: NodeId, listener: NodeView): void {
@@ -181,8 +191,7 @@ export class Liveness implements Analyzer {
 
   #missed(node: NodeView, absent: Absence, how: AbsenceEnd): Moment | null {
     const { electionTimeoutMs, bootstrapMs, nowMs } = this.#context;
-    const { aliveMs, cut, gone, finders, asked } = absent;
-    const isSilent = this.#isUnanswered(absent);
+    const { aliveMs, cut, gone, finders, asked, isUnanswered: isSilent } = absent;
     const hasRestarted = how === "start" && aliveMs !== null && node.runs.length > 0 &&
       node.role !== "down" && node.role !== "silent";
     if (gone === null && !isSilent && !hasRestarted) return null;
@@ -257,6 +266,8 @@ function absence(aliveMs: number | null, source: NodeView | null): Absence {
     gone: null,
     finders: [],
     asked: null,
+    waitingSince: new Map(),
+    isUnanswered: false,
     reachedMs: null,
   };
 }

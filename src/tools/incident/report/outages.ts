@@ -71,10 +71,12 @@ export class Outages implements Analyzer {
         this.#ackedMs.set(from, nowMs);
       }
       // If the leader has no recording, treat its heartbeat to a caught-up follower as proof that a
-      // write could commit.
-      const isIdle = message.type === "appendEntriesRequest" && !context.node(from).isRecording &&
-        message.leaderCommit >= node.lastIndex && node.termRuns.at(-1)?.term === node.term;
-      if (isIdle) this.#prove(nowMs, node);
+      // write could commit. An idle witness stores no entries, so it is never caught up.
+      if (message.type !== "appendEntriesRequest" || context.node(from).isRecording) return;
+      const isWitness = context.members.at(-1)?.witness === node.id && !node.isFull;
+      const isCaughtUp = message.leaderCommit >= node.lastIndex &&
+        node.termRuns.at(-1)?.term === node.term;
+      if (isWitness || isCaughtUp) this.#prove(nowMs, node);
     } else if (record.type === "end") {
       this.#hasGap ||= [...context.nodes.values()].every((one) => one === node || !one.isRecording);
     }

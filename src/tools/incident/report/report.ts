@@ -8,6 +8,7 @@
  * @module
  */
 import type { Role } from "../../../core/consensus/effects.ts";
+import type { RecoveryRecord } from "../../../base/recovery_record.ts";
 import type { Index, NodeId, Term, TermRun } from "../../../base/types.ts";
 
 export type Span = readonly [fromMs: number, untilMs: number];
@@ -171,6 +172,15 @@ export interface Outage {
   readonly caveats: readonly string[];
 }
 
+/** A recovery, a restore or a retirement. `atMs` is negative if it preceded the recording. */
+export interface ReportRecovery {
+  readonly event: RecoveryRecord["event"];
+  readonly atMs: number;
+  /** The last log index of the old cluster that was kept. */
+  readonly index: Index;
+  readonly text: string;
+}
+
 /** A group of related timeline events that are close in time. */
 export interface Episode {
   readonly span: Span;
@@ -190,10 +200,11 @@ export interface IncidentReport {
   readonly durationMs: number;
   /** The periods in which at least one node was recording. */
   readonly recorded: readonly Span[];
-  /** A summary of the impact on writes and of its cause. */
+  /** The latest recovery if it is recent. Otherwise the impact on writes and its cause. */
   readonly headline: string;
   /** A few sentences about the whole incident, starting with the headline. */
   readonly verdict: string;
+  readonly recoveries: readonly ReportRecovery[];
   readonly outages: readonly Outage[];
   readonly episodes: readonly Episode[];
   /** What is missing from the recording. */

@@ -13,6 +13,7 @@ import {
   type IncidentReport,
   type Moment,
   type Outage,
+  type ReportRecovery,
   type Span,
   WEIGHTS,
 } from "./report.ts";
@@ -30,7 +31,11 @@ const REACH_TIMEOUTS = 4;
 /** Missing recording time is mentioned only above this threshold. */
 const MISSING_MS = 5_000;
 
+/** A recovery leads the report unless it happened more than this long before the recording. */
+const RECENT_MS = 7 * 86_400_000;
+
 interface Facts {
+  readonly recoveries: readonly ReportRecovery[];
   readonly context: Context;
   readonly recorded: readonly Span[];
   readonly outages: readonly Outage[];
@@ -59,12 +64,15 @@ export function summarize(
   const others = ranked.slice(1).sort((a, b) => importanceOf(b) - importanceOf(a));
   const episodes = [...ranked.slice(0, 1), ...others].slice(0, TIMELINE_EPISODES_MAX)
     .map((one) => ({ ...one.episode, isMain: one === main })).sort((a, b) => a.span[0] - b.span[0]);
+  const recoveries = facts.recoveries.toReversed();
   const [headline = "", ...rest] = new Set([
+    ...recoveries.filter(({ atMs }) => atMs >= -RECENT_MS).map(({ text }) => text),
     ...impactOf(moments, facts),
     main !== undefined && main.outage === undefined && main.episode.weight >= WEIGHTS.trouble
       ? main.heaviest
       : "",
     moments.find(({ kind }) => kind === "alarm" || kind === "broke")?.text ?? "",
+    ...recoveries.map(({ text }) => text),
     context.bootstrapMs === null ? "" : "The recording begins with the cluster's first start.",
     leadership(context),
     ranked.length > episodes.length

@@ -2,7 +2,7 @@
 import * as capnp from "capnp-ts";
 import { ObjectSize as __O, Struct as __S } from 'capnp-ts';
 import { PeerMessage, Hello, NodeProcess, LogState, ClonePair, CallerRole, Forwarding, Role, HelloReply, Removal, Refusal, RequestVoteRequest, RequestVoteResponse, AppendEntriesRequest, AppendEntriesResponse, ReadIndexRequest, ReadIndexResponse, InstallSnapshotRequest, InstallSnapshotResponse, SnapshotStatus, StateHash, Stuck, RulesNotice, SignOfLife } from "./peer.ts";
-import { Identity, Newcomer, CodeRun, Member, MemberId, HardState, Configuration, SnapshotHeader } from "./storage.ts";
+import { Identity, Recovery, RecoveryEvent, Newcomer, CodeRun, Member, MemberId, HardState, Configuration, SnapshotHeader } from "./storage.ts";
 export const _capnpFileId = "f4e8e61c1d0079ff";
 export enum ClientMessage_Which {
     HELLO = 0,

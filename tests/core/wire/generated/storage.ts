@@ -3,9 +3,10 @@ import * as capnp from "capnp-ts";
 import { ObjectSize as __O, Struct as __S } from 'capnp-ts';
 export const _capnpFileId = "dc109562fa23b5d3";
 export class Identity extends __S {
-    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(48, 12) };
+    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(48, 13) };
     static _Members: capnp.ListCtor<Member>;
     static _Codes: capnp.ListCtor<CodeRun>;
+    static _Recoveries: capnp.ListCtor<Recovery>;
     getFormatVersion(): number { return __S.getUint32(0, this); }
     setFormatVersion(value: number): void { __S.setUint32(0, value, this); }
     adoptClusterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
@@ -104,7 +105,44 @@ export class Identity extends __S {
     setHasRules(value: boolean): void { __S.setBit(41, value, this); }
     getForkRevision(): bigint { return __S.getUint64(40, this); }
     setForkRevision(value: bigint): void { __S.setUint64(40, value, this); }
+    adoptRecoveries(value: capnp.Orphan<capnp.List<Recovery>>): void { __S.adopt(value, __S.getPointer(12, this)); }
+    disownRecoveries(): capnp.Orphan<capnp.List<Recovery>> { return __S.disown(this.getRecoveries()); }
+    getRecoveries(): capnp.List<Recovery> { return __S.getList(12, Identity._Recoveries, this); }
+    hasRecoveries(): boolean { return !__S.isNull(__S.getPointer(12, this)); }
+    initRecoveries(length: number): capnp.List<Recovery> { return __S.initList(12, Identity._Recoveries, length, this); }
+    setRecoveries(value: capnp.List<Recovery>): void { __S.copyFrom(value, __S.getPointer(12, this)); }
     override toString(): string { return "Identity_" + super.toString(); }
+}
+export class Recovery extends __S {
+    static override readonly _capnp = { displayName: "Recovery", id: "b0dac550ac4384b0", size: new __O(32, 2) };
+    getEvent(): RecoveryEvent { return __S.getUint16(0, this); }
+    setEvent(value: RecoveryEvent): void { __S.setUint16(0, value, this); }
+    adoptClusterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownClusterId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getClusterId()); }
+    getClusterId(): capnp.Data { return __S.getData(0, this); }
+    hasClusterId(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initClusterId(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setClusterId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    adoptFormerClusterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(1, this)); }
+    disownFormerClusterId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getFormerClusterId()); }
+    getFormerClusterId(): capnp.Data { return __S.getData(1, this); }
+    hasFormerClusterId(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
+    initFormerClusterId(length: number): capnp.Data { return __S.initData(1, length, this); }
+    setFormerClusterId(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(1, this)); }
+    getNodeId(): bigint { return __S.getUint64(8, this); }
+    setNodeId(value: bigint): void { __S.setUint64(8, value, this); }
+    getIndex(): bigint { return __S.getUint64(16, this); }
+    setIndex(value: bigint): void { __S.setUint64(16, value, this); }
+    getTimeMs(): bigint { return __S.getUint64(24, this); }
+    setTimeMs(value: bigint): void { __S.setUint64(24, value, this); }
+    getIsAutomatic(): boolean { return __S.getBit(16, this); }
+    setIsAutomatic(value: boolean): void { __S.setBit(16, value, this); }
+    override toString(): string { return "Recovery_" + super.toString(); }
+}
+export enum RecoveryEvent {
+    RECOVERED,
+    RESTORED,
+    RETIRED
 }
 export class Newcomer extends __S {
     static override readonly _capnp = { displayName: "Newcomer", id: "9b685ebe65d1002c", size: new __O(8, 3) };
@@ -281,6 +319,7 @@ export class SnapshotHeader extends __S {
 }
 Identity._Members = capnp.CompositeList(Member);
 Identity._Codes = capnp.CompositeList(CodeRun);
+Identity._Recoveries = capnp.CompositeList(Recovery);
 Newcomer._Founders = capnp.CompositeList(Member);
 Configuration._Voters = capnp.CompositeList(Member);
 Configuration._VotersOld = capnp.CompositeList(Member);

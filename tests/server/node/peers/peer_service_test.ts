@@ -21,6 +21,7 @@ import {
   type RawEnd,
   TransportWorld,
 } from "../../../core/transport/transport_world.ts";
+import { RecoveryHistory } from "../../../../src/server/node/status/recovery_history.ts";
 
 const FAILED = "Connection to a peer failed";
 
@@ -75,7 +76,8 @@ class PortWorld extends TransportWorld {
       failed: () => {},
     } as unknown as Members;
     this.#node = node as unknown as ThisNode;
-    this.#peers = new PeerService(this.#node, members, {} as Initialization);
+    const history = new RecoveryHistory(this.#node, { members, blackBox: () => null });
+    this.#peers = new PeerService(this.#node, members, { init: {} as Initialization, history });
     this.port.offer(this.#peers);
     this.#dialer = this.boot(2);
   }

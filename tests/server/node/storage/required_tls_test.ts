@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { Raft } from "../../../../mod.ts";
+import { KeyValueClient, Raft } from "../../../../mod.ts";
 import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
 import { withTlsFlags } from "../../../../src/base/tls_command.ts";
 import { clusterStateOf } from "../../../../src/client/health/cluster_state.ts";
@@ -15,7 +15,7 @@ import { rejoinDirectory } from "../../../../src/core/storage/repair/rejoin_dire
 import { TestAuthority } from "../../../e2e/kit/certificates.ts";
 
 const runtime = await detectRuntime();
-const tls = await (await TestAuthority.create()).issue({ name: "node-1", hosts: ["127.0.0.1"] });
+const tls = await (await TestAuthority.create()).issue({ name: "node-1", isForServers: true });
 const REFUSAL = { code: "denied", message: /without TLS/ };
 
 function start(dataPath: string, options: object = {}): Promise<Raft> {
@@ -72,7 +72,7 @@ describe("a data directory that last ran with required TLS", () => {
   it("records TLS in its snapshots, and keeps it in the start command of the health report", () =>
     afterTls(async (path) => {
       await using node = await start(path, { tls });
-      await node.ready("leader");
+      await new KeyValueClient(node).put("key", "value");
       assert.equal((await node.triggerSnapshot()).meta.usesTls, true);
       const status = node.status();
       const down = { ...status.members[0]!, id: 2, address: "down:1", reachable: false };

@@ -11,6 +11,7 @@ import {
 import { Downsampler } from "../../../../src/tools/incident/report/downsampler.ts";
 import { machineName } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { sliceOf } from "../../../kit/slice.ts";
+import { turnsOf } from "../simulated_incident.ts";
 import { killedLeaderFile, reportOf, ReportWorld } from "./report_world.ts";
 
 interface Case {
@@ -192,6 +193,41 @@ describe("buildReport", () => {
     );
     assert.deepEqual(report.episodes, []);
     assert.deepEqual(report.messages.filter(([, , , , fate]) => fate === "lost"), []);
+  });
+
+  it("does not call a witness paused while it waits for its longer election timeout", async () => {
+    const world = await ReportWorld.open({ witness: true });
+    for (const id of [1, 2]) world.cluster.crash(world.node(id), "kill");
+    await world.pass(20_000);
+    const { moments } = await reportOf(await world.save());
+    assert.deepEqual(moments.filter(({ condition }) => condition === "paused"), []);
+  });
+
+  it("reports no outage if only an idle witness has a recording", async () => {
+    const world = await ReportWorld.open({ witness: true });
+    await world.write(4_000);
+    const { outages } = await reportOf(await world.save([world.node(1), world.node(2)]));
+    assert.deepEqual(outages, []);
+  });
+
+  it("does not call a node unreachable because its response is missing from the recordings", async () => {
+    const world = await ReportWorld.open();
+    const [header, ...lines] = gunzipSync(await world.save(world.others(world.first))).toString()
+      .trim().split("\n").map((line) => JSON.parse(line));
+    // The leader's recording has a gap of 2 s that begins just after it has sent a request.
+    const sendAt = (await turnsOf(await world.save(world.others(world.first))))
+      .findLastIndex(({ records }) => records.some(({ type }) => type === "send"));
+    const [track, atMs, stored] = lines[sendAt];
+    const { options: _, wallMs, ...begin } = lines[0][2][0];
+    const resumed = { ...begin, wallMs: wallMs + atMs + 2_000, checkpoint: {} };
+    const all = [
+      ...lines.slice(0, sendAt + 1),
+      [track, atMs, [{ type: "end" }]],
+      [track, atMs + 2_000, [resumed]],
+      [track, atMs + 2_000, [...stored, { type: "end" }]],
+    ];
+    const file = [{ ...header, turnsCount: all.length }, ...all].map((one) => JSON.stringify(one));
+    assert.deepEqual(faultsOf(await reportOfText(file.join("\n"))), []);
   });
 
   it("does not report a recording gap of hours as a fault", async () => {

@@ -35,6 +35,9 @@ function resultOf(report: IncidentReport): CommandResult & { readonly text: read
         name: name || null,
         isRecorded: runs.length > 0,
       })),
+      recoveries: report.recoveries.map(({ atMs, event, index, text }) => (
+        { time: timeOf(atMs), event, index, text }
+      )),
       outages: outages.map((outage) => ({
         time: timeOf(outage.span[0]),
         atMs: outage.span[0],
