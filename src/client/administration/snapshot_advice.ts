@@ -2,7 +2,7 @@
 import { byCommand, shellQuote, type Words } from "../../base/advice.ts";
 import { RefusedError } from "../../base/errors.ts";
 import type { ClusterId, Index, NodeId } from "../../base/types.ts";
-import { flagsText } from "../../base/tls_command.ts";
+import { flagsText } from "../../base/tls_advice.ts";
 
 interface SourceNode {
   readonly nodeId: NodeId;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { withTlsFlags } from "../../base/tls_command.ts";
+import { withTlsFlags } from "../../base/tls_advice.ts";
 import type { HealthFinding, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import { nodeStatusOf, type WireStatus } from "../../core/wire/messages/node_status.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";

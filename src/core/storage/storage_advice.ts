@@ -1,7 +1,7 @@
 /** Advice texts for data directory errors: damage, recovery and file ownership. */
 import { byCommand, shellQuote, START_ONCE, type Words } from "../../base/advice.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
-import { flagsText } from "../../base/tls_command.ts";
+import { flagsText } from "../../base/tls_advice.ts";
 
 const MOUNT_FIX = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";

@@ -52,7 +52,7 @@ import { type OutputOptions, type Renderer, renderError, renderResult } from "./
 import { styleFor, wrapMessage } from "./format/style.ts";
 import { WaitingNotice } from "./output/waiting_notice.ts";
 import { flagsOfTls, tlsFilesOf } from "./tls_flags.ts";
-import { TLS_PLACEHOLDER, withTlsFlags } from "../../base/tls_command.ts";
+import { TLS_PLACEHOLDER, withTlsFlags } from "../../base/tls_advice.ts";
 
 export interface LineSessionOptions {
   readonly host: HostProcess;

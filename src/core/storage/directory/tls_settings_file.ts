@@ -13,7 +13,7 @@
 import { tlsRequiredFix } from "../storage_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { FileError, type FileSystem } from "../../../base/runtime/runtime.ts";
-import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_command.ts";
+import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
 import { NoSpaceError } from "../storage_errors.ts";
 import { checkUsable } from "./foreign_files.ts";
 import { replaceFile } from "./replace_file.ts";

@@ -12,7 +12,7 @@ import { type Format, FORMAT_MAX, MACHINE_VERSION_MIN } from "../../../base/type
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
 import type { Hello, MachineFields } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "./node_options.ts";
-import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_command.ts";
+import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
 
 export interface RaftTiming {
   readonly heartbeatMs: number;

@@ -12,7 +12,7 @@ import type {
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { capital } from "../../incident/report/wording.ts";
 import { nodesOf } from "../parts/sentences.ts";
-import { flagsText, TLS_PLACEHOLDER } from "../../../base/tls_command.ts";
+import { flagsText, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
 
 /**
  * `waiting` means that writes are paused briefly, and `alarm` that they fail or data is at risk.

@@ -32,7 +32,7 @@ import { probeTimes } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
-import { withTlsFlags } from "../../../base/tls_command.ts";
+import { withTlsFlags } from "../../../base/tls_advice.ts";
 
 const COLUMNS = ["id", "address", "voter"];
 

@@ -36,7 +36,7 @@ import { alignColumns } from "../format/style.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
 import { cliText, tlsFlagsFor } from "../../../base/advice.ts";
-import { flagsText } from "../../../base/tls_command.ts";
+import { flagsText } from "../../../base/tls_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { isRescueCopy, saveCopySteps } from "../../../client/administration/snapshot_advice.ts";
 import { readTlsFlags } from "../../../core/storage/directory/tls_settings_file.ts";

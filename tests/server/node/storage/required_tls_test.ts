@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { KeyValueClient, Raft } from "../../../../mod.ts";
 import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
-import { withTlsFlags } from "../../../../src/base/tls_command.ts";
+import { withTlsFlags } from "../../../../src/base/tls_advice.ts";
 import { clusterStateOf } from "../../../../src/client/health/cluster_state.ts";
 import { assessCluster } from "../../../../src/client/health/verdict.ts";
 import { readTlsFlags } from "../../../../src/core/storage/directory/tls_settings_file.ts";

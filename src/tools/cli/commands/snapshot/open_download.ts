@@ -4,7 +4,7 @@
  * @module
  */
 import { cliText } from "../../../../base/advice.ts";
-import { TLS_PLACEHOLDER } from "../../../../base/tls_command.ts";
+import { TLS_PLACEHOLDER } from "../../../../base/tls_advice.ts";
 import { saveWholeLogFix } from "../../../../client/administration/snapshot_advice.ts";
 import type { SnapshotDownload } from "../../../../client/administration/snapshot_download.ts";
 import type { CommandContext } from "../../command.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { shellQuote } from "../../../../base/advice.ts";
-import { flagsText, TLS_PLACEHOLDER } from "../../../../base/tls_command.ts";
+import { flagsText, TLS_PLACEHOLDER } from "../../../../base/tls_advice.ts";
 import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import type { FileSystem } from "../../../../base/runtime/runtime.ts";
