@@ -54,9 +54,16 @@ export function intervalsOf(span: Span, { context, moments, cuts: allCuts }: Evi
   });
 }
 
+/** Omits the faults that may have begun only after the start of the interval. */
+export function withProvenFaults(interval: Interval): Interval {
+  const { span, faults } = interval;
+  return { ...interval, faults: faults.filter((one) => (one.provenFromMs ?? one.atMs) <= span[0]) };
+}
+
 /** Returns the voters that were neither recording nor proven to be down. */
-export function unobservedVoters({ span, members, recorders, faults }: Interval): NodeId[] {
-  const down = faults.filter((one) => isDown(one) && (one.provenFromMs ?? one.atMs) <= span[0]);
+export function unobservedVoters(interval: Interval): NodeId[] {
+  const { members, recorders, faults } = withProvenFaults(interval);
+  const down = faults.filter(isDown);
   return members.voters.filter((id) => !recorders.includes(id) && !affects(down, id));
 }
 

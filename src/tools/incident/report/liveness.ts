@@ -203,10 +203,11 @@ export class Liveness implements Analyzer {
       weight: WEIGHTS.fault,
     } as const;
     const noticedMs = Math.min(...[cut?.atMs, gone?.atMs, asked?.[0]].map((atMs) => atMs ?? nowMs));
+    // Do not report a late start in a new cluster, because its nodes start one after another and
+    // wait for each other. A node completes handshakes before it processes messages.
+    const isStarting = aliveMs === null || (!isDown && node.role === "unknown");
+    if (isStarting && how !== "none" && bootstrapMs !== null) return null;
     if (aliveMs === null) {
-      // Do not report a late start in a new cluster, because its nodes start one after another and
-      // wait for each other.
-      if (how !== "none" && bootstrapMs !== null) return null;
       const state = isDown ? "down" : "unreachable";
       const text = `Node ${node.id} was already ${state} when it first appears in the recording.`;
       return { ...about, atMs: noticedMs, text };
@@ -231,7 +232,9 @@ export class Liveness implements Analyzer {
         "machine, a pause or the network."
       : hasRestarted
       ? `${who} went down without a clean shutdown: its process ended, or its machine failed.`
-      : `${who} became unreachable, and later ${refused}.`;
+      : isSilent
+      ? `${who} became unreachable, and later ${refused}.`
+      : `${who} went down: ${refused}.`;
     if (isPrompt) return { ...about, atMs: first.atMs, text };
     const isDated = (hasRestarted && absent.isAliveCurrent) ||
       noticedMs - aliveMs <= electionTimeoutMs;

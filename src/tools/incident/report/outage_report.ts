@@ -19,6 +19,7 @@ import {
   overlaps,
   spanOf,
   unobservedVoters,
+  withProvenFaults,
 } from "./availability.ts";
 import { type Cause, causeOf } from "./outage_cause.ts";
 import { type Outage, type Span, WEIGHTS } from "./report.ts";
@@ -76,7 +77,7 @@ function isOutage({ period, span, gap, intervals }: Part, evidence: Evidence): b
     (isWholePeriod && period.newLeaderId !== null) ||
     (beginsWithRecording &&
       moments.some((one) => one.kind === "term" && overlaps(spanOf(one), span))) ||
-    [...gap.slice(-1), ...intervals, ...atEnd].some(isQuorumDown);
+    [...gap.slice(-1), ...[...intervals, ...atEnd].map(withProvenFaults)].some(isQuorumDown);
 }
 
 /**

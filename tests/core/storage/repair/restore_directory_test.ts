@@ -66,6 +66,15 @@ async function verify(runtime: Runtime): Promise<string> {
     members,
     recovery: null,
     formerClusterIds: ["c".repeat(32)],
+    recoveries: [{
+      event: "restored",
+      clusterId,
+      formerClusterId: "c".repeat(32),
+      nodeId: 7,
+      index: 30,
+      timeMs: identity.recoveries?.[0]?.timeMs,
+      isAutomatic: false,
+    }],
   });
   const log = await directory.openLog({ segmentBytes: SEGMENT_BYTES });
   assert.deepEqual([log.firstIndex, log.lastIndex], [REVISION, REVISION - 1]);

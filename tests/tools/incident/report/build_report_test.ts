@@ -31,7 +31,8 @@ interface Case {
 async function cut(world: ReportWorld, bothWays: boolean): Promise<void> {
   const selection = { from: [2, 3].map(machineName), to: [machineName(1)], bothWays };
   world.world.network.cut(selection);
-  await world.write(4_000);
+  // After 3 s without a response, node 1 reconnects, which then fails in both directions.
+  await world.write(bothWays ? 4_000 : 2_500);
   world.world.network.mend(selection);
 }
 
