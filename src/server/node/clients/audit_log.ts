@@ -115,10 +115,16 @@ export function clientFields({ caller, address, isForwarded }: AuditedClient): L
 }
 
 /** Omits the prefixes of the rules, because a log line must not contain key names. */
-function describe(command: AdministrativeCommand, rules: readonly KvAccessRule[]): [action: string, details: LogFields] {
+function describe(
+  command: AdministrativeCommand,
+  rules: readonly KvAccessRule[],
+): [action: string, details: LogFields] {
   switch (command.type) {
     case "setAccess":
-      return ["set_access_rules", { rules: command.rules.length, changedFor: changedNames(rules, command.rules).join(", ") }];
+      return ["set_access_rules", {
+        rules: command.rules.length,
+        changedFor: changedNames(rules, command.rules).join(", "),
+      }];
     case "setQuota":
       return ["set_quota", { quotaBytes: command.quotaBytes }];
     case "compact":
@@ -134,6 +140,8 @@ function describe(command: AdministrativeCommand, rules: readonly KvAccessRule[]
 function changedNames(before: readonly KvAccessRule[], after: readonly KvAccessRule[]): string[] {
   const idOf = ({ name, may, prefix }: KvAccessRule): string => `${may} ${prefix} ${name}`;
   const [old, next] = [new Set(before.map(idOf)), new Set(after.map(idOf))];
-  const changed = [...before, ...after].filter((rule) => old.has(idOf(rule)) !== next.has(idOf(rule)));
+  const changed = [...before, ...after].filter((rule) =>
+    old.has(idOf(rule)) !== next.has(idOf(rule))
+  );
   return [...new Set(changed.map(({ name }) => name))];
 }
