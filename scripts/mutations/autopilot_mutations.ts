@@ -68,6 +68,34 @@ const mutations: readonly Mutation[] = [
     find: "if (!identity.born) return { clusterId }",
     replace: "if (true) return { clusterId }",
   },
+  {
+    name: "outdated_copy_stays",
+    fault: "the earlier of two copies of a member stays, although it lacks committed entries",
+    file: "src/server/node/peers/clone_pair.ts",
+    find: "lacksCommitted(earlier.log, later.log, observation);",
+    replace: "false;",
+  },
+  {
+    name: "stale_name_dialed_forever",
+    fault: "a node that reached a member at another address never dials the registered one again",
+    file: "src/server/node/cluster/peer_addresses.ts",
+    find: "      reached,\n      advertised,\n",
+    replace: "      advertised,\n",
+  },
+  {
+    name: "replaced_voter_exits",
+    fault: "a voter that returns during its automatic replacement exits instead of rejoining",
+    file: "src/server/autopilot/autopilot.ts",
+    find: 'removal === "automatic" || (removal === undefined && !hadContact)',
+    replace: 'removal !== "operator" && !hadContact',
+  },
+  {
+    name: "removed_node_rejoins",
+    fault: "a node that an operator removed while it was unreachable rejoins",
+    file: CHANGE,
+    find: "if (ids.length === 0 || target.format < SPARE_FORMAT) return target;",
+    replace: "if (!isAutomatic || target.format < SPARE_FORMAT) return target;",
+  },
 ];
 
 /** These mutations run in the deployment simulation, unless they name another simulator. */

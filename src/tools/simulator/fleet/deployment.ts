@@ -18,6 +18,7 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { SimulatedClients } from "../clients/simulated_clients.ts";
 import { Prng } from "../prng.ts";
 import { type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
+import { COMEBACKS } from "./comebacks.ts";
 import { type FleetFaultPlan, FleetFaults } from "./fleet_faults.ts";
 import { addressOn, type FleetMachine } from "./fleet_machine.ts";
 import { hostName, SimulatedFleet } from "./simulated_fleet.ts";
@@ -169,7 +170,7 @@ class Deployment {
   /** The endpoint list contains every address that a host can get during the run. */
   #addClients(): SimulatedClients {
     const { world, checkers: observations, onError } = this.#fleet;
-    const length = 2 * this.#plan.machineCount + 1;
+    const length = 2 * this.#plan.machineCount + 2;
     return new SimulatedClients({
       world,
       observations,
@@ -196,6 +197,7 @@ class Deployment {
 
   async #roll(clients: SimulatedClients): Promise<void> {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
+    await this.#comeBack();
     const previous = prng.shuffle([...fleet.machines]);
     const returning = prng.chance(0.5) ? prng.pick(previous) : null;
     if (this.#plan.surge !== null) await this.#surge(previous);
@@ -227,6 +229,22 @@ class Deployment {
     );
     const logs = fleet.machines.map((one) => [one.identity!.nodeId, one.watch!.log] as const);
     fleet.checkers.checkAtRest(new Map(logs));
+  }
+
+  /** Runs one scenario in which a member returns. Each needs a cluster without other faults. */
+  async #comeBack(): Promise<void> {
+    const [fleet, faults] = [this.#fleet, this.#faults];
+    const { voters, machineCount } = this.#plan;
+    const prng = fleet.world.prng.fork("comebacks");
+    const { name, run } = prng.pick(
+      COMEBACKS.filter((one) => !one.needsSpare || machineCount > voters),
+    );
+    await this.#endFaults();
+    await this.#settle("the cluster is complete");
+    faults.count(name);
+    await run({ fleet, faults, prng });
+    await this.#settle("the cluster is complete again");
+    faults.isCalm = false;
   }
 
   /** The new host starts either before or after the old host is removed. */

@@ -131,6 +131,8 @@ export class FleetMachine {
   logged: LogLine[] = [];
   /** The file that was deliberately corrupted. Reset to null when a node starts successfully. */
   damage: "log" | "identity" | null = null;
+  /** False if the checkers observe a copy of this host's node instead. */
+  isObserved = true;
   /** Sequence number of the disk call at which the host loses power, or 0 for none. */
   crashAtCall = 0;
   /**
@@ -327,7 +329,7 @@ export class FleetMachine {
     const { identity: { nodeId, deviatesSince }, watch, rules } = watched;
     const silenceMs = SILENCE_ELECTION_TIMEOUTS * this.command.node.electionTimeoutMs;
     return new TappedObserver(watched, {
-      alive: () => runtime.process.alive,
+      alive: () => runtime.process.alive && this.isObserved,
       onError,
       isIntact: () => true,
       installed: (index) => rules.installed(index),

@@ -1,0 +1,186 @@
+/**
+ * Scenarios in which a member of a fleet returns at an awkward moment. Each scenario checks that the
+ * right process keeps running, and that the members reconnect without an operator.
+ *
+ * @module
+ */
+import { DISCOVERY_MS } from "../../../base/limits.ts";
+import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
+import { RemovedError } from "../../../server/node/cluster/removed_error.ts";
+import { ClonedNodeError } from "../../../server/node/peers/clone_mark.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import type { Prng } from "../prng.ts";
+import type { FleetFaults } from "./fleet_faults.ts";
+import type { FleetMachine } from "./fleet_machine.ts";
+import type { SimulatedFleet } from "./simulated_fleet.ts";
+
+interface Context {
+  readonly fleet: SimulatedFleet;
+  /** Supervises the hosts, so that an unexpected exit is a violation. */
+  readonly faults: FleetFaults;
+  readonly prng: Prng;
+}
+
+interface Comeback {
+  readonly name: string;
+  readonly needsSpare: boolean;
+  readonly run: (context: Context) => Promise<void>;
+}
+
+export const COMEBACKS: readonly Comeback[] = [
+  { name: "names_swapped", needsSpare: false, run: swapNames },
+  { name: "old_process_returns", needsSpare: false, run: returnOldProcess },
+  { name: "replaced_voter_returns", needsSpare: true, run: returnDuringReplacement },
+  { name: "removed_node_returns", needsSpare: true, run: returnAfterRemoval },
+];
+
+/** Long enough for a returning voter to regard its contact with the leader as stable. */
+const STALL_MS = 3_000;
+
+/** One host resolves the names of two others to each other, until its records are corrected. */
+async function swapNames({ fleet, prng }: Context): Promise<void> {
+  const { network } = fleet.world;
+  const [stale, first, second] = prng.shuffle([...fleet.machines]).map(({ host }) => host) as [
+    string,
+    string,
+    string,
+  ];
+  const reconnect = async (): Promise<void> => {
+    network.reset({ hosts: [stale] });
+    await fleet.runFor(DISCOVERY_MS);
+    await awaitConnected(fleet);
+  };
+  fleet.timeline.add(`${stale} resolves ${first} and ${second} to each other`);
+  network.resolve(stale, first, second);
+  network.resolve(stale, second, first);
+  await reconnect();
+  fleet.timeline.add(`the records of ${stale} are corrected`);
+  for (const name of [first, second]) network.resolve(stale, name, name);
+  // Discovery forgets the addresses of the members that are connected.
+  await fleet.runFor(2 * DISCOVERY_MS);
+  await reconnect();
+}
+
+/** A voter is cut off, and is started on another host with its disk. Then the first host returns. */
+async function returnOldProcess({ fleet, faults, prng }: Context): Promise<void> {
+  const { network } = fleet.world;
+  await awaitConnected(fleet);
+  const old = prng.pick(votersOf(fleet));
+  const { nodeId } = old.identity!;
+  const moved = fleet.add();
+  fleet.timeline.add(`${old.name} is cut off, and its disk moves to ${moved.name}`);
+  fleet.machines = fleet.machines.filter((one) => one !== old);
+  const links = { from: [old.host], to: fleet.machines.map(({ host }) => host) };
+  network.cut(links);
+  old.dns.set(old.address, false);
+  old.isObserved = false;
+  old.onEnd = () => {};
+  moved.machine.disk.copyFrom(old.machine.disk);
+  faults.supervise(moved);
+  await awaitConnected(fleet);
+  await write(fleet, 1);
+  const { commitIndex } = leaderOf(fleet)!.node!.status();
+  await fleet.until(() => (moved.watch?.lastApplied ?? 0) >= commitIndex, "the copy has the write");
+  // A spare may have replaced the member first. The old process would then join as a new node.
+  if (moved.identity!.nodeId !== nodeId) old.crash("power_loss");
+  network.mend(links);
+  if (!old.isUp) return;
+  fleet.timeline.add(`${old.name} is connected again`);
+  await awaitExit(fleet, old, ClonedNodeError);
+}
+
+/** A voter returns while the leader replaces it, and needs a snapshot to learn of the change. */
+async function returnDuringReplacement({ fleet, prng }: Context): Promise<void> {
+  await awaitConnected(fleet);
+  const leader = leaderOf(fleet)!;
+  const followers = votersOf(fleet).filter((one) => one !== leader);
+  const away = prng.pick(followers);
+  const { nodeId } = away.identity!;
+  const { process } = away.machine.runtime!;
+  fleet.timeline.add(`${away.name} is paused`);
+  process.pause();
+  const isReachable = () =>
+    leader.node!.status().members.some(({ id, reachable }) => id === nodeId && reachable);
+  await fleet.until(() => !isReachable(), "the leader loses the voter");
+  await write(fleet, 12);
+  await settle(fleet, leader.node!.triggerSnapshot());
+  const isReplacing = () =>
+    !fleet.rules.isMember(nodeId) || leaderOf(fleet)?.node!.status().joint === true;
+  await fleet.until(isReplacing, "the replacement begins", { everyMs: 0.25 });
+  fleet.timeline.add(`${away.name} resumes, and the disks of the followers stall`);
+  for (const one of followers) {
+    one.machine.disk.stall(STALL_MS + (one === away ? prng.range(0, 1_000) : 0));
+  }
+  process.resume();
+  await fleet.until(() => away.identity!.nodeId !== nodeId, "the replaced voter has a new id");
+}
+
+/** An operator removes a node that is down or paused. Its disk is emptied after it has exited. */
+async function returnAfterRemoval({ fleet, faults, prng }: Context): Promise<void> {
+  await awaitConnected(fleet);
+  const leader = leaderOf(fleet)!;
+  const removed = prng.pick(fleet.machines.filter((one) => one !== leader));
+  const { process } = removed.machine.runtime!;
+  fleet.timeline.add(`an operator removes ${removed.name}, which is unreachable`);
+  removed.onEnd = () => {};
+  if (prng.chance(0.5)) process.pause();
+  else removed.crash("power_loss");
+  const id = removed.identity!.nodeId;
+  await settle(fleet, leader.node!.client.changeMembership([{ action: "remove", id }]));
+  await fleet.runFor(prng.range(0, 5_000));
+  if (removed.isUp) process.resume();
+  else removed.start();
+  await awaitExit(fleet, removed, RemovedError);
+  faults.supervise(fleet.wipe(removed));
+}
+
+/** Waits until the process exits with the expected error, and does so again after a restart. */
+async function awaitExit(
+  fleet: SimulatedFleet,
+  machine: FleetMachine,
+  expected: typeof ClonedNodeError | typeof RemovedError,
+): Promise<void> {
+  for (const isRestart of [false, true]) {
+    if (isRestart) machine.start();
+    await fleet.until(() => machine.outcome !== null, `${machine.name} exits`);
+    if (machine.outcome instanceof expected) continue;
+    throw new PropertyViolation(
+      "Autopilot",
+      `${machine.name} exits for another reason: ${machine.outcome}`,
+    );
+  }
+}
+
+/** Waits until there is a leader, and every host is a member that is connected to all others. */
+function awaitConnected(fleet: SimulatedFleet): Promise<void> {
+  const isConnected = (machine: FleetMachine): boolean => {
+    const members = machine.node?.status().members ?? [];
+    return machine.hasLeader && fleet.isMember(machine) &&
+      members.length === fleet.machines.length && members.every(({ reachable }) => reachable);
+  };
+  return fleet.until(
+    () => leaderOf(fleet) !== undefined && fleet.machines.every(isConnected),
+    "all members are connected to each other",
+  );
+}
+
+/** Writes values that are large enough to fill log segments, which a snapshot then replaces. */
+async function write(fleet: SimulatedFleet, count: number): Promise<void> {
+  const store = new KeyValueClient(leaderOf(fleet)!.node!.client);
+  const value = new Uint8Array(8 * 1024);
+  await settle(fleet, Promise.all(Array.from({ length: count }, () => store.put("filler", value))));
+}
+
+async function settle(fleet: SimulatedFleet, request: Promise<unknown>): Promise<void> {
+  let isDone = false;
+  request.then(() => isDone = true, fleet.onError);
+  await fleet.until(() => isDone, "a request completes", { everyMs: 10 });
+}
+
+function leaderOf({ machines }: SimulatedFleet): FleetMachine | undefined {
+  return machines.find(({ node }) => node?.isLeader);
+}
+
+function votersOf(fleet: SimulatedFleet): FleetMachine[] {
+  return fleet.configuration!.voters.flatMap((voter) => fleet.machineOf(voter) ?? []);
+}
