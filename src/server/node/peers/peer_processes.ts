@@ -11,7 +11,7 @@
  * @module
  */
 import { DeniedError } from "../../../base/errors.ts";
-import { HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
+import { ADDRESS_CHECK_TIMEOUT_MS, HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { InstanceId, NodeId } from "../../../base/types.ts";
@@ -28,12 +28,14 @@ const WAIT_MS_MAX = HANDSHAKE_TIMEOUT_MS / 2;
 /** How often a leader tries to start a new term after it has accepted a clone. */
 const NEW_TERM_ATTEMPTS = 5;
 
-/** How long the log state in a handshake may be used for a notice. Longer than a redial takes. */
-const LOG_STATE_MS_MAX = 2_000;
+/** How long the log state in a handshake may be used for a notice. A probe can take this long. */
+const LOG_STATE_MS_MAX = 2 * ADDRESS_CHECK_TIMEOUT_MS;
 
 interface PeerProcess extends SeenProcess {
   /** The time of the last handshake with the process. */
   readonly seenAtMs: number;
+  /** The processes that were seen between the start of this process and that handshake. */
+  readonly overlapIds: readonly string[];
 }
 
 /** The processes that have used one data directory of a peer. */
@@ -93,11 +95,8 @@ export class PeerProcesses {
         // After a failed probe, wait until the old connection closes or the timer expires.
         if (reply === null) return;
         if (reply.process?.id !== linked.id) instance.successorId = dialer.id;
-        else {await this.#probe(
-            hello.nodeId,
-            instance,
-            this.#notice(hello.nodeId, { dialer, rival: linked }),
-          );}
+        const notice = this.#notice(hello.nodeId, [linked, dialer]);
+        if (notice !== undefined) await this.#probe(hello.nodeId, instance, notice);
         end();
       });
     });
@@ -124,7 +123,7 @@ export class PeerProcesses {
     const rival = [linked, instance.accepted].find(isRival);
     const notice = rival === undefined
       ? {}
-      : { cloneNotice: this.#notice(nodeId, { dialer, rival }) };
+      : { cloneNotice: this.#notice(nodeId, [rival, dialer]) };
     if (isRival(linked) && instance.successorId !== dialer.id) return { ...busy, ...notice };
     // After an ordinary restart, the new process started after the previous one was accepted. An
     // earlier start means that both ran at the same time.
@@ -168,19 +167,20 @@ export class PeerProcesses {
   }
 
   /**
-   * Returns undefined unless the rival was just seen running. A process keeps the first pair that it
-   * receives. A notice about an unreachable rival would therefore choose the survivor long before
-   * the rival returns, and ignore all entries that are committed in the meantime.
+   * Returns undefined unless each process has just reported its log, and did so after the other one
+   * was seen running. A process keeps the first pair that it receives. A pair that is based on an
+   * older log state would ignore the entries that were committed before the other process returned.
    */
-  #notice(
-    nodeId: NodeId,
-    { dialer, rival }: { readonly dialer: SeenProcess; readonly rival: SeenProcess },
-  ): ClonePair | undefined {
+  #notice(nodeId: NodeId, pair: readonly [SeenProcess, SeenProcess]): ClonePair | undefined {
     const { clock, running } = this.#node;
-    const latest = this.#instances.get(nodeId)?.processes.get(rival.id);
-    const sinceMs = Math.max(dialer.startedAtMs, clock.nowMs() - LOG_STATE_MS_MAX);
-    if (latest === undefined || latest.seenAtMs < sinceMs) return undefined;
-    return proposePair(latest, dialer, { nodeId, consensus: running?.consensus });
+    const [first, second] = pair.map(({ id }) => this.#instances.get(nodeId)?.processes.get(id));
+    if (!first?.overlapIds.includes(pair[1].id) || !second?.overlapIds.includes(first.id)) {
+      return undefined;
+    }
+    if (clock.nowMs() - Math.min(first.seenAtMs, second.seenAtMs) > LOG_STATE_MS_MAX) {
+      return undefined;
+    }
+    return proposePair(first, second, { nodeId, consensus: running?.consensus });
   }
 
   /** Returns the process at the other end of the outgoing connection to `peer`. */
@@ -206,7 +206,9 @@ export class PeerProcesses {
       seenAtMs - sender.uptimeMs,
       instance.processes.get(sender.id)?.startedAtMs ?? Infinity,
     );
-    const dialer = { id: sender.id, address, startedAtMs, seenAtMs, log: sender.log };
+    const overlapIds = [...instance.processes.values()]
+      .filter((other) => other.seenAtMs >= startedAtMs).map(({ id }) => id);
+    const dialer = { id: sender.id, address, startedAtMs, seenAtMs, overlapIds, log: sender.log };
     remember(instance.processes, sender.id, dialer);
     const otherId = cloneAck === undefined ? null : otherInPair(cloneAck, sender.id);
     if (cloneAck !== undefined && otherId !== null) {

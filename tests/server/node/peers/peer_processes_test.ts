@@ -129,6 +129,22 @@ describe("PeerProcesses", () => {
     }
   }
 
+  it("keeps the copy if the original returns while a peer's first probe of it is still pending", async () => {
+    const world = await CloneWorld.form(3);
+    const original = world.follower;
+    const copy = await world.copy(original);
+    for (const host of world.hosts) if (host !== original) separate(world, original, host);
+    // The peers are still connected to the original when the copy's first handshake arrives.
+    await world.pass(2_300);
+    world.start(copy);
+    await world.until(() => Boolean(copy.node?.leader));
+    await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
+    await world.pass(100);
+    world.world.network.mendAll();
+    await expectExit(world, original);
+    assert.equal(copy.error, null);
+  });
+
   it("keeps a returning process that lacks no committed entry, and stops its copy", async () => {
     const world = await CloneWorld.form(3);
     await world.pass(1_000);
