@@ -51,7 +51,9 @@ export const OUTAGES: readonly FindingCode[] = [
 
 /** False if a command that needs a quorum, such as a membership change, would fail. */
 export function canCommit(findings: readonly HealthFinding[]): boolean {
-  return !findings.some(({ code }) => OUTAGES.includes(code) || code === "writes_blocked");
+  return !findings.some(({ code }) =>
+    OUTAGES.includes(code) || code === "writes_blocked" || code === "clients_blocked"
+  );
 }
 
 function severityOf(code: FindingCode): HealthFinding["severity"] {

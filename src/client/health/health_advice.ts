@@ -132,6 +132,10 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
     case "disk_stalled":
     case "snapshot_failed":
       return [action("check_disk", `check the disk of node ${id}`)];
+    case "connection_limit":
+      return [
+        action("check_node", `close unused client connections to node ${id}, or raise its limit`),
+      ];
     case "peer_refused":
       return [action("check_node", "check the certificates and data directories of both nodes")];
     case "apply_behind":

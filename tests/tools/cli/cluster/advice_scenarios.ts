@@ -6,7 +6,7 @@ import type { ActionCode, FindingCode } from "../../../../src/core/wire/messages
 import { LAG_MAX } from "../../../../src/client/health/tolerance.ts";
 import { healthyDisk } from "../../../../src/tools/simulator/world/simulated_disk.ts";
 import { nodeAddress } from "../node_lines.ts";
-import { type AdviceWorld, FIND, JOIN, PEERS } from "./advice_world.ts";
+import { type AdviceWorld, APPLICATION, FIND, JOIN, PEERS } from "./advice_world.ts";
 
 export interface Scenario {
   /** The findings that the fault causes, and that the advice removes. */
@@ -261,6 +261,18 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.endpoints = [nodeAddress(1)];
       world.up(3, "--id 9 --bootstrap --cluster other --data other");
     },
+    follow: (world) => world.up(3, "--id 3"),
+  },
+  "clients fill the connection limit of every node": {
+    findings: ["clients_blocked", "connection_limit"],
+    advice: "check_node",
+    cause: (world) => world.form(3, "--connections-max 32").then(() => world.flood(1, 2, 3)),
+    follow: (world) => world.kill(APPLICATION),
+  },
+  "clients fill the connection limit of one node": {
+    findings: ["connection_limit"],
+    advice: "check_node",
+    cause: (world) => world.form(3, "--connections-max 32").then(() => world.flood(3)),
     follow: (world) => world.up(3, "--id 3"),
   },
   "the leader has no connection to a follower": {
@@ -558,6 +570,36 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.up(1, `--id 1 --data new ${BACKUP}`);
     },
     follow: (world, command) => world.execOn(1, command),
+  },
+  "a drill wrote a backup that would block the automatic restore": {
+    findings: ["backup_conflict"],
+    advice: /raft (backup retire \S+ \w+)/,
+    async cause(world) {
+      await world.makeDirectory(1, "backups");
+      await world.form(1, BACKUP);
+      await world.exec("put a 1");
+      await world.pass(15_000);
+      world.up(2, "--id 2 --bootstrap --cluster prod");
+      await world.exec(`put a 2 -t 20s -e ${nodeAddress(2)}`);
+      await world.execOn(1, `backup run backups -e ${nodeAddress(2)}`);
+      world.kill(2);
+    },
+    follow: (world, command) => world.execOn(1, command),
+  },
+  "the destination of an automatic restore is not mounted": {
+    findings: ["backup_late"],
+    advice: /raft (backup run \S+)/,
+    async cause(world) {
+      await world.makeDirectory(1, "backups");
+      await world.form(1, BACKUP);
+      world.up(1, "--id 1 --bootstrap --cluster prod --backup backups --restore latest");
+      await world.pass(15_000);
+      await world.rename(1, "backups", "unmounted");
+    },
+    async follow(world, command) {
+      await world.rename(1, "unmounted", "backups");
+      await world.execOn(1, command);
+    },
   },
   "a disk is copied to a second machine": {
     findings: ["cloned_node"],

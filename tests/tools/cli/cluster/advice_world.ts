@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { readTlsFacts } from "../../../../src/base/runtime/shared/tls_facts.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../src/base/runtime/runtime.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
+import { helloOfClient } from "../../../../src/core/transport/dial.ts";
+import { encodeHandshake } from "../../../../src/core/wire/messages/hello_codec.ts";
 import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
 import { loadLeave, loadSupervisor } from "../../../../src/server/library/optional_parts.ts";
 import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
@@ -16,6 +18,9 @@ await Promise.all([loadSupervisor(), loadLeave()]);
 export const JOIN = `--join ${nodeAddress(1)}`;
 export const PEERS = `--peers ${[1, 2, 3].map((id) => `${id}=${nodeAddress(id)}`).join(",")}`;
 export const FIND = `--find ${[1, 2, 3].map(nodeAddress).join(",")}`;
+
+/** The number of the host on which `flood` runs. */
+export const APPLICATION = 9;
 
 const POLL_MS = 500;
 const WAIT_MS_MAX = 120_000;
@@ -182,6 +187,20 @@ export class AdviceWorld extends LineWorld {
 
   cut(one: number, ...others: number[]): void {
     this.world.network.cut({ from: [`node-${one}`], to: others.map((other) => `node-${other}`) });
+  }
+
+  /** Starts an application that opens more connections to each node than a small limit allows. */
+  async flood(...numbers: number[]): Promise<void> {
+    const { network } = this.host(APPLICATION).boot();
+    const hello = helloOfClient({ clusterId: "", clusterName: "" });
+    for (const number of numbers) {
+      for (let count = 0; count < 40; count += 1) {
+        const options = { host: `node-${number}`, port: 7238, timeoutMs: 1_000 };
+        const stream = await this.result(network.connect(options));
+        stream.start({ data: () => {}, closed: () => {} });
+        stream.write(encodeHandshake({ type: "hello", hello }));
+      }
+    }
   }
 
   /** Writes `count` values of 40 KiB, and ignores whether they are accepted. */
