@@ -51,6 +51,7 @@ const mutations: readonly Mutation[] = [
     name: "witness_follows_stranger",
     fault: "a witness without servers joins any cluster with the same name",
     file: FOLLOWER,
+    seedFactor: 2,
     find: "formerClusterIds?.includes(ownId)",
     replace: "true",
   },

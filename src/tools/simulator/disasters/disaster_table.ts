@@ -156,7 +156,7 @@ async function loseAllButWitness(site: Site): Promise<History> {
   const keepsAddresses = prng.chance(0.5);
   if (!keepsAddresses) { for (const one of lost) fleet.retire(one); }
   const servers = keepsAddresses ? site.wipe(lost) : provision(site);
-  if (mayBeNew(plan) && !keepsAddresses && prng.chance(0.5)) {
+  if (mayBeNew(plan) && !keepsAddresses) {
     const strangers = provision(new Site(site.context));
     witness.resolver.list = strangers.map(({ address }) => address);
     await site.start(strangers);
