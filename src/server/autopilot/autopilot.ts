@@ -34,6 +34,7 @@ import { checkPlaintextAllowed } from "../../core/storage/directory/tls_settings
 import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import { originOfRestore } from "../startup/choose_origin.ts";
 import { provision, provisionNamed } from "./provision.ts";
 import type {
   AutopilotOptions,
@@ -233,7 +234,11 @@ class Autopilot {
     if (backups !== undefined) await this.#prepareBackups(backups);
     if (signal.aborted) return;
     const schedule = backups && backups.restoreFrom === undefined &&
-      new BackupSchedule({ ...backups, runtime });
+      new BackupSchedule({
+        ...backups,
+        runtime,
+        refusesRestore: (latest) => typeof originOfRestore(latest, backups) !== "string",
+      });
     waits?.(null);
     try {
       await run({

@@ -1,4 +1,5 @@
 /** Advice for problems that the autopilot cannot repair. */
+import { formatDuration } from "../../core/config/units.ts";
 
 export const NO_QUORUM_FIX: string = "start a majority of the voters with their data " +
   "directories; if those are permanently lost, stop the nodes that still have data and run " +
@@ -18,4 +19,13 @@ export function lostRoleFix(isWitness: boolean): string {
 
 export function lostNameFix(clusterName: string): string {
   return `if this node belongs to that cluster, start it with --cluster ${clusterName}`;
+}
+
+export function witnessDelayText(
+  restoreAfterMs: number,
+  { namesOptions }: { readonly namesOptions?: boolean },
+): string {
+  const setting = namesOptions ? "discovery.restoreAfterMs" : "--restore-after";
+  return "the witness joins the restored cluster after its own servers have been unreachable " +
+    `for ${formatDuration(restoreAfterMs)} (${setting})`;
 }

@@ -13,10 +13,10 @@ import { isDrillId } from "../../base/drill_id.ts";
 import { DISCOVERY_MS, RESTORE_AFTER_MS_DEFAULT } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
-import { formatDuration } from "../../core/config/units.ts";
 import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import { AdminClient } from "./admin_client.ts";
+import { witnessDelayText } from "./autopilot_advice.ts";
 import type { AutopilotOptions, FindOptions, PilotedNode } from "./autopilot_options.ts";
 
 /** A longer round means that the process was paused, and could not have noticed a response. */
@@ -117,8 +117,7 @@ export class RestoreFollower {
       return "the restored cluster already has a witness, so this one is no longer needed";
     }
     if (this.#unreachableMs >= restoreAfterMs) return null;
-    return "the witness joins the restored cluster after its own servers have been unreachable " +
-      `for ${formatDuration(restoreAfterMs)} (--restore-after)`;
+    return witnessDelayText(restoreAfterMs, this.#options);
   }
 }
 

@@ -50,7 +50,10 @@ const BUSY_POLL_MS = 2_000;
  */
 const EVIDENCE_MS = BACKUP_POLL_MS + 3 * BUSY_POLL_MS;
 
-type WatchOptions = RestoreCheckOptions & Pick<KeeperOptions, "everyMs">;
+export interface WatchOptions extends RestoreCheckOptions, Pick<KeeperOptions, "everyMs"> {
+  /** True if `--new` was given. */
+  readonly mayBeNew: boolean;
+}
 
 export class DestinationWatch {
   readonly #node: BackedUpNode;

@@ -9,17 +9,17 @@ import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
 import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
-import type { BackupFacts } from "../startup/startup_facts.ts";
 import { BackupKeeper } from "./backup_keeper.ts";
 import type { Destination } from "./destination.ts";
-import { DestinationWatch } from "./destination_watch.ts";
+import { DestinationWatch, type WatchOptions } from "./destination_watch.ts";
 import { retireCluster } from "./membership_record.ts";
 import type { OpenedSnapshot } from "./take_backup.ts";
 
 /** How long to wait for the cleanup of an aborted upload after the node stops. */
 const CLEANUP_MS = 1_000;
 
-export interface ScheduleOptions extends Pick<BackupFacts, "wantsLatest" | "mayBeNew"> {
+export interface ScheduleOptions
+  extends Pick<WatchOptions, "wantsLatest" | "mayBeNew" | "refusesRestore"> {
   readonly runtime: Runtime;
   readonly place: Destination;
   readonly everyMs: number;

@@ -8,21 +8,23 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { ClusterId } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { BackedUpNode } from "../node/options/node_wiring.ts";
-import { originOfRestore } from "../startup/choose_origin.ts";
-import type { BackupFacts } from "../startup/startup_facts.ts";
 import { competitorsAdvice, unrestorableAdvice } from "./backup_advice.ts";
 import { reasonOf } from "./backup_keeper.ts";
 import type { Backup } from "./backup_names.ts";
 import type { Destination, DestinationIo } from "./destination.ts";
 import { type ScanCache, verifyUnmarked } from "./destination_survey.ts";
 import { isMissing } from "./file_head.ts";
-import { type History, resolveHistories } from "./histories.ts";
+import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
 import { openBackup } from "./restore_backup.ts";
 
 /** A single failed listing may be a network glitch. */
 const FAILED_LISTINGS_MIN = 2;
 
-export interface RestoreCheckOptions extends Pick<BackupFacts, "wantsLatest" | "mayBeNew"> {
+export interface RestoreCheckOptions {
+  /** True if `--restore latest` was given. */
+  readonly wantsLatest: boolean;
+  /** Returns true if the startup decision would refuse to restore, given this latest backup. */
+  readonly refusesRestore: (latest: LatestBackup["kind"]) => boolean;
   readonly runtime: Runtime;
   readonly place: Destination;
   /** Called if the destination has no usable backup. */
@@ -84,7 +86,7 @@ export class RestoreCheck {
     // While backups are being enabled node by node, the leader may have no destination yet.
     if (!this.#isInUse) return null;
     this.#options.onNoBackup();
-    if (typeof originOfRestore(latest.kind, this.#options) === "string") return null;
+    if (!this.#options.refusesRestore(latest.kind)) return null;
     return this.#refusal("it has no intact backup of this cluster");
   }
 

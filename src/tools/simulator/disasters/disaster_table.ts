@@ -157,9 +157,11 @@ async function loseAllButWitness(site: Site): Promise<History> {
   if (!keepsAddresses) { for (const one of lost) fleet.retire(one); }
   const servers = keepsAddresses ? site.wipe(lost) : provision(site);
   if (mayBeNew(plan) && !keepsAddresses) {
-    const strangers = provision(new Site(site.context));
+    const other = new Site(site.context);
+    const strangers = provision(other);
+    await other.start(strangers);
+    await fleet.until(() => other.live.length > 0, "the unrelated cluster has a leader");
     witness.resolver.list = strangers.map(({ address }) => address);
-    await site.start(strangers);
     await fleet.runFor(BOOTSTRAP_MS);
     for (const one of strangers) fleet.retire(one);
   }
@@ -236,7 +238,11 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
 /** Powers off one side of a fork. The other side must then issue higher fencing tokens. */
 async function endFork(site: Site): Promise<void> {
   const { fleet, prng } = site.context;
-  const [kept, dropped] = prng.shuffle(site.live) as [History, History];
+  // The older cluster has the lower revisions, so keep it more often.
+  const [kept, dropped] = (prng.chance(0.75) ? site.live : site.live.toReversed()) as [
+    History,
+    History,
+  ];
   const token = await site.write(dropped);
   site.powerOff(site.machines.filter((one) => fleet.historyOf(one) === dropped));
   if (prng.chance(0.3)) {
