@@ -22,6 +22,7 @@ import { InvalidRequestError, ShutdownError, TooLargeError } from "../base/error
 import { ENTRY_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from "../base/limits.ts";
 import { detectDialingRuntime } from "../base/runtime/detect.ts";
 import type { DialingRuntime, Runtime } from "../base/runtime/runtime.ts";
+import { checkTlsSupport } from "../base/runtime/supported_versions.ts";
 import {
   COMMAND_ID_BYTES,
   encodeOpenSession,
@@ -298,6 +299,7 @@ export class RaftClient {
     if (tls !== undefined) {
       checkTlsSource(tls);
       warnOfTls(tls);
+      if (runtime === undefined) checkTlsSupport("client");
     }
     this.#runtime = securedRuntime(runtime ?? detectDialingRuntime(), tls);
     this.#scheduler = new RequestScheduler(this.#runtime, {

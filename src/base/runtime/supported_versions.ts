@@ -28,6 +28,19 @@ const SUPPORTED: Readonly<Record<RuntimeName, readonly VersionRange[]>> = {
   Bun: [{ from: [1, 2, 0] }],
 };
 
+/**
+ * The oldest versions on which TLS works, if they are newer than the supported ones. A node also
+ * accepts connections. The table in docs/guides/install.md must match.
+ */
+const TLS_FROM: Readonly<Partial<Record<RuntimeName, Record<"client" | "node", Version>>>> = {
+  // Before 2.7.12, a client trusts a server from any CA, or `X509Certificate` is incomplete. Before
+  // 2.7.14, a server does not complete the handshake, or does not report the client's certificate.
+  Deno: { client: [2, 7, 12], node: [2, 7, 14] },
+  // Before 1.2.11, the process crashes with a segmentation fault. Before 1.4, `upgradeTLS` does not
+  // support accepted connections.
+  Bun: { client: [1, 2, 11], node: [1, 4, 0] },
+};
+
 interface VersionGlobals {
   readonly Deno?: { readonly version?: { readonly deno?: string } };
   readonly Bun?: { readonly version?: string };
@@ -46,26 +59,50 @@ export function supportedRange(name: RuntimeName): string {
     .join(" || ");
 }
 
-/** A version in an unknown format is accepted. */
-function checkVersion(name: RuntimeName, text: string | undefined): void {
-  const version = /^(\d+)\.(\d+)\.(\d+)/.exec(text ?? "")?.slice(1).map(Number);
-  if (version === undefined) return;
-  const ranges = SUPPORTED[name];
-  const contains = ({ from, before }: VersionRange): boolean =>
-    !isBefore(version, from) && (before === undefined || isBefore(version, before));
-  if (ranges.some(contains)) return;
-  const next = ranges.find(({ from }) => isBefore(version, from))!.from.join(".");
-  throw new InvalidRequestError(
-    `${name} ${text} is not supported: the required version is ${supportedRange(name)}`,
-    { fix: [`upgrade to ${name} ${next} or later, or use the compiled binary`] },
-  );
+/** Returns null for a version in an unknown format, which is then accepted. */
+function runtimeOf(globals: object): { name: RuntimeName; text: string; version: number[] } | null {
+  const { Deno: deno, Bun: bun, process } = globals as VersionGlobals;
+  // Check Deno and Bun first, because they also report a Node version.
+  const [name, text = ""]: [RuntimeName, string | undefined] = deno !== undefined
+    ? ["Deno", deno.version?.deno]
+    : bun !== undefined
+    ? ["Bun", bun.version]
+    : ["Node", process?.versions?.node];
+  const version = /^(\d+)\.(\d+)\.(\d+)/.exec(text)?.slice(1).map(Number);
+  return version === undefined ? null : { name, text, version };
+}
+
+function upgradeError(message: string, name: RuntimeName, to: Version): InvalidRequestError {
+  const fix = [`upgrade to ${name} ${to.join(".")} or later, or use the compiled binary`];
+  return new InvalidRequestError(message, { fix });
 }
 
 /** Throws an `InvalidRequestError` if the runtime is too old. */
 export function checkRuntimeVersion(globals: object = globalThis): void {
-  const { Deno: deno, Bun: bun, process } = globals as VersionGlobals;
-  // Check Deno and Bun first, because they also report a Node version.
-  if (deno !== undefined) checkVersion("Deno", deno.version?.deno);
-  else if (bun !== undefined) checkVersion("Bun", bun.version);
-  else checkVersion("Node", process?.versions?.node);
+  const runtime = runtimeOf(globals);
+  if (runtime === null) return;
+  const { name, text, version } = runtime;
+  const ranges = SUPPORTED[name];
+  const contains = ({ from, before }: VersionRange): boolean =>
+    !isBefore(version, from) && (before === undefined || isBefore(version, before));
+  if (ranges.some(contains)) return;
+  throw upgradeError(
+    `${name} ${text} is not supported: the required version is ${supportedRange(name)}`,
+    name,
+    ranges.find(({ from }) => isBefore(version, from))!.from,
+  );
+}
+
+/** Throws an `InvalidRequestError` if the runtime is too old for a client or a node with TLS. */
+export function checkTlsSupport(holder: "client" | "node", globals: object = globalThis): void {
+  const runtime = runtimeOf(globals);
+  if (runtime === null) return;
+  const { name, text, version } = runtime;
+  const from = TLS_FROM[name]?.[holder];
+  if (from === undefined || !isBefore(version, from)) return;
+  throw upgradeError(
+    `A ${holder} with TLS needs ${name} ${from.join(".")} or later, but this is ${name} ${text}`,
+    name,
+    from,
+  );
 }

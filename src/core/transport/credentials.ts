@@ -211,7 +211,7 @@ export class Credentials {
 
   async #examine(tls: TlsOptions): Promise<TlsFacts | null> {
     try {
-      return await this.#options.network.examineTls?.(tls) ?? null;
+      return await this.#options.network.examineTls?.(tls, this.#options.holder) ?? null;
     } catch (cause) {
       throw cause instanceof NetworkError
         ? new InvalidRequestError(cause.message, { cause })

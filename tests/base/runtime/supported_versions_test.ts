@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import {
   checkRuntimeVersion,
+  checkTlsSupport,
   supportedRange,
 } from "../../../src/base/runtime/supported_versions.ts";
 
@@ -47,6 +48,25 @@ describe("checkRuntimeVersion", () => {
       for (const version of supportedRange(name).match(/[\d.]+/g)!) {
         assert.ok(row.includes(version), `${name} ${version}`);
       }
+    }
+  });
+});
+
+describe("checkTlsSupport", () => {
+  it("rejects only the versions on which TLS fails, and names the required version", () => {
+    const guide = read("docs/guides/install.md");
+    const cases = [
+      ["client", onBun, "1.2.10", "1.2.11"],
+      ["node", onBun, "1.3.14", "1.4.0"],
+      ["client", onDeno, "2.7.11", "2.7.12"],
+      ["node", onDeno, "2.7.13", "2.7.14"],
+    ] as const;
+    for (const [holder, on, failing, working] of cases) {
+      const expected = { code: "invalid_request", message: new RegExp(` ${working} `) };
+      assert.throws(() => checkTlsSupport(holder, on(failing)), expected);
+      checkTlsSupport(holder, on(working));
+      checkTlsSupport(holder, onNode("20.15.0"));
+      assert.ok(guide.includes(`| ${working} `), working);
     }
   });
 });

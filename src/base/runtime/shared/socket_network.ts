@@ -20,6 +20,7 @@ import {
   type TlsFacts,
   type TlsOptions,
 } from "../runtime.ts";
+import { checkTlsSupport } from "../supported_versions.ts";
 import { SystemClock } from "../system_clock.ts";
 import { cannotConnect, superviseAttempt } from "./connection_attempt.ts";
 import { ipFamily } from "./ip_family.ts";
@@ -82,7 +83,11 @@ export class SocketNetwork implements Network {
   }
 }
 
-export async function examineTls(tls: TlsOptions): Promise<TlsFacts> {
+export async function examineTls(
+  tls: TlsOptions,
+  holder: "client" | "node" = "client",
+): Promise<TlsFacts> {
+  checkTlsSupport(holder);
   const { readTlsFacts } = await import("./tls_facts.ts");
   return readTlsFacts(tls);
 }

@@ -218,11 +218,18 @@ function checkSocket(
   socket: tls.TLSSocket,
   options: Pick<Handshake, keyof Trust | "side" | "host">,
 ): PeerCertificate | TlsFailure {
-  const { authorized, authorizationError: error } = socket;
+  const { authorized, authorizationError } = socket;
+  const { host } = options;
+  const shown = socket.getPeerCertificate(true);
+  // Check the host again, because Bun 1.2 reports a certificate for another host as authorized.
+  const mismatch = authorized && host !== undefined && tls.checkServerIdentity(host, shown);
+  const error = mismatch || authorizationError;
   return checkHandshake({
     ...options,
-    shown: socket.getPeerCertificate(true),
-    verdict: authorized ? null : String((error as { code?: string } | null)?.code ?? error),
+    shown,
+    verdict: authorized && !mismatch
+      ? null
+      : String((error as { code?: string } | null)?.code ?? error),
     isResumed: socket.isSessionReused(),
   });
 }
