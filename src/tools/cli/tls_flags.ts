@@ -30,9 +30,10 @@ export function authoritiesFileOf({ directory, caFile }: TlsFiles = {}): string 
 
 /** Converts `tls` back into flags. The paths are absolute, so that they work from any directory. */
 export function flagsOfTls(
-  { directory, caFile, certificateFile, keyFile }: TlsFiles = {},
+  { directory, caFile, certificateFile, keyFile, revokedFile }: TlsFiles = {},
   files: { absolute(path: string): string },
 ): string[] {
-  return Object.entries({ dir: directory, ca: caFile, cert: certificateFile, key: keyFile })
+  const paths = { dir: directory, ca: caFile, cert: certificateFile, key: keyFile };
+  return Object.entries({ ...paths, revoked: revokedFile })
     .flatMap(([name, path]) => path === undefined ? [] : [`--tls-${name}`, files.absolute(path)]);
 }
