@@ -69,6 +69,7 @@ class PortWorld extends TransportWorld {
     const members = {
       instanceOf: (id: number) => id === 2 ? instanceOf(2) : null,
       isKnown: () => true,
+      removalOf: () => undefined,
       standing: { phase: "running", latestIndex: 1, committedIndex: 1 },
       format: 1,
       accepted: () => null,
