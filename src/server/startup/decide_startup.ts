@@ -76,7 +76,12 @@ function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
   }
   const isRemembered = own.knownClusterId === cluster.clusterId;
   const join = { action: "join", clusterId: cluster.clusterId } as const;
-  if (isConfigured || isRemembered) return join;
+  // A node at a configured address is joining that cluster, and will lead to it in a moment.
+  const isPeerJoining = probes.some(({ source, result }) =>
+    source === "configured" && result.kind === "empty" &&
+    result.state.knownClusterId === cluster.clusterId
+  );
+  if (isConfigured || isRemembered || isPeerJoining) return join;
   // The record at the destination may be outdated, so only the cluster's own member list counts.
   const membership = latestMembership(members);
   if (membership === undefined) return wait({ code: "not_a_member", ...cluster });

@@ -91,6 +91,13 @@ describe("decideStartup with discovery", () => {
     }
   });
 
+  it("joins a recorded cluster together with a node at a configured address", () => {
+    const recorded = probe(4, memberOf("ab", [3, 4]), { source: "recorded" });
+    const joining = peer(3, { knownClusterId: "ab" });
+    assert.equal(codeOf([joining, recorded], { backups }), "join");
+    assert.equal(codeOf([inbound(joining), recorded], { backups }), "not_a_member");
+  });
+
   it("creates no cluster while a member responds at a recorded address, whatever the flags are", () => {
     const clusters = [{ clusterId: "ab", isCurrent: true, addresses: [addressOf(4)] }];
     const listing = { ...backups.listing, clusters };
