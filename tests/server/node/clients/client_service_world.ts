@@ -282,7 +282,7 @@ export class ServiceWorld {
     this.name = name;
     this.node = world.addMachine(name).boot();
     this.dialer = world.addMachine(name === "n1" ? "client" : `client-${name}`).boot();
-    const warn = (message: string) => void this.warnings.push(message);
+    const warn = (_event: string, message: string) => void this.warnings.push(message);
     this.memory = new MemoryLimit(this.node.clock, new LimitReports(this.node.clock, silentLogger));
     const { memory } = this;
     this.service = new ClientService(this.node, { node: this.backend, memory, warn });

@@ -7,6 +7,7 @@ import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/c
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { RulesInForce } from "../../../../src/server/node/clients/rules_in_force.ts";
 import { CounterMachine } from "../../../core/state_machine/counter_machine.ts";
+import { encodePut } from "../../../kit/plain_put.ts";
 import { TLS, TlsWorld, WITNESS } from "./tls_world.ts";
 
 const RULE = { name: "web", may: "write", prefix: "web/" } as const;
@@ -74,9 +75,13 @@ describe("the rules of a server", () => {
     const links = [link, { from: link.to, to: link.from }];
     for (const one of links) world.world.network.cut(one);
     const removal = encodeKvCommand({ type: "setAccess", rules: [], revision });
-    const commandId = makeRequestId(world.node(leader).logTimeMs, new Uint8Array(10));
     const sink = { proposalApplied: () => assert.fail("applied"), proposalFailed: () => {} };
-    world.node(leader).proposeTo(commandId, removal, sink, 1);
+    // The new leader's log must end before the removal, so that no applied entry takes its index.
+    const puts = Array.from({ length: 10 }, () => encodePut("a", new Uint8Array(0)));
+    for (const [at, command] of [...puts, removal].entries()) {
+      const id = makeRequestId(world.node(leader).logTimeMs, new Uint8Array(10).fill(at));
+      world.node(leader).proposeTo(id, command, sink, at);
+    }
     await world.until(() => world.node(follower).leader?.id === follower);
     for (const one of links) world.world.network.mend(one);
     await world.until(() => world.node(leader).leader?.id === follower);
