@@ -130,19 +130,21 @@ describe("PeerProcesses", () => {
   }
 
   it("keeps the copy if the original returns while a peer's first probe of it is still pending", async () => {
-    const world = await CloneWorld.form(3);
-    const original = world.follower;
-    const copy = await world.copy(original);
-    for (const host of world.hosts) if (host !== original) separate(world, original, host);
-    // The peers are still connected to the original when the copy's first handshake arrives.
-    await world.pass(2_300);
-    world.start(copy);
-    await world.until(() => Boolean(copy.node?.leader));
-    await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
-    await world.pass(100);
-    world.world.network.mendAll();
-    await expectExit(world, original);
-    assert.equal(copy.error, null);
+    for (let seed = 1; seed <= 4; seed += 1) {
+      const world = await CloneWorld.form(3, seed);
+      const original = world.follower;
+      const copy = await world.copy(original);
+      for (const host of world.hosts) if (host !== original) separate(world, original, host);
+      // The peers are still connected to the original when the copy's first handshake arrives.
+      await world.pass(2_000 + 100 * seed);
+      world.start(copy);
+      await world.until(() => Boolean(copy.node?.leader));
+      await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
+      await world.pass(100);
+      world.world.network.mendAll();
+      await expectExit(world, original);
+      assert.equal(copy.error, null);
+    }
   });
 
   it("keeps a returning process that lacks no committed entry, and stops its copy", async () => {
