@@ -102,14 +102,14 @@ async function returnDuringReplacement({ fleet, prng }: Context): Promise<void> 
   const isReachable = () =>
     leader.node!.status().members.some(({ id, reachable }) => id === nodeId && reachable);
   await fleet.until(() => !isReachable(), "the leader loses the voter");
-  await write(fleet, 12);
+  await write(fleet, 32);
   await settle(fleet, leader.node!.triggerSnapshot());
   const isReplacing = () =>
     !fleet.rules.isMember(nodeId) || leaderOf(fleet)?.node!.status().joint === true;
   await fleet.until(isReplacing, "the replacement begins", { everyMs: 0.25 });
   fleet.timeline.add(`${away.name} resumes, and the disks of the followers stall`);
   for (const one of followers) {
-    one.machine.disk.stall(STALL_MS + (one === away ? prng.range(0, 1_000) : 0));
+    one.machine.disk.stall(one === away ? STALL_MS - prng.range(0, 600) : STALL_MS);
   }
   process.resume();
   await fleet.until(() => away.identity!.nodeId !== nodeId, "the replaced voter has a new id");
@@ -168,7 +168,7 @@ function awaitConnected(fleet: SimulatedFleet): Promise<void> {
 async function write(fleet: SimulatedFleet, count: number): Promise<void> {
   const store = new KeyValueClient(leaderOf(fleet)!.node!.client);
   const value = new Uint8Array(8 * 1024);
-  await settle(fleet, Promise.all(Array.from({ length: count }, () => store.put("filler", value))));
+  for (let at = 0; at < count; at += 1) await settle(fleet, store.put("filler", value));
 }
 
 async function settle(fleet: SimulatedFleet, request: Promise<unknown>): Promise<void> {
