@@ -10,7 +10,7 @@ import {
 import type { Opened } from "../../../src/server/node/port/named_listener.ts";
 import { type Page, type PageRequest, servePages } from "../../../src/server/pages/page_server.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
-import { type ListenOptions, NetworkError } from "../../../src/base/runtime/runtime.ts";
+import { FileError, type ListenOptions, NetworkError } from "../../../src/base/runtime/runtime.ts";
 import { Credentials } from "../../../src/core/transport/credentials.ts";
 import { DriverClock } from "../../core/driver/driver_world.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
@@ -28,7 +28,9 @@ const certificate = await authority.issue({ name: "node-1", isForServers: true }
 /** Credentials that call `latest` on every read, so that a test can rotate the certificate. */
 function credentialsOf(latest: () => CertificateTexts): Credentials {
   const read = (path: string): Promise<Uint8Array> =>
-    Promise.resolve(new TextEncoder().encode(latest()[path as "ca" | "certificate" | "key"]));
+    path === "revoked.txt"
+      ? Promise.reject(new FileError("ENOENT", path, "No such file"))
+      : Promise.resolve(new TextEncoder().encode(latest()[path as "ca" | "certificate" | "key"]));
   const files = () => Promise.resolve({ read, readDirectory: () => Promise.resolve([]) });
   const source = { caFile: "ca", certificateFile: "certificate", keyFile: "key" };
   return new Credentials(source, { ...runtime, files, holder: "node" });
