@@ -5,7 +5,7 @@ import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
 import type { Initialization } from "../../../../src/server/node/cluster/initialization.ts";
 import type { Members } from "../../../../src/server/node/cluster/members.ts";
 import { PeerService } from "../../../../src/server/node/peers/peer_service.ts";
-import { Port } from "../../../../src/server/node/port/port.ts";
+import { clientService, Port } from "../../../../src/server/node/port/port.ts";
 import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import type { LogFields, Logger } from "../../../../src/core/observability/logger.ts";
 import type { SimulatedRuntime } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
@@ -132,7 +132,13 @@ describe("a port with many connections", () => {
     // Of 48 file descriptors, 32 are reserved for files. Of the other 16, 4 are for peers.
     world.world.network.openFilesMax = 48;
     await world.result(world.listen());
-    for (let count = 0; count < 12; count += 1) await world.dial();
+    world.port.offer(clientService(({ stream, hello, handOver }) => {
+      handOver({ data: () => {}, closed: () => {} });
+      stream.write(encodePeerMessage({ type: "helloReply", reply: world.port.replyTo(hello) }));
+    }));
+    for (let count = 0; count < 12; count += 1) {
+      assert.equal(await world.hello(await world.dial(), { role: "client" }), "none");
+    }
     const [one, other] = [await world.dial(), await world.dial()];
     for (const end of [one, other]) {
       assert.equal(await world.hello(end, { role: "client" }), "tooManyConnections");
