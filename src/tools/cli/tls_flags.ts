@@ -30,7 +30,7 @@ export function authoritiesFileOf({ directory, caFile }: TlsFiles = {}): string 
 
 /** Converts `tls` back into flags. The paths are absolute, so that they work from any directory. */
 export function flagsOfTls(
-  { directory, caFile, certificateFile, keyFile, revokedFile }: TlsFiles = {},
+  { directory, caFile, certificateFile, keyFile, revokedFile }: TlsFiles,
   files: { absolute(path: string): string },
 ): string[] {
   const paths = { dir: directory, ca: caFile, cert: certificateFile, key: keyFile };

@@ -132,7 +132,7 @@ function commonOptions(
     leaveOnStop: values.leaveOnStop,
     commandLine: {
       ...commandLineOf(values, context.resolvedWith(startSettings)),
-      tlsFlags: flagsOfTls(tlsFilesOf(context.globals), context.host.files),
+      tlsFlags: flagsOfTls(tlsFilesOf(context.globals) ?? {}, context.host.files),
     },
     api: values.api === undefined ? undefined : {
       ...parseAddress(values.api),
