@@ -6,6 +6,7 @@
 export const SLOW_TESTS: readonly string[] = [
   "tests/core/consensus/random_test.ts",
   "tests/core/storage/crash_points_test.ts",
+  "tests/server/autopilot/restore_follower_test.ts",
   "tests/server/node/clients/access_table_test.ts",
   "tests/tools/cli/cluster/health_advice_test.ts",
   "tests/tools/cli/settings/setting_sources_test.ts",

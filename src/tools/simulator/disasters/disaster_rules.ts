@@ -21,9 +21,6 @@ const SAMPLE_MS = 250;
 /** Time within which a starting node must have probed every address and listed the backup store. */
 const PROBE_MS = 6_000;
 
-/** Time within which a starting node must have noticed a new backup. */
-const LISTING_MS = 4_000;
-
 /** Time within which a witness must have had a response from a reachable server. */
 const CONTACT_MS = 2_500;
 
@@ -174,7 +171,7 @@ export class DisasterRules {
     if (mount?.state !== "mounted") return false;
     return [...this.#backups.get(mount.store)!.values()].some(({ atMs }) => {
       const ageMs = this.#fleet.nowMs - atMs;
-      return ageMs > LISTING_MS && ageMs < Math.min(RESTORE_AFTER_MS, ranMs - LISTING_MS);
+      return ageMs > PROBE_MS && ageMs < Math.min(RESTORE_AFTER_MS, ranMs - PROBE_MS);
     });
   }
 

@@ -209,8 +209,10 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
   const olds = site.machines;
   for (const { address } of olds) site.dns.set(address, false);
   const added = site.provision();
-  const downMs = prng.chance(0.7) ? BOOTSTRAP_MS : prng.range(0, RESTORE_AFTER_MS);
   const isPowerOff = prng.chance(0.5);
+  // A restore takes longer during a partition, because every probe must time out.
+  const longMs = isPowerOff ? BOOTSTRAP_MS : 2 * BOOTSTRAP_MS;
+  const downMs = prng.chance(0.7) ? longMs : prng.range(0, RESTORE_AFTER_MS);
   if (isPowerOff) site.powerOff(olds);
   else faults.partition(added, downMs);
   // No restore happens while the old hosts keep writing backups.
