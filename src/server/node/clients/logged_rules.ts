@@ -65,7 +65,8 @@ export class LoggedRules {
   append({ firstIndex, lastIndex, bytes }: RecordBatch): boolean {
     const machine = this.#machine;
     const before = this.#changes.length;
-    for (let index = firstIndex, at = 0; index <= lastIndex; index++, at = recordEnd(bytes, at)) {
+    let at = 0;
+    for (let index = firstIndex; index <= lastIndex; index++, at = recordEnd(bytes, at)) {
       const start = at + RECORD_HEADER_BYTES + COMMAND_ID_BYTES;
       if (recordKind(bytes, at) !== EntryKind.command || machine.isPlain(bytes, start)) continue;
       if (isSessionControl(bytes.subarray(start - COMMAND_ID_BYTES, start))) continue;

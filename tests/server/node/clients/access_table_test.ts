@@ -246,7 +246,7 @@ function withJsonPaths(body: () => Promise<void>): Promise<void> {
 describe("the access table", () => {
   it("lists every request of the protocol, every route and every etcd method", () => {
     const leases = { kept: 1, revocable: 2 };
-    const sorted = (names: readonly string[]) => [...names].sort();
+    const sorted = (names: readonly string[]) => [...names].sort((a, b) => a.localeCompare(b));
     const native = [...Object.keys(NATIVE), "propose", "query"];
     assert.deepEqual(sorted(native), sorted(Object.keys(REQUEST_TYPES)));
     assert.deepEqual(
