@@ -35,6 +35,7 @@ import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import { originOfRestore } from "../startup/choose_origin.ts";
+import { notADrillFix } from "./autopilot_advice.ts";
 import { provision, provisionNamed } from "./provision.ts";
 import type {
   AutopilotOptions,
@@ -259,11 +260,10 @@ class Autopilot {
     const isDrill = isDrillId(identity.clusterId);
     // Otherwise the setting would silently stop the backups of a real cluster.
     if (backups.restoreFrom !== undefined && identity.born && !isDrill) {
-      const setting = namesOptions ? "backup.restoreFrom" : "--restore-from";
       throw new RefusedError(
         `Cannot start a drill in "${dataPath}"`,
         [`it has the data of cluster ${identity.clusterId}, which is not a drill`],
-        { fix: [`use an empty data directory for the drill, or omit ${setting}`] },
+        { fix: [notADrillFix(namesOptions === true)] },
       );
     }
     if (identity.renumberTo === 0) return;

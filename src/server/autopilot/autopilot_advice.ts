@@ -29,3 +29,9 @@ export function witnessDelayText(
   return "the witness joins the restored cluster after its own servers have been unreachable " +
     `for ${formatDuration(restoreAfterMs)} (${setting})`;
 }
+
+/** For a node that was started as a drill on the data of a regular cluster. */
+export function notADrillFix(namesOptions: boolean): string {
+  const setting = namesOptions ? "backup.restoreFrom" : "--restore-from";
+  return `use an empty data directory for the drill, or omit ${setting}`;
+}
