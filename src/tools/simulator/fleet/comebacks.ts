@@ -96,9 +96,9 @@ async function returnDuringReplacement({ fleet, prng }: Context): Promise<void> 
   const followers = votersOf(fleet).filter((one) => one !== leader);
   const away = prng.pick(followers);
   const { nodeId } = away.identity!;
-  const { process } = away.machine.runtime!;
+  const paused = away.machine.runtime!.process;
   fleet.timeline.add(`${away.name} is paused`);
-  process.pause();
+  paused.pause();
   const isReachable = () =>
     leader.node!.status().members.some(({ id, reachable }) => id === nodeId && reachable);
   await fleet.until(() => !isReachable(), "the leader loses the voter");
@@ -111,7 +111,7 @@ async function returnDuringReplacement({ fleet, prng }: Context): Promise<void> 
   for (const one of followers) {
     one.machine.disk.stall(one === away ? STALL_MS - prng.range(0, 600) : STALL_MS);
   }
-  process.resume();
+  paused.resume();
   await fleet.until(() => away.identity!.nodeId !== nodeId, "the replaced voter has a new id");
 }
 
@@ -120,15 +120,15 @@ async function returnAfterRemoval({ fleet, faults, prng }: Context): Promise<voi
   await awaitConnected(fleet);
   const leader = leaderOf(fleet)!;
   const removed = prng.pick(fleet.machines.filter((one) => one !== leader));
-  const { process } = removed.machine.runtime!;
+  const paused = removed.machine.runtime!.process;
   fleet.timeline.add(`an operator removes ${removed.name}, which is unreachable`);
   removed.onEnd = () => {};
-  if (prng.chance(0.5)) process.pause();
+  if (prng.chance(0.5)) paused.pause();
   else removed.crash("power_loss");
   const id = removed.identity!.nodeId;
   await settle(fleet, leader.node!.client.changeMembership([{ action: "remove", id }]));
   await fleet.runFor(prng.range(0, 5_000));
-  if (removed.isUp) process.resume();
+  if (removed.isUp) paused.resume();
   else removed.start();
   await awaitExit(fleet, removed, RemovedError);
   faults.supervise(fleet.wipe(removed));
