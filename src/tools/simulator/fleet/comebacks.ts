@@ -105,7 +105,7 @@ async function returnDuringReplacement({ fleet, prng }: Context): Promise<void> 
   await write(fleet, 32);
   await settle(fleet, leader.node!.triggerSnapshot());
   const isReplacing = () =>
-    !fleet.rules.isMember(nodeId) || leaderOf(fleet)?.node!.status().joint === true;
+    !fleet.rules.isMember(nodeId) || leaderOf(fleet)?.node?.status().joint === true;
   await fleet.until(isReplacing, "the replacement begins", { everyMs: 0.25 });
   fleet.timeline.add(`${away.name} resumes, and the disks of the followers stall`);
   for (const one of followers) {
