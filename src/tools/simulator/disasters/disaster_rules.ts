@@ -132,7 +132,7 @@ export class DisasterRules {
       if (wasDown && waitedMs < RESTORE_AFTER_MS - 4 * SAMPLE_MS) {
         this.#fail("Restore delay", `${what} after ${waitedMs} ms; ${address} is unreachable`);
       }
-      if (wasDown && this.#hasSeenNewBackup(creator, ranMs)) {
+      if (downMs >= RESTORE_AFTER_MS && this.#hasSeenNewBackup(creator, ranMs)) {
         this.#fail("Restore delay", `${what} soon after a new backup; ${address} is unreachable`);
       }
     }
