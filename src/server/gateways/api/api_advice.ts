@@ -5,6 +5,10 @@ export const TLS_FIX = "use https:// and a client certificate, as in curl --cace
 
 export const NEW_TOKEN_FIX = "issue a new token: raft tls token NAME";
 
+export function clusterTokenFix(cluster: string): string {
+  return `${NEW_TOKEN_FIX} --cluster ${cluster}`;
+}
+
 export const SEND_TOKEN_FIX =
   'use https:// and send a token, as in curl --cacert ca.crt -H "Authorization: Bearer $TOKEN"';
 

@@ -31,7 +31,7 @@ import type { TokenVerifier } from "./token_verifier.ts";
 
 const BEARER = /^Bearer(?: +|$)/i;
 
-/** The maximum number of tokens for which a connection keeps its links to the cluster. */
+/** The maximum number of clients for which a connection keeps its links to the cluster. */
 const CLIENTS_MAX = 32;
 
 /** How long a request may continue after its token has become invalid. */
@@ -67,7 +67,7 @@ export class ApiConnection implements Holder, WatchConnection {
   readonly #options: ApiConnectionOptions;
   readonly #http: HttpConnection;
   readonly #context: RouterContext;
-  /** The clients that have sent a request, by token id. The certificate's holder has the id "". */
+  /** The clients that have sent a request, by `keyOf`. */
   readonly #clients = new Map<string, AdmittedClient>();
   #isClosed = false;
   /** The latest lock request. It needs the cluster after a disconnect, to leave the lock's queue. */
@@ -86,7 +86,7 @@ export class ApiConnection implements Holder, WatchConnection {
       clock,
       machine: served?.machine ?? "keyValue",
       knownHosts: served?.knownHosts ?? (() => []),
-      cluster: () => this.#clients.get("")?.cluster ?? this.#admit(null),
+      cluster: () => this.#clients.get(keyOf(null))?.cluster ?? this.#admit(null),
     };
     this.#http = new HttpConnection(stream, {
       clock,
@@ -172,7 +172,7 @@ export class ApiConnection implements Holder, WatchConnection {
       if (!this.#isClosed) this.#refusedTimer = clock.setTimer(() => this.cut(), REJECTED_GRACE_MS);
     });
     const cluster = (): ClusterCalls =>
-      this.#clients.get(result.id)?.cluster ?? this.#admit(result);
+      this.#clients.get(keyOf(result))?.cluster ?? this.#admit(result);
     await handleRequest(exchange, { ...this.#context, cluster, knownHosts: null });
     endMonitoring();
   }
@@ -224,7 +224,7 @@ export class ApiConnection implements Holder, WatchConnection {
       line: this,
       appliedIndex: () => node.running?.driver.appliedIndex ?? 0,
     });
-    this.#clients.set(token?.id ?? "", { cluster, release: forwarder.release });
+    this.#clients.set(keyOf(token), { cluster, release: forwarder.release });
     return cluster;
   }
 
@@ -235,6 +235,11 @@ export class ApiConnection implements Holder, WatchConnection {
     }
     this.#clients.clear();
   }
+}
+
+/** Tokens with the same name and role have the same permissions. Null stands for the certificate. */
+function keyOf(token: TokenClaims | null): string {
+  return token === null ? "" : `${token.role} ${token.name}`;
 }
 
 function errorPage(status: number, reason: string, request: HttpExchange): HttpResponse {

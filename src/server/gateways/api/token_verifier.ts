@@ -6,7 +6,7 @@
  */
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
-import { NEW_TOKEN_FIX } from "./api_advice.ts";
+import { clusterTokenFix, NEW_TOKEN_FIX } from "./api_advice.ts";
 import { readSignedToken, type TokenClaims } from "./bearer_token.ts";
 import { type Problem, unauthenticated } from "./problems.ts";
 
@@ -50,7 +50,7 @@ export class TokenVerifier {
     const what = `The token of "${claims.name}"`;
     if (claims.cluster !== cluster) {
       const detail = `${what} is for cluster "${claims.cluster}", but this is cluster "${cluster}"`;
-      return unauthenticated(detail, `${NEW_TOKEN_FIX} --cluster ${cluster}`);
+      return unauthenticated(detail, clusterTokenFix(cluster));
     }
     if (isRevoked(claims.id)) return unauthenticated(`${what} has been revoked`, NEW_TOKEN_FIX);
     if (claims.expiresAtMs > clock.wallMs()) return claims;
