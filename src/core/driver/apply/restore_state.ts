@@ -138,7 +138,7 @@ async function renumber(
   await snapshots.write(meta, options.gate.takeSnapshot());
   await restartLog(log, index);
   options.logger.info("Starting a new cluster: revisions continue from a higher number", {
-    event: "revision_raised",
+    event: "revision_continued",
     from,
     index,
   });
