@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { DeniedError } from "../../../src/base/errors.ts";
+import { removalOf } from "../../../src/base/types.ts";
 import { NodePages } from "../../../src/server/pages/node_pages.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import {
@@ -222,6 +223,16 @@ describe("Replacement", () => {
       emptied.start();
       await world.healthy();
       assert.deepEqual([idOf(emptied), world.configuration!.spares], [5, [5]]);
+    },
+
+    "does not re-add a manually removed initial member": async () => {
+      const world = await FleetWorld.create(3);
+      for (const removed of world.followers) {
+        const id = idOf(removed);
+        await world.change("remove", removed);
+        assert.equal(removalOf(world.configuration!, id), "operator");
+        await world.end(removed);
+      }
     },
 
     "does not re-add a manually removed node that knows none of the current members": async () => {

@@ -79,6 +79,9 @@ export const RETIRE_PROTOCOL = 10;
 /** The leader reports to the witness whether the cluster has access rules. */
 export const RULES_PROTOCOL = 11;
 
+/** A node that leaves because it stops marks its request as automatic. */
+export const REMOVAL_PROTOCOL = 11;
+
 /** The handshake fields that describe a node's state machine. */
 export interface MachineFields {
   /** Omitted if the state machine declares no versions. */

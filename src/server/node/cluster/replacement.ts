@@ -17,6 +17,7 @@ import {
   type NodeId,
   type Term,
 } from "../../../base/types.ts";
+import { REMOVAL_PROTOCOL } from "../../../core/wire/messages/hello.ts";
 import type { PendingReplacement } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { declarationOf } from "../options/derived_options.ts";
@@ -266,7 +267,7 @@ export function mayRemoveItself(
 ): boolean {
   return changes.some(({ action, id }) =>
     action === "remove" && transport.isConnected(id) &&
-    transport.peerReply(id)?.process?.log === undefined
+    (transport.peerReply(id)?.protocol ?? 0) < REMOVAL_PROTOCOL
   );
 }
 
