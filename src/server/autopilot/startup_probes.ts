@@ -111,7 +111,12 @@ export class StartupProbes {
       if (paths.some((one) => configured.includes(one))) return "configured";
       if (paths.some((one) => targets.recorded.includes(one))) return "recorded";
       // Wait for a reported leader that does not respond, as for a configured address.
-      return added.includes(address) && result.kind !== "member" ? "configured" : "inbound";
+      if (!added.includes(address) || result.kind === "member") return "inbound";
+      // An empty node at a configured address can lead this node into the cluster that it joins.
+      const isViaConfigured = leaders.some((one) =>
+        one.address === address && configured.includes(one.via)
+      );
+      return result.kind !== "empty" || isViaConfigured ? "configured" : "inbound";
     };
     const before = this.#inconclusiveSinceMs;
     this.#inconclusiveSinceMs = new Map();
