@@ -11,7 +11,7 @@
  */
 import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
-import { REVISION_ABOVE_MAX } from "../../../base/limits.ts";
+import { INDEX_LEAP, REVISION_ABOVE_MAX } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import { encodeKvCommand } from "../../../core/wire/messages/kv_codec.ts";
@@ -60,7 +60,7 @@ export class RevisionFloor {
 
   /** Records a revision that the other side of a fork has reached. */
   observe(revision: Index): void {
-    const floor = floorAbove(revision);
+    const floor = this.#floorFor(revision);
     if (floor > Math.max(this.#floor, this.#revision)) this.#setFloor(floor);
   }
 
@@ -93,7 +93,16 @@ export class RevisionFloor {
   get #target(): Index {
     const { leader, options } = this.#node;
     const recorded = leader?.id === options.nodeId ? this.#parts.recorded() : 0;
-    return Math.max(this.#floor, floorAbove(recorded));
+    return Math.max(this.#floor, this.#floorFor(recorded));
+  }
+
+  /**
+   * A raise discards the change history, so the margin alone must not cause one for an unrelated
+   * cluster with the same name. It does for two restores, which can start at the same revision.
+   */
+  #floorFor(revision: Index): Index {
+    const isRestored = revision >= INDEX_LEAP / 2;
+    return isRestored || revision > this.#revision ? floorAbove(revision) : 0;
   }
 
   /** Uses the last index of the log, because the state machine lags after a restart. */

@@ -45,6 +45,23 @@ describe("RevisionFloor", () => {
     assert.ok(await put(world, 1) > token);
   });
 
+  it("keeps the history if an unrelated cluster with the same name had lower revisions", async () => {
+    const world = await BackupWorld.create(4);
+    world.startNode(1, AUTOMATIC);
+    await world.nextBackup();
+    for (let count = 0; count < 10; count += 1) await put(world, 1);
+    world.stopNode(1);
+    world.startNode(2, `${PLAIN} --backup ${SHARE} --new`);
+    await world.nextBackup();
+    await put(world, 2);
+    world.startNode(1, AUTOMATIC);
+    await world.pass(8_000);
+    world.stopNode(2);
+    await world.document(`backup retire ${SHARE} ${world.backups.at(-1)!.clusterId}`);
+    await world.pass(15_000);
+    assert.ok(await put(world, 1) < 100);
+  });
+
   it("keeps the revisions of a cluster that replaced another one with --new", async () => {
     const world = await restoredElsewhere(3);
     world.stopAll();
