@@ -5,6 +5,7 @@
  */
 import { cliText } from "../../../base/advice.ts";
 import { type Applied, commandFixOf, RaftError, RefusedError } from "../../../base/errors.ts";
+import { withoutTokens } from "../../../base/without_tokens.ts";
 import type { Index } from "../../../base/types.ts";
 import { errorCodeOf } from "../../node/clients/error_code.ts";
 import { ForwardedError } from "../../node/clients/forwarder.ts";
@@ -102,7 +103,7 @@ export class Problem extends Error {
   toJson(): string {
     const { code, status, message: detail } = this;
     const { applied = "no", fix = [], why = [], revision, keptFrom, idempotencyKey } = this.options;
-    return JSON.stringify({
+    const text = JSON.stringify({
       type: `urn:raft:problem:${code}`,
       title: PROBLEMS[code].title,
       status,
@@ -115,6 +116,7 @@ export class Problem extends Error {
       keptFrom,
       idempotencyKey,
     });
+    return withoutTokens(text);
   }
 }
 

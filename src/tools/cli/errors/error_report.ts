@@ -42,6 +42,7 @@ import {
 } from "../../../base/errors.ts";
 import type { CodedReason } from "../../../base/reason_codes.ts";
 import { FileError, LockedError, NetworkError } from "../../../base/runtime/runtime.ts";
+import { withoutTokens } from "../../../base/without_tokens.ts";
 import { formatRequestId } from "../../../core/state_machine/exactly_once/command_id.ts";
 import { type JsonObject, NoSuchFieldError } from "../format/json.ts";
 import { columnsOf, type Style, wrapMessage } from "../format/style.ts";
@@ -401,7 +402,7 @@ function complete(
   const { why } = error as Error & Partial<Pick<ErrorReport, "why">>;
   const { message, fix } = errorText(error);
   const keepsExit = error instanceof CommandFailure && error.keepsExit;
-  return {
+  const report: ErrorReport = {
     applied: error instanceof RaftError ? error.applied : "no",
     message: cliText(message),
     // If a node gave a final response, the state of the other endpoints is irrelevant.
@@ -413,6 +414,12 @@ function complete(
     exit: returnsProgramCode === true && fields.exit < ExitCode.lost && !keepsExit
       ? ExitCode.ownFailure
       : fields.exit,
+  };
+  return {
+    ...report,
+    message: withoutTokens(report.message),
+    why: report.why.map(withoutTokens),
+    fix: report.fix.map(withoutTokens),
   };
 }
 

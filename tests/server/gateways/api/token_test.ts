@@ -128,6 +128,25 @@ describe("bearer tokens", () => {
     assert.deepEqual(logged.filter((line) => line.includes("eyJ")), []);
   });
 
+  it("restricts a token that is named after a role, like a certificate", async () => {
+    const statusOf = async (words: string) =>
+      (await send("PUT /v1/kv/a", await issue(words))).status;
+    assert.equal(await statusOf("reader"), 403);
+    assert.equal(await statusOf("operator --role reader"), 403);
+  });
+
+  it("omits a misplaced token from errors", async () => {
+    const token = await issue("ci");
+    for (const line of [`GET /v1/kv/a?${token}`, `GET /${token}`]) {
+      assert.doesNotMatch((await send(line, token)).body, /eyJ/);
+    }
+    for (const words of [`tls revoke Bearer ${token}`, `get a --token=${token} -o json`]) {
+      const { exit, output, errors } = await runLine(words.split(" "), { host: new FakeHost() });
+      assert.equal(exit, 2);
+      assert.doesNotMatch(output + errors, /eyJ/);
+    }
+  });
+
   it("applies each request's own role and rules on a shared connection", async () => {
     const store = new KeyValueClient(leader);
     const rules = [{ name: "web", may: "write", prefix: "web/" }] as const;

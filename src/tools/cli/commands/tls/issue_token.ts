@@ -25,7 +25,9 @@ export async function issueToken(
   context: CommandContext,
   request: TokenRequest,
 ): Promise<CommandResult> {
-  const { name, role, ca, validMs } = request;
+  const { name, ca, validMs } = request;
+  // As in a certificate, these names restrict the client.
+  const role = request.role ?? (name === "reader" || name === "writer" ? name : null);
   const { clock, random } = await context.runtime();
   const nowMs = clock.wallMs();
   const { certificate, key } = await readValidAuthority(context.host.files, ca, nowMs);

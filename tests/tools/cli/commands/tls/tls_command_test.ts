@@ -135,6 +135,7 @@ describe("raft tls", () => {
   itWithCa("rejects invalid arguments and suggests a fix", async (dir) => {
     const refused: readonly (readonly [string, number, RegExp])[] = [
       ["client node-2 --ca @tls", 2, /raft tls issue 2/],
+      ["client operator --role reader --ca @tls", 2, /another name/],
       ["client a/b --ca @tls", 2, /--out DIR/],
       ["client alice --role admin --ca @tls", 2, /reader, writer, operator/],
       ["issue 1 --san 0.0.0.0 --ca @tls", 2, /wildcard address/],
