@@ -273,7 +273,7 @@ export function checkTlsSource(source: TlsSource): void {
   }
   // The message omits the value, which may be a token.
   throw new InvalidRequestError("Cannot use tls.revoked: expected a list of ids, with PEM texts", {
-    fix: ["pass the ids that raft tls revoke prints; with TLS files, use tls.revokedFile instead"],
+    fix: ["pass the ids from the revocation list; with TLS files, use tls.revokedFile instead"],
   });
 }
 

@@ -26,7 +26,7 @@ export class RevocationListError extends InvalidRequestError {
   constructor(path: string, reason: string, options?: ErrorOptions) {
     super(`Cannot use "${path}" as a revocation list: ${reason}`, {
       ...options,
-      fix: [`copy the whole ${REVOKED_FILE} that raft tls revoke wrote, and make it readable`],
+      fix: [`copy the whole ${REVOKED_FILE} from the directory of the CA, and make it readable`],
     });
   }
 }

@@ -21,7 +21,7 @@ const connected = [...always, "src/tools/cli/cluster_client.ts"];
 const nodeParts = new RegExp(
   "^src/[a-z]+/(?:consensus|driver|gateways|library|node|observability|simulator|testing|" +
     "storage(?!/directory/etcd_directory)|transport(?!/(?:backoff|certificate_expiry|credentials|" +
-    "dial|node_identity|pem_file|secured_network|tls_refusal)))/",
+    "dial|node_identity|pem_file|revocation_list|secured_network|tls_refusal|trusted_connections)))/",
 );
 const loadsNodeParts =
   /^incident|\b(?:backup|start|simulate|doctor|export|log|recover|rehearse|restore|snapshot)_command\.ts$/;

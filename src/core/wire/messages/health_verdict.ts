@@ -44,23 +44,20 @@ export const DERIVED_CODES = [
  */
 export type FindingCode = typeof DERIVED_CODES[number] | NoteCode;
 
-export const ACTION_CODES = [
-  "wait",
-  "start_node",
-  "check_node",
-  "check_network",
-  "check_client_access",
-  "check_disk",
-  "check_backups",
-  "replace_member",
-  "remove_member",
-  "undrain",
-  "save_backup",
-  "recover_cluster",
-] as const;
-
 /** The kind of a recommended action. Only `recover_cluster` can lose acknowledged writes. */
-export type ActionCode = typeof ACTION_CODES[number];
+export type ActionCode =
+  | "wait"
+  | "start_node"
+  | "check_node"
+  | "check_network"
+  | "check_client_access"
+  | "check_disk"
+  | "check_backups"
+  | "replace_member"
+  | "remove_member"
+  | "undrain"
+  | "save_backup"
+  | "recover_cluster";
 
 /** A recommended step to resolve a finding. */
 export type HealthAction = {

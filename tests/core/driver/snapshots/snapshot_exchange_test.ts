@@ -190,8 +190,14 @@ describe("sending and receiving a snapshot", () => {
     assert.deepEqual(exchange.failures, []);
     const bytes = exchange.bytes.length;
     assert.deepEqual(exchange.lines, [
-      ["Sending a snapshot", { index: 10, to: 2, bytes }],
-      ["Receiving a snapshot", { index: 10, from: 1, bytes, storedBytes: 0 }],
+      ["Sending a snapshot", { event: "snapshot_sending", index: 10, to: 2, bytes }],
+      ["Receiving a snapshot", {
+        event: "snapshot_receiving",
+        index: 10,
+        from: 1,
+        bytes,
+        storedBytes: 0,
+      }],
     ]);
   });
 

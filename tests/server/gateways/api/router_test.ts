@@ -22,7 +22,7 @@ import {
   RequestIds,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { ClusterCalls } from "../../../../src/server/gateways/api/cluster_calls.ts";
-import { PROBLEMS } from "../../../../src/server/gateways/api/problems.ts";
+import { PROBLEMS, unauthenticated } from "../../../../src/server/gateways/api/problems.ts";
 import { handleRequest } from "../../../../src/server/gateways/api/router.ts";
 import { Http1Connection } from "../../../../src/server/gateways/http/http1/http1_connection.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
@@ -47,6 +47,7 @@ interface SendOptions extends RequestParts {
   readonly losesResponse?: boolean;
   /** If true, the gateway's node has not applied any earlier request. */
   readonly isBehind?: boolean;
+  readonly isAnonymous?: boolean;
   readonly machine?: "keyValue" | "custom";
   /** For a watch: disconnects after the stream contains this text. */
   readonly until?: string;
@@ -119,10 +120,14 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
     line: { unreadBytes: 0 },
     appliedIndex: () => sent.isBehind ? 0 : node.status().appliedIndex,
   });
+  const admit = () => {
+    if (sent.isAnonymous) throw unauthenticated("no credential");
+    return cluster;
+  };
   const stream = new ManualStream();
   const chunks: Uint8Array[] = [];
   await new Promise<void>((resolve) => {
-    const context = { clock, machine, knownHosts: () => ["Node1"], cluster: () => cluster };
+    const context = { clock, machine, knownHosts: () => ["Node1"], cluster: admit };
     const connection = new Http1Connection(stream, {
       clock,
       handler: { http: (one) => void handleRequest(one, context).then(resolve) },
@@ -476,6 +481,13 @@ describe("HTTP API routes", () => {
     for (const line of [...READS, ...WRITES, "POST /v1/txn"]) {
       const machine = /propose|query/.test(line) ? "keyValue" : "custom";
       assert.equal(await codeOf(line, { machine }), "wrong_state_machine");
+    }
+  });
+
+  it("asks a client without a credential for a token", async () => {
+    for (const line of [...READS, ...WRITES, "POST /v1/txn", "GET /v1/openapi.json"]) {
+      const { status, headers } = await send(line, { isAnonymous: true });
+      assert.deepEqual([status, headers["www-authenticate"]], [401, "Bearer"]);
     }
   });
 

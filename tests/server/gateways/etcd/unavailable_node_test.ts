@@ -112,7 +112,7 @@ describe("a node whose disk is full", () => {
     });
     const writer = { isFull: false };
     const running = { driver: { writer, isLeader: false } };
-    const node = { runtime, clock, running, logger: silentLogger, options: {} };
+    const node = { runtime, port, clock, running, logger: silentLogger, options: {} };
     const etcd = await EtcdPort.open(port, { host: "a", port: 1 });
     etcd.serve({ node, requests: {} } as unknown as ServingNode);
     const protocols = async (isFull: boolean): Promise<readonly string[] | undefined> => {

@@ -59,6 +59,8 @@ describe("a node whose state machine code changed", () => {
   it("does not warn if a new release was deployed and rolled back without applying any new command", async () => {
     const world = await firstRelease("back", () => unversioned(1));
     await world.send(5);
+    // Otherwise node 3 may receive the command only after the deployment.
+    await world.settled(IDS);
     await world.deploy(3, unversioned(1), { version: "B" });
     await world.lead(3);
     await world.deploy(3, unversioned(1), { version: "A" });
