@@ -56,18 +56,16 @@ export const SEE_STATUS_FIX: Words = {
 };
 
 export function divergenceMessage(id: NodeId, index: Index, versions = ""): string {
-  return `${
-    divergence(id, index)
-  }${versions}. Stop it, run "raft recover rejoin --data DIR" on its data ` +
-    "directory, and start it again";
+  return `${divergence(id, index)}${versions}. If the other voters have a quorum, stop it, ` +
+    'run "raft recover rejoin --data DIR" on its data directory, and start it again';
 }
 
 export function divergedRead(id: NodeId, index: Index): Words {
   return {
     program:
-      `Cannot serve the read: ${divergence(id, index)}. Stop it, repair its data directory ` +
-      "from the other members, and start it again; with the command line: raft recover rejoin " +
-      "--data DIR",
+      `Cannot serve the read: ${divergence(id, index)}. If the other voters have a quorum, ` +
+      "stop it, repair its data directory from the other members, and start it again; with the " +
+      "command line: raft recover rejoin --data DIR",
     command: `Cannot serve the read: ${divergenceMessage(id, index)}`,
   };
 }
@@ -82,5 +80,6 @@ function divergence(id: NodeId, index: Index): string {
  * marked as diverged, so a rejoin without `--keep-nothing` would reuse the wrong snapshot.
  */
 export const UNDECIDED_STATE_FIX =
-  'determine which state is correct. Stop each node with a wrong state, run "raft recover ' +
+  "determine which state is correct. If the other voters have a quorum, " +
+  'stop each node with a wrong state, run "raft recover ' +
   'rejoin --force --keep-nothing --data DIR", and start it again';

@@ -50,8 +50,9 @@ export function stuckAdvice({ passed, unknown }: PastEntry): string {
       "applies the entry in the same way";
     // A rejoin needs a node that has applied the entry and is not stuck itself.
     if (!passed.some((id) => unknown.includes(id))) return advice;
-    return `${advice}. If a node is still stuck with that code, stop it and repair it, with the ` +
-      "command line: raft recover rejoin --force --keep-nothing --data DIR";
+    return `${advice}. If a node is still stuck with that code, and the other voters have a ` +
+      "quorum, stop it and repair it, with the command line: " +
+      "raft recover rejoin --force --keep-nothing --data DIR";
   }
   if (unknown.length > 0) {
     return `Whether ${namedNodes(unknown)} ${have(unknown)} got past that entry is not known: ` +

@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
-import { divergenceMessage, UNDECIDED_STATE_FIX } from "../../../src/core/driver/driver_advice.ts";
+import {
+  divergedRead,
+  divergenceMessage,
+  UNDECIDED_STATE_FIX,
+} from "../../../src/core/driver/driver_advice.ts";
+import { libraryText } from "../../../src/base/advice.ts";
 import { stuckAdvice } from "../../../src/core/state_machine/state_machine_advice.ts";
 import { keptHolderNote } from "../../../src/server/node/cluster/hold_advice.ts";
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
@@ -231,6 +236,17 @@ describe("the health verdict", () => {
       verdictOf(survey({ ...options, fields: { 1: { notes } } })).reasons
         .filter((reason) => /raft (member|recover)/.test(reason)).length;
     assert.deepEqual([commandsIn({}), commandsIn({ down: [2, 3] })], [notes.length, 0]);
+  });
+
+  it("names the quorum as a condition of a repair in the texts that nodes also send as errors", () => {
+    for (
+      const text of [
+        stuckAdvice({ passed: [2], unknown: [2] }),
+        divergenceMessage(2, 7),
+        libraryText(divergedRead(2, 7)),
+        UNDECIDED_STATE_FIX,
+      ]
+    ) assert.match(text, /quorum.*raft recover rejoin/);
   });
 
   it("advises the removal of a failed voter only if enough voters are up", () => {

@@ -155,7 +155,7 @@ const QUORUM_STEPS: readonly (readonly [step: RegExp, replacement: string])[] = 
   [/ or replace the witness\b/, ""],
   [/\. If a node is still stuck with that code, .*$/, ""],
   [
-    /\. Stop (?:it|each node with a wrong state), run "raft recover rejoin .*$/,
+    /\. (?:If the other voters have a quorum, s|S)top (?:it|each node with a wrong state), run "raft recover rejoin .*$/,
     ". A repair needs a quorum of the other voters, so restore that quorum first",
   ],
 ];
