@@ -52,7 +52,7 @@ async function drain(
   const gatewaysLeft = Promise.all([etcd?.leave(), api?.leave()]);
   await client?.settled();
   if (consensus.isLeader) {
-    await driver.transferLeadership(acceptance.targetFor(running, null)).catch(() => {});
+    await driver.transferLeadership(acceptance.preferredTarget(running)).catch(() => {});
   }
   const clientsLeft = clients.leave().then((streams) => node.port.linger(streams));
   await gatewaysLeft;

@@ -59,20 +59,31 @@ export class AcceptanceWatch implements NodeService {
   /**
    * Returns the target for a requested leadership transfer. Null lets the consensus core choose.
    *
-   * @throws {RefusedError} If no client could write to the requested target.
+   * @throws {RefusedError} If no client could write to the requested target, or to any target.
    */
   targetFor(running: Running, requested: NodeId | null): NodeId | null {
     const { consensus } = running;
     if (!consensus.isLeader || requested === consensus.nodeId) return requested;
     const isInvalid = (id: NodeId): boolean => this.#acceptanceOf(id) === "invalidCertificate";
     if (requested === null) {
-      const needsChoice = consensus.configuration.voters.some(({ id }) => isInvalid(id));
-      return needsChoice ? this.#successors(running)[0] ?? null : null;
+      const others = votingServers(consensus.configuration).map(({ id }) => id)
+        .filter((id) => id !== consensus.nodeId);
+      if (others.length === 0 || !others.every(isInvalid)) return this.preferredTarget(running);
+      throw new RefusedError("Cannot transfer leadership", [
+        "no other voting server has a valid certificate, so none accepts connections",
+      ], { fix: ["renew the certificates of the other servers"] });
     }
     if (!isInvalid(requested)) return requested;
     throw new RefusedError(`Cannot transfer leadership to node ${requested}`, [
       "its certificate is not valid, so it accepts no connections",
     ], { fix: [`renew the certificate of node ${requested}, or choose another node`] });
+  }
+
+  /** Avoids a server with an invalid certificate if possible. Null lets the consensus core choose. */
+  preferredTarget(running: Running): NodeId | null {
+    const needsChoice = running.consensus.configuration.voters
+      .some(({ id }) => this.#acceptanceOf(id) === "invalidCertificate");
+    return needsChoice ? this.#successors(running)[0] ?? null : null;
   }
 
   /** Returns why a new client cannot write, or null. */

@@ -194,4 +194,14 @@ describe("AcceptanceWatch", () => {
     await assert.rejects(world.result(raft.transferLeadership(2)), RefusedError);
     assert.equal((await world.result(raft.transferLeadership())).leaderId, 3);
   });
+
+  it("refuses a transfer without a target if all other certificates have expired", async () => {
+    const world = await CertificateWorld.start();
+    const before = world.leader;
+    world.expire(2, 3);
+    await world.pass(1_000);
+    const { raft } = world.nodes.get(1)!;
+    await assert.rejects(world.result(raft.transferLeadership()), RefusedError);
+    assert.deepEqual(world.leader, before);
+  });
 });
