@@ -94,7 +94,12 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
   const isOver = blockages.some((one) => one.isOver);
   const long = `for ${lasting(untilMs - fromMs)}${isOver ? "" : " or longer"}`;
   const leaders = blockages.filter((one) => one.isOfLeader && one.fromMs < fromMs + LEADER_MS);
-  const details = describe(links, { long, leaderId: leaders[0]?.from });
+  const wording = { long, leaderId: leaders[0]?.from };
+  // A one-way partition later blocks the other direction too, because a node closes a connection
+  // that gets no responses and cannot open a new one.
+  const first = blockages.filter((one) => one.fromMs < fromMs + context.electionTimeoutMs);
+  const atStart = describe(first, wording);
+  const details = atStart.kind === "one_way" ? atStart : describe(links, wording);
   const count = lostCount > 0
     ? `The network lost ${counted(lostCount, "message")}.`
     : "The messages arrived afterwards.";

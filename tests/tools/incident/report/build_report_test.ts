@@ -31,8 +31,7 @@ interface Case {
 async function cut(world: ReportWorld, bothWays: boolean): Promise<void> {
   const selection = { from: [2, 3].map(machineName), to: [machineName(1)], bothWays };
   world.world.network.cut(selection);
-  // After 3 s without a response, node 1 reconnects, which then fails in both directions.
-  await world.write(bothWays ? 4_000 : 2_500);
+  await world.write(4_000);
   world.world.network.mend(selection);
 }
 
