@@ -42,6 +42,8 @@ describe("a node with TLS", () => {
         await eventually({ what: `the node to log ${reason}`, look });
       }
       await node.stop();
+      await node.start(["--tls-dir", directory("node"), "--tls-optional"]);
+      await node.stop();
       await node.start();
       const answer = await cluster.run(["get", "a", "--tls-dir", alice, "-o", "json"]);
       assert.match(errorOf(answer).message, /the other side does not use TLS/);

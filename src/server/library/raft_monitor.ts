@@ -15,6 +15,7 @@ import { knownOptions } from "../../client/known_options.ts";
 import { type Logger, silentLogger } from "../../core/observability/logger.ts";
 import { checkTlsSource, Credentials, type TlsSource } from "../../core/transport/credentials.ts";
 import type { HttpPages } from "../pages/http_pages.ts";
+import { loadPages } from "./optional_parts.ts";
 
 /** The options of {@linkcode RaftMonitor.open}. */
 export interface RaftMonitorOptions {
@@ -110,7 +111,7 @@ export class RaftMonitor {
     const { network, clock, files } = runtime;
     const readToken = async (): Promise<Uint8Array> =>
       new TextEncoder().encode(typeof token === "function" ? await token() : token);
-    const { openHttpPages } = await import("../pages/http_pages.ts");
+    const { openHttpPages } = await loadPages();
     const pages = await openHttpPages({
       listen,
       basePath: basePath.replace(/\/+$/, ""),

@@ -6,7 +6,6 @@
  */
 import assert from "node:assert/strict";
 import { RaftError } from "../../../../src/base/errors.ts";
-import { detectProcessUsage } from "../../../../src/base/runtime/detect.ts";
 import type { DialingRuntime, Runtime } from "../../../../src/base/runtime/runtime.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
 import type { OutgoingRequest } from "../../../../src/client/connections/client_connection.ts";
@@ -20,6 +19,7 @@ import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { type LogFields, silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { Role } from "../../../../src/core/wire/messages/hello.ts";
 import { preloadApiPort, preloadEtcdPort } from "../../../../src/server/library/gateways.ts";
+import { loadPages } from "../../../../src/server/library/optional_parts.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
 import { RaftMonitor } from "../../../../src/server/library/raft_monitor.ts";
 import type { RaftOptions } from "../../../../src/server/node/options/node_options.ts";
@@ -29,7 +29,7 @@ import {
 } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 
-await Promise.all([preloadApiPort(), preloadEtcdPort()]);
+await Promise.all([preloadApiPort(), preloadEtcdPort(), loadPages()]);
 
 export const PORTS = { main: 7238, api: 8238, etcd: 2379, pages: 9238 } as const;
 export const PAGE_TOKEN = "a-token-of-many-characters";
@@ -37,7 +37,7 @@ export const WITNESS = 3;
 
 export const TLS = { ca: "ca", certificate: "certificate", key: "key" };
 const TIMEOUT_MS = 20_000;
-const usage = await detectProcessUsage();
+const usage = () => ({ residentBytes: 0, cpuSeconds: 0 });
 
 export interface HttpRequest {
   readonly port: number;
@@ -93,8 +93,6 @@ export class TlsWorld {
       const own = { tls: TLS, ...this.#optionsOf(id) };
       const listen = `${host}:${PORTS.pages}`;
       const pages = RaftMonitor.open({ runtime, listen, tls: TLS, token: PAGE_TOKEN, usage });
-      // The monitor imports this module. The virtual clock must not run meanwhile.
-      await import("../../../../src/server/pages/http_pages.ts");
       const log = (_: string, fields?: LogFields) => void this.logged.push({ on: id, ...fields });
       const options = {
         nodeId: id,

@@ -179,8 +179,9 @@ const START_LINES = [
   "--id=1",
   "--id=1 --join=127.0.0.9:7009 --api=127.0.0.1:1 --etcd=127.0.0.1:2 --http=127.0.0.1:3",
   "--id=1 --join=127.0.0.9:7009 --witness",
-  "--id=1 --http=127.0.0.1:3 --tls-dir=/absent/tls",
+  "--id=1 --http=127.0.0.1:3 --api=127.0.0.1:1 --tls-dir=/absent/tls",
   "--find=other.test --voters=3 --backup=/absent/other",
+  "--find=other.test --voters=3 --backup=/absent/other --cluster=drill --restore=latest",
   `--id=1 ${S3}`,
 ].map((line) => line.split(" "));
 
