@@ -7,22 +7,16 @@
  * @module
  */
 import type * as health from "../../client/health/check_health.ts";
-import type * as pages from "../pages/http_pages.ts";
 import type * as leave from "./leave.ts";
 import type * as supervisor from "./supervisor.ts";
 
 let supervisorLoaded: Promise<typeof supervisor> | null = null;
 let leaveLoaded: Promise<typeof leave> | null = null;
 let healthLoaded: Promise<typeof health> | null = null;
-let pagesLoaded: Promise<typeof pages> | null = null;
 
 /** Needed for the options `discovery`, `selfRepair` and `backup`. */
 export function loadSupervisor(): Promise<typeof supervisor> {
   return supervisorLoaded ??= import("./supervisor.ts");
-}
-
-export function loadPages(): Promise<typeof pages> {
-  return pagesLoaded ??= import("../pages/http_pages.ts");
 }
 
 export function loadLeave(): Promise<typeof leave> {

@@ -15,7 +15,14 @@ import { knownOptions } from "../../client/known_options.ts";
 import { type Logger, silentLogger } from "../../core/observability/logger.ts";
 import { checkTlsSource, Credentials, type TlsSource } from "../../core/transport/credentials.ts";
 import type { HttpPages } from "../pages/http_pages.ts";
-import { loadPages } from "./optional_parts.ts";
+import type * as httpPages from "../pages/http_pages.ts";
+
+let pagesLoaded: Promise<typeof httpPages> | null = null;
+
+/** The import is cached for tests in virtual time. See optional_parts.ts. */
+export function loadPages(): Promise<typeof httpPages> {
+  return pagesLoaded ??= import("../pages/http_pages.ts");
+}
 
 /** The options of {@linkcode RaftMonitor.open}. */
 export interface RaftMonitorOptions {

@@ -19,9 +19,8 @@ import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { type LogFields, silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { Role } from "../../../../src/core/wire/messages/hello.ts";
 import { preloadApiPort, preloadEtcdPort } from "../../../../src/server/library/gateways.ts";
-import { loadPages } from "../../../../src/server/library/optional_parts.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
-import { RaftMonitor } from "../../../../src/server/library/raft_monitor.ts";
+import { loadPages, RaftMonitor } from "../../../../src/server/library/raft_monitor.ts";
 import type { RaftOptions } from "../../../../src/server/node/options/node_options.ts";
 import {
   type SimulatedMachine,
