@@ -390,6 +390,9 @@ struct StatusAnswer {
 
   revisionOffset @46 :UInt64;
   # The difference between the key-value store's revisions and the log indexes.
+
+  emptyMembers @47 :List(Storage.MemberId);
+  # The members at whose address a node without data has recently responded to this node.
 }
 
 struct RevocationStatus {

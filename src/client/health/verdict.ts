@@ -67,7 +67,15 @@ function keepingTls(found: HealthFinding): HealthFinding {
 /** The result covers that node's connections, but not faults that only another node can report. */
 export function assessFromNode(reported: Omit<WireStatus, "type" | "requestId">): HealthVerdict {
   const status = nodeStatusOf(reported);
-  return assessCluster(clusterStateOf([{ address: "", id: status.nodeId, status, failure: null }]));
+  const failure = { code: "not_ready", detail: "it belongs to no cluster", isEmpty: true } as const;
+  const empty = (status.emptyMembers ?? []).map((id) => ({
+    address: "",
+    id,
+    status: null,
+    failure,
+  }));
+  const own = { address: "", id: status.nodeId, status, failure: null };
+  return assessCluster(clusterStateOf([own, ...empty]));
 }
 
 export function unknownVerdict(

@@ -379,6 +379,7 @@ const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswe
   targetVoters: optional(integer, 0),
   formerClusterIds: unlessEmpty(ids),
   revisionOffset: optional(integer, 0),
+  emptyMembers: unlessEmpty(memberIds),
 });
 
 type Message = Exclude<ClientMessage, Handshake>;

@@ -96,6 +96,10 @@ export interface NodeStatus {
    */
   readonly targetVoters?: number | undefined;
   /**
+   * The disconnected members at whose address a node without data has recently responded. Omitted if there are none, and by older versions.
+   */
+  readonly emptyMembers?: readonly NodeId[] | undefined;
+  /**
    * The members that report that they cannot store entries. Reported only by the leader. Omitted if
    * empty.
    */

@@ -39,6 +39,10 @@ import type { ForeignConnection, Service } from "../port/port.ts";
 import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
 import type { NodeService } from "../node_service.ts";
 import type { RecoveryHistory } from "../status/recovery_history.ts";
+import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
+
+/** A peer counts as empty for this long after its last response. Redialing is more frequent. */
+const EMPTY_TTL_MS = 5_000;
 
 export class PeerService implements NodeService, Service, TransportHandler {
   /** Called with the hello reply, or rejection, of every outgoing connection. */
@@ -56,6 +60,8 @@ export class PeerService implements NodeService, Service, TransportHandler {
   readonly #counts = new Map<NodeId, PeerCounts & { readonly roundTrips: DurationHistogram }>();
   /** The last logged failure of each peer, so that an unreachable peer does not flood the log. */
   readonly #failures = new Map<NodeId, string>();
+  /** The time at which a node without data last responded at a peer's address. */
+  readonly #emptyAtMs = new Map<NodeId, number>();
 
   /** Also creates `node.transport`. */
   constructor(
@@ -231,6 +237,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     const driver = this.#driver;
     const members = this.#members;
     this.ownProcess.receive(reply);
+    this.#emptyAtMs.delete(peer);
     members.checkInstance(peer, reply.instanceId);
     this.#processes.connected(reply);
     members.checkRelease(peer, reply);
@@ -270,6 +277,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
 
   refused(peer: NodeId, reply: HelloReply): void {
     this.ownProcess.receive(reply);
+    this.#noteEmpty(peer, reply);
     this.onReply(peer, reply);
     this.#members.refused(peer, reply);
     // The reply comes from a shared port that serves only other clusters, so the peer is down.
@@ -289,11 +297,30 @@ export class PeerService implements NodeService, Service, TransportHandler {
         peer,
         reason,
       });
-    } else {this.#node.logger.warn("Connection to a peer failed", {
+    } else {
+      this.#node.logger.warn("Connection to a peer failed", {
         event: "peer_connection_failed",
         peer,
         reason,
-      });}
+      });
+    }
+  }
+
+  get statusFields(): Partial<RaftStatus> {
+    const { clock, transport } = this.#node;
+    const emptyMembers = [...this.#emptyAtMs]
+      .filter(([id, atMs]) => clock.nowMs() - atMs < EMPTY_TTL_MS && !transport.isConnected(id))
+      .map(([id]) => id);
+    return emptyMembers.length === 0 ? {} : { emptyMembers };
+  }
+
+  #noteEmpty(peer: NodeId, { refusal, clusterId, reasonCode }: HelloReply): void {
+    // Another node may be using an old or alternative address.
+    if (!this.#members.addresses.isAtKnown(peer)) return;
+    const isEmpty = refusal === "notReady" && clusterId === "" &&
+      reasonCode !== "cluster_not_on_port";
+    if (isEmpty && this.#driver !== null) this.#emptyAtMs.set(peer, this.#node.clock.nowMs());
+    else this.#emptyAtMs.delete(peer);
   }
 
   get #driver(): DriverLoop | null {

@@ -740,7 +740,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(136, 28) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(136, 29) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -753,6 +753,7 @@ export class StatusAnswer extends __S {
     static _Replacements: capnp.ListCtor<PendingReplacement>;
     static _IncomingVoters: capnp.ListCtor<MemberId>;
     static _WithoutSpace: capnp.ListCtor<MemberId>;
+    static _EmptyMembers: capnp.ListCtor<MemberId>;
     getNodeId(): bigint { return __S.getUint64(0, this); }
     setNodeId(value: bigint): void { __S.setUint64(0, value, this); }
     getRole(): NodeRole { return __S.getUint16(8, this); }
@@ -943,6 +944,12 @@ export class StatusAnswer extends __S {
     setFormerClusterIds(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(27, this)); }
     getRevisionOffset(): bigint { return __S.getUint64(128, this); }
     setRevisionOffset(value: bigint): void { __S.setUint64(128, value, this); }
+    adoptEmptyMembers(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(28, this)); }
+    disownEmptyMembers(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getEmptyMembers()); }
+    getEmptyMembers(): capnp.List<MemberId> { return __S.getList(28, StatusAnswer._EmptyMembers, this); }
+    hasEmptyMembers(): boolean { return !__S.isNull(__S.getPointer(28, this)); }
+    initEmptyMembers(length: number): capnp.List<MemberId> { return __S.initList(28, StatusAnswer._EmptyMembers, length, this); }
+    setEmptyMembers(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(28, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class RevocationStatus extends __S {
@@ -1527,6 +1534,7 @@ StatusAnswer._OutgoingVoters = capnp.CompositeList(MemberId);
 StatusAnswer._Replacements = capnp.CompositeList(PendingReplacement);
 StatusAnswer._IncomingVoters = capnp.CompositeList(MemberId);
 StatusAnswer._WithoutSpace = capnp.CompositeList(MemberId);
+StatusAnswer._EmptyMembers = capnp.CompositeList(MemberId);
 WitnessStatus._StandsInFor = capnp.CompositeList(MemberId);
 StuckNode._Passed = capnp.CompositeList(MemberId);
 MachineStatus._Waits = capnp.CompositeList(FormatWait);
