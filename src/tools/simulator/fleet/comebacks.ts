@@ -37,9 +37,13 @@ export const COMEBACKS: readonly Comeback[] = [
 /** Long enough for a returning voter to regard its contact with the leader as stable. */
 const STALL_MS = 3_000;
 
+/** The longest time for which name records stay wrong. */
+const WRONG_RECORDS_MS = 20_000;
+
 /** One host resolves the names of two others to each other, until its records are corrected. */
 async function swapNames({ fleet, prng }: Context): Promise<void> {
   const { network } = fleet.world;
+  await awaitConnected(fleet);
   const [stale, first, second] = prng.shuffle([...fleet.machines]).map(({ host }) => host) as [
     string,
     string,
@@ -48,17 +52,21 @@ async function swapNames({ fleet, prng }: Context): Promise<void> {
   const reconnect = async (): Promise<void> => {
     network.reset({ hosts: [stale] });
     await fleet.runFor(DISCOVERY_MS);
-    await awaitConnected(fleet);
   };
   fleet.timeline.add(`${stale} resolves ${first} and ${second} to each other`);
   network.resolve(stale, first, second);
   network.resolve(stale, second, first);
   await reconnect();
+  // Members may stay disconnected while the records are wrong, but not after they are corrected.
+  const endMs = fleet.world.scheduler.nowMs + WRONG_RECORDS_MS;
+  const isOver = (): boolean => isConnected(fleet) || fleet.world.scheduler.nowMs >= endMs;
+  await fleet.until(isOver, "the records are due to be corrected");
   fleet.timeline.add(`the records of ${stale} are corrected`);
   for (const name of [first, second]) network.resolve(stale, name, name);
   // Discovery forgets the addresses of the members that are connected.
   await fleet.runFor(2 * DISCOVERY_MS);
   await reconnect();
+  await awaitConnected(fleet);
 }
 
 /** A voter is cut off, and is started on another host with its disk. Then the first host returns. */
@@ -151,17 +159,17 @@ async function awaitExit(
   }
 }
 
-/** Waits until there is a leader, and every host is a member that is connected to all others. */
 function awaitConnected(fleet: SimulatedFleet): Promise<void> {
-  const isConnected = (machine: FleetMachine): boolean => {
+  return fleet.until(() => isConnected(fleet), "all members are connected to each other");
+}
+
+/** True if there is a leader, and every host is a member that is connected to all others. */
+function isConnected(fleet: SimulatedFleet): boolean {
+  return leaderOf(fleet) !== undefined && fleet.machines.every((machine) => {
     const members = machine.node?.status().members ?? [];
     return machine.hasLeader && fleet.isMember(machine) &&
       members.length === fleet.machines.length && members.every(({ reachable }) => reachable);
-  };
-  return fleet.until(
-    () => leaderOf(fleet) !== undefined && fleet.machines.every(isConnected),
-    "all members are connected to each other",
-  );
+  });
 }
 
 /** Writes values that are large enough to fill log segments, which a snapshot then replaces. */
