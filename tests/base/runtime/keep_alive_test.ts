@@ -13,13 +13,17 @@ const PROBE_TIMER = "02";
 async function probesOf(port: number): Promise<number[]> {
   const table = await readFile("/proc/net/tcp", "utf8");
   const hexPort = port.toString(16).toUpperCase().padStart(4, "0");
-  return table.split("\n").slice(1).flatMap((line) => {
+  // The table is not a snapshot. It can list a socket twice if other sockets open meanwhile.
+  const probes = new Map<string, number>();
+  for (const line of table.split("\n").slice(1)) {
     const [, local, remote, state, , timer = ""] = line.trim().split(/\s+/);
     const isOurs = local?.endsWith(`:${hexPort}`) || remote?.endsWith(`:${hexPort}`);
-    if (!isOurs || state !== "01") return [];
+    if (!isOurs || state !== "01") continue;
     const [kind, inTicks = ""] = timer.split(":");
-    return [kind === PROBE_TIMER ? 10 * Number.parseInt(inTicks, 16) : Infinity];
-  });
+    const inMs = kind === PROBE_TIMER ? 10 * Number.parseInt(inTicks, 16) : Infinity;
+    probes.set(`${local} ${remote}`, inMs);
+  }
+  return [...probes.values()];
 }
 
 const skip = process.platform === "linux" ? false : "needs /proc/net/tcp";

@@ -92,11 +92,15 @@ describe("raft leave", () => {
       /became leader, term[^]*^(\S+) +node 4 became a voter\n\1 +node 1 was removed/m,
     );
     const ended = textOf(await fleet.outcome(fleet.lines.get(1)!), 8);
-    assert.match(ended, /fix: +to rejoin with a new id, restart the node with the same/);
+    assert.match(
+      ended,
+      /fix: +an operator removed this node; to add it again with a new id, empty/,
+    );
     assert.doesNotMatch(ended, /raft start --id/);
     fleet.up(1);
+    textOf(await fleet.outcome(fleet.lines.get(1)!), 8);
+    fleet.up(1, "empty");
     await fleet.exec("wait member 5 caught-up -t 20s");
-    assert.match(await fleet.exec("events"), /node 5 rejoined with this new id because node 1 is/);
   });
 
   slowIt("skips a spare that is drained or has a full disk", async () => {

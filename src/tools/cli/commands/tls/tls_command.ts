@@ -20,7 +20,6 @@ import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { FileError } from "../../../../base/runtime/runtime.ts";
 import { HOST_NAME_PREFIX, nodeNamedBy } from "../../../../core/transport/node_identity.ts";
-import { roleOf } from "../../../../server/node/clients/caller.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { reportChecks } from "../checks/check_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -240,6 +239,7 @@ export const tlsClient = declareCommand({
   async run(context, { arguments: { name }, options }) {
     const { out, role } = options;
     checkClientName(name);
+    const { roleOf } = await import("../../../../server/node/clients/caller.ts");
     if (role !== undefined && roleOf({ commonName: name, units: [role] }) !== role) {
       throw new UsageError(`Cannot issue a certificate named "${name}" with the role ${role}`, {
         fix: [`choose another name, because this one grants the role ${name}`],
