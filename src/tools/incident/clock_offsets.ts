@@ -15,6 +15,9 @@ import { type Run, timeOf } from "./runs.ts";
  */
 const SAMPLES_MAX = 1_000;
 
+/** Exceeds the weight that any number of samples can give. */
+const PRECISE_WEIGHT = (SAMPLES_MAX + 1) ** 2;
+
 /** A larger difference between the wall clock and the monotonic clock counts as a clock jump. */
 const WALL_SKEW_MS = 100;
 
@@ -43,6 +46,7 @@ export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, numb
 
 /**
  * Returns the unaligned run that has the most message samples with an aligned run, and its offset.
+ * A pair with a short round trip takes precedence, because delayed messages give only wide bounds.
  */
 function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, number] | null {
   let best = null;
@@ -50,7 +54,8 @@ function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, nu
     for (const [other, there] of delays.get(run)!) {
       if (offsets.has(other)) continue;
       const back = delays.get(other)!.get(run)!;
-      const weight = (there.length + 1) * (back.length + 1);
+      const isPrecise = Math.min(...there) + Math.min(...back) <= WALL_SKEW_MS;
+      const weight = (there.length + 1) * (back.length + 1) + (isPrecise ? PRECISE_WEIGHT : 0);
       if (weight > (best?.weight ?? 0)) best = { weight, other, offsetMs, there, back };
     }
   }
