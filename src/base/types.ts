@@ -188,7 +188,7 @@ export const FORMAT_MIN: Format = 1;
  * and docs/guides/upgrades-and-restarts.md, and create its test fixture with
  * scripts/write_format_fixture.ts.
  */
-export const FORMAT_MAX: Format = 9;
+export const FORMAT_MAX: Format = 10;
 
 export const VERSIONED_FORMAT: Format = 6;
 
@@ -198,6 +198,12 @@ export const SPARE_FORMAT: Format = 8;
 
 /** From this format on, command digests and state hashes cover every field. */
 export const FULL_HASH_FORMAT: Format = 9;
+
+/**
+ * From this format on, a typed state machine takes its time and randomness from the log, hashes its
+ * writes, and streams its snapshots.
+ */
+export const TYPED_FORMAT: Format = 10;
 
 /** A placeholder id in a change that adds a member. The cluster then assigns the real id. */
 export const ANY_ID: NodeId = 0;

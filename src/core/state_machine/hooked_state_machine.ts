@@ -25,6 +25,17 @@ export interface SnapshotParts {
   readonly apart: Iterator<Uint8Array, void> | null;
 }
 
+/** Describes a state hash that covers the history of writes instead of the current state. */
+export interface WriteHistory {
+  /**
+   * The hash of the state from which the history starts, from 1 to 2^32 − 1. It is 0 if the history
+   * starts from the initial state. Replicas with different origins differed before hashing began.
+   */
+  readonly origin: number;
+  /** Returns the names of the commands that this process has applied after `index`. */
+  commandsAfter(index: Index): string[];
+}
+
 /**
  * A state machine with optional internal hooks.
  *
@@ -136,6 +147,9 @@ export interface HookedStateMachine extends VersionAwareMachine {
   grantsLease?(command: Uint8Array): boolean;
 
   hasLease?(id: Index): boolean;
+
+  /** Null while `stateHash` does not cover the writes, because the format is too old. */
+  readonly writeHistory?: WriteHistory | null;
 
   /** Converts between native and etcd lease ids. */
   readonly leaseIds?: LeaseIds;

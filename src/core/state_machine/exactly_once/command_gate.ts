@@ -32,7 +32,7 @@ import { ByteSource } from "../byte_source.ts";
 import { toByteString } from "../byte_string.ts";
 import { type DigestKind, digestOfBytes } from "../command_digest.ts";
 import { finishHash, hashInteger } from "../content_hash.ts";
-import type { HookedStateMachine } from "../hooked_state_machine.ts";
+import type { HookedStateMachine, WriteHistory } from "../hooked_state_machine.ts";
 import type { LongWork } from "../long_work.ts";
 import { hasLifecycle, UnfinishedCalls } from "../machine_lifecycle.ts";
 import { beginSnapshot } from "../machine_snapshot.ts";
@@ -257,6 +257,10 @@ export class CommandGate {
 
   get access(): MachineAccess | null {
     return this.#machine.access ?? null;
+  }
+
+  get writeHistory(): WriteHistory | null {
+    return this.#machine.writeHistory ?? null;
   }
 
   get watches(): MachineWatches | null {
