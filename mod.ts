@@ -398,5 +398,6 @@ export {
   type OperationOptions,
   type StateMachineDefinition,
 } from "./src/client/typed_machine/define_state_machine.ts";
+export type { HandlerContext } from "./src/client/typed_machine/logged_globals.ts";
 export { HandlerError } from "./src/client/typed_machine/messages.ts";
 export type { StandardSchema } from "./src/client/typed_machine/standard_schema.ts";

@@ -296,6 +296,13 @@ struct Configuration {
   # The ids of the most recently removed members, oldest first, by the cause of their removal. These
   # lists are optional in format 8 and later: an older release ignores them, and omits them from the
   # configurations that it writes. A configuration without them has six pointers.
+
+  seed @13 :Text;
+  wallMs @14 :UInt64;
+  isAgreed @15 :Bool;
+  # The random seed and the date for the upgrade function of a typed state machine. isAgreed is true
+  # if the clocks of a majority confirmed the date. Only a log entry can have these fields. Since
+  # format 10. A configuration without them has at most three data words and eight pointers.
 }
 
 struct SnapshotHeader {

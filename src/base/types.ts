@@ -205,6 +205,19 @@ export const FULL_HASH_FORMAT: Format = 9;
  */
 export const TYPED_FORMAT: Format = 10;
 
+export interface ClockReading {
+  /** Whole milliseconds since 1970. */
+  readonly wallMs: number;
+  /** True if the clocks of a majority of the voters confirm `wallMs`. */
+  readonly isAgreed: boolean;
+}
+
+/** The date and the randomness that the leader supplies for one log entry. */
+export interface Stamp extends ClockReading {
+  /** Unpredictable text that needs no escaping in JSON. */
+  readonly seed: string;
+}
+
 /** A placeholder id in a change that adds a member. The cluster then assigns the real id. */
 export const ANY_ID: NodeId = 0;
 

@@ -231,7 +231,7 @@ export const storageTargets: readonly Target[] = [
     name: "configuration-entry",
     samples: () =>
       [configuration, laterConfiguration, witnessConfiguration, spareConfiguration].map(
-        encodeConfiguration,
+        (configuration) => encodeConfiguration(configuration),
       ),
     read: decodeConfiguration,
     write: encodeConfiguration,

@@ -17,3 +17,8 @@ export class Sha256 {
     return this.#hash.digest("hex");
   }
 }
+
+/** Returns the digest in hexadecimal. */
+export function sha256OfText(text: string): string {
+  return createHash("sha256").update(text).digest("hex");
+}

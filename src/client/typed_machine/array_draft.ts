@@ -9,7 +9,9 @@
  *
  * @module
  */
+import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
 import type { Draft, DraftOwner } from "./draft.ts";
+import { hashPrimitive, type ValueHasher } from "./value_hash.ts";
 import { ARRAY_GAP_MAX, ARRAY_GAP_PROBLEM } from "./values.ts";
 
 /** Distinguishes a value from the handler, which is not validated yet, from a stored value. */
@@ -36,6 +38,8 @@ export class ArrayDraft implements Draft {
   /** Unused after `#copy` exists. */
   readonly #changes = new Map<number, Written>();
   #copy: unknown[] | null = null;
+  /** A hash of the positions and sizes of all splices. */
+  #splicesHash = 0;
 
   constructor(stored: unknown[], owner: DraftOwner) {
     this.stored = stored;
@@ -63,9 +67,10 @@ export class ArrayDraft implements Draft {
 
   get(index: number): unknown {
     this.#owner.checkOpen();
-    if (this.#copy !== null) return this.#reveal(this.#copy[index]);
+    if (this.#copy !== null) return this.#reveal(this.#copy[index], index);
     return this.#reveal(
       this.#changes.get(index) ?? (index < this.#keptLength ? this.stored[index] : undefined),
+      index,
     );
   }
 
@@ -87,7 +92,9 @@ export class ArrayDraft implements Draft {
     const marked = args.map((value, at) => at < 2 ? value : new Written(value));
     const removed = this.#copy.splice(...marked as [number, number]);
     this.#length = this.#copy.length;
-    return removed.map((element) => this.#reveal(element));
+    const start = hashPrimitive(this.#splicesHash, Math.trunc(Number(args[0])) || 0);
+    this.#splicesHash = hashInteger(hashInteger(start, removed.length), this.#length);
+    return removed.map((element, at) => this.#reveal(element, -1 - at));
   }
 
   get written(): [number, unknown][] {
@@ -101,6 +108,19 @@ export class ArrayDraft implements Draft {
     return written;
   }
 
+  hash(written: readonly (readonly [unknown, unknown])[], hasher: ValueHasher): number {
+    const { stored } = this;
+    const keptLength = this.#keptLength;
+    const isResized = keptLength !== stored.length || this.#length !== stored.length;
+    let sum = this.#splicesHash;
+    if (isResized) sum = finishHash(hashPrimitive(hashInteger(sum, keptLength), this.#length));
+    for (const [index, value] of written as [number, unknown][]) {
+      if (this.#copy === null && index < keptLength && Object.is(value, stored[index])) continue;
+      sum = sum + finishHash(hasher.hash(hashPrimitive(0, index), value)) | 0;
+    }
+    return sum;
+  }
+
   commit(written: readonly (readonly [unknown, unknown])[]): void {
     const { stored } = this;
     const copy = this.#copy;
@@ -110,7 +130,8 @@ export class ArrayDraft implements Draft {
     for (const [index, value] of written) stored[index as number] = value;
   }
 
-  #reveal(element: unknown): unknown {
-    return element instanceof Written ? element.value : this.#owner.reveal(element);
+  #reveal(element: unknown, index: number): unknown {
+    if (element instanceof Written) return element.value;
+    return this.#owner.reveal(element, this.stored, index);
   }
 }

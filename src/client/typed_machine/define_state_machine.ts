@@ -17,11 +17,13 @@ import type {
 } from "../../core/state_machine/state_machine.ts";
 import { type Versioned, versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
 import { clusterOf, type ProposeOptions, type Proposer, type QueryOptions } from "../proposer.ts";
+import type { HandlerContext } from "./logged_globals.ts";
 import { decodeResponse, encodeRequest } from "./messages.ts";
+import type { Operation } from "./operations.ts";
 import type { StandardSchema } from "./standard_schema.ts";
 import { encodeState } from "./state_snapshot.ts";
 import { copyValue } from "./transaction.ts";
-import { type MachineParts, type Operation, TypedMachine } from "./typed_machine.ts";
+import { type MachineParts, TypedMachine } from "./typed_machine.ts";
 import { type Container, kindOf, UnsupportedValueError } from "./values.ts";
 
 /** The options of {@linkcode defineStateMachine}. You need them once its behavior changes. */
@@ -29,7 +31,7 @@ export interface DefinitionOptions<State> {
   /** The versions that this code supports. Default: the state machine declares no versions. */
   readonly versions?: MachineVersions;
   /** Migrates the state. It runs on every node when `context.version` becomes active. */
-  readonly upgrade?: (state: State, context: Versioned<ApplyContext>) => void;
+  readonly upgrade?: (state: State, context: Versioned<ApplyContext> & HandlerContext) => void;
 }
 
 /** The options of one command or query. */
@@ -60,7 +62,9 @@ export interface StateMachineDefinition<State, Client = unknown, Encoders = unkn
    * Adds a command. The leader validates the input with `schema` before it appends the command to
    * the log. Every node then runs `handler`, which may modify `state` in place.
    *
-   * The schema and the handler must be deterministic: use `context.logTimeMs` in place of a clock.
+   * `Date`, `Math.random` and the global `crypto` return the same values on every node. The handler
+   * must use no other source of data, such as a file or the time zone.
+   *
    * If the handler throws, its changes are discarded and the client receives a `HandlerError`.
    */
   command<Name extends string, Input, Output, Result>(
@@ -69,7 +73,7 @@ export interface StateMachineDefinition<State, Client = unknown, Encoders = unkn
     handler: (
       state: State,
       input: Output,
-      context: Versioned<ApplyContext>,
+      context: Versioned<ApplyContext> & HandlerContext,
     ) => HandlerResult<Result>,
     options?: OperationOptions,
   ): StateMachineDefinition<
@@ -80,7 +84,10 @@ export interface StateMachineDefinition<State, Client = unknown, Encoders = unkn
   /** Adds a command that takes no input. */
   command<Name extends string, Result>(
     name: Name,
-    handler: (state: State, context: Versioned<ApplyContext>) => HandlerResult<Result>,
+    handler: (
+      state: State,
+      context: Versioned<ApplyContext> & HandlerContext,
+    ) => HandlerResult<Result>,
     options?: OperationOptions,
   ): StateMachineDefinition<
     State,
@@ -95,7 +102,7 @@ export interface StateMachineDefinition<State, Client = unknown, Encoders = unkn
     handler: (
       state: State,
       input: Output,
-      context: Versioned<QueryContext>,
+      context: Versioned<QueryContext> & HandlerContext,
     ) => HandlerResult<Result>,
     options?: OperationOptions,
   ): StateMachineDefinition<
@@ -106,7 +113,10 @@ export interface StateMachineDefinition<State, Client = unknown, Encoders = unkn
   /** Adds a query that takes no input. */
   query<Name extends string, Result>(
     name: Name,
-    handler: (state: State, context: Versioned<QueryContext>) => HandlerResult<Result>,
+    handler: (
+      state: State,
+      context: Versioned<QueryContext> & HandlerContext,
+    ) => HandlerResult<Result>,
     options?: OperationOptions,
   ): StateMachineDefinition<
     State,
@@ -173,19 +183,26 @@ function toOperation(parts: MachineParts, kind: Operation["kind"], args: unknown
   return { kind, name, since, schema, handler: handler as Operation["handler"] };
 }
 
-function createClient({ operations }: MachineParts, proposer: Proposer): unknown {
+/** Returns the newest definition of each name. */
+function newestOf({ operations }: MachineParts): Operation[] {
+  return operations.filter((one) => one === operations.find(({ name }) => name === one.name));
+}
+
+function createClient(parts: MachineParts, proposer: Proposer): unknown {
   const cluster = clusterOf(proposer);
-  return Object.fromEntries(operations.map(({ kind, name, schema }) => [
-    name,
-    async (...args: unknown[]): Promise<unknown> => {
-      const request = encodeRequest(name, schema === null ? null : args.shift());
-      const options = args[0] as ProposeOptions | undefined;
-      const { result } = kind === "command"
-        ? await cluster.propose(request, options)
-        : await cluster.query(request, options);
-      return decodeResponse(result);
-    },
-  ]));
+  return Object.fromEntries(
+    newestOf(parts).map(({ kind, name, since, schema }) => [
+      name,
+      async (...args: unknown[]): Promise<unknown> => {
+        const request = encodeRequest({ name, since }, schema === null ? null : args.shift());
+        const options = args[0] as ProposeOptions | undefined;
+        const { result } = kind === "command"
+          ? await cluster.propose(request, options)
+          : await cluster.query(request, options);
+        return decodeResponse(result);
+      },
+    ]),
+  );
 }
 
 /** The types of a definition exist only at compile time, so this function is untyped. */
@@ -200,10 +217,12 @@ function createDefinition(parts: MachineParts): unknown {
     query: add("query"),
     create,
     client: (cluster: Proposer) => createClient(parts, cluster),
-    encode: Object.fromEntries(parts.operations.map(({ name, schema }) => [
-      name,
-      (input: unknown) => encodeRequest(name, schema === null ? null : input),
-    ])),
+    encode: Object.fromEntries(
+      newestOf(parts).map(({ name, since, schema }) => [
+        name,
+        (input: unknown) => encodeRequest({ name, since }, schema === null ? null : input),
+      ]),
+    ),
   });
 }
 

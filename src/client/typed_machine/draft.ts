@@ -4,6 +4,8 @@
  *
  * @module
  */
+import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
+import { hashPrimitive, type ValueHasher } from "./value_hash.ts";
 import { type Container, type ContainerKind, putEntry } from "./values.ts";
 
 type Entry = readonly [key: unknown, value: unknown];
@@ -13,15 +15,21 @@ export interface Draft {
   readonly stored: Container;
   /** The keys and values that the handler has written. */
   readonly written: Entry[];
+  /**
+   * Hashes the changes before the commit, or returns 0 if they have no effect. The order of
+   * independent writes does not matter.
+   */
+  hash(written: readonly Entry[], hasher: ValueHasher): number;
   /** Modifies the container. `written` holds the validated form of `this.written`. */
   commit(written: readonly Entry[]): void;
 }
 
 /** The part of a transaction that its drafts need. */
 export interface DraftOwner {
-  /** Returns the form of a stored value that a handler may see. */
-  reveal(stored: unknown): unknown;
-  /** Throws if the handler has already returned. */
+  readonly hasNativeViews: boolean;
+  /** Returns the form of a stored value that a handler may see. It is in `parent` at `key`. */
+  reveal(stored: unknown, parent: Container, key: unknown): unknown;
+  /** Throws if the handler has returned, and another handler is using its view. */
   checkOpen(): void;
   /** Registers a change. Throws in a query. */
   beforeChange(draft: Draft): void;
@@ -60,11 +68,7 @@ export class KeyedDraft implements Draft {
     if (this.#appended?.has(key)) return this.#appended.get(key);
     if (this.#updated?.has(key)) return this.#updated.get(key);
     if (!this.#keepsStored(key)) return undefined;
-    return this.#owner.reveal(
-      this.kind === "map"
-        ? (this.stored as Map<unknown, unknown>).get(key)
-        : (this.stored as Record<string, unknown>)[key as string],
-    );
+    return this.#owner.reveal(this.#storedAt(key), this.stored, key);
   }
 
   *keys(): Generator<unknown, void> {
@@ -97,6 +101,19 @@ export class KeyedDraft implements Draft {
     return [...this.#updated ?? [], ...this.#appended ?? []];
   }
 
+  hash(written: readonly Entry[], hasher: ValueHasher): number {
+    let sum = 0;
+    let appendedCount = 0;
+    for (const key of this.#deleted ?? []) sum = sum + finishHash(hashPrimitive(-1, key)) | 0;
+    for (const [key, value] of written) {
+      const isAppended = this.#appended?.has(key) === true;
+      if (!isAppended && Object.is(value, this.#storedAt(key))) continue;
+      const start = hashPrimitive(hashInteger(0, isAppended ? ++appendedCount : 0), key);
+      sum = sum + finishHash(hasher.hash(start, value)) | 0;
+    }
+    return sum;
+  }
+
   commit(written: readonly Entry[]): void {
     const { stored, kind } = this;
     for (const key of this.#deleted ?? []) {
@@ -104,6 +121,16 @@ export class KeyedDraft implements Draft {
       else (stored as Set<unknown>).delete(key);
     }
     for (const entry of written) putEntry(stored, kind, entry);
+    // A promise of the handler may still read the view.
+    this.#updated = this.#deleted = this.#appended = undefined;
+    this.#sizeChange = 0;
+  }
+
+  #storedAt(key: unknown): unknown {
+    if (this.kind === "set") return null;
+    return this.kind === "map"
+      ? (this.stored as Map<unknown, unknown>).get(key)
+      : (this.stored as Record<string, unknown>)[key as string];
   }
 
   #keepsStored(key: unknown): boolean {

@@ -8,9 +8,13 @@
  * invalid query      { "invalid": TEXT }
  * ```
  *
+ * A request can also have annotations (annotations.ts).
+ *
  * @module
  */
 import { InternalError, InvalidRequestError, RaftError } from "../../base/errors.ts";
+import { MACHINE_VERSION_MIN, type MachineVersion } from "../../base/types.ts";
+import { annotate, splitAnnotation } from "./annotations.ts";
 import {
   decodeValue,
   encodeValue,
@@ -41,23 +45,63 @@ export class HandlerError extends RaftError {
   }
 }
 
+export interface Request {
+  readonly name: string;
+  readonly input: unknown;
+  /** The first version of the definition with which the caller made the request. */
+  readonly since: MachineVersion;
+  /** The request without its annotation. */
+  readonly text: string;
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
 /** @throws {InvalidRequestError} If the input contains an unsupported value. */
-export function encodeRequest(name: string, input: unknown): Uint8Array {
+export function encodeRequest(
+  { name, since }: Pick<Request, "name" | "since">,
+  input: unknown,
+): Uint8Array {
   try {
-    return toJsonBytes({ [name]: encodeValue(input, ["input"]) });
+    const text = JSON.stringify({ [name]: encodeValue(input, ["input"]) });
+    return encoder.encode(since > MACHINE_VERSION_MIN ? annotate(text, name, `${since}`) : text);
   } catch (error) {
     if (!(error instanceof UnsupportedValueError)) throw error;
     throw new InvalidRequestError(`Cannot send "${name}": ${error.message}`, { cause: error });
   }
 }
 
-/** Throws an error that describes the problem if the bytes are not a request. */
-export function decodeRequest(bytes: Uint8Array): { name: string; input: unknown } {
-  const json = fromJsonBytes(bytes);
+/** Keeps a byte order mark, so that the text has the same bytes. Returns "" for invalid UTF-8. */
+export function textOf(bytes: Uint8Array): string {
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    return "";
+  }
+}
+
+/** Throws an error that describes the problem if the text is not a request. */
+export function parseRequest(annotated: string): Request {
+  let json: unknown;
+  try {
+    json = JSON.parse(annotated.startsWith("\ufeff") ? annotated.slice(1) : annotated);
+  } catch {
+    // Reported below, without the engine's wording.
+  }
   const entries = kindOf(json) === "object" ? Object.entries(json as object) : [];
   if (entries.length !== 1) throw new Error('expected JSON of the form {"NAME": INPUT}');
   const [name, input] = entries[0]!;
-  return { name, input: decodeValue(input, ["input"]) };
+  const [annotation, text] = splitAnnotation(annotated);
+  const since = Number.isInteger(annotation) ? annotation as number : MACHINE_VERSION_MIN;
+  return { name, input: decodeValue(input, ["input"]), since, text };
+}
+
+export function decodeRequest(bytes: Uint8Array): Request {
+  return parseRequest(textOf(bytes));
+}
+
+export function messageOf(thrown: unknown): string {
+  return String(Object(thrown).message ?? thrown);
 }
 
 export function encodeResult(result: unknown): Uint8Array {

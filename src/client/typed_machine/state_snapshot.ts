@@ -47,7 +47,7 @@ function findReferences(root: Container): References {
   return references;
 }
 
-export function encodeState(root: Container): Uint8Array {
+export function encodeState(root: Container, meta?: unknown): Uint8Array {
   const references = findReferences(root);
   return toJsonBytes({
     state: encodeValue(root, ["state"], references),
@@ -55,13 +55,14 @@ export function encodeState(root: Container): Uint8Array {
       references.keys(),
       (container) => encodeContainer(container as Container, ["shared"], references),
     ),
+    meta,
   });
 }
 
 /** @throws {BadDataError} If the bytes are not the snapshot of a typed state machine. */
-export function decodeState(bytes: Uint8Array): Container {
-  const document = fromJsonBytes(bytes) as { state?: unknown; shared?: unknown } | null | undefined;
-  const { state, shared: encoded } = document ?? {};
+export function decodeSnapshot(bytes: Uint8Array): { root: Container; meta: unknown } {
+  const document = fromJsonBytes(bytes) as Record<string, unknown> | null | undefined;
+  const { state, shared: encoded, meta } = document ?? {};
   if (typeof state !== "object" || state === null || !Array.isArray(encoded)) {
     throw new BadDataError(
       "Cannot restore the snapshot: it was not written by a state machine from defineStateMachine",
@@ -72,5 +73,9 @@ export function decodeState(bytes: Uint8Array): Container {
   shared.forEach((container, at) =>
     decodeInto(container, encoded[at], { path: ["shared"], shared })
   );
-  return decodeValue(state, ["state"], shared) as Container;
+  return { root: decodeValue(state, ["state"], shared) as Container, meta };
+}
+
+export function decodeState(bytes: Uint8Array): Container {
+  return decodeSnapshot(bytes).root;
 }

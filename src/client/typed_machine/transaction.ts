@@ -7,7 +7,9 @@
  *
  * @module
  */
+import { finishHash, HASH_SEED, hashInteger } from "../../core/state_machine/content_hash.ts";
 import type { Draft, DraftOwner } from "./draft.ts";
+import { hashPrimitive, ValueHasher } from "./value_hash.ts";
 import {
   ARRAY_GAP_MAX,
   ARRAY_GAP_PROBLEM,
@@ -22,7 +24,26 @@ import {
   putEntry,
   UnsupportedValueError,
 } from "./values.ts";
-import { DateView, viewOf } from "./views.ts";
+import { dateViewOf, handlers, viewOf } from "./views.ts";
+
+export interface TransactionOptions {
+  readonly isReadOnly: boolean;
+  /** True if a view of a Date, Map or Set has that constructor. False for entries before format 10. */
+  readonly hasNativeViews: boolean;
+  /** Receives a hash of the changes and their paths, if the transaction changes the state. */
+  readonly onWrites: ((hash: number) => void) | null;
+}
+
+/** A container that the handler has read, and the path by which it first reached it. */
+interface Visit {
+  readonly view: object;
+  readonly parent: Container | null;
+  readonly key: unknown;
+  pathHash: number | undefined;
+}
+
+const LATE_CHANGE = "A change of the state was discarded, because its handler had already " +
+  "returned. Send another command to change the state from a promise or a timer";
 
 /**
  * Validates a value and returns a deep copy. `copies` maps each container to its copy, so that two
@@ -66,40 +87,53 @@ function pathOf(root: Container, wanted: Container): Path {
 
 class Transaction implements DraftOwner {
   isOpen = true;
-  readonly #isReadOnly: boolean;
-  /** The view of each stored container that the handler has read. */
-  readonly #views = new Map<Container, object>();
+  readonly hasNativeViews: boolean;
+  readonly #options: TransactionOptions;
+  readonly #visits = new Map<Container, Visit>();
   readonly #changed = new Set<Draft>();
+  #hasLateChange = false;
 
-  constructor(isReadOnly: boolean) {
-    this.#isReadOnly = isReadOnly;
+  constructor(options: TransactionOptions) {
+    this.hasNativeViews = options.hasNativeViews;
+    this.#options = options;
   }
 
-  reveal(stored: unknown): unknown {
+  reveal(stored: unknown, parent: Container | null, key: unknown): unknown {
     const kind = kindOf(stored)!;
     if (kind === "primitive") return stored;
-    if (kind === "date") return new DateView((stored as Date).getTime());
-    const container = stored as Container;
-    const view = this.#views.get(container) ?? viewOf(container, kind, this);
-    this.#views.set(container, view);
+    if (kind === "date") return dateViewOf(stored as Date, this);
+    const known = this.#visits.get(stored as Container);
+    if (known !== undefined) return known.view;
+    const view = viewOf(stored as Container, kind, this);
+    const pathHash = parent === null ? HASH_SEED : undefined;
+    this.#visits.set(stored as Container, { view, parent, key, pathHash });
     return view;
   }
 
+  /**
+   * Does not throw in a promise or a timer. That error would end the process on every node, and
+   * again at every replay.
+   */
   checkOpen(): void {
-    if (!this.isOpen) throw new Error("Cannot use the state after its handler has returned");
+    if (this.isOpen || handlers.runningCount === 0) return;
+    throw new Error("Cannot use the state after its handler has returned");
   }
 
   beforeChange(draft: Draft): void {
     this.checkOpen();
-    if (this.#isReadOnly) throw new Error("Cannot change the state in a query: use a command");
-    this.#changed.add(draft);
+    if (!this.isOpen) {
+      if (!this.#hasLateChange) console.error(new Error(LATE_CHANGE));
+      this.#hasLateChange = true;
+    } else if (this.#options.isReadOnly) {
+      throw new Error("Cannot change the state in a query: use a command");
+    } else this.#changed.add(draft);
   }
 
   commit(root: Container): void {
     if (this.#changed.size === 0) return;
     // A view inside a new value stands for a container that is already in the state.
     const copies = new Map<unknown, Container>();
-    for (const [stored, view] of this.#views) copies.set(view, stored);
+    for (const [stored, { view }] of this.#visits) copies.set(view, stored);
     const validated = Array.from(this.#changed, (draft) => {
       try {
         const written = draft.written.map(([key, value]) => {
@@ -113,22 +147,49 @@ class Transaction implements DraftOwner {
         throw new UnsupportedValueError(path, error.problem);
       }
     });
+    const { onWrites } = this.#options;
+    if (onWrites !== null) {
+      const hasher = new ValueHasher((container) => this.#pathHashOf(container));
+      let sum = 0;
+      for (const { draft, written } of validated) {
+        const hash = draft.hash(written, hasher);
+        if (hash === 0) continue;
+        sum = sum + finishHash(hashInteger(this.#pathHashOf(draft.stored)!, hash)) | 0;
+      }
+      if (sum !== 0) onWrites(sum);
+    }
     for (const { draft, written } of validated) draft.commit(written);
+  }
+
+  /** Returns undefined for a container that is new. */
+  #pathHashOf(container: Container): number | undefined {
+    let visit = this.#visits.get(container);
+    if (visit === undefined) return undefined;
+    const steps: Visit[] = [];
+    for (; visit.pathHash === undefined; visit = this.#visits.get(visit.parent!)!) {
+      steps.push(visit);
+    }
+    return steps.reduceRight(
+      (hash, step) => step.pathHash = hashPrimitive(hash, step.key),
+      visit.pathHash,
+    );
   }
 }
 
 /** Calls `handler` with a view of the state. Commits its changes unless it throws. */
 export function runTransaction<Result>(
   root: Container,
-  { isReadOnly }: { readonly isReadOnly: boolean },
+  options: TransactionOptions,
   handler: (state: unknown) => Result,
 ): Result {
-  const transaction = new Transaction(isReadOnly);
+  const transaction = new Transaction(options);
+  handlers.runningCount += 1;
   try {
-    const result = handler(transaction.reveal(root));
+    const result = handler(transaction.reveal(root, null, null));
     transaction.commit(root);
     return result;
   } finally {
+    handlers.runningCount -= 1;
     transaction.isOpen = false;
   }
 }

@@ -4,31 +4,39 @@
  * @module
  */
 import {
+  type Format,
+  type Index,
   MACHINE_VERSION_MIN,
   type MachineVersion,
   type MachineVersions,
+  TYPED_FORMAT,
 } from "../../base/types.ts";
-import { joinChunks } from "../../core/state_machine/machine_snapshot.ts";
+import { type DigestKind, digestOfBytes } from "../../core/state_machine/command_digest.ts";
+import { HASH_SEED, hashInteger, toDigest } from "../../core/state_machine/content_hash.ts";
+import type {
+  HookedStateMachine,
+  WriteHistory,
+} from "../../core/state_machine/hooked_state_machine.ts";
 import type {
   ApplyContext,
   QueryContext,
-  StateMachine,
+  StateHash,
   VersionContext,
 } from "../../core/state_machine/state_machine.ts";
-import { decodeRequest, encodeError, encodeInvalid, encodeResult } from "./messages.ts";
-import { type StandardSchema, validate } from "./standard_schema.ts";
+import { withoutAnnotation } from "./annotations.ts";
+import { CommandStamps, type DatePoint } from "./command_stamps.ts";
+import {
+  CONTEXT_PROTOTYPE,
+  type LoggedValues,
+  UNSTAMPED_CONTEXT_PROTOTYPE,
+  withLoggedGlobals,
+} from "./logged_globals.ts";
+import { decodeRequest, encodeError, encodeInvalid, encodeResult, messageOf } from "./messages.ts";
+import { type Call, type Operation, Operations } from "./operations.ts";
 import { decodeState, encodeState } from "./state_snapshot.ts";
-import { runTransaction } from "./transaction.ts";
-import { type Container, copyContainers } from "./values.ts";
-
-/** One definition of a command or query. A name can have one for each version. */
-export interface Operation {
-  readonly kind: "command" | "query";
-  readonly name: string;
-  readonly since: MachineVersion;
-  readonly schema: StandardSchema | null;
-  readonly handler: (state: unknown, ...rest: unknown[]) => unknown;
-}
+import { StateStore } from "./state_store.ts";
+import { ValueHasher } from "./value_hash.ts";
+import { copyContainers } from "./values.ts";
 
 export interface MachineParts {
   /** The initial state as a snapshot, so that every instance gets its own copy. */
@@ -36,14 +44,27 @@ export interface MachineParts {
   /** Sorted by `since`, newest first. */
   readonly operations: readonly Operation[];
   readonly versions: MachineVersions | undefined;
-  readonly upgrade: ((state: never, context: ApplyContext & VersionContext) => void) | undefined;
+  readonly upgrade: ((state: never, context: never) => void) | undefined;
 }
 
-/** An operation with its validated input. */
-interface Call {
-  readonly operation: Operation;
-  readonly value: unknown;
+/** A hash of the state at the upgrade to format 10, and of every later write. */
+interface Writes {
+  /** See {@linkcode WriteHistory.origin}. */
+  readonly origin: number;
+  hash: number;
 }
+
+/** The replicated data that a snapshot stores next to the application's state. */
+interface SnapshotMeta {
+  readonly date: DatePoint | null;
+  readonly writes: Writes | null;
+}
+
+/** Nodes treat version 0 like the missing hash of an older release. */
+const NO_HASH: StateHash = { version: 0, value: 0 };
+
+const RETRY_TOO_LATE = "The schema rejected the retry of this command, and the result of the " +
+  "earlier attempt has left the deduplication cache";
 
 /** The messages of these errors come from the JavaScript engine, and differ between runtimes. */
 const ENGINE_ERRORS = [
@@ -66,10 +87,6 @@ function encodeFailure({ kind, name }: Operation, thrown: unknown): Uint8Array {
   );
 }
 
-function messageOf(thrown: unknown): string {
-  return String(Object(thrown).message ?? thrown);
-}
-
 function checkSynchronous(subject: string, result: unknown): void {
   if (!(result instanceof Promise)) return;
   result.catch(() => {});
@@ -80,19 +97,32 @@ function versionIn(context: object | undefined): MachineVersion {
   return (context as Partial<VersionContext> | undefined)?.version ?? MACHINE_VERSION_MIN;
 }
 
-export class TypedMachine implements StateMachine {
+export class TypedMachine implements HookedStateMachine {
   readonly machineVersions: MachineVersions | undefined;
+  readonly stamping: CommandStamps;
   readonly #parts: MachineParts;
-  #state: Container;
+  readonly #operations: Operations;
+  readonly #store: StateStore;
+  #writes: Writes | null = null;
+  /** False if the state is known to be the initial state. */
+  #mayBeChanged = false;
+  /** The index at which each command last ran, for the report of a divergence. */
+  readonly #lastIndexes = new Map<string, Index>();
 
   constructor(parts: MachineParts) {
     this.machineVersions = parts.versions;
     this.#parts = parts;
-    this.#state = decodeState(parts.initialState);
+    this.#operations = new Operations(parts.operations);
+    this.stamping = new CommandStamps(this.#operations);
+    this.#store = new StateStore(parts.initialState);
   }
 
   get state(): unknown {
-    return decodeState(encodeState(this.#state));
+    return decodeState(encodeState(this.#store.root));
+  }
+
+  useFormat(format: Format): void {
+    this.stamping.format = format;
   }
 
   versionOf(command: Uint8Array): MachineVersion {
@@ -102,83 +132,137 @@ export class TypedMachine implements StateMachine {
   }
 
   refusal(command: Uint8Array, context?: VersionContext): string | null {
+    if (this.stamping.isAttached) return null;
     try {
-      this.#parse(command, { kind: "command", version: versionIn(context), triesOlder: false });
+      const selection = { kind: "command", version: versionIn(context), values: null } as const;
+      this.#operations.accept(decodeRequest(command), selection);
       return null;
     } catch (error) {
       return messageOf(error);
     }
   }
 
+  /** Covers the caller's bytes, because each attempt of a command gets a different stamp. */
+  digestOf(command: Uint8Array, kind: DigestKind): number {
+    if (!this.#hasTypedFormat) return digestOfBytes(command, kind);
+    const request = withoutAnnotation(command);
+    // The application's next release may retry with an id that the user chose, and a new version.
+    return digestOfBytes(kind === "thorough" ? withoutAnnotation(request) : request, kind);
+  }
+
   /**
    * Throws if this code does not accept a command that the leader accepted. The node is then stuck
    * until its code is corrected. Skipping the command would silently lose a write on this replica.
    */
-  apply(command: Uint8Array, { index, term, logTimeMs, ...rest }: ApplyContext): Uint8Array {
-    const version = versionIn(rest);
-    // The version may have changed since the leader validated the command.
-    const call = this.#parse(command, { kind: "command", version, triesOlder: true });
-    return this.#run(call, { index, term, logTimeMs, version });
+  apply(command: Uint8Array, applyContext: ApplyContext): Uint8Array {
+    const context = this.#contextOf(applyContext);
+    const logged = this.stamping.read(command, context);
+    if (logged === null) return encodeError(RETRY_TOO_LATE, null);
+    const [call, values] = logged;
+    this.#lastIndexes.set(call.operation.name, context.index);
+    return this.#run(call, context, values);
   }
 
-  query(query: Uint8Array, context: QueryContext): Uint8Array {
-    const version = versionIn(context);
+  query(query: Uint8Array, queryContext: QueryContext): Uint8Array {
+    const { logTimeMs } = queryContext;
+    const version = versionIn(queryContext);
+    const values = this.stamping.forQuery(logTimeMs);
     let call: Call;
     try {
-      call = this.#parse(query, { kind: "query", version, triesOlder: false });
+      call = this.#operations.accept(decodeRequest(query), { kind: "query", version, values });
     } catch (error) {
       return encodeInvalid(messageOf(error));
     }
-    return this.#run(call, { logTimeMs: context.logTimeMs, version });
+    const context = Object.assign(Object.create(CONTEXT_PROTOTYPE), { logTimeMs, version });
+    return this.#run({ ...call, value: copyContainers(call.value) }, context, values);
   }
 
-  upgrade(context: ApplyContext & VersionContext): void {
-    runTransaction(this.#state, { isReadOnly: false }, (state) => {
-      checkSynchronous("The upgrade function", this.#parts.upgrade?.(state as never, context));
+  upgrade(applyContext: ApplyContext & VersionContext): void {
+    const context = this.#contextOf(applyContext);
+    const values = this.stamping.readUpgrade(context);
+    this.#lastIndexes.set(`upgrade to version ${context.version}`, context.index);
+    this.#transact({ isReadOnly: false, values }, (state) => {
+      const result = this.#parts.upgrade?.(state as never, context as never);
+      checkSynchronous("The upgrade function", result);
     });
   }
 
+  stateHash(): StateHash {
+    const writes = this.#currentWrites();
+    return writes === null ? NO_HASH : { version: 1, value: writes.hash >>> 0 };
+  }
+
+  get writeHistory(): WriteHistory | null {
+    const writes = this.#currentWrites();
+    return writes && {
+      origin: writes.origin,
+      commandsAfter: (index) =>
+        [...this.#lastIndexes].filter(([, last]) => last > index).map(([name]) => name),
+    };
+  }
+
   *takeSnapshot(): Generator<Uint8Array, void> {
-    yield encodeState(this.#state);
+    const [date, writes] = [this.stamping.applied, this.#currentWrites()];
+    const meta: SnapshotMeta | undefined = (date ?? writes) === null
+      ? undefined
+      : { date, writes: writes && { ...writes } };
+    yield* this.#store.takeSnapshot(meta, { isStreamed: this.#hasTypedFormat });
   }
 
   /** Handlers can observe the order of keys and elements, so only equal bytes are equal states. */
-  canonicalState(): Iterable<Uint8Array> {
-    return this.takeSnapshot();
+  *canonicalState(): Iterable<Uint8Array> {
+    yield encodeState(this.#store.root);
   }
 
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    this.#state = decodeState(await joinChunks(chunks));
+    const meta = await this.#store.restore(chunks) as SnapshotMeta | undefined;
+    this.stamping.restore(meta?.date ?? null);
+    this.#writes = meta?.writes ?? null;
+    this.#mayBeChanged = true;
+    this.#lastIndexes.clear();
   }
 
-  #parse(
-    bytes: Uint8Array,
-    { kind, version, triesOlder }: { kind: string; version: MachineVersion; triesOlder: boolean },
-  ): Call {
-    const { name, input } = decodeRequest(bytes);
-    const active = this.#parts.operations.filter((operation) =>
-      operation.kind === kind && operation.since <= version
-    );
-    let problem: string | undefined;
-    for (const operation of active) {
-      if (operation.name !== name) continue;
-      const result = validate(operation.schema ?? NO_INPUT, input);
-      // A schema may return the same default object for every command. If a handler modified that
-      // object, a restarted node would see a different default than the other nodes.
-      if ("value" in result) return { operation, value: copyContainers(result.value) };
-      problem ??= result.problem;
-      if (!triesOlder) break;
-    }
-    if (problem !== undefined) throw new Error(`the ${kind} "${name}" is invalid: ${problem}`);
-    const names = [...new Set(active.map((operation) => operation.name))].reverse().join(", ");
-    throw new Error(`unknown ${kind} ${JSON.stringify(name)}, expected one of: ${names}`);
+  get #hasTypedFormat(): boolean {
+    return this.stamping.format >= TYPED_FORMAT;
   }
 
-  #run({ operation, value }: Call, context: object): Uint8Array {
+  /** Hashes the whole state once, before its first use in format 10. Null in older formats. */
+  #currentWrites(): Writes | null {
+    if (!this.#hasTypedFormat) return null;
+    if (this.#writes !== null) return this.#writes;
+    const hashOf = (state: unknown): number => toDigest(new ValueHasher().hash(HASH_SEED, state));
+    const hash = hashOf(this.#store.root);
+    // The origin must not depend on whether this node restored the state or replayed the log.
+    const isInitial = !this.#mayBeChanged || hash === hashOf(decodeState(this.#parts.initialState));
+    return this.#writes = { origin: isInitial ? 0 : hash >>> 0, hash };
+  }
+
+  #contextOf(from: ApplyContext): ApplyContext & VersionContext {
+    const { isEnabled } = this.stamping;
+    const context = Object.create(isEnabled ? CONTEXT_PROTOTYPE : UNSTAMPED_CONTEXT_PROTOTYPE);
+    context.index = from.index;
+    context.term = from.term;
+    context.logTimeMs = from.logTimeMs;
+    context.version = versionIn(from);
+    return context;
+  }
+
+  #transact<Result>(
+    { isReadOnly, values }: { readonly isReadOnly: boolean; readonly values: LoggedValues | null },
+    handler: (state: unknown) => Result,
+  ): Result {
+    const writes = isReadOnly ? null : this.#currentWrites();
+    this.#mayBeChanged ||= !isReadOnly;
+    const onWrites = writes && ((hash: number) => writes.hash = hashInteger(writes.hash, hash));
+    const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, onWrites };
+    return withLoggedGlobals(values, () => this.#store.transact(options, handler));
+  }
+
+  #run({ operation, value }: Call, context: object, values: LoggedValues | null): Uint8Array {
     const { kind, schema, handler } = operation;
     let failure: Uint8Array | undefined;
     try {
-      return runTransaction(this.#state, { isReadOnly: kind === "query" }, (state) => {
+      return this.#transact({ isReadOnly: kind === "query", values }, (state) => {
         try {
           const result = schema === null ? handler(state, context) : handler(state, value, context);
           checkSynchronous(`The handler of the ${kind} "${operation.name}"`, result);
@@ -194,10 +278,3 @@ export class TypedMachine implements StateMachine {
     }
   }
 }
-
-/** The schema of an operation that takes no input. */
-const NO_INPUT: StandardSchema = {
-  "~standard": {
-    validate: (value) => value === null ? { value } : { issues: [{ message: "expected null" }] },
-  },
-};

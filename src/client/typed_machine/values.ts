@@ -53,6 +53,9 @@ export function formatPath([root, ...keys]: Path): string {
   return `${root}${steps.join("")}${keys.length > steps.length ? "…" : ""}`;
 }
 
+/** Marks the subclasses of Map and Set that are views of the state. */
+export const IS_VIEW: unique symbol = Symbol("view");
+
 /**
  * Classifies a value. It uses no `instanceof`, because test runners create values in other realms.
  * Returns null for an unsupported value.
@@ -68,7 +71,7 @@ export function kindOf(value: unknown): ContainerKind | "date" | "primitive" | n
   if (Array.isArray(value)) return isSubclass ? null : "array";
   const tag = Object.prototype.toString.call(value);
   if (tag === "[object Date]") return "date";
-  if (isSubclass) return null;
+  if (isSubclass && !(IS_VIEW in value)) return null;
   if (tag === "[object Map]") return "map";
   return tag === "[object Set]" ? "set" : null;
 }

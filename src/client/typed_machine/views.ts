@@ -6,7 +6,10 @@
  */
 import { ArrayDraft } from "./array_draft.ts";
 import { type DraftOwner, KeyedDraft } from "./draft.ts";
-import type { Container, ContainerKind } from "./values.ts";
+import { type Container, type ContainerKind, IS_VIEW } from "./values.ts";
+
+/** Distinguishes code in a handler from a promise or timer that the handler has left behind. */
+export const handlers = { runningCount: 0 };
 
 function isIndex(key: string | symbol): boolean {
   return typeof key === "string" && /^(?:0|[1-9]\d{0,8})$/.test(key);
@@ -80,7 +83,7 @@ class ArrayTraps extends Traps {
     this.#draft = draft;
   }
 
-  get(_: object, key: string | symbol): unknown {
+  get(_: object, key: string | symbol, view: unknown[]): unknown {
     const draft = this.#draft;
     if (isIndex(key)) return draft.get(Number(key));
     switch (key) {
@@ -95,6 +98,10 @@ class ArrayTraps extends Traps {
           draft.splice([0, 0, ...items]);
           return draft.length;
         };
+      case "sort":
+        // Only some engines write the element of a shorter array back, which would change the hash.
+        return (compare?: () => number) =>
+          Array.prototype.sort.call(draft.length < 2 ? [] : view, compare) && view;
       default:
         return Reflect.get(Array.prototype, key);
     }
@@ -130,83 +137,112 @@ class ArrayTraps extends Traps {
   }
 }
 
+type CollectionClass = new (draft: KeyedDraft) => object;
+
+/** Returns a class with the methods that Map and Set share. It stores nothing in `Base`. */
+const collectionClass = (Base: new () => object): CollectionClass =>
+  class extends Base {
+    readonly #draft: KeyedDraft;
+
+    constructor(draft: KeyedDraft) {
+      super();
+      this.#draft = draft;
+      // Writing `map[key] = value` by mistake must fail, because the value would not be stored.
+      Object.preventExtensions(this);
+    }
+
+    get [Symbol.toStringTag](): string {
+      return this.#draft.kind === "map" ? "Map" : "Set";
+    }
+
+    get size(): number {
+      return this.#draft.size;
+    }
+
+    has(key: unknown): boolean {
+      return this.#draft.has(key);
+    }
+
+    get(key: unknown): unknown {
+      return this.#draft.get(key);
+    }
+
+    set(key: unknown, value: unknown): this {
+      this.#draft.set(key, value);
+      return this;
+    }
+
+    add(key: unknown): this {
+      return this.set(key, null);
+    }
+
+    delete(key: unknown): boolean {
+      return this.#draft.delete(key);
+    }
+
+    clear(): void {
+      for (const key of this.keys()) this.delete(key);
+    }
+
+    keys(): Generator<unknown, void> {
+      return this.#draft.keys();
+    }
+
+    *values(): Generator<unknown, void> {
+      for (const [, value] of this.entries()) yield value;
+    }
+
+    *entries(): Generator<[unknown, unknown], void> {
+      for (const key of this.keys()) yield [key, this.#draft.kind === "map" ? this.get(key) : key];
+    }
+
+    forEach(visit: (value: unknown, key: unknown, view: this) => void, self?: unknown): void {
+      for (const [key, value] of this.entries()) visit.call(self, value, key, this);
+    }
+
+    [Symbol.iterator](): Generator<unknown, void> {
+      return this.#draft.kind === "map" ? this.entries() : this.keys();
+    }
+  };
+
 /**
- * The methods that Map and Set share. A view is not a real Map or Set. Methods that only some
- * runtimes have, such as `union`, are missing on all of them, so that replicas behave the same.
+ * Libraries such as lodash recognize only a real Map or Set, and copy it with its `constructor`.
+ * Methods that only some runtimes have, such as `union`, are missing on all of them, so that
+ * replicas behave the same.
  */
-class CollectionView {
-  readonly #draft: KeyedDraft;
-
-  constructor(draft: KeyedDraft) {
-    this.#draft = draft;
-    // Writing `map[key] = value` by mistake must fail, because the value would not be stored.
-    Object.preventExtensions(this);
+function nativeClass(Base: MapConstructor | SetConstructor): CollectionClass {
+  const View = collectionClass(Base);
+  const { prototype } = View;
+  for (const name of Object.getOwnPropertyNames(Base.prototype)) {
+    if (!Object.hasOwn(prototype, name)) Object.defineProperty(prototype, name, {});
   }
-
-  get [Symbol.toStringTag](): string {
-    return this.#draft.kind === "map" ? "Map" : "Set";
-  }
-
-  get size(): number {
-    return this.#draft.size;
-  }
-
-  has(key: unknown): boolean {
-    return this.#draft.has(key);
-  }
-
-  get(key: unknown): unknown {
-    return this.#draft.get(key);
-  }
-
-  set(key: unknown, value: unknown): this {
-    this.#draft.set(key, value);
-    return this;
-  }
-
-  add(key: unknown): this {
-    return this.set(key, null);
-  }
-
-  delete(key: unknown): boolean {
-    return this.#draft.delete(key);
-  }
-
-  clear(): void {
-    for (const key of this.keys()) this.delete(key);
-  }
-
-  keys(): Generator<unknown, void> {
-    return this.#draft.keys();
-  }
-
-  *values(): Generator<unknown, void> {
-    for (const [, value] of this.entries()) yield value;
-  }
-
-  *entries(): Generator<[unknown, unknown], void> {
-    for (const key of this.keys()) yield [key, this.#draft.kind === "map" ? this.get(key) : key];
-  }
-
-  forEach(visit: (value: unknown, key: unknown, view: this) => void, self?: unknown): void {
-    for (const [key, value] of this.entries()) visit.call(self, value, key, this);
-  }
-
-  [Symbol.iterator](): Generator<unknown, void> {
-    return this.#draft.kind === "map" ? this.entries() : this.keys();
-  }
+  Object.defineProperties(prototype, { constructor: { value: Base }, [IS_VIEW]: {} });
+  return View;
 }
 
+const CollectionView = collectionClass(Object);
+const NATIVE_VIEWS = { map: nativeClass(Map), set: nativeClass(Set) };
+
 /** A copy of a stored date. Its setters throw, because the change would not be stored. */
-export class DateView extends Date {}
+class DateView extends Date {}
 
 for (const name of Object.getOwnPropertyNames(Date.prototype)) {
   if (!name.startsWith("set")) continue;
   Object.defineProperty(DateView.prototype, name, {
-    value: (): never => {
+    value(this: Date, ...args: unknown[]): number {
+      if (handlers.runningCount === 0) return Reflect.get(Date.prototype, name).apply(this, args);
       throw new Error(`Cannot call ${name}() on a Date in the state: assign a new Date`);
     },
   });
+}
+
+/** Libraries copy a date with its `constructor`, and then modify the copy. */
+class NativeDateView extends DateView {}
+
+Object.defineProperty(NativeDateView.prototype, "constructor", { get: () => Date });
+
+export function dateViewOf(stored: Date, { hasNativeViews }: DraftOwner): Date {
+  return new (hasNativeViews ? NativeDateView : DateView)(stored.getTime());
 }
 
 export function viewOf(stored: Container, kind: ContainerKind, owner: DraftOwner): object {
@@ -214,5 +250,6 @@ export function viewOf(stored: Container, kind: ContainerKind, owner: DraftOwner
     return new Proxy(stored, new ArrayTraps(new ArrayDraft(stored as unknown[], owner)));
   }
   const draft = new KeyedDraft(stored, kind, owner);
-  return kind === "object" ? new Proxy(stored, new ObjectTraps(draft)) : new CollectionView(draft);
+  if (kind === "object") return new Proxy(stored, new ObjectTraps(draft));
+  return new (owner.hasNativeViews ? NATIVE_VIEWS[kind] : CollectionView)(draft);
 }

@@ -57,6 +57,7 @@ import {
 } from "./requests/proposals.ts";
 import { type Query, Reads } from "./requests/reads.ts";
 import type { MembershipRequest, TransferResult, WatchSink } from "./requests/requests.ts";
+import { Stamper } from "./requests/stamper.ts";
 import { Watches } from "./requests/watches.ts";
 import { sendBase } from "./snapshots/base_sender.ts";
 import { type ReceivedSnapshot, SnapshotIntake } from "./snapshots/snapshot_intake.ts";
@@ -98,6 +99,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   readonly #options: DriverOptions;
   readonly #turns: TurnSchedule;
   readonly #backlog: Backlog;
+  /** Null unless the state machine takes its date and randomness from the log. */
+  readonly #stamper: Stamper | null;
   #membershipVersion: number;
   /** The term in which this node leads, according to the latest soft state. */
   #leadingTerm: Term | null = null;
@@ -129,7 +132,11 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.cache = new TailCache(isWitness ? 1 : tailCacheBytesMax);
     this.witness = isWitness ? new WitnessStore(options, this.logTime) : null;
     const { cache, logTime, proposals, witness } = this;
-    this.writer = new LogWriter(options, this, { cache, logTime, proposals, witness });
+    const readClock = () => ({ wallMs: Math.floor(clock.wallMs()), isAgreed: true });
+    const stamper = this.#stamper = isWitness || options.gate.stamping === null
+      ? null
+      : new Stamper(options, this, { proposals, readClock });
+    this.writer = new LogWriter(options, this, { cache, logTime, proposals, witness, stamper });
     this.sender = new EntrySender(options, this, cache);
     this.taker = new SnapshotTaker(options, this);
     this.faults = new SnapshotFaults(options, this, this.taker);
@@ -267,8 +274,25 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   #stepProposals(): void {
+    const { proposals, writer } = this;
+    const stamper = this.isLeader ? this.#stamper : null;
+    if (stamper === null) this.#stepBatch(proposals.takeBatch(UNIT_BYTES_MAX));
+    else if (stamper.isReady) {
+      const { accepted, refused } = stamper.stampCommands(proposals.takeWaiting(UNIT_BYTES_MAX));
+      if (accepted.length > 0) this.#stepBatch(proposals.startBatch(accepted));
+      for (const [{ sink, requestId }, refusal] of refused) {
+        sink.proposalFailed(requestId, this.admission.stampError(refusal));
+      }
+    } else {
+      // The commands wait until `applied` is called. With a full disk, that may never happen.
+      if (writer.isFull) proposals.failWaiting(() => writer.refusal());
+      return;
+    }
+    if (proposals.isWaiting) this.wake();
+  }
+
+  #stepBatch(batch: ProposalBatch): void {
     const { consensus } = this.#options;
-    const batch = this.proposals.takeBatch(UNIT_BYTES_MAX);
     consensus.step({
       type: "propose",
       kind: EntryKind.command,
@@ -277,7 +301,6 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       source: batch,
     });
     if (consensus.isLeader) this.#backlog.appended(consensus.lastIndex);
-    if (this.proposals.isWaiting) this.wake();
   }
 
   /** Performs the effects after their hard state is durable. */
@@ -499,7 +522,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
-    if (this.#backlog.applied(position.index)) this.wake();
+    const awaitsStamps = this.#stamper !== null && this.proposals.isWaiting;
+    if (this.#backlog.applied(position.index) || awaitsStamps) this.wake();
   }
 
   restored(position: AppliedPosition): void {

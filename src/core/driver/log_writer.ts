@@ -39,6 +39,7 @@ import type { Inbox } from "./inbox.ts";
 import type { LogTime } from "./log_time.ts";
 import { lastTimestampMs, receivedBatch, type ReceivedRecords } from "./message_intake.ts";
 import { encodeProposals, type ProposalBatch, type Proposals } from "./requests/proposals.ts";
+import type { Stamper } from "./requests/stamper.ts";
 import type { TailCache } from "./tail_cache.ts";
 import type { WitnessStore } from "./witness_store.ts";
 
@@ -55,6 +56,7 @@ interface WriterParts {
   readonly logTime: LogTime;
   readonly proposals: Proposals;
   readonly witness?: WitnessStore | null;
+  readonly stamper?: Stamper | null;
 }
 
 export class LogWriter {
@@ -237,7 +239,9 @@ export class LogWriter {
       return encodeEntry(append.kind, NO_PAYLOAD, header);
     }
     if (append.kind === EntryKind.configuration) {
-      return encodeEntry(append.kind, encodeConfiguration(append.source as Configuration), header);
+      const configuration = append.source as Configuration;
+      const stamp = this.#parts.stamper?.stampOf(configuration);
+      return encodeEntry(append.kind, encodeConfiguration(configuration, stamp), header);
     }
     const batch = append.source as ProposalBatch;
     proposals.logged(batch, append.firstIndex);

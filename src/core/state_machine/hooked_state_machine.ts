@@ -1,7 +1,7 @@
 /**
  * Optional state machine hooks that `CommandGate` calls. They reduce allocations and latency, and
- * let the state machine follow changes of the cluster format. The key-value store implements all of
- * them.
+ * let the state machine follow changes of the cluster format. The key-value store and typed state
+ * machines implement them.
  *
  * @module
  */
@@ -12,6 +12,7 @@ import type { LeaseIds } from "./lease_ids.ts";
 import type { LongWork } from "./long_work.ts";
 import type { MachineAccess } from "./machine_access.ts";
 import type { VersionAwareMachine } from "./machine_snapshot.ts";
+import type { MachineStamping } from "./machine_stamping.ts";
 import type { MachineWatches } from "./machine_watches.ts";
 import type { SnapshotFrameMemory } from "./snapshot_frames.ts";
 import type { ApplyContext, CommandsAhead, QueryContext } from "./state_machine.ts";
@@ -147,6 +148,9 @@ export interface HookedStateMachine extends VersionAwareMachine {
   grantsLease?(command: Uint8Array): boolean;
 
   hasLease?(id: Index): boolean;
+
+  /** Absent unless the state machine takes its date and randomness from the log. */
+  readonly stamping?: MachineStamping;
 
   /** Null while `stateHash` does not cover the writes, because the format is too old. */
   readonly writeHistory?: WriteHistory | null;

@@ -169,14 +169,14 @@ describe("a typed state machine", () => {
     assert.deepEqual(Object.entries(world.machine.state), [["constructor", 2], ["__proto__", 1]]);
   });
 
-  it("fails a change in a query, to a stored Date, in an async handler or after a handler", () => {
+  it("fails a change in a query, to a stored Date, in an async handler or in an old view", () => {
     const world = scripted({ count: 0, date: new Date(0) });
     let leaked: Loose;
     thrownBy(() => world.read((state) => state.count = 1), HandlerError);
     thrownBy(() => world.change((state) => state.date.setTime(1)), HandlerError);
     thrownBy(() => world.change(async (state) => state.count = 1), HandlerError);
     world.change((state) => void (leaked = state));
-    assert.throws(() => leaked.count = 1);
+    thrownBy(() => world.change(() => leaked.count = 1), HandlerError);
     assert.deepEqual(world.machine.state, { count: 0, date: new Date(0) });
   });
 

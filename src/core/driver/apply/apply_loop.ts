@@ -46,7 +46,7 @@ import {
   recordPayload,
 } from "../../storage/log/record.ts";
 import { EntryKind, type Index, type LogTimeMs, type Term } from "../../../base/types.ts";
-import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
+import { decodeConfiguration, decodeUpgradeStamp } from "../../wire/messages/storage_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { LastWrite } from "../../wire/messages/node_status.ts";
 import type { AppliedPosition, Inbox } from "../inbox.ts";
@@ -385,9 +385,11 @@ export class ApplyLoop {
     context.term = header.term;
     context.logTimeMs = header.timestampMs;
     if (header.kind === EntryKind.configuration) {
-      const configuration = decodeConfiguration(recordPayload(bytes, offset).slice());
+      const payload = recordPayload(bytes, offset).slice();
+      const configuration = decodeConfiguration(payload);
       this.#configuration = { index: header.index, configuration };
       this.#options.gate.useFormat(configuration.format);
+      this.#options.gate.stamping?.useUpgradeStamp(decodeUpgradeStamp(payload));
       this.#options.gate.inForce.follow(configuration, context);
     } else if (header.kind === EntryKind.command || header.kind === EntryKind.tick) {
       this.hasFedMachine = true;

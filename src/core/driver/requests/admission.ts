@@ -29,6 +29,7 @@ import {
 } from "../../../base/errors.ts";
 import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
 import { COMMAND_ID_BYTES } from "../../state_machine/exactly_once/command_id.ts";
+import type { StampRefusal } from "../../state_machine/machine_stamping.ts";
 import { FORMAT_MAX, type MachineVersion, machineVersionOf } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
@@ -112,6 +113,12 @@ export class Admission {
     // soon as the last member connects.
     const isSoon = error === null || gate.inForce.isTooOld;
     return isSoon ? new OverloadedError(error?.message ?? UPGRADING) : error;
+  }
+
+  /** Returns the error for a command that the state machine rejected as it left the queue. */
+  stampError({ reason, neededVersion }: StampRefusal): RaftError {
+    if (neededVersion === null) return this.#refusedError(reason);
+    return versionError(this.#options.consensus, neededVersion) ?? this.#refusedError(reason);
   }
 
   /** Accounts for a pending upgrade, because the next version may accept the command. */

@@ -135,8 +135,13 @@ export class Proposals {
 
   /** The batch must be appended or rejected before the next call. */
   takeBatch(bytesMax: number): ProposalBatch {
+    return this.startBatch(this.takeWaiting(bytesMax));
+  }
+
+  /** Like `takeBatch`, for proposals from `takeWaiting`. */
+  startBatch(proposals: readonly Proposal[]): ProposalBatch {
     assert(this.#taken === null, "a batch is under way");
-    this.#taken = { proposals: this.takeWaiting(bytesMax), firstIndex: 0 };
+    this.#taken = { proposals, firstIndex: 0 };
     return this.#taken;
   }
 
@@ -163,6 +168,11 @@ export class Proposals {
   loggedAt(index: Index): Proposal | null {
     const batch = this.#logged[this.#head];
     return batch?.proposals[index - batch.firstIndex] ?? null;
+  }
+
+  /** Searches the batches in the log that are not completely applied. */
+  someLogged(matches: (proposal: Proposal) => boolean): boolean {
+    return this.#logged.slice(this.#head).some(({ proposals }) => proposals.some(matches));
   }
 
   /** Fails a batch that was not appended. Each command receives its own error instance. */

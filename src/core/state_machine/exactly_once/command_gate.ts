@@ -37,6 +37,7 @@ import type { LongWork } from "../long_work.ts";
 import { hasLifecycle, UnfinishedCalls } from "../machine_lifecycle.ts";
 import { beginSnapshot } from "../machine_snapshot.ts";
 import type { MachineAccess } from "../machine_access.ts";
+import type { MachineStamping } from "../machine_stamping.ts";
 import type { MachineWatches } from "../machine_watches.ts";
 import { SnapshotFrameMemory } from "../snapshot_frames.ts";
 import {
@@ -171,6 +172,12 @@ export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8
   return payload;
 }
 
+/** True if the command opens, renews or closes a session. The state machine never receives it. */
+export function isSessionRequest(id: Uint8Array): boolean {
+  const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
+  return numbers !== null && numbers.session * numbers.sequence === 0;
+}
+
 /** A resource that a command creates for a client. */
 export type Grant = "session" | "lease";
 
@@ -235,9 +242,7 @@ export class CommandGate {
 
   /** Returns the state machine version that a command requires. */
   versionOf(id: Uint8Array, command: Uint8Array): MachineVersion {
-    const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
-    if (numbers !== null && numbers.session * numbers.sequence === 0) return MACHINE_VERSION_MIN;
-    return this.inForce.neededBy(command);
+    return isSessionRequest(id) ? MACHINE_VERSION_MIN : this.inForce.neededBy(command);
   }
 
   isTooEarly(query: Uint8Array): boolean {
@@ -259,8 +264,14 @@ export class CommandGate {
     return this.#machine.access ?? null;
   }
 
+  get stamping(): MachineStamping | null {
+    const { stamping } = this.#machine;
+    // A custom state machine may have an unrelated field of this name.
+    return typeof stamping?.useUpgradeStamp === "function" ? stamping : null;
+  }
+
   get writeHistory(): WriteHistory | null {
-    return this.#machine.writeHistory ?? null;
+    return this.stamping === null ? null : this.#machine.writeHistory ?? null;
   }
 
   get watches(): MachineWatches | null {
@@ -407,12 +418,15 @@ export class CommandGate {
    * command always passes, because it writes nothing.
    */
   shortage(id: Uint8Array, command: Uint8Array): RefusedError | null {
-    const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
-    if (numbers !== null && numbers.session * numbers.sequence === 0) return null;
+    if (isSessionRequest(id)) return null;
     const shortage = this.#machine.shortage?.(command) ?? null;
-    if (shortage === null) return null;
-    const isKnown = numbers === null ? this.#table.has(id) : this.#sessions.hasResult(numbers);
-    return isKnown ? null : shortage;
+    return shortage === null || this.hasResult(id) ? null : shortage;
+  }
+
+  /** True if a command with this id was applied, and its result is still cached. */
+  hasResult(id: Uint8Array): boolean {
+    const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
+    return numbers === null ? this.#table.has(id) : this.#sessions.hasResult(numbers);
   }
 
   sessionOwner(number: Index): number | null {

@@ -25,6 +25,7 @@ import {
   type NodeId,
   type SnapshotId,
   SPARE_FORMAT,
+  type Stamp,
   type Term,
   withMachineVersion,
   WITNESS_FORMAT,
@@ -285,6 +286,11 @@ const REMOVAL_FIELDS = structOf<Pick<Configuration, "removedAutomatically" | "re
   storageConfigurationLayout,
   { removedAutomatically: omittable(memberIds), removedByOperator: omittable(memberIds) },
 );
+const STAMP_FIELDS = structOf<Stamp>(storageConfigurationLayout, {
+  seed: text,
+  wallMs: integer,
+  isAgreed: bool,
+});
 
 const SNAPSHOT_HEADER = structOf<SnapshotHeader>(storageSnapshotHeaderLayout, {
   formatVersion: uint32,
@@ -326,8 +332,20 @@ export function decodeHardState(bytes: Uint8Array): HardState {
   return HARD_STATE.read(viewFramed(checkedFrame(bytes), storageHardStateLayout));
 }
 
-export function encodeConfiguration(configuration: Configuration): Uint8Array {
-  return buildFramed(sizeOf(configuration), (root) => writeConfiguration(root, configuration));
+export function encodeConfiguration(
+  configuration: Configuration,
+  stamp?: Stamp | null,
+): Uint8Array {
+  return buildFramed(stamp ? storageConfigurationLayout : sizeOf(configuration), (root) => {
+    writeConfiguration(root, configuration);
+    if (stamp) STAMP_FIELDS.write(root, stamp);
+  });
+}
+
+/** Returns the stamp of a configuration entry, or null if it has none. */
+export function decodeUpgradeStamp(bytes: Uint8Array): Stamp | null {
+  const stamp = STAMP_FIELDS.read(viewFramed(checkedFrame(bytes), storageConfigurationLayout));
+  return stamp.seed === "" ? null : stamp;
 }
 
 /** Older formats omit the newer fields. */
@@ -336,7 +354,7 @@ function sizeOf({ format, removedAutomatically, removedByOperator }: Configurati
   if (format < WITNESS_FORMAT) return { dataWords: 1, pointers: 5 };
   if (format < SPARE_FORMAT) return { dataWords: 2, pointers: 5 };
   const hasRemovals = removedAutomatically !== undefined || removedByOperator !== undefined;
-  return hasRemovals ? storageConfigurationLayout : { dataWords: 3, pointers: 6 };
+  return { dataWords: 3, pointers: hasRemovals ? 8 : 6 };
 }
 
 export function decodeConfiguration(bytes: Uint8Array): Configuration {

@@ -51,10 +51,14 @@ export class VersionedClient extends RaftClient {
     // Let the base class report the error for an invalid command or a closed client.
     if (!isBytes(command) || this.isClosed) return super.propose(command, options);
     const commandId = options?.commandId;
-    const needed = gate.versionOf(isBytes(commandId) ? commandId : NEW_ID, command);
     // The leader of a new cluster delays commands until the oldest version is in effect.
     const { version, versions } = gate.inForce;
-    if (needed <= Math.max(version, versions.oldest)) return super.propose(command, options);
+    const active = Math.max(version, versions.oldest);
+    const needed = Math.max(
+      gate.versionOf(isBytes(commandId) ? commandId : NEW_ID, command),
+      active < versions.newest ? gate.stamping?.neededVersion(command, active) ?? 0 : 0,
+    );
+    if (needed <= active) return super.propose(command, options);
     const copy = new Uint8Array(command);
     const { timeoutMs = CLIENT_TIMEOUT_MS, signal } = options;
     const wait = { isOver: false };

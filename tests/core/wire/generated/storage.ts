@@ -212,7 +212,7 @@ export class HardState extends __S {
     override toString(): string { return "HardState_" + super.toString(); }
 }
 export class Configuration extends __S {
-    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(24, 8) };
+    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(40, 9) };
     static _Voters: capnp.ListCtor<Member>;
     static _VotersOld: capnp.ListCtor<Member>;
     static _Learners: capnp.ListCtor<Member>;
@@ -279,6 +279,12 @@ export class Configuration extends __S {
     hasRemovedByOperator(): boolean { return !__S.isNull(__S.getPointer(7, this)); }
     initRemovedByOperator(length: number): capnp.List<MemberId> { return __S.initList(7, Configuration._RemovedByOperator, length, this); }
     setRemovedByOperator(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(7, this)); }
+    getSeed(): string { return __S.getText(8, this); }
+    setSeed(value: string): void { __S.setText(8, value, this); }
+    getWallMs(): bigint { return __S.getUint64(24, this); }
+    setWallMs(value: bigint): void { __S.setUint64(24, value, this); }
+    getIsAgreed(): boolean { return __S.getBit(256, this); }
+    setIsAgreed(value: boolean): void { __S.setBit(256, value, this); }
     override toString(): string { return "Configuration_" + super.toString(); }
 }
 export class SnapshotHeader extends __S {

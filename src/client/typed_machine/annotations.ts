@@ -1,0 +1,71 @@
+/**
+ * Adds data to a request in a way that every release can read. An _annotation_ is an earlier
+ * occurrence of the request's only key, which `JSON.parse` discards:
+ *
+ * ```
+ * request             {"pay":INPUT}
+ * annotated request   { \t\r"pay":ANNOTATION,\n"pay":INPUT}
+ * ```
+ *
+ * The unusual white space marks the annotation. A client annotates a request with the version of
+ * its definition, if that is not 1. The leader annotates it again with a {@linkcode LoggedStamp}.
+ *
+ * @module
+ */
+import type { MachineVersion } from "../../base/types.ts";
+
+/**
+ * `version` and the name of the command identify the definition that validated it. `source` is
+ * where the handler's input comes from:
+ *
+ * - `output`: the next element, which is the output of the schema.
+ * - `input`: the request, because the schema did not change it.
+ * - `schema`: each node runs the schema, because its output cannot be stored.
+ * - `retry`: nowhere. The entry only retrieves the cached result of an earlier attempt.
+ */
+export type LoggedStamp = readonly [
+  version: MachineVersion,
+  timeMs: number,
+  seed: string,
+  source: "output" | "input" | "schema" | "retry",
+  output?: unknown,
+];
+
+/** The opening brace of a request, followed by the mark. */
+const START = "{ \t\r";
+const [BRACE, LINE_FEED] = [0x7b, 0x0a];
+
+/** `request` must be valid, and `json` must be JSON without a line break. */
+export function annotate(request: string, name: string, json: string): string {
+  const at = request.indexOf("{");
+  return `${request.slice(0, at)}${START}${JSON.stringify(name)}:${json},\n${
+    request.slice(at + 1)
+  }`;
+}
+
+/** Returns the first annotation, or undefined, and the request without it. */
+export function splitAnnotation(text: string): readonly [annotation: unknown, request: string] {
+  const at = text.indexOf("{");
+  if (!text.startsWith(START, at)) return [undefined, text];
+  const end = text.indexOf(",\n", at);
+  try {
+    const [annotation] = Object.values(JSON.parse(`${text.slice(at, end)}}`));
+    return end < 0 ? [undefined, text] : [annotation, text.slice(0, at + 1) + text.slice(end + 2)];
+  } catch {
+    return [undefined, text];
+  }
+}
+
+/** Removes the first annotation, if there is one, without decoding the bytes. */
+export function withoutAnnotation(bytes: Uint8Array): Uint8Array {
+  const start = bytes.indexOf(BRACE);
+  for (let at = 0; at < START.length; at += 1) {
+    if (bytes[start + at] !== START.charCodeAt(at)) return bytes;
+  }
+  const end = bytes.indexOf(LINE_FEED, start);
+  if (end < 0) return bytes;
+  const rest = new Uint8Array(bytes.length - (end - start));
+  for (let at = 0; at <= start; at += 1) rest[at] = bytes[at]!;
+  rest.set(bytes.subarray(end + 1), start + 1);
+  return rest;
+}

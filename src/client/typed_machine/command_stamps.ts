@@ -1,0 +1,207 @@
+/**
+ * Writes the date, the seed and the schema's output into a command on the leader, and reads them
+ * back on every node. It also keeps the cluster's date, which never decreases.
+ *
+ * @module
+ */
+import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
+import {
+  type ClockReading,
+  type Format,
+  FORMAT_MIN,
+  type LogTimeMs,
+  type MachineVersion,
+  type Stamp,
+  TYPED_FORMAT,
+} from "../../base/types.ts";
+import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_id.ts";
+import type {
+  MachineStamping,
+  StampContext,
+  StampRefusal,
+} from "../../core/state_machine/machine_stamping.ts";
+import { annotate, type LoggedStamp, splitAnnotation } from "./annotations.ts";
+import type { LoggedValues } from "./logged_globals.ts";
+import { decodeRequest, messageOf, parseRequest, type Request, textOf } from "./messages.ts";
+import type { Call, Operations } from "./operations.ts";
+import { type Container, decodeValue, encodeValue, kindOf } from "./values.ts";
+
+/** A date of the cluster, and the log time at which it was current. */
+export type DatePoint = readonly [timeMs: number, logTimeMs: LogTimeMs];
+
+type Position = Pick<StampContext, "logTimeMs" | "version">;
+
+const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
+const encoder = new TextEncoder();
+
+function dateAfter(last: DatePoint | null, reading: ClockReading, logTimeMs: LogTimeMs): number {
+  if (last === null) return reading.wallMs;
+  return Math.max(last[0], reading.isAgreed ? reading.wallMs : last[0] + logTimeMs - last[1]);
+}
+
+/** False if the encoding would lose a shared reference, or the subclass of a date. */
+function isTree(value: unknown, seen: Set<unknown>): boolean {
+  const kind = kindOf(value);
+  if (kind === "primitive") return true;
+  if (kind === "date") return Object.hasOwn(Object.getPrototypeOf(value), "getUTCDay");
+  if (kind === null || seen.has(value)) return false;
+  seen.add(value);
+  const items = kind === "object" ? Object.values(value as Container) : (value as []).values();
+  for (const item of items) if (!isTree(item, seen)) return false;
+  return true;
+}
+
+/** Returns the JSON of the elements `source` and `output` of a `LoggedStamp`. */
+function sourceOf({ name, text }: Request, output: unknown): string {
+  try {
+    if (!isTree(output, new Set())) return '"schema"';
+    const json = JSON.stringify(encodeValue(output, ["input"]));
+    return text === `{${JSON.stringify(name)}:${json}}` ? '"input"' : `"output",${json}`;
+  } catch {
+    return '"schema"';
+  }
+}
+
+export class CommandStamps implements MachineStamping {
+  format: Format = FORMAT_MIN;
+  readonly #operations: Operations;
+  #applied: DatePoint | null = null;
+  /** The later of `#applied` and the last date that this node stamped. It is not replicated. */
+  #latest: DatePoint | null = null;
+  #upgradeStamp: Stamp | null = null;
+  #readClock: (() => ClockReading) | null = null;
+
+  constructor(operations: Operations) {
+    this.#operations = operations;
+  }
+
+  /**
+   * A cluster that is created from a list of peers has format 1 until every member has connected,
+   * and its first commands must be safe too. Older releases apply a stamped command like any other.
+   * Only their command digests would differ, and format 1 has none.
+   */
+  get isEnabled(): boolean {
+    return this.format >= TYPED_FORMAT || this.format === FORMAT_MIN;
+  }
+
+  get isAttached(): boolean {
+    return this.#readClock !== null;
+  }
+
+  /** The date of the last applied stamp. It is part of the snapshot. */
+  get applied(): DatePoint | null {
+    return this.#applied;
+  }
+
+  get lastTimeMs(): number {
+    return this.#applied?.[0] ?? 0;
+  }
+
+  restore(applied: DatePoint | null): void {
+    this.#applied = this.#latest = applied;
+  }
+
+  attach(readClock: () => ClockReading): void {
+    this.#readClock = readClock;
+  }
+
+  useUpgradeStamp(stamp: Stamp | null): void {
+    this.#upgradeStamp = stamp;
+  }
+
+  neededVersion(command: Uint8Array, version: MachineVersion): MachineVersion {
+    const text = textOf(command);
+    const [since] = splitAnnotation(text);
+    if (typeof since !== "number" || since <= version) return version;
+    try {
+      const values = this.#valuesOf(Date.now(), "trial");
+      this.#operations.accept(parseRequest(text), { kind: "command", version, values });
+      return version;
+    } catch {
+      return since;
+    }
+  }
+
+  stamp(command: Uint8Array, context: StampContext): Uint8Array | StampRefusal {
+    const { version, seed, logTimeMs } = context;
+    const timeMs = dateAfter(this.#latest, context, logTimeMs);
+    this.#latest = [timeMs, logTimeMs];
+    const text = textOf(command);
+    let request: Request | undefined;
+    const entryOf = (source: string): Uint8Array | null => {
+      const json = `[${version},${timeMs},"${seed}",${source}]`;
+      const entry = encoder.encode(annotate(text, request!.name, json));
+      return entry.length <= COMMAND_BYTES_MAX ? entry : null;
+    };
+    try {
+      request = parseRequest(text);
+      const values = this.isEnabled ? this.#valuesOf(timeMs, `${seed}/schema`) : null;
+      const { value } = this.#operations.accept(request, { kind: "command", version, values });
+      if (!this.isEnabled) return command;
+      const entry = entryOf(sourceOf(request, value)) ?? entryOf('"schema"');
+      if (entry !== null) return entry;
+      throw new Error(
+        `the command has more than ${COMMAND_BYTES_MAX} bytes together with its date and random ` +
+          "seed: split it into smaller commands",
+      );
+    } catch (error) {
+      return {
+        reason: messageOf(error),
+        neededVersion: request !== undefined && request.since > version ? request.since : null,
+        retryEntry: request !== undefined && this.isEnabled ? entryOf('"retry"') : null,
+      };
+    }
+  }
+
+  /** Reads the entry that is being applied. Returns null if it must not run a handler. */
+  read(
+    entry: Uint8Array,
+    { version, logTimeMs }: Position,
+  ): readonly [Call, LoggedValues | null] | null {
+    const kind = "command";
+    const [stamp, text] = splitAnnotation(textOf(entry));
+    if (!this.isEnabled || !Array.isArray(stamp)) {
+      const request = decodeRequest(entry);
+      return [this.#operations.revalidate(request, { kind, version, values: null }), null];
+    }
+    const [validatedIn, timeMs, seed, source, output] = stamp as unknown as LoggedStamp;
+    if (source === "retry") return null;
+    this.#advance([timeMs, logTimeMs]);
+    const request = parseRequest(text);
+    const forHandler = this.#valuesOf(timeMs, seed);
+    // The versions differ only in a rehearsal, which replays old commands under a new version.
+    if (source === "schema" || validatedIn !== version) {
+      const values = this.#valuesOf(timeMs, `${seed}/schema`);
+      return [this.#operations.revalidate(request, { kind, version, values }), forHandler];
+    }
+    const operation = this.#operations.find(request.name, { kind, version });
+    const value = source === "input" ? request.input : decodeValue(output, ["input"]);
+    return [{ operation, value }, forHandler];
+  }
+
+  readUpgrade({ version, logTimeMs }: Position): LoggedValues | null {
+    const stamp = this.#upgradeStamp;
+    if (stamp === null) return null;
+    const timeMs = dateAfter(this.#applied, stamp, logTimeMs);
+    this.#advance([timeMs, logTimeMs]);
+    return this.#valuesOf(timeMs, `${stamp.seed}/upgrade ${version}`);
+  }
+
+  /** A query sees the date that a command would get now. */
+  forQuery(logTimeMs: LogTimeMs): LoggedValues | null {
+    if (!this.isEnabled) return null;
+    const reading = this.#readClock?.() ?? { wallMs: Date.now(), isAgreed: false };
+    const timeMs = dateAfter(this.#latest, reading, logTimeMs);
+    if (reading.isAgreed) this.#latest = [timeMs, logTimeMs];
+    return this.#valuesOf(timeMs, null);
+  }
+
+  #advance(point: DatePoint): void {
+    this.#applied = point;
+    if (point[0] >= (this.#latest?.[0] ?? 0)) this.#latest = point;
+  }
+
+  #valuesOf(timeMs: number, seed: string | null): LoggedValues {
+    return { timeMs, seed, clonesViews: this.format >= TYPED_FORMAT };
+  }
+}

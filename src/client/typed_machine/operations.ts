@@ -1,0 +1,106 @@
+/**
+ * Selects the definition of a command or query for a request, and validates the request's input.
+ *
+ * @module
+ */
+import type { MachineVersion } from "../../base/types.ts";
+import { findDropped } from "./dropped_input.ts";
+import { type LoggedValues, withLoggedGlobals } from "./logged_globals.ts";
+import type { Request } from "./messages.ts";
+import { type StandardSchema, validate } from "./standard_schema.ts";
+import { copyContainers, formatPath } from "./values.ts";
+
+/** One definition of a command or query. A name can have one for each version. */
+export interface Operation {
+  readonly kind: "command" | "query";
+  readonly name: string;
+  readonly since: MachineVersion;
+  readonly schema: StandardSchema | null;
+  readonly handler: (state: unknown, ...rest: unknown[]) => unknown;
+}
+
+/** An operation with its validated input. */
+export interface Call {
+  readonly operation: Operation;
+  readonly value: unknown;
+}
+
+interface Selection {
+  readonly kind: Operation["kind"];
+  readonly version: MachineVersion;
+  /** The date and the seed for the schema. */
+  readonly values: LoggedValues | null;
+}
+
+/** The schema of an operation that takes no input. */
+const NO_INPUT: StandardSchema = {
+  "~standard": {
+    validate: (value) => value === null ? { value } : { issues: [{ message: "expected null" }] },
+  },
+};
+
+function runSchema(
+  { schema }: Operation,
+  input: unknown,
+  values: LoggedValues | null,
+): ReturnType<typeof validate> {
+  if (schema === null) return validate(NO_INPUT, input);
+  return withLoggedGlobals(values, () => validate(schema, input));
+}
+
+/** All methods throw an error that describes the problem if a request is not acceptable. */
+export class Operations {
+  readonly #all: readonly Operation[];
+
+  /** `all` is sorted by `since`, newest first. */
+  constructor(all: readonly Operation[]) {
+    this.#all = all;
+  }
+
+  /** Returns the active definition of a name. */
+  find(name: string, { kind, version }: Omit<Selection, "values">): Operation {
+    const isActive = (one: Operation): boolean => one.kind === kind && one.since <= version;
+    const found = this.#all.find((operation) => operation.name === name && isActive(operation));
+    if (found !== undefined) return found;
+    const names = [...new Set(this.#all.filter(isActive).map(({ name }) => name))].reverse();
+    throw new Error(
+      `unknown ${kind} ${JSON.stringify(name)}, expected one of: ${names.join(", ")}`,
+    );
+  }
+
+  /** Validates a new request. The returned value may share objects with the schema's defaults. */
+  accept({ name, input, since }: Request, selection: Selection): Call {
+    const { kind, version, values } = selection;
+    const operation = this.find(name, selection);
+    const isNewer = since > version;
+    // Some schema libraries modify their input, which the search for dropped fields still needs.
+    const result = runSchema(operation, isNewer ? copyContainers(input) : input, values);
+    if ("problem" in result) throw new Error(`the ${kind} "${name}" is invalid: ${result.problem}`);
+    const dropped = isNewer
+      ? findDropped(input, result.value, (other) => runSchema(operation, other, values))
+      : null;
+    if (dropped === null) return { operation, value: result.value };
+    throw new Error(
+      `the ${kind} "${name}" was made for version ${since} of the state machine, and the active ` +
+        `version ${version} would ignore ${formatPath(dropped)}: retry after the upgrade`,
+    );
+  }
+
+  /**
+   * Validates a logged command whose entry has no output of the schema. It also tries older
+   * definitions, because the version may have changed since the leader validated the command.
+   */
+  revalidate({ name, input }: Request, selection: Selection): Call {
+    const { since } = this.find(name, selection);
+    let problem: string | undefined;
+    for (const operation of this.#all) {
+      if (operation.name !== name || operation.since > since) continue;
+      const result = runSchema(operation, input, selection.values);
+      // A schema may return the same default object for every command. If a handler modified that
+      // object, a restarted node would see a different default than the other nodes.
+      if ("value" in result) return { operation, value: copyContainers(result.value) };
+      problem ??= result.problem;
+    }
+    throw new Error(`the command "${name}" is invalid: ${problem}`);
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * A cryptographically strong random generator: block N of its output is the SHA-256 of the text
+ * `SEED/N`. Replaying a log depends on these values, so the algorithm must not change.
+ *
+ * @module
+ */
+import { sha256OfText } from "../../base/runtime/sha256.ts";
+
+/** The limit of `crypto.getRandomValues` in the Web Crypto standard. */
+const FILL_BYTES_MAX = 65_536;
+
+const INTEGER_ARRAY = /^(?:Big)?(?:Int|Uint)\d/;
+
+export class SeededRandom {
+  readonly #seed: string;
+  #blockCount = 0;
+  /** The unused hexadecimal digits of the blocks so far. */
+  #digits = "";
+
+  constructor(seed: string) {
+    this.#seed = seed;
+  }
+
+  /** Returns a number from 0 to below 1, with 52 random bits. */
+  fraction(): number {
+    return Number.parseInt(this.#take(13), 16) / 2 ** 52;
+  }
+
+  /** Returns a version 4 UUID. */
+  uuid(): `${string}-${string}-${string}-${string}-${string}` {
+    const variant = "89ab"[Number.parseInt(this.#take(1), 16) & 3];
+    const start = `${this.#take(8)}-${this.#take(4)}` as const;
+    return `${start}-4${this.#take(3)}-${variant}${this.#take(3)}-${this.#take(12)}`;
+  }
+
+  /** Validates the target itself, because the runtimes disagree on which targets are invalid. */
+  fill<Target extends ArrayBufferView>(target: Target): Target {
+    const isValid = ArrayBuffer.isView(target) && target.byteLength <= FILL_BYTES_MAX &&
+      INTEGER_ARRAY.test(Reflect.get(target, Symbol.toStringTag) as string);
+    if (!isValid) {
+      throw new Error(`getRandomValues needs an integer array of at most ${FILL_BYTES_MAX} bytes`);
+    }
+    const bytes = new Uint8Array(target.buffer, target.byteOffset, target.byteLength);
+    for (let at = 0; at < bytes.length; at += 1) bytes[at] = Number.parseInt(this.#take(2), 16);
+    return target;
+  }
+
+  #take(count: number): string {
+    if (this.#digits.length < count) {
+      this.#digits += sha256OfText(`${this.#seed}/${this.#blockCount++}`);
+    }
+    const taken = this.#digits.slice(0, count);
+    this.#digits = this.#digits.slice(count);
+    return taken;
+  }
+}

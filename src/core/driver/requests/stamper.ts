@@ -1,0 +1,99 @@
+/**
+ * Adds the date and a random seed to the leader's entries, if the state machine takes them from the
+ * log (machine_stamping.ts).
+ *
+ * Commands are stamped as they leave the queue, immediately before they are appended. No upgrade
+ * entry can then come between the validation of a command and its position in the log.
+ *
+ * @module
+ */
+import { randomHexId } from "../../../base/runtime/runtime.ts";
+import {
+  type ClockReading,
+  type Configuration,
+  MACHINE_VERSION_MIN,
+  machineVersionOf,
+  type Stamp,
+  TYPED_FORMAT,
+} from "../../../base/types.ts";
+import { isSameBytes } from "../../../base/bytes.ts";
+import { isSessionRequest } from "../../state_machine/exactly_once/command_gate.ts";
+import type { StampRefusal } from "../../state_machine/machine_stamping.ts";
+import type { DriverOptions } from "../driver_options.ts";
+import type { DriverView } from "../inbox.ts";
+import type { Proposal, Proposals } from "./proposals.ts";
+
+type StamperOptions = Pick<DriverOptions, "consensus" | "gate" | "random">;
+
+interface StamperParts {
+  readonly proposals: Proposals;
+  readonly readClock: () => ClockReading;
+}
+
+interface StampedBatch {
+  readonly accepted: Proposal[];
+  readonly refused: (readonly [Proposal, StampRefusal])[];
+}
+
+export class Stamper {
+  readonly #options: StamperOptions;
+  readonly #driver: DriverView;
+  readonly #parts: StamperParts;
+
+  /** The state machine must have the stamping hooks. */
+  constructor(options: StamperOptions, driver: DriverView, parts: StamperParts) {
+    this.#options = options;
+    this.#driver = driver;
+    this.#parts = parts;
+    options.gate.stamping!.attach(parts.readClock);
+  }
+
+  /** False until the leader has applied the last date, format and version in its log. */
+  get isReady(): boolean {
+    const { gate, consensus: { configuration } } = this.#options;
+    return this.#driver.appliedTerm === this.#driver.term && gate.format === configuration.format &&
+      gate.inForce.version === machineVersionOf(configuration);
+  }
+
+  stampCommands(proposals: readonly Proposal[]): StampedBatch {
+    const { gate } = this.#options;
+    const { wallMs, isAgreed, seed } = this.#newStamp();
+    const { logTimeMs } = this.#driver;
+    const { version } = gate.inForce;
+    const batch: StampedBatch = { accepted: [], refused: [] };
+    proposals.forEach((proposal, position) => {
+      const { commandId, command, sink, requestId } = proposal;
+      if (isSessionRequest(commandId)) return void batch.accepted.push(proposal);
+      const context = { wallMs, isAgreed, seed: `${seed}.${position}`, logTimeMs, version };
+      let entry = gate.stamping!.stamp(command, context);
+      if ("reason" in entry) {
+        // A rule such as "must be in the future" can reject the retry of an accepted command.
+        if (entry.retryEntry === null || !this.#isRetry(commandId, batch)) {
+          return void batch.refused.push([proposal, entry]);
+        }
+        entry = entry.retryEntry;
+      }
+      batch.accepted.push({ commandId, command: entry, sink, requestId });
+    });
+    return batch;
+  }
+
+  /** Returns null if the configuration cannot cause a call of `upgrade` that takes a stamp. */
+  stampOf(configuration: Configuration): Stamp | null {
+    const mayUpgrade = machineVersionOf(configuration) > MACHINE_VERSION_MIN;
+    return mayUpgrade && configuration.format >= TYPED_FORMAT ? this.#newStamp() : null;
+  }
+
+  #newStamp(): Stamp {
+    const { random } = this.#options;
+    const { wallMs, isAgreed } = this.#parts.readClock();
+    const seed = randomHexId(random) + randomHexId(random);
+    return { wallMs: Math.max(0, wallMs), isAgreed, seed };
+  }
+
+  #isRetry(id: Uint8Array, { accepted }: StampedBatch): boolean {
+    const hasId = ({ commandId }: Proposal): boolean => isSameBytes(commandId, id);
+    return this.#options.gate.hasResult(id) || accepted.some(hasId) ||
+      this.#parts.proposals.someLogged(hasId);
+  }
+}
