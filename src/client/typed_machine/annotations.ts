@@ -4,7 +4,7 @@
  *
  * ```
  * request             {"pay":INPUT}
- * annotated request   { \t\r"pay":ANNOTATION,\n"pay":INPUT}
+ * annotated request   { \t\r"pay":\tANNOTATION,\n"pay":INPUT}
  * ```
  *
  * The unusual white space marks the annotation. A client annotates a request with the version of
@@ -38,7 +38,7 @@ const [BRACE, LINE_FEED] = [0x7b, 0x0a];
 /** `request` must be valid, and `json` must be JSON without a line break. */
 export function annotate(request: string, name: string, json: string): string {
   const at = request.indexOf("{");
-  return `${request.slice(0, at)}${START}${JSON.stringify(name)}:${json},\n${
+  return `${request.slice(0, at)}${START}${JSON.stringify(name)}:\t${json},\n${
     request.slice(at + 1)
   }`;
 }
@@ -48,9 +48,10 @@ export function splitAnnotation(text: string): readonly [annotation: unknown, re
   const at = text.indexOf("{");
   if (!text.startsWith(START, at)) return [undefined, text];
   const end = text.indexOf(",\n", at);
+  if (end < 0) return [undefined, text];
   try {
-    const [annotation] = Object.values(JSON.parse(`${text.slice(at, end)}}`));
-    return end < 0 ? [undefined, text] : [annotation, text.slice(0, at + 1) + text.slice(end + 2)];
+    const annotation = JSON.parse(text.slice(text.indexOf(":\t", at) + 2, end));
+    return [annotation, text.slice(0, at + 1) + text.slice(end + 2)];
   } catch {
     return [undefined, text];
   }
@@ -64,8 +65,9 @@ export function withoutAnnotation(bytes: Uint8Array): Uint8Array {
   }
   const end = bytes.indexOf(LINE_FEED, start);
   if (end < 0) return bytes;
-  const rest = new Uint8Array(bytes.length - (end - start));
-  for (let at = 0; at <= start; at += 1) rest[at] = bytes[at]!;
-  rest.set(bytes.subarray(end + 1), start + 1);
-  return rest;
+  const rest = bytes.subarray(end + 1);
+  const request = new Uint8Array(start + 1 + rest.length);
+  for (let at = 0; at <= start; at += 1) request[at] = bytes[at]!;
+  request.set(rest, start + 1);
+  return request;
 }

@@ -22,7 +22,14 @@ import type {
 } from "../../core/state_machine/machine_stamping.ts";
 import { annotate, type LoggedStamp, splitAnnotation } from "./annotations.ts";
 import type { LoggedValues } from "./logged_globals.ts";
-import { decodeRequest, messageOf, parseRequest, type Request, textOf } from "./messages.ts";
+import {
+  decodeRequest,
+  messageOf,
+  parseRequest,
+  type Request,
+  sharedBytesOf,
+  textOf,
+} from "./messages.ts";
 import type { Call, Operations } from "./operations.ts";
 import { type Container, decodeValue, encodeValue, kindOf } from "./values.ts";
 
@@ -32,7 +39,6 @@ export type DatePoint = readonly [timeMs: number, logTimeMs: LogTimeMs];
 type Position = Pick<StampContext, "logTimeMs" | "version">;
 
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
-const encoder = new TextEncoder();
 
 function dateAfter(last: DatePoint | null, reading: ClockReading, logTimeMs: LogTimeMs): number {
   if (last === null) return reading.wallMs;
@@ -130,7 +136,7 @@ export class CommandStamps implements MachineStamping {
     let request: Request | undefined;
     const entryOf = (source: string): Uint8Array | null => {
       const json = `[${version},${timeMs},"${seed}",${source}]`;
-      const entry = encoder.encode(annotate(text, request!.name, json));
+      const entry = sharedBytesOf(annotate(text, request!.name, json));
       return entry.length <= COMMAND_BYTES_MAX ? entry : null;
     };
     try {

@@ -54,8 +54,28 @@ export interface Request {
   readonly text: string;
 }
 
+/** JSON of this length cannot exceed the nesting limit. Without tags, it needs no decoding. */
+const SHALLOW_LENGTH_MAX = 400;
+
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+const SLAB_BYTES = 16_384;
+let slab = new Uint8Array(0);
+
+/**
+ * Encodes text as UTF-8. Short texts share a buffer, because allocating one for each would be a
+ * large part of a command's cost.
+ */
+export function sharedBytesOf(text: string): Uint8Array {
+  const bytesMax = 3 * text.length;
+  if (bytesMax > SLAB_BYTES / 4) return encoder.encode(text);
+  if (bytesMax > slab.length) slab = new Uint8Array(SLAB_BYTES);
+  const { written } = encoder.encodeInto(text, slab);
+  const bytes = slab.subarray(0, written);
+  slab = slab.subarray(written);
+  return bytes;
+}
 
 /** @throws {InvalidRequestError} If the input contains an unsupported value. */
 export function encodeRequest(
@@ -88,12 +108,15 @@ export function parseRequest(annotated: string): Request {
   } catch {
     // Reported below, without the engine's wording.
   }
-  const entries = kindOf(json) === "object" ? Object.entries(json as object) : [];
-  if (entries.length !== 1) throw new Error('expected JSON of the form {"NAME": INPUT}');
-  const [name, input] = entries[0]!;
+  const names = kindOf(json) === "object" ? Object.keys(json as object) : [];
+  if (names.length !== 1) throw new Error('expected JSON of the form {"NAME": INPUT}');
+  const name = names[0]!;
+  const encoded = (json as Record<string, unknown>)[name];
+  const isDecoded = annotated.length <= SHALLOW_LENGTH_MAX && !/[$\\]/.test(annotated);
+  const input = isDecoded ? encoded : decodeValue(encoded, ["input"]);
   const [annotation, text] = splitAnnotation(annotated);
   const since = Number.isInteger(annotation) ? annotation as number : MACHINE_VERSION_MIN;
-  return { name, input: decodeValue(input, ["input"]), since, text };
+  return { name, input, since, text };
 }
 
 export function decodeRequest(bytes: Uint8Array): Request {
@@ -105,7 +128,8 @@ export function messageOf(thrown: unknown): string {
 }
 
 export function encodeResult(result: unknown): Uint8Array {
-  return toJsonBytes(result === undefined ? {} : { result: encodeValue(result, ["result"]) });
+  const json = result === undefined ? {} : { result: encodeValue(result, ["result"]) };
+  return sharedBytesOf(JSON.stringify(json)).slice();
 }
 
 export function encodeError(message: string, code: string | null): Uint8Array {

@@ -81,8 +81,8 @@ export class Operations {
       : null;
     if (dropped === null) return { operation, value: result.value };
     throw new Error(
-      `the ${kind} "${name}" was made for version ${since} of the state machine, and the active ` +
-        `version ${version} would ignore ${formatPath(dropped)}: retry after the upgrade`,
+      `the ${kind} "${name}" was made for version ${since}, and the active version ${version} ` +
+        `would ignore ${formatPath(dropped)}`,
     );
   }
 

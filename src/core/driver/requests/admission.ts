@@ -118,7 +118,17 @@ export class Admission {
   /** Returns the error for a command that the state machine rejected as it left the queue. */
   stampError({ reason, neededVersion }: StampRefusal): RaftError {
     if (neededVersion === null) return this.#refusedError(reason);
-    return versionError(this.#options.consensus, neededVersion) ?? this.#refusedError(reason);
+    const { gate: { inForce }, consensus } = this.#options;
+    const why = versionError(consensus, neededVersion)?.why;
+    if (why === undefined && neededVersion <= inForce.versions.newest) {
+      return new OverloadedError(UPGRADING);
+    }
+    return new RefusedError(
+      `Cannot accept the command before version ${neededVersion} of the state machine is active: ` +
+        reason,
+      why ?? [`the leader supports at most version ${inForce.versions.newest}`],
+      { fix: ["deploy the new release on every node, and retry"], lacks: "upgrade" },
+    );
   }
 
   /** Accounts for a pending upgrade, because the next version may accept the command. */

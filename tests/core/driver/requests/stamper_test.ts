@@ -1,0 +1,111 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { z } from "zod";
+import { InvalidRequestError, RefusedError } from "../../../../src/base/errors.ts";
+import { RaftClient } from "../../../../src/client/raft_client.ts";
+import { defineStateMachine } from "../../../../src/client/typed_machine/define_state_machine.ts";
+import { ClusterWorld } from "../../../server/node/cluster_world.ts";
+
+const idOf = (number: number) => new Uint8Array(16).fill(number, 6);
+const order = z.object({
+  id: z.string().default(() => crypto.randomUUID()),
+  dueMs: z.number().refine((dueMs) => dueMs > Date.now()),
+});
+const define = (newest: number) =>
+  defineStateMachine({ rows: [] as string[] }, {
+    versions: { oldest: 1, newest },
+    upgrade: ({ rows }) => rows.push(`upgrade ${Date.now()} ${Math.random()}`),
+  })
+    .command("order", order, ({ rows }, { id }) => rows[rows.length] = `v1 ${id} ${Date.now()}`)
+    .query("rows", ({ rows }) => rows)
+    .query("now", () => Date.now());
+const first = define(1);
+const second = define(2).command(
+  "order",
+  order.extend({ note: z.string().default("none") }),
+  ({ rows }, { id, note }) => rows[rows.length] = `v2 ${id} ${note}`,
+  { since: 2 },
+);
+const LATER = { dueMs: 9e12 };
+
+class ShopWorld extends ClusterWorld {
+  readonly remote = new RaftClient(this.world.addMachine("client").boot(), {
+    endpoints: this.cluster.nodes.map(({ id }) => this.cluster.addressOf(id)),
+    timeoutMs: 25_000,
+  });
+
+  async restart(...ids: number[]) {
+    for (const id of ids) {
+      this.cluster.crash(this.node(id), "kill");
+      this.cluster.startAfter(this.node(id), 100);
+    }
+    await this.pass(5_000);
+  }
+
+  /** Returns the rows after checking that all nodes have the same. */
+  async rows() {
+    await this.pass(1_000);
+    const all = await this.result(
+      Promise.all(this.cluster.nodes.map(({ id }) =>
+        first.client(this.remote).rows({
+          consistency: "stale",
+          endpoint: this.cluster.addressOf(id),
+        })
+      )),
+    );
+    for (const rows of all) assert.deepEqual(rows, all[0]);
+    return all[0]!;
+  }
+}
+
+describe("a leader that stamps commands", () => {
+  it("deduplicates a retry that has a new default, or that the schema now rejects", async () => {
+    const world = new ShopWorld(1, { nodeCount: 3, createMachine: first, mustAgree: true });
+    const client = first.client(world.remote);
+    const dueMs = await world.result(client.now()) + 3_000;
+    const send = (id: number) => world.settle(client.order({ dueMs }, { commandId: idOf(id) }));
+    const row = await send(1);
+    assert.equal(await send(1), row);
+    await world.restart(1, 2, 3);
+    assert.equal(await send(1), row);
+    assert.ok(await world.settle(client.order({ dueMs })) instanceof InvalidRequestError);
+    const other = await world.settle(client.order(LATER, { commandId: idOf(1) }));
+    assert.equal((other as RefusedError).reasonCode, "request_id_reused");
+    assert.deepEqual(await world.rows(), [row]);
+  });
+
+  it("gives each command of a batch its own seed, also in a session", async () => {
+    const world = new ShopWorld(2, { nodeCount: 3, createMachine: first, mustAgree: true });
+    const client = first.client(await world.result(world.remote.openSession()));
+    await world.result(Promise.all(Array.from({ length: 20 }, () => client.order(LATER))));
+    assert.equal(new Set(await world.rows()).size, 20);
+  });
+
+  it("loses no field during a deployment, and stamps the upgrade", async () => {
+    const upgraded = new Set<number>();
+    const createMachine = (id: number) => upgraded.has(id) ? second() : first();
+    const world = new ShopWorld(3, { nodeCount: 3, createMachine, mustAgree: true });
+    const client = second.client(world.remote);
+    const chosen = { commandId: idOf(1) };
+    const row = await world.result(first.client(world.remote).order(LATER, chosen));
+    assert.equal(await world.result(client.order(LATER, chosen)), row);
+    let isDone = false;
+    const load = (async () => {
+      while (!isDone) await client.order(LATER);
+    })();
+    for (const id of [1, 2, 3]) {
+      const error = await world.settle(client.order({ ...LATER, note: "new" }));
+      assert.ok(error instanceof RefusedError && error.applied === "no");
+      upgraded.add(id);
+      world.cluster.crash(world.node(id), "kill");
+      world.cluster.startAfter(world.node(id), 100);
+      await world.pass(500);
+    }
+    isDone = true;
+    await world.result(load);
+    await world.restart(1);
+    assert.match(await world.result(client.order({ ...LATER, note: "new" })), / new$/);
+    const kinds = (await world.rows()).map((row) => row.split(" ")[0]);
+    assert.match(kinds.join(""), /^(v1)+upgrade(v2)+$/);
+  });
+});
