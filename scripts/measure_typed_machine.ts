@@ -1,21 +1,31 @@
 /**
- * Measures the CPU time of a typed state machine's commands and snapshots, for several state sizes.
+ * Measures the CPU time of a typed state machine's commands, and of each slice of its snapshots and
+ * restores. With --cluster, it measures the pauses of three real nodes during snapshots instead.
  *
- * Usage: npx bun scripts/measure_typed_machine.ts [RECORDS...]
+ * To measure Node, run it with `node --import tsx`.
  */
 import process from "node:process";
 import { defineStateMachine } from "../mod.ts";
+import { encodeState } from "../src/client/typed_machine/state_snapshot.ts";
+import { StateStore } from "../src/client/typed_machine/state_store.ts";
+import { type Item, itemOf, measureCluster } from "./typed_machine_cluster.ts";
 
-interface Item {
-  id: number;
-  name: string;
-  count: number;
-}
+const USAGE = `Usage: npx bun scripts/measure_typed_machine.ts [--cluster] [RECORDS...]
+--cluster runs three nodes on the ports PORT + 1 to PORT + 3 (default PORT: 24300).`;
 
 const CONTEXT = { index: 1, term: 1, logTimeMs: 0 };
 const REPEAT_MS = 200;
 
-const itemOf = (id: number): Item => ({ id, name: `the item with the number ${id}`, count: 0 });
+const SHAPES: Record<string, (items: Item[]) => unknown> = {
+  "array": (items) => items,
+  "Map": (items) => new Map(items.entries()),
+  "Set of names": (items) => new Set(items.map(({ name }) => name)),
+  "object by name": (items) => Object.fromEntries(items.map((item) => [item.name, item])),
+  "object by id": (items) => Object.fromEntries(items.map((item) => [item.id * 7, item])),
+  "two indexes": (
+    items,
+  ) => [new Map(items.entries()), new Map(items.map((item) => [item.name, item]))],
+};
 
 /** Returns the mean of repeated calls. CPU time depends less on other processes than wall time. */
 async function cpuMs(run: () => unknown): Promise<string> {
@@ -28,7 +38,7 @@ async function cpuMs(run: () => unknown): Promise<string> {
   }
 }
 
-async function measure(records: number): Promise<Record<string, string>> {
+async function measureCommands(records: number): Promise<Record<string, string>> {
   const definition = defineStateMachine({
     items: Array.from({ length: records }, (_, at) => itemOf(at)),
   })
@@ -49,19 +59,60 @@ async function measure(records: number): Promise<Record<string, string>> {
     const command = encode();
     figures[name] = await cpuMs(() => machine.apply(command, CONTEXT));
   }
-  let snapshot: Uint8Array = new Uint8Array();
-  figures["take a snapshot"] = await cpuMs(() => snapshot = machine.takeSnapshot().next().value!);
-  async function* chunks(): AsyncGenerator<Uint8Array> {
-    yield snapshot;
-  }
-  figures["restore a snapshot"] = await cpuMs(() => machine.restoreSnapshot(chunks()));
-  return { ...figures, "snapshot size": `${(snapshot.length / 1e6).toFixed(2)} MB` };
+  return figures;
 }
 
-const sizes = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [1_000, 100_000];
+/** Records the CPU time of each step, including its consumer and all garbage collection threads. */
+async function* timed(chunks: Iterable<Uint8Array>, stepsMs: number[]): AsyncGenerator<Uint8Array> {
+  let start = process.cpuUsage();
+  for (const chunk of chunks) {
+    yield chunk;
+    const { user, system } = process.cpuUsage(start);
+    stepsMs.push((user + system) / 1_000);
+    start = process.cpuUsage();
+  }
+}
+
+function summaryOf(stepsMs: number[]): string {
+  stepsMs.sort((a, b) => b - a);
+  const totalMs = stepsMs.reduce((sum, ms) => sum + ms);
+  const figures = [totalMs, stepsMs[Math.floor(stepsMs.length / 100)]!, stepsMs[0]!];
+  return figures.map((ms) => ms.toFixed(1)).join(" / ");
+}
+
+async function measureSlices(records: number): Promise<void> {
+  const rows = [];
+  for (const [shape, create] of Object.entries(SHAPES)) {
+    const store = new StateStore(
+      encodeState([create(Array.from({ length: records }, (_, at) => itemOf(at)))]),
+    );
+    const chunks: Uint8Array[] = [];
+    const takeMs: number[] = [];
+    const restoreMs: number[] = [];
+    for await (const chunk of timed(store.takeSnapshot(null, { isStreamed: true }), takeMs)) {
+      chunks.push(chunk);
+    }
+    await store.restore(timed(chunks, restoreMs));
+    const size = `${(chunks.reduce((sum, { length }) => sum + length, 0) / 1e6).toFixed(2)} MB`;
+    rows.push({ shape, size, snapshot: summaryOf(takeMs), restore: summaryOf(restoreMs) });
+  }
+  console.log("CPU ms with garbage collection: total / 99th percentile slice / longest slice");
+  console.table(rows);
+}
+
+const isCluster = process.argv.includes("--cluster");
+const sizes = process.argv.slice(2).filter((arg) => arg !== "--cluster").map(Number);
+if (sizes.length === 0) sizes.push(...isCluster ? [1_000_000] : [1_000, 100_000]);
 if (sizes.every((size) => Number.isInteger(size) && size > 0)) {
-  for (const size of sizes) console.log(`${size} records:`, await measure(size));
+  for (const size of sizes) {
+    console.log(`${size} records:`);
+    if (isCluster) await measureCluster(size);
+    else {
+      console.log(await measureCommands(size));
+      await measureSlices(size);
+    }
+  }
 } else {
-  console.log("Usage: npx bun scripts/measure_typed_machine.ts [RECORDS...]");
+  console.log(USAGE);
   if (!process.argv.includes("--help")) process.exitCode = 2;
 }

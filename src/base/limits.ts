@@ -549,6 +549,12 @@ export const SNAPSHOT_REPLAY_MS = 5_000;
 /** How long the state machine may run before the node yields to the event loop. */
 export const MACHINE_SLICE_MS = 4;
 
+/** Entries of one container that the snapshot of a typed state machine copies at a time. */
+export const TYPED_PAGE_ENTRIES = 256;
+
+/** The approximate length of a line in the snapshot of a typed state machine. */
+export const TYPED_LINE_LENGTH = 32 * KIB;
+
 /** A state machine is lagging if a committed entry has waited this long to be applied. */
 export const APPLY_LAG_ELECTION_TIMEOUTS = 2;
 

@@ -6,6 +6,11 @@ import assert from "node:assert/strict";
 import { getUint32, joinBytes, putUint32 } from "../../src/base/bytes.ts";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import type { Proposer } from "../../src/client/proposer.ts";
+import { FrozenState } from "../../src/client/typed_machine/frozen_state.ts";
+import { encodeState } from "../../src/client/typed_machine/state_snapshot.ts";
+import { decodeSnapshot } from "../../src/client/typed_machine/stream_decoder.ts";
+import { encodeStream } from "../../src/client/typed_machine/stream_encoder.ts";
+import type { Container } from "../../src/client/typed_machine/values.ts";
 import { BadDataError, RaftError } from "../../src/base/errors.ts";
 import { crc32 } from "../../src/base/runtime/checksum.ts";
 import {
@@ -32,7 +37,7 @@ import {
 } from "../../src/core/wire/messages/kv_codec.ts";
 import { kvCommands, kvQueries, kvResults, kvWatches } from "../core/wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
-import { allChunks } from "../core/state_machine/async_chunks.ts";
+import { allChunks, asyncChunks } from "../core/state_machine/async_chunks.ts";
 
 /** A store behind a `CommandGate`, as in a node, in the newest format. */
 class Replica {
@@ -176,7 +181,29 @@ const requests: readonly ((store: KeyValueClient) => Promise<unknown>)[] = [
 /** Shared by all runs, because queries do not modify it. */
 const queried = replicaOf(logs[0]!);
 
+function typedStreamOf(root: Container): Uint8Array {
+  return joinBytes([...encodeStream(new FrozenState(), { root, meta: null })]);
+}
+
+function typedSnapshots(): Uint8Array[] {
+  const shared = { at: new Date(0), $count: 1n, 7: [undefined, NaN, "é"] };
+  const root: unknown[] = [shared, new Map([[1, shared]]), new Set(["a", null])];
+  root.push(root);
+  return [typedStreamOf(root), typedStreamOf(new Set(Array(300).keys())), encodeState(root)];
+}
+
 export const machineTargets: readonly Target[] = [
+  {
+    name: "typed-snapshot",
+    samples: typedSnapshots,
+    words: ["[],", "[0],", '["map"],', '["object"],', '["text","a"],', "]\n[", "null,", "-0,"],
+    read: async (input) => {
+      const { root } = await decodeSnapshot(asyncChunks([input]));
+      const again = await decodeSnapshot(asyncChunks([typedStreamOf(root)]));
+      assert.deepEqual(encodeState(again.root), encodeState(root));
+    },
+    refusals: [BadDataError],
+  },
   {
     name: "log-entries",
     samples: () => logs,

@@ -12,6 +12,7 @@
 import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
 import type { Draft, DraftOwner } from "./draft.ts";
 import { hashPrimitive, type ValueHasher } from "./value_hash.ts";
+import type { Overwritten } from "./frozen_container.ts";
 import { ARRAY_GAP_MAX, ARRAY_GAP_PROBLEM } from "./values.ts";
 
 /** Distinguishes a value from the handler, which is not validated yet, from a stored value. */
@@ -95,6 +96,12 @@ export class ArrayDraft implements Draft {
     const start = hashPrimitive(this.#splicesHash, Math.trunc(Number(args[0])) || 0);
     this.#splicesHash = hashInteger(hashInteger(start, removed.length), this.#length);
     return removed.map((element, at) => this.#reveal(element, -1 - at));
+  }
+
+  get overwritten(): Overwritten {
+    if (this.#copy !== null) return { keys: [], fromIndex: 0 };
+    const isShortened = this.#keptLength < this.stored.length;
+    return { keys: [...this.#changes.keys()], ...isShortened && { fromIndex: this.#keptLength } };
   }
 
   get written(): [number, unknown][] {

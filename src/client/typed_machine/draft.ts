@@ -6,6 +6,8 @@
  */
 import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
 import { hashPrimitive, type ValueHasher } from "./value_hash.ts";
+import type { Overwritten } from "./frozen_container.ts";
+import { keysChanged } from "./key_log.ts";
 import { type Container, type ContainerKind, putEntry } from "./values.ts";
 
 type Entry = readonly [key: unknown, value: unknown];
@@ -20,6 +22,7 @@ export interface Draft {
    * independent writes does not matter.
    */
   hash(written: readonly Entry[], hasher: ValueHasher): number;
+  readonly overwritten: Overwritten;
   /** Modifies the container. `written` holds the validated form of `this.written`. */
   commit(written: readonly Entry[]): void;
 }
@@ -97,6 +100,10 @@ export class KeyedDraft implements Draft {
     return true;
   }
 
+  get overwritten(): Overwritten {
+    return { keys: [...this.#updated?.keys() ?? [], ...this.#deleted ?? []] };
+  }
+
   get written(): Entry[] {
     return [...this.#updated ?? [], ...this.#appended ?? []];
   }
@@ -121,6 +128,12 @@ export class KeyedDraft implements Draft {
       else (stored as Set<unknown>).delete(key);
     }
     for (const entry of written) putEntry(stored, kind, entry);
+    if (this.#deleted !== undefined || this.#appended !== undefined) {
+      keysChanged(stored, {
+        deleted: [...this.#deleted ?? []],
+        added: [...this.#appended?.keys() ?? []],
+      });
+    }
     // A promise of the handler may still read the view.
     this.#updated = this.#deleted = this.#appended = undefined;
     this.#sizeChange = 0;

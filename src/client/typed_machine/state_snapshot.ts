@@ -1,5 +1,6 @@
 /**
- * The snapshot of a typed state machine: one JSON document, `{ "state": …, "shared": […] }`.
+ * The state of a typed state machine as one JSON document, `{ "state": …, "shared": […] }`. This is
+ * the canonical state, and also the snapshot until the cluster's format allows stream_encoder.ts.
  *
  * If the state refers to one object in two places, a handler sees a change through both. A restored
  * replica must behave in the same way. Such an object is therefore stored once, in `shared`, and
@@ -8,6 +9,8 @@
  * @module
  */
 import { BadDataError } from "../../base/errors.ts";
+import { TYPED_LINE_LENGTH } from "../../base/limits.ts";
+import { containerFilled } from "./key_log.ts";
 import {
   type Container,
   createContainer,
@@ -22,7 +25,21 @@ import {
   toJsonBytes,
 } from "./values.ts";
 
+export interface DecodedSnapshot {
+  readonly root: Container;
+  readonly meta: unknown;
+}
+
 const INLINE_DEPTH_MAX = 64;
+
+function isContainer(value: unknown): value is Container {
+  return typeof value === "object" && value !== null && kindOf(value) !== "date";
+}
+
+function valuesOf(container: Container): Iterable<unknown> {
+  const isObject = kindOf(container) === "object";
+  return isObject ? Object.values(container) : (container as unknown[]).values();
+}
 
 function findReferences(root: Container): References {
   const references = new Map<unknown, number>();
@@ -31,15 +48,14 @@ function findReferences(root: Container): References {
   for (let depth = 1; level.length > 0; depth += 1) {
     const next: Container[] = [];
     for (const container of level) {
-      const isObject = kindOf(container) === "object";
-      for (const value of isObject ? Object.values(container) : (container as unknown[]).values()) {
-        if (typeof value !== "object" || value === null || kindOf(value) === "date") continue;
+      for (const value of valuesOf(container)) {
+        if (!isContainer(value)) continue;
         const isKnown = seen.has(value);
         const needsReference = isKnown || depth % INLINE_DEPTH_MAX === 0;
         if (needsReference && !references.has(value)) references.set(value, references.size);
         if (isKnown) continue;
         seen.add(value);
-        next.push(value as Container);
+        next.push(value);
       }
     }
     level = next;
@@ -47,35 +63,81 @@ function findReferences(root: Container): References {
   return references;
 }
 
-export function encodeState(root: Container, meta?: unknown): Uint8Array {
+function documentOf(root: Container): object {
   const references = findReferences(root);
-  return toJsonBytes({
+  return {
     state: encodeValue(root, ["state"], references),
     shared: Array.from(
       references.keys(),
       (container) => encodeContainer(container as Container, ["shared"], references),
     ),
-    meta,
-  });
+  };
+}
+
+export function encodeState(root: Container, meta?: unknown): Uint8Array {
+  return toJsonBytes({ ...documentOf(root), meta });
+}
+
+/** Returns the bytes of `encodeState`, even if they exceed the maximum length of a string. */
+export function encodeStateInChunks(root: Container): Uint8Array[] {
+  const encoder = new TextEncoder();
+  const chunks: Uint8Array[] = [];
+  let text = "";
+  function write(json: unknown): void {
+    if (typeof json !== "object" || json === null) text += JSON.stringify(json);
+    else {
+      const keys = Array.isArray(json) ? null : Object.keys(json);
+      text += keys === null ? "[" : "{";
+      Object.values(json).forEach((value, at) => {
+        if (at > 0) text += ",";
+        if (keys !== null) text += `${JSON.stringify(keys[at])}:`;
+        write(value);
+      });
+      text += keys === null ? "]" : "}";
+    }
+    if (text.length < TYPED_LINE_LENGTH) return;
+    chunks.push(encoder.encode(text));
+    text = "";
+  }
+  write(documentOf(root));
+  return [...chunks, encoder.encode(text)];
+}
+
+/** Reports a decoded container and the containers that the document nests inside it. */
+function reportFilled(container: Container, shared: ReadonlySet<unknown>): void {
+  let size = 0;
+  for (const value of valuesOf(container)) {
+    size += 1;
+    if (isContainer(value) && !shared.has(value)) reportFilled(value, shared);
+  }
+  containerFilled(container, size);
+}
+
+export function foreignSnapshot(): BadDataError {
+  return new BadDataError(
+    "Cannot restore the snapshot: it was not written by a state machine from defineStateMachine",
+    ["start the node with the state machine that wrote this data directory"],
+  );
 }
 
 /** @throws {BadDataError} If the bytes are not the snapshot of a typed state machine. */
-export function decodeSnapshot(bytes: Uint8Array): { root: Container; meta: unknown } {
+export function decodeDocument(bytes: Uint8Array): DecodedSnapshot {
   const document = fromJsonBytes(bytes) as Record<string, unknown> | null | undefined;
   const { state, shared: encoded, meta } = document ?? {};
-  if (typeof state !== "object" || state === null || !Array.isArray(encoded)) {
-    throw new BadDataError(
-      "Cannot restore the snapshot: it was not written by a state machine from defineStateMachine",
-      ["start the node with the state machine that wrote this data directory"],
-    );
+  if (!Array.isArray(encoded) || encoded.some((json) => encodedKindOf(json) === null)) {
+    throw foreignSnapshot();
   }
-  const shared = encoded.map((json) => createContainer(encodedKindOf(json) ?? "object"));
+  const shared = encoded.map((json) => createContainer(encodedKindOf(json)!));
   shared.forEach((container, at) =>
     decodeInto(container, encoded[at], { path: ["shared"], shared })
   );
-  return { root: decodeValue(state, ["state"], shared) as Container, meta };
+  const root = decodeValue(state, ["state"], shared);
+  if (!isContainer(root)) throw foreignSnapshot();
+  const outermost = new Set([root, ...shared]);
+  for (const container of outermost) reportFilled(container, outermost);
+  return { root, meta };
 }
 
 export function decodeState(bytes: Uint8Array): Container {
-  return decodeSnapshot(bytes).root;
+  return decodeDocument(bytes).root;
 }

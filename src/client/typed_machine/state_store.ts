@@ -3,13 +3,19 @@
  *
  * @module
  */
-import { joinChunks } from "../../core/state_machine/machine_snapshot.ts";
-import { decodeSnapshot, decodeState, encodeState } from "./state_snapshot.ts";
+import { withCleanup } from "../../core/state_machine/snapshot_frames.ts";
+import type { Draft } from "./draft.ts";
+import { FrozenState } from "./frozen_state.ts";
+import { decodeState, encodeState } from "./state_snapshot.ts";
+import { decodeSnapshot } from "./stream_decoder.ts";
+import { encodeStream } from "./stream_encoder.ts";
 import { runTransaction, type TransactionOptions } from "./transaction.ts";
 import type { Container } from "./values.ts";
 
 export class StateStore {
   #root: Container;
+  /** The references are weak, so that a snapshot that is dropped without `return` stops growing. */
+  readonly #openSnapshots = new Set<WeakRef<FrozenState>>();
 
   constructor(initialState: Uint8Array) {
     this.#root = decodeState(initialState);
@@ -21,18 +27,38 @@ export class StateStore {
   }
 
   transact<Result>(options: TransactionOptions, handler: (state: unknown) => Result): Result {
-    return runTransaction(this.#root, options, handler);
+    return runTransaction(this, options, handler);
   }
 
-  /** `meta` is a JSON value or undefined. Both forms of a snapshot store it. */
-  *takeSnapshot(meta: unknown, _: { readonly isStreamed: boolean }): Generator<Uint8Array, void> {
-    yield encodeState(this.#root, meta);
+  beforeCommit(draft: Draft): void {
+    if (this.#openSnapshots.size === 0) return;
+    const { stored, overwritten } = draft;
+    for (const reference of this.#openSnapshots) {
+      const frozen = reference.deref();
+      if (frozen === undefined) this.#openSnapshots.delete(reference);
+      else frozen.beforeWrite(stored, overwritten);
+    }
+  }
+
+  /** Captures the state at this call. Both forms store `meta`, a JSON value or undefined. */
+  takeSnapshot(
+    meta: unknown,
+    { isStreamed }: { readonly isStreamed: boolean },
+  ): IterableIterator<Uint8Array, void> {
+    if (!isStreamed) return [encodeState(this.#root, meta)].values();
+    const frozen = new FrozenState();
+    const reference = new WeakRef(frozen);
+    this.#openSnapshots.add(reference);
+    const chunks = encodeStream(frozen, { root: this.#root, meta });
+    return withCleanup(chunks, () => this.#openSnapshots.delete(reference));
   }
 
   /** Returns the `meta` of the snapshot. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<unknown> {
-    const { root, meta } = decodeSnapshot(await joinChunks(chunks));
+    const { root, meta } = await decodeSnapshot(chunks);
     this.#root = root;
+    // Open snapshots keep reading the old state, which no longer changes.
+    this.#openSnapshots.clear();
     return meta;
   }
 }

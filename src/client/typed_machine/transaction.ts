@@ -10,6 +10,7 @@
 import { finishHash, HASH_SEED, hashInteger } from "../../core/state_machine/content_hash.ts";
 import type { Draft, DraftOwner } from "./draft.ts";
 import { hashPrimitive, ValueHasher } from "./value_hash.ts";
+import { containerFilled } from "./key_log.ts";
 import {
   ARRAY_GAP_MAX,
   ARRAY_GAP_PROBLEM,
@@ -32,6 +33,12 @@ export interface TransactionOptions {
   readonly hasNativeViews: boolean;
   /** Receives a hash of the changes and their paths, if the transaction changes the state. */
   readonly onWrites: ((hash: number) => void) | null;
+}
+
+interface TransactionTarget {
+  readonly root: Container;
+  /** Called before a draft modifies its container. */
+  beforeCommit(draft: Draft): void;
 }
 
 /** A container that the handler has read, and the path by which it first reached it. */
@@ -58,6 +65,7 @@ export function copyValue(value: unknown, path: Path, copies: Map<unknown, Conta
   const copy = createContainer(kind);
   copies.set(value, copy);
   let missingCount = 0;
+  let size = 0;
   for (const [key, item] of entriesOf(value as Container, kind)) {
     checkKey(key, path);
     const isMissing = item === undefined && kind === "array" && !(key as number in (value as []));
@@ -65,7 +73,9 @@ export function copyValue(value: unknown, path: Path, copies: Map<unknown, Conta
       throw new UnsupportedValueError(path, ARRAY_GAP_PROBLEM);
     }
     putEntry(copy, kind, [key, copyValue(item, [...path, key], copies)]);
+    size += 1;
   }
+  containerFilled(copy, size);
   return copy;
 }
 
@@ -129,7 +139,7 @@ class Transaction implements DraftOwner {
     } else this.#changed.add(draft);
   }
 
-  commit(root: Container): void {
+  commit(target: TransactionTarget): void {
     if (this.#changed.size === 0) return;
     // A view inside a new value stands for a container that is already in the state.
     const copies = new Map<unknown, Container>();
@@ -143,7 +153,7 @@ class Transaction implements DraftOwner {
         return { draft, written };
       } catch (error) {
         if (!(error instanceof UnsupportedValueError)) throw error;
-        const path = [...pathOf(root, draft.stored), ...error.path.slice(1)];
+        const path = [...pathOf(target.root, draft.stored), ...error.path.slice(1)];
         throw new UnsupportedValueError(path, error.problem);
       }
     });
@@ -158,7 +168,10 @@ class Transaction implements DraftOwner {
       }
       if (sum !== 0) onWrites(sum);
     }
-    for (const { draft, written } of validated) draft.commit(written);
+    for (const { draft, written } of validated) {
+      target.beforeCommit(draft);
+      draft.commit(written);
+    }
   }
 
   /** Returns undefined for a container that is new. */
@@ -178,15 +191,15 @@ class Transaction implements DraftOwner {
 
 /** Calls `handler` with a view of the state. Commits its changes unless it throws. */
 export function runTransaction<Result>(
-  root: Container,
+  target: TransactionTarget,
   options: TransactionOptions,
   handler: (state: unknown) => Result,
 ): Result {
   const transaction = new Transaction(options);
   handlers.runningCount += 1;
   try {
-    const result = handler(transaction.reveal(root, null, null));
-    transaction.commit(root);
+    const result = handler(transaction.reveal(target.root, null, null));
+    transaction.commit(target);
     return result;
   } finally {
     handlers.runningCount -= 1;

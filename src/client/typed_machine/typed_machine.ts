@@ -33,7 +33,7 @@ import {
 } from "./logged_globals.ts";
 import { decodeRequest, encodeError, encodeInvalid, encodeResult, messageOf } from "./messages.ts";
 import { type Call, type Operation, Operations } from "./operations.ts";
-import { decodeState, encodeState } from "./state_snapshot.ts";
+import { decodeState, encodeState, encodeStateInChunks } from "./state_snapshot.ts";
 import { StateStore } from "./state_store.ts";
 import { ValueHasher } from "./value_hash.ts";
 import { copyContainers } from "./values.ts";
@@ -211,7 +211,7 @@ export class TypedMachine implements HookedStateMachine {
 
   /** Handlers can observe the order of keys and elements, so only equal bytes are equal states. */
   *canonicalState(): Iterable<Uint8Array> {
-    yield encodeState(this.#store.root);
+    yield* encodeStateInChunks(this.#store.root);
   }
 
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {

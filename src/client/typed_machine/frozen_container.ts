@@ -1,0 +1,154 @@
+/**
+ * The contents that one container had at some moment, while commands keep modifying it.
+ *
+ * A small container is copied. A large one is read in place, and only the entries that a command
+ * is about to overwrite are saved.
+ *
+ * @module
+ */
+import { TYPED_PAGE_ENTRIES } from "../../base/limits.ts";
+import { type KeyLog, keyLogOf } from "./key_log.ts";
+import { type Container, type ContainerKind, kindOf } from "./values.ts";
+
+/** The elements of an array or Set, or the alternating keys and values of an object or Map. */
+export type Items = unknown[];
+
+/** The entries of a container that a commit is about to replace or remove. */
+export interface Overwritten {
+  readonly keys: readonly unknown[];
+  /** In an array, all elements from this index on are also affected. */
+  readonly fromIndex?: number;
+}
+
+interface LargeContainer {
+  save(overwritten: Overwritten): void;
+  /** Each page takes a bounded time to produce, and may be empty. */
+  pages(): Iterable<Items>;
+}
+
+export type FrozenContainer = Items | LargeContainer;
+
+export function freezeContainer(container: Container): FrozenContainer {
+  if (Array.isArray(container)) {
+    return container.length > TYPED_PAGE_ENTRIES ? new LargeArray(container) : container.slice();
+  }
+  const log = keyLogOf(container);
+  if (log !== null) return new LargeKeyed(container, log);
+  const kind = kindOf(container);
+  if (kind === "set") return [...container as Set<unknown>];
+  const items: Items = [];
+  if (kind === "map") {
+    (container as Map<unknown, unknown>).forEach((value, key) => items.push(key, value));
+  } else {
+    const object = container as Record<string, unknown>;
+    for (const key of Object.keys(object)) items.push(key, object[key]);
+  }
+  return items;
+}
+
+class LargeArray implements LargeContainer {
+  readonly #live: unknown[];
+  readonly #length: number;
+  /** The saved pages, by the index of their first element. */
+  readonly #saved = new Map<number, Items>();
+
+  constructor(live: unknown[]) {
+    this.#live = live;
+    this.#length = live.length;
+  }
+
+  save({ keys, fromIndex = this.#length }: Overwritten): void {
+    for (const index of keys) this.#savePageOf(index as number);
+    const start = fromIndex - fromIndex % TYPED_PAGE_ENTRIES;
+    for (let at = start; at < this.#length; at += TYPED_PAGE_ENTRIES) this.#savePageOf(at);
+  }
+
+  *pages(): Generator<Items, void> {
+    for (let at = 0; at < this.#length; at += TYPED_PAGE_ENTRIES) yield this.#pageAt(at);
+  }
+
+  #savePageOf(index: number): void {
+    const start = index - index % TYPED_PAGE_ENTRIES;
+    if (index < this.#length) this.#saved.set(start, this.#pageAt(start));
+  }
+
+  #pageAt(start: number): Items {
+    return this.#saved.get(start) ??
+      this.#live.slice(start, Math.min(this.#length, start + TYPED_PAGE_ENTRIES));
+  }
+}
+
+/** An object lists these keys first, in ascending order, regardless of when they were added. */
+function isArrayIndex(key: unknown): boolean {
+  return /^(?:0|[1-9]\d{0,9})$/.test(key as string) && Number(key) < 2 ** 32 - 1;
+}
+
+class LargeKeyed implements LargeContainer {
+  readonly #live: Container;
+  readonly #kind: ContainerKind;
+  readonly #log: KeyLog;
+  readonly #logLength: number;
+  readonly #saved = new Map<unknown, { readonly value: unknown; readonly validFrom: number }>();
+
+  constructor(live: Container, log: KeyLog) {
+    this.#live = live;
+    this.#kind = kindOf(live) as ContainerKind;
+    this.#log = log;
+    this.#logLength = log.keys.length;
+  }
+
+  save({ keys }: Overwritten): void {
+    for (const key of keys) {
+      if (this.#saved.has(key)) continue;
+      this.#saved.set(key, { value: this.#liveValue(key), validFrom: this.#log.validFrom(key) });
+    }
+  }
+
+  *pages(): Generator<Items, void> {
+    if (this.#kind === "set") return yield* this.#insertedKeys();
+    for (const keys of this.#kind === "map" ? this.#insertedKeys() : this.#propertyKeys()) {
+      const items: Items = [];
+      for (const key of keys) {
+        const saved = this.#saved.get(key);
+        items.push(key, saved === undefined ? this.#liveValue(key) : saved.value);
+      }
+      yield items;
+    }
+  }
+
+  #liveValue(key: unknown): unknown {
+    if (this.#kind === "object") return (this.#live as Record<string, unknown>)[key as string];
+    return this.#kind === "map" ? (this.#live as Map<unknown, unknown>).get(key) : null;
+  }
+
+  *#insertedKeys(): Generator<unknown[], void> {
+    for (let at = 0; at < this.#logLength;) {
+      const keys = [];
+      for (const end = Math.min(this.#logLength, at + TYPED_PAGE_ENTRIES); at < end; at += 1) {
+        const key = this.#log.keys.get(at);
+        if (at >= (this.#saved.get(key)?.validFrom ?? this.#log.validFrom(key))) keys.push(key);
+      }
+      yield keys;
+    }
+  }
+
+  /** Yields the order of `Object.keys`. Indexes are sorted in buckets, to keep each sort short. */
+  *#propertyKeys(): Generator<unknown[], void> {
+    const buckets = new Map<number, number[]>();
+    for (const keys of this.#insertedKeys()) {
+      for (const index of keys.filter(isArrayIndex).map(Number)) {
+        const bucket = buckets.get(index >>> 16);
+        if (bucket === undefined) buckets.set(index >>> 16, [index]);
+        else bucket.push(index);
+      }
+      yield [];
+    }
+    for (const prefix of [...buckets.keys()].sort((a, b) => a - b)) {
+      const sorted = buckets.get(prefix)!.sort((a, b) => a - b);
+      for (let at = 0; at < sorted.length; at += TYPED_PAGE_ENTRIES) {
+        yield sorted.slice(at, at + TYPED_PAGE_ENTRIES).map(String);
+      }
+    }
+    for (const keys of this.#insertedKeys()) yield keys.filter((key) => !isArrayIndex(key));
+  }
+}
