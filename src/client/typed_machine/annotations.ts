@@ -71,3 +71,8 @@ export function withoutAnnotation(bytes: Uint8Array): Uint8Array {
   request.set(rest, start + 1);
   return request;
 }
+
+/** Removes the annotations of the leader and of the client. Returns `bytes` if there are none. */
+export function plainRequest(bytes: Uint8Array): Uint8Array {
+  return withoutAnnotation(withoutAnnotation(bytes));
+}

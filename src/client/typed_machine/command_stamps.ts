@@ -21,7 +21,7 @@ import type {
   StampRefusal,
 } from "../../core/state_machine/machine_stamping.ts";
 import { annotate, type LoggedStamp, splitAnnotation } from "./annotations.ts";
-import type { LoggedValues } from "./logged_globals.ts";
+import { type LoggedValues, withLoggedGlobals } from "./logged_globals.ts";
 import {
   decodeRequest,
   messageOf,
@@ -120,7 +120,7 @@ export class CommandStamps implements MachineStamping {
     const [since] = splitAnnotation(text);
     if (typeof since !== "number" || since <= version) return version;
     try {
-      const values = this.#valuesOf(Date.now(), "trial");
+      const values = this.#valuesOf(this.#readClock?.().wallMs ?? Date.now(), "trial");
       this.#operations.accept(parseRequest(text), { kind: "command", version, values });
       return version;
     } catch {
@@ -200,6 +200,10 @@ export class CommandStamps implements MachineStamping {
     const timeMs = dateAfter(this.#latest, reading, logTimeMs);
     if (reading.isAgreed) this.#latest = [timeMs, logTimeMs];
     return this.#valuesOf(timeMs, null);
+  }
+
+  repeatably<Result>(query: () => Result): Result {
+    return withLoggedGlobals(this.#valuesOf(this.lastTimeMs, "query"), query);
   }
 
   #advance(point: DatePoint): void {

@@ -38,6 +38,14 @@ export interface MachineStamping {
   stamp(command: Uint8Array, context: StampContext): Uint8Array | StampRefusal;
   /** Supplies the stamp of a configuration entry for the following calls of `upgrade`. */
   useUpgradeStamp(stamp: Stamp | null): void;
+  /** Runs a query with `lastTimeMs` and fixed random values, so that a test can compare replicas. */
+  repeatably<Result>(query: () => Result): Result;
   /** Returns `active`, or a newer version if `active` would lose or reject part of the input. */
   neededVersion(command: Uint8Array, active: MachineVersion): MachineVersion;
+}
+
+export function stampingOf(machine: object): MachineStamping | null {
+  const { stamping } = machine as { readonly stamping?: MachineStamping };
+  // A custom state machine may have an unrelated field of this name.
+  return typeof stamping?.useUpgradeStamp === "function" ? stamping : null;
 }

@@ -6,6 +6,7 @@
  */
 import { describeValue } from "../../base/checks.ts";
 import { topFrames } from "../../base/errors.ts";
+import { plainRequest } from "../../client/typed_machine/annotations.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
 import { MachineRun, type RunContext } from "./machine_run.ts";
@@ -82,7 +83,7 @@ export class Findings {
   at(steps: readonly Step[], position: number): Omit<RehearsalFinding, "check" | "message"> {
     const step = steps[position]!;
     const command = step.type === "command"
-      ? step.payload.subarray(COMMAND_ID_BYTES)
+      ? plainRequest(step.payload.subarray(COMMAND_ID_BYTES))
       : step.type === "tick"
       ? "a tick"
       : `the upgrade to version ${step.version}`;

@@ -59,6 +59,8 @@ const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
 
 export class MachineCode {
   readonly versions: MachineVersions;
+  /** True if the code takes its date and randomness from the log. */
+  readonly isTyped: boolean;
   readonly #factory: Factory;
   /** The initial snapshot. Null if it differs between new instances, or if taking it throws. */
   #initial: SpooledBytes | null = null;
@@ -70,6 +72,7 @@ export class MachineCode {
     this.#factory = factory;
     this.#current = first;
     this.versions = first.gate.inForce.versions;
+    this.isTyped = first.gate.stamping !== null;
   }
 
   /**

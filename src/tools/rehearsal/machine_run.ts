@@ -16,17 +16,18 @@ import type { StateHash } from "../../core/state_machine/state_machine.ts";
 import type { Configuration, LogTimeMs, MachineVersion } from "../../base/types.ts";
 import { BytePages } from "./byte_pages.ts";
 import type { MachineCode, MachineSnapshot, Replica } from "./machine_code.ts";
-import type { RecordedSnapshot, Step } from "./recording.ts";
+import type { CommandStep, RecordedSnapshot, Step } from "./recording.ts";
 import { type ClockMode, FakeGlobals } from "./fake_globals.ts";
 import { chunksOf, type Spool, type SpooledBytes } from "./spool.ts";
+import { loggedStampOf, restamped } from "./upgraded_steps.ts";
 
 /** The inputs and services shared by all runs of a rehearsal. */
 export interface RunContext {
   readonly snapshot: RecordedSnapshot | null;
   readonly queries: readonly Uint8Array[];
   readonly spool: Spool;
-  /** Used to yield to the event loop. */
-  readonly turns: Pick<Clock, "defer">;
+  /** Used to yield to the event loop, and to read the date. */
+  readonly turns: Pick<Clock, "defer" | "wallMs">;
   /** Measures the duration of each step. */
   readonly clock: Pick<Clock, "nowMs">;
   /** Called with the number of steps just applied. If it throws, the rehearsal is aborted. */
@@ -208,7 +209,7 @@ export class MachineRun {
     for (const endMs = beforeMs + SLICE_MS; this.position < end && beforeMs < endMs;) {
       const step = this.plan.steps[this.position]!;
       if (this.plan.checksRefusal && this.refused === null && step.type === "command") {
-        this.#checkRefusal(replica, step.payload);
+        this.#checkRefusal(replica, step);
         beforeMs = clock.nowMs();
       }
       const result = this.#apply(replica, step);
@@ -220,11 +221,14 @@ export class MachineRun {
     }
   }
 
-  #checkRefusal({ gate }: Replica, payload: Uint8Array): void {
+  #checkRefusal({ gate }: Replica, step: CommandStep): void {
+    const { payload } = step;
     const [id, command] = [payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES)];
     const needed = gate.versionOf(id, command);
     const reason = needed > gate.inForce.version
       ? `versionOf reports that it needs version ${needed}`
+      : gate.stamping !== null && loggedStampOf(step) !== null
+      ? restamped(step, gate.stamping, { version: gate.inForce.version }).refusal ?? null
       : gate.refusal(id, command);
     if (reason !== null) this.refused = { position: this.position, reason };
   }
@@ -245,8 +249,8 @@ export class MachineRun {
       const { payload } = step;
       // After a simulated upgrade, skip the commands that the new version rejects. In a real
       // cluster they would never reach `apply`.
-      const refusal = this.#upgraded === 0
-        ? null
+      const refusal = this.#upgraded === 0 || gate.stamping !== null
+        ? step.refusal ?? null
         : gate.refusal(payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES));
       if (refusal !== null) return `refused: ${refusal}`;
       const outcome = gate.applyEntry(payload, context);
@@ -255,7 +259,9 @@ export class MachineRun {
     if (step.type === "tick") gate.tick(context);
     else {
       if (step.type === "raise") this.#upgraded = step.version;
-      else gate.useFormat(step.format);
+      // A simulated upgrade may have activated a newer format than the recorded one.
+      gate.useFormat(Math.max(step.format ?? 0, this.#upgraded === 0 ? 0 : gate.format));
+      gate.stamping?.useUpgradeStamp(step.stamp ?? null);
       gate.inForce.raise(Math.max(step.version, this.#upgraded), context);
     }
     return "";
@@ -299,7 +305,8 @@ export class MachineRun {
       0;
     const ask = (query: Uint8Array): StepResult => {
       try {
-        return gate.query(query.slice(), { logTimeMs }).slice();
+        const run = () => gate.query(query.slice(), { logTimeMs }).slice();
+        return gate.stamping?.lastTimeMs ? gate.stamping.repeatably(run) : run();
       } catch (error) {
         return (error as Error).message;
       }

@@ -15,8 +15,9 @@ import {
   type LogTimeMs,
   type MachineVersion,
   machineVersionOf,
+  type Stamp,
 } from "../../base/types.ts";
-import { decodeConfiguration } from "../../core/wire/messages/storage_codec.ts";
+import { decodeConfiguration, decodeUpgradeStamp } from "../../core/wire/messages/storage_codec.ts";
 import { BytePages } from "./byte_pages.ts";
 import type { SpooledBytes } from "./spool.ts";
 
@@ -24,14 +25,21 @@ import type { SpooledBytes } from "./spool.ts";
  * One input to the state machine: a log entry, or a version upgrade (`raise`) that the rehearsal
  * inserts.
  */
-export type Step =
-  & ApplyContext
-  & (
-    | { readonly type: "command"; readonly payload: Uint8Array }
-    | { readonly type: "tick" }
-    | { readonly type: "configuration"; readonly format: Format; readonly version: MachineVersion }
-    | { readonly type: "raise"; readonly version: MachineVersion }
-  );
+export type Step = CommandStep | VersionStep | ApplyContext & { readonly type: "tick" };
+
+export interface CommandStep extends ApplyContext {
+  readonly type: "command";
+  readonly payload: Uint8Array;
+  /** The reason why the new version of a typed state machine rejects the command, if it does. */
+  readonly refusal?: string;
+}
+
+interface VersionStep extends ApplyContext {
+  readonly type: "configuration" | "raise";
+  readonly version: MachineVersion;
+  readonly format?: Format;
+  readonly stamp?: Stamp | null;
+}
 
 export interface RecordedSnapshot {
   readonly meta: SnapshotMeta;
@@ -85,7 +93,8 @@ export class Recording {
       const configuration = decodeConfiguration(payload.slice());
       const { format } = configuration;
       const version = machineVersionOf(configuration);
-      this.steps.push({ type: "configuration", index, term, logTimeMs, format, version });
+      const stamp = decodeUpgradeStamp(payload.slice());
+      this.steps.push({ type: "configuration", index, term, logTimeMs, format, version, stamp });
     }
     return true;
   }

@@ -21,10 +21,11 @@ import type { MachineVersion } from "../../base/types.ts";
 import { Findings, spread, type Subject } from "./findings.ts";
 import type { MachineCode } from "./machine_code.ts";
 import { MachineRun, type RunContext, type RunPlan } from "./machine_run.ts";
-import type { Recording, Step } from "./recording.ts";
+import type { Recording } from "./recording.ts";
 import type { RehearsalReport, RehearsedVersion } from "./rehearsal_report.ts";
 import { shown } from "./format_bytes.ts";
 import { checkSpeed } from "./speed_check.ts";
+import { upgradedSteps } from "./upgraded_steps.ts";
 
 export interface RehearsalInput {
   readonly recording: Recording;
@@ -266,18 +267,12 @@ export class Rehearsal {
    */
   async #checkNextVersion(present: MachineRun): Promise<void> {
     const { findings } = this;
-    const { code, recording: { steps: recorded, snapshot }, heartbeatMs } = this.#input;
-    const version = code.versions.newest;
+    const { code, heartbeatMs } = this.#input;
     const count = findings.faults.length;
     for (const from of [undefined, ...present.saved.values()]) {
       const position = from?.position ?? 0;
       if (from?.position === 0) continue;
-      const { lastIncludedIndex = 0, lastIncludedTerm = 0, logTimeMs: startMs = 0 } =
-        snapshot?.meta ?? {};
-      const { index, term, logTimeMs } = recorded[position - 1] ??
-        { index: lastIncludedIndex, term: lastIncludedTerm, logTimeMs: startMs };
-      const raise: Step = { type: "raise", index, term, logTimeMs, version };
-      const steps = recorded.toSpliced(position, 0, raise);
+      const steps = await upgradedSteps(this.#input, position, this.#context);
       const { runs } = await this.#context.spool.scoped(async () => {
         const run = await this.#run({ code, steps, from });
         this.next ??= this.#changes(present, run);

@@ -9,6 +9,7 @@
  * @module
  */
 import { isSameBytes } from "../../base/bytes.ts";
+import { plainRequest } from "../../client/typed_machine/annotations.ts";
 import { isReordered } from "./content_order.ts";
 import type { MachineCode } from "./machine_code.ts";
 import type { ObservedState, StepResult } from "./machine_run.ts";
@@ -46,17 +47,16 @@ export async function stateDifference(
   const differs = (what: string, [expected, found]: readonly [StepResult, StepResult]) =>
     isSame(expected, found) ? null : { what, ...shownPair(expected, found), excuse: null };
   const hasHashes = one.hash !== null && one.hash.version === other.hash?.version;
+  const hasCanonical = one.canonical !== null && other.canonical !== null;
   const seen = [
-    ...options.queries.map((query, at) =>
+    ...options.queries.map(plainRequest).map((query, at) =>
       differs(`result for the query ${shown(query)}`, [one.answers[at]!, other.answers[at]!])
     ),
+    hasCanonical ? bytesDifference("canonicalState", [one.canonical!, other.canonical!]) : null,
     hasHashes ? differs("stateHash", [`${one.hash?.value}`, `${other.hash?.value}`]) : null,
     differs("nextDeadlineMs", [`${one.deadlineMs}`, `${other.deadlineMs}`]),
   ].find((difference) => difference !== null);
-  if (seen !== undefined) return seen;
-  if (one.canonical !== null && other.canonical !== null) {
-    return bytesDifference("canonicalState", [one.canonical, other.canonical]);
-  }
+  if (seen !== undefined || hasCanonical) return seen ?? null;
   const snapshots = bytesDifference("snapshot", [one.snapshot.bytes, other.snapshot.bytes]);
   if (snapshots === null) return null;
   if (!options.isRepeated && isReordered(one.snapshot.bytes, other.snapshot.bytes)) {

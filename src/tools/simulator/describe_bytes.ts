@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { plainRequest } from "../../client/typed_machine/annotations.ts";
 
 const TEXT_BYTES_MAX = 160;
 const HEX_BYTES_MAX = 32;
@@ -12,7 +13,8 @@ const CONTROL = /[\p{Cc}\ufffd]/u;
 /**
  * Formats readable text as a quoted string, and other bytes as hexadecimal. Truncates long values.
  */
-export function describeBytes(bytes: Uint8Array): string {
+export function describeBytes(given: Uint8Array): string {
+  const bytes = plainRequest(given);
   const text = new TextDecoder().decode(bytes.subarray(0, TEXT_BYTES_MAX));
   if (!CONTROL.test(text)) return withLength(JSON.stringify(text), bytes, TEXT_BYTES_MAX);
   const shown = Array.from(bytes.subarray(0, HEX_BYTES_MAX));

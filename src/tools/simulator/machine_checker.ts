@@ -11,10 +11,9 @@
  */
 import { isSameBytes } from "../../base/bytes.ts";
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
-import {
-  beginSnapshot,
-  type VersionAwareMachine,
-} from "../../core/state_machine/machine_snapshot.ts";
+import type { HookedStateMachine } from "../../core/state_machine/hooked_state_machine.ts";
+import { beginSnapshot } from "../../core/state_machine/machine_snapshot.ts";
+import { stampingOf } from "../../core/state_machine/machine_stamping.ts";
 import type {
   ApplyContext,
   StateMachine,
@@ -26,10 +25,12 @@ import {
   versionsOf,
 } from "../../core/state_machine/versioned_state_machine.ts";
 import {
+  type Format,
   type Index,
   MACHINE_VERSION_MIN,
   type MachineVersion,
   type NodeId,
+  type Stamp,
 } from "../../base/types.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
 import { describeBytes } from "./describe_bytes.ts";
@@ -74,7 +75,7 @@ interface Entry {
 }
 
 interface Replica {
-  readonly machine: VersionAwareMachine & Partial<VersionedStateMachine>;
+  readonly machine: HookedStateMachine & Partial<VersionedStateMachine>;
   /** Null for a model from `createModel`. */
   readonly release: Release | null;
   version: MachineVersion;
@@ -87,6 +88,9 @@ interface Instance extends Replica {
   hasRestored: boolean;
   /** Index of the entry at which the state machine threw, or 0 if it has not thrown. */
   stuckIndex: Index;
+  /** The values that the node last passed to a typed state machine. The models need them too. */
+  format?: Format;
+  upgradeStamp?: Stamp | null;
 }
 
 interface Expected extends VersionContext {
@@ -102,6 +106,8 @@ export class MachineChecker {
   readonly lines: string[] = [];
   /** The latest version that any node has applied. */
   version: MachineVersion;
+  /** True if every release is typed. A release without stamps cannot read streamed snapshots. */
+  readonly usesStamps: boolean;
   readonly #options: CheckerOptions;
   readonly #last: Release;
   readonly #machines: NodeMachines;
@@ -115,6 +121,7 @@ export class MachineChecker {
     this.#machines = new NodeMachines(options.files);
     this.#last = options.releases.at(-1)!;
     this.version = options.releases[0]!.oldest;
+    this.usesStamps = options.releases.every(({ inspector }) => stampingOf(inspector) !== null);
   }
 
   /** Creates the models. Call `close` even if this method throws. */
@@ -142,7 +149,7 @@ export class MachineChecker {
     const calls = this.#machines.open(node, machine);
     const version = release.oldest;
     const inst: Instance = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
-    const watched: VersionAwareMachine = {
+    const watched: HookedStateMachine = {
       apply: (command, context) => this.#apply(inst, { command, context }),
       tick: (context) => void this.#apply(inst, { command: "tick", context }),
       query: (query, context) => {
@@ -174,6 +181,7 @@ export class MachineChecker {
     if (refusal !== undefined) watched.refusal = refusal.bind(machine);
     if (nextDeadlineMs !== undefined) watched.nextDeadlineMs = nextDeadlineMs.bind(machine);
     if (stateHash !== undefined) watched.stateHash = stateHash.bind(machine);
+    if (this.usesStamps) forwardTypedHooks(inst, watched);
     const machineVersions = versionsOf(machine);
     return machineVersions === null ? watched : Object.assign(watched, {
       machineVersions,
@@ -274,14 +282,14 @@ export class MachineChecker {
   }
 
   /** The models apply an entry when the first node reaches it, and their results are cached. */
-  #expectedAt(entry: Entry, own: Expected): Expected {
+  #expectedAt(entry: Entry, own: Expected & Instance): Expected {
     const { version } = own;
     const key = `${entry.context.index} ${version}`;
     const before = this.#expected.get(key);
     if (before !== undefined) return before;
     let known: Expected | undefined;
     for (const model of this.#models) {
-      const result = this.#feedModel(model, entry, version);
+      const result = this.#feedModel(model, entry, own);
       if (result === null) this.#models.delete(model);
       else {known ??= {
           answers: [result, ...this.#queryAll(model)],
@@ -302,12 +310,14 @@ export class MachineChecker {
   #feedModel(
     model: Replica & { readonly active: ActiveVersion },
     { command, context: { index, term, logTimeMs } }: Entry,
-    version: MachineVersion,
+    { version, format, upgradeStamp = null }: Instance,
   ): Uint8Array | null {
     const { machine, active, release } = model;
     if (version > (release?.newest ?? Infinity)) return null;
     const context = { index, term, logTimeMs };
     model.version = version;
+    if (format !== undefined) machine.useFormat?.(format);
+    stampingOf(machine)?.useUpgradeStamp(upgradeStamp);
     try {
       if (active.isVersioned) active.raise(version, context);
       if (command === "upgrade") return NO_RESULT;
@@ -345,7 +355,8 @@ export class MachineChecker {
     const context = versionsOf(machine) ? { ...AT_LAST_ENTRY, version } : AT_LAST_ENTRY;
     return this.#options.queries.map((query) => {
       try {
-        return resultBytes("query", machine.query(query, context)).slice();
+        const run = () => machine.query(query, context);
+        return resultBytes("query", stampingOf(machine)?.repeatably(run) ?? run()).slice();
       } catch (cause) {
         // An earlier release or version may not support this query.
         const isEarlier = (release ?? this.#last) !== this.#last || version < this.#last.newest;
@@ -385,6 +396,19 @@ export class MachineChecker {
     const violation = new PropertyViolation("State machine", message);
     this.#options.found(Object.assign(violation, { cause }));
   }
+}
+
+function forwardTypedHooks(inst: Instance, watched: HookedStateMachine): void {
+  const { machine } = inst;
+  const stamping = machine.stamping!;
+  const useUpgradeStamp = stamping.useUpgradeStamp.bind(stamping);
+  stamping.useUpgradeStamp = (stamp) => useUpgradeStamp(inst.upgradeStamp = stamp);
+  watched.useFormat = (format) => machine.useFormat!(inst.format = format);
+  watched.digestOf = machine.digestOf!.bind(machine);
+  Object.defineProperties(watched, {
+    stamping: { value: stamping },
+    writeHistory: { get: () => machine.writeHistory },
+  });
 }
 
 function feed(machine: Replica["machine"], { command, context }: Entry): Uint8Array {

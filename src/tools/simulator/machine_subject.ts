@@ -63,8 +63,8 @@ export function machineSubject(
     },
   });
   return {
-    // Older raft binaries do not support state machine versions.
-    ...(first.newest > MACHINE_VERSION_MIN ? { olderChance: 0 } : {}),
+    // Older raft binaries do not support state machine versions or stamps.
+    ...(first.newest > MACHINE_VERSION_MIN || watch.usesStamps ? { olderChance: 0 } : {}),
     begin: (ctx) => {
       const rollout = releases.length > 1 ? new Rollout(ctx, test) : null;
       run = { ...ctx, test, watch, rollout };

@@ -17,11 +17,13 @@ import type {
 } from "../../core/state_machine/state_machine.ts";
 import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
+import { FakeGlobals } from "../rehearsal/fake_globals.ts";
 import { describeBytes } from "../simulator/describe_bytes.ts";
 import { checkMachineTest, resultBytes } from "../simulator/machine_checks.ts";
 import { Prng } from "../simulator/prng.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { asVersion, type MachineAsVersion } from "./_as_version.ts";
+import { type StampedLog, withStamps } from "./_with_stamps.ts";
 
 export type { Prng };
 
@@ -90,7 +92,8 @@ export function stateMachineChecks(options: StateMachineContractOptions): StateM
       run: async () => {
         checkMachineTest(options);
         const machines = new TemporaryMachines(await detectTemporaryFiles());
-        await machines.closeAfter(() => body(new World(options, { version, machines })));
+        const world = new World(options, { version, machines, log: new Map() });
+        await machines.closeAfter(() => body(world));
       },
     }));
   });
@@ -123,21 +126,28 @@ class World {
 
   readonly machines: TemporaryMachines;
 
+  /** Shifts `Date` ahead, to detect reads of the system clock. */
+  readonly future = new FakeGlobals("later");
+
+  readonly log: StampedLog;
+
   constructor(
     options: StateMachineContractOptions,
-    { version, machines }: Pick<World, "version" | "machines">,
+    { version, machines, log }: Pick<World, "version" | "machines" | "log">,
   ) {
     this.options = options;
     this.machines = machines;
     this.version = version;
+    this.log = log;
   }
 
   get before(): World {
-    return new World(this.options, { version: this.version! - 1, machines: this.machines });
+    return new World(this.options, { ...this, version: this.version! - 1 });
   }
 
   create(machine: StateMachine = this.options.createMachine()): Replica {
-    return { machine: asVersion(this.machines.open(machine), this.version), index: 0 };
+    const stamped = withStamps(this.machines.open(machine), this.log);
+    return { machine: asVersion(stamped, this.version), index: 0 };
   }
 
   /** Applies an upgrade entry to a replica that is at the previous version. */
@@ -370,23 +380,6 @@ function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
   }
 }
 
-/** Shifts `Date` about four months ahead during `call`, to detect reads of the system clock. */
-function inFuture<Result>(call: () => Result): Result {
-  const { Date: Present } = globalThis;
-  const shiftMs = 1e10;
-  const now = () => Present.now() + shiftMs;
-  const Later = new Proxy(Present, {
-    construct: (_, values) => Reflect.construct(Present, values.length === 0 ? [now()] : values),
-    get: (_, name) => name === "now" ? now : Reflect.get(Present, name),
-  });
-  globalThis.Date = Later;
-  try {
-    return call();
-  } finally {
-    globalThis.Date = Present;
-  }
-}
-
 type Check = readonly [name: string, body: (world: World) => void | Promise<void>];
 
 const checks: readonly Check[] = [
@@ -422,7 +415,7 @@ const checks: readonly Check[] = [
     const one = world.create();
     const other = world.create();
     for (const [at, command] of world.commands("determinism").entries()) {
-      const result = inFuture(() => world.apply(other, command));
+      const result = world.future.around(() => world.apply(other, command));
       same(world.apply(one, command), result, () => {
         const which = `command ${at + 1}, ${describeBytes(command)},`;
         return `Replicas returned different results for ${which}. ${DETERMINISM}`;
@@ -670,7 +663,7 @@ const upgradeChecks: readonly Check[] = [
     const other = before.replay(before.commands("before"));
     const restored = await before.restore([snapshotOf(one)], one.index);
     world.upgrade(one);
-    inFuture(() => world.upgrade(other));
+    world.future.around(() => world.upgrade(other));
     world.upgrade(restored);
     world.compare(other, one, `Replicas differ after upgrade. ${DETERMINISM}`);
     const why = "upgrade produces a different state after restoring a snapshot: it must use only " +

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { randomHexId } from "../../../base/runtime/runtime.ts";
+import { type Random, randomHexId } from "../../../base/runtime/runtime.ts";
 import {
   type ClockReading,
   type Configuration,
@@ -33,6 +33,17 @@ interface StamperParts {
 interface StampedBatch {
   readonly accepted: Proposal[];
   readonly refused: (readonly [Proposal, StampRefusal])[];
+}
+
+/** False if the configuration cannot cause a call of `upgrade` that takes a stamp. */
+export function needsStamp(configuration: Configuration): boolean {
+  const mayUpgrade = machineVersionOf(configuration) > MACHINE_VERSION_MIN;
+  return mayUpgrade && configuration.format >= TYPED_FORMAT;
+}
+
+export function newStamp(random: Random, { wallMs, isAgreed }: ClockReading): Stamp {
+  const seed = randomHexId(random) + randomHexId(random);
+  return { wallMs: Math.max(0, wallMs), isAgreed, seed };
 }
 
 export class Stamper {
@@ -78,17 +89,12 @@ export class Stamper {
     return batch;
   }
 
-  /** Returns null if the configuration cannot cause a call of `upgrade` that takes a stamp. */
   stampOf(configuration: Configuration): Stamp | null {
-    const mayUpgrade = machineVersionOf(configuration) > MACHINE_VERSION_MIN;
-    return mayUpgrade && configuration.format >= TYPED_FORMAT ? this.#newStamp() : null;
+    return needsStamp(configuration) ? this.#newStamp() : null;
   }
 
   #newStamp(): Stamp {
-    const { random } = this.#options;
-    const { wallMs, isAgreed } = this.#parts.readClock();
-    const seed = randomHexId(random) + randomHexId(random);
-    return { wallMs: Math.max(0, wallMs), isAgreed, seed };
+    return newStamp(this.#options.random, this.#parts.readClock());
   }
 
   #isRetry(id: Uint8Array, { accepted }: StampedBatch): boolean {

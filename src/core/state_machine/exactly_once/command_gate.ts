@@ -37,7 +37,7 @@ import type { LongWork } from "../long_work.ts";
 import { hasLifecycle, UnfinishedCalls } from "../machine_lifecycle.ts";
 import { beginSnapshot } from "../machine_snapshot.ts";
 import type { MachineAccess } from "../machine_access.ts";
-import type { MachineStamping } from "../machine_stamping.ts";
+import { type MachineStamping, stampingOf } from "../machine_stamping.ts";
 import type { MachineWatches } from "../machine_watches.ts";
 import { SnapshotFrameMemory } from "../snapshot_frames.ts";
 import {
@@ -265,9 +265,7 @@ export class CommandGate {
   }
 
   get stamping(): MachineStamping | null {
-    const { stamping } = this.#machine;
-    // A custom state machine may have an unrelated field of this name.
-    return typeof stamping?.useUpgradeStamp === "function" ? stamping : null;
+    return stampingOf(this.#machine);
   }
 
   get writeHistory(): WriteHistory | null {

@@ -23,6 +23,8 @@
 import { assert } from "../../../base/assert.ts";
 import { readyVersion, upgradedTo } from "../../../core/consensus/version_upgrade.ts";
 import type { LogContents } from "../../../core/driver/log_contents.ts";
+import { needsStamp, newStamp } from "../../../core/driver/requests/stamper.ts";
+import { stampingOf } from "../../../core/state_machine/machine_stamping.ts";
 import { encodeEntry } from "../../../core/storage/log/record.ts";
 import type { PeerAddress } from "../../../core/transport/transport.ts";
 import {
@@ -35,6 +37,7 @@ import {
   type Member,
   type NodeId,
   SPARE_FORMAT,
+  type Stamp,
   VERSIONED_FORMAT,
 } from "../../../base/types.ts";
 import { encodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
@@ -143,11 +146,14 @@ export class Formation {
     const { directory, log, hardState } = this.#node.storage;
     assert(this.missing.length === 0, () => `nodes ${this.missing.join(", ")} are not known`);
     assert(log.lastIndex === 0, () => `the log of an unborn node ends at ${log.lastIndex}`);
-    log.append(encodeEntry(EntryKind.configuration, encodeConfiguration(this.#first()), {
-      firstIndex: 1,
-      term: FIRST_TERM,
-      timestampMs: FIRST_LOG_TIME_MS,
-    }));
+    const first = this.#first();
+    log.append(
+      encodeEntry(EntryKind.configuration, encodeConfiguration(first, this.#stampOf(first)), {
+        firstIndex: 1,
+        term: FIRST_TERM,
+        timestampMs: FIRST_LOG_TIME_MS,
+      }),
+    );
     await syncLog(log);
     if (hardState.state.currentTerm < FIRST_TERM) {
       await hardState.save({ currentTerm: FIRST_TERM, votedFor: 0 });
@@ -197,6 +203,13 @@ export class Formation {
     const first = configurationOf(voters, format);
     if (format < VERSIONED_FORMAT) return first;
     return upgradedTo(first, readyVersion(program), [program]);
+  }
+
+  /** A sole member starts with its newest version, so the first entry can run `upgrade`. */
+  #stampOf(first: Configuration): Stamp | null {
+    const { options: { stateMachine = {} }, runtime: { clock, random } } = this.#node;
+    if (!needsStamp(first) || stampingOf(stateMachine) === null) return null;
+    return newStamp(random, { wallMs: Math.floor(clock.wallMs()), isAgreed: true });
   }
 
   #members(): Member[] {

@@ -7,6 +7,9 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
+import { joinBytes } from "../../../base/bytes.ts";
+import { plainRequest } from "../../../client/typed_machine/annotations.ts";
+import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
 import type { SoftState } from "../../../core/consensus/effects.ts";
 import type { NodeStart, RaftObserver } from "../../../core/driver/observer.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
@@ -38,7 +41,11 @@ import {
 
 const READ_BYTES_MAX = 1024 * 1024;
 
+/** Ignores the stamp of a typed command, so that each attempt has the hash of what was sent. */
 export function payloadHash(kind: number, payload: Uint8Array): string {
+  const command = payload.subarray(COMMAND_ID_BYTES);
+  const request = plainRequest(command);
+  if (request !== command) payload = joinBytes([payload.subarray(0, COMMAND_ID_BYTES), request]);
   return `${kind}:${payload.length}:${crc32(payload)}`;
 }
 

@@ -13,7 +13,7 @@ import type { SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
 /** 2026-01-01T00:00:00Z. */
-const WALL_START_MS = 1767225600000;
+export const WALL_START_MS = 1767225600000;
 
 /** The maximum duration of one iteration of a busy event loop. */
 const BUSY_TURN_MS_MAX = 10;
