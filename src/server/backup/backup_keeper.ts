@@ -1,10 +1,14 @@
 /**
  * Takes backups on a schedule. Time is divided into periods of one backup interval, counted from
  * the Unix epoch. A backup is due if the destination has no verified backup from the current
- * period. The schedule has no other persistent state, so a leader change or a restart neither skips
- * nor duplicates a backup.
+ * period. The schedule has no other persistent state, so a leader change or a restart never skips
+ * a backup.
  *
- * Every server runs the schedule, but only the leader writes backups. The other servers monitor the
+ * A backup that has begun finishes even if its node loses leadership, because the snapshot itself
+ * may have caused the election. The next leader waits briefly for that backup before it starts its
+ * own. Two writers may still overlap, which backup_names.ts and retention.ts allow for.
+ *
+ * Every server runs the schedule, but only the leader starts backups. The other servers monitor the
  * destination, so that they can raise the alarm if there is no leader or if the leader has no
  * backup settings.
  *
@@ -54,6 +58,9 @@ const GRACE_MS_MIN = 5_000;
 /** The maximum time before a due backup counts as late while attempts are failing. */
 const FAILING_GRACE_MS = 60_000;
 
+/** A new leader waits a quarter of the interval for its predecessor's backup, up to this limit. */
+const TAKEOVER_MS_MAX = 60_000;
+
 const RETENTION_IGNORED = "The retention rule is ignored";
 
 export class BackupKeeper {
@@ -69,6 +76,12 @@ export class BackupKeeper {
   #failedCount = 0;
   #isLate = false;
   #writes = false;
+  /** True if the current attempt has begun a backup. */
+  #hasBegun = false;
+  /** True if backups have been up to date since this node last waited for a predecessor. */
+  #trustsPredecessor = false;
+  /** The end of the wait for the previous leader's backup, by the monotonic clock. */
+  #takeoverMs = 0;
 
   constructor(options: KeeperOptions) {
     this.#options = options;
@@ -119,18 +132,24 @@ export class BackupKeeper {
 
   #tick(): void {
     const nowMs = this.#options.runtime.clock.nowMs();
-    if (this.#writes !== this.#options.writes()) {
-      this.#writes = !this.#writes;
-      this.#attempt?.ending.abort();
-      this.#failuresInRow = 0;
-      // Wait one tick, so that the previous writer also notices the leader change and stops.
-      this.#nextAttemptMs = nowMs + this.#tickMs;
-    }
+    if (this.#writes !== this.#options.writes()) this.#changeRole(nowMs);
     this.#dueSinceMs = this.#isDue ? this.#dueSinceMs ?? nowMs : null;
+    this.#trustsPredecessor ||= this.#dueSinceMs === null;
     this.#updateAlarm();
     if (this.#dueSinceMs === null || this.#attempt !== null || nowMs < this.#nextAttemptMs) return;
     const ending = new AbortController();
     this.#attempt = { ending, ended: this.#try(ending.signal).finally(() => this.#attempt = null) };
+  }
+
+  #changeRole(nowMs: number): void {
+    this.#writes = !this.#writes;
+    if (!this.#hasBegun) this.#attempt?.ending.abort();
+    this.#failuresInRow = 0;
+    this.#nextAttemptMs = nowMs + this.#tickMs;
+    if (!this.#writes || !this.#trustsPredecessor) return;
+    // Wait only once for each backup, so that frequent elections cannot postpone it forever.
+    this.#trustsPredecessor = false;
+    this.#takeoverMs = nowMs + Math.min(this.#options.everyMs / 4, TAKEOVER_MS_MAX);
   }
 
   /** If the next backup is already due, it gets its own grace period. */
@@ -161,7 +180,7 @@ export class BackupKeeper {
       ? `no verified backup was found at ${place.name}`
       : `the last verified backup at ${place.name} is ${formatDuration(ageMs)} old`;
     const why = this.#failure ??
-      (this.#writes
+      (this.#writes || this.#hasBegun
         ? "the current backup is still being written"
         : "the leader writes the backups: check its log, check that it has the same --backup " +
           "setting, and check that this setting points to the same storage on every node");
@@ -180,13 +199,18 @@ export class BackupKeeper {
       const known = this.#last;
       this.#last = earlier.findLast(isOwn) ?? null;
       if (known !== null && (this.#last?.number ?? 0) > known.number) this.#onNewBackup();
-      if (this.#writes && this.#isDue) await this.#write(io, { source, earlier, signal });
+      // Do not wait for a predecessor while the cluster has no backup at all.
+      const waits = this.#last !== null && clock.nowMs() < this.#takeoverMs;
+      this.#hasBegun = this.#writes && this.#isDue && !waits && !signal.aborted;
+      if (this.#hasBegun) await this.#write(io, { source, earlier, signal });
       this.#failure = null;
       this.#failuresInRow = 0;
     } catch (error) {
       if (signal.aborted) return;
       const reason = reasonOf(error);
-      const message = this.#writes ? "Backup failed" : "Cannot read the backup destination";
+      const message = this.#writes || this.#hasBegun
+        ? "Backup failed"
+        : "Cannot read the backup destination";
       // Only a new reason is recorded in the journal. Ignore hex digits, because file names and
       // request ids differ in every attempt.
       const [now, before] = [reason, this.#failure].map((one) => one?.replace(/[\da-f]/gi, ""));
@@ -197,6 +221,8 @@ export class BackupKeeper {
       // The writer may back off for longer, because each of its attempts may create a snapshot.
       const longestMs = Math.min(everyMs, this.#writes ? BACKUP_RETRY_MS_MAX : BACKUP_POLL_MS);
       pauseMs = Math.min(longestMs, pauseMs * 2 ** this.#failuresInRow++);
+    } finally {
+      this.#hasBegun = false;
     }
     this.#nextAttemptMs = clock.nowMs() + pauseMs;
   }

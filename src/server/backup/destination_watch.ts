@@ -37,6 +37,7 @@ import {
   retiredFileOf,
 } from "./membership_record.ts";
 import { RestoreCheck, type RestoreCheckOptions } from "./restore_check.ts";
+import { DeniedError } from "../../base/errors.ts";
 
 /** How often to check whether the configuration or the leadership has changed. */
 const TICK_MS = 250;
@@ -139,6 +140,24 @@ export class DestinationWatch {
       if (!isAlone && !this.#own?.record) throw error;
     });
     if (this.#foreign !== null) throw new ForeignBackupError(this.#foreign);
+  }
+
+  /**
+   * Rejects on a former leader whose cluster has been restored or recovered in the meantime. Its
+   * backup would look like a fork, and `--restore latest` could no longer choose a history.
+   */
+  async beforeBackupEnds(): Promise<void> {
+    const { leads, cluster: { clusterId } } = this.#node;
+    if (leads()) return;
+    await this.#enqueue().catch(() => {});
+    const successor = this.#histories.find(({ isRetired, record }) =>
+      !isRetired && record?.lineage.supersedes.some((one) => one.clusterId === clusterId)
+    );
+    if (successor === undefined) return;
+    throw new DeniedError(
+      `Cannot finish the backup: cluster ${successor.clusterId} has replaced this cluster`,
+      { fix: ["stop this node, or join it to the new cluster"] },
+    );
   }
 
   get #conflict(): string | null {

@@ -45,7 +45,7 @@ export class BackupSchedule {
     });
     const openSnapshot = async (): Promise<OpenedSnapshot> => {
       await watch.beforeBackup();
-      return await snapshotOf(node);
+      return await snapshotOf(node, watch);
     };
     const keeper: BackupKeeper = new BackupKeeper({
       ...this.#options,
@@ -87,7 +87,7 @@ export class BackupSchedule {
   }
 }
 
-async function snapshotOf(node: BackedUpNode): Promise<OpenedSnapshot> {
+async function snapshotOf(node: BackedUpNode, watch: DestinationWatch): Promise<OpenedSnapshot> {
   const reader = await node.openSnapshot();
   const { meta, totalBytes } = reader.snapshot;
   return {
@@ -96,6 +96,7 @@ async function snapshotOf(node: BackedUpNode): Promise<OpenedSnapshot> {
     totalBytes,
     async *chunks() {
       for (let offset = 0; offset < totalBytes; offset += SNAPSHOT_SEND_BYTES_MAX) {
+        if (offset + SNAPSHOT_SEND_BYTES_MAX >= totalBytes) await watch.beforeBackupEnds();
         yield await reader.read(offset, SNAPSHOT_SEND_BYTES_MAX);
       }
     },

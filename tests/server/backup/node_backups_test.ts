@@ -1,0 +1,100 @@
+/** Tests scheduled backups that are in progress during a change of leader. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { backupsOf } from "../../../src/server/backup/backup_names.ts";
+import { scanDestination } from "../../../src/server/backup/destination_survey.ts";
+import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
+import { BackupSchedule } from "../../../src/server/backup/node_backups.ts";
+import { silentLogger } from "../../../src/core/observability/logger.ts";
+import { addressOf, MembershipWorld } from "../node/cluster/membership_world.ts";
+
+const EVERY_MS = 20_000;
+const clusterName = "shop";
+
+/**
+ * Runs two schedules on the snapshots of one node. Returns after schedule 1 has begun its second
+ * backup, which waits for `release`, and has lost leadership to schedule 2.
+ */
+async function deposedWriter() {
+  const world = await MembershipWorld.grown("backups", 1);
+  const raft = world.node(1).raft!;
+  const runtime = world.world.addMachine("store").boot();
+  await world.result(runtime.files.makeDirectory("/backups"));
+  const place = new FolderDestination(runtime, "/backups");
+  const { signal } = new AbortController();
+  const io = place.open(signal);
+  let release = (): void => {};
+  const released = new Promise<void>((resolve) => release = resolve);
+  const state = { leader: 1, begun: [] as number[] };
+  const start = (id: number, clusterId = raft.clusterId) =>
+    new BackupSchedule({
+      runtime,
+      place,
+      everyMs: EVERY_MS,
+      keep: [{ count: 1, unitMs: EVERY_MS }],
+      wantsLatest: true,
+      mayBeNew: true,
+      refusesRestore: () => false,
+    }).keep({
+      cluster: { clusterName, clusterId },
+      logger: silentLogger,
+      stopping: signal,
+      leads: () => state.leader === id,
+      formerClusterIds: clusterId === raft.clusterId ? [] : [raft.clusterId],
+      membership: () => ({ index: 1, members: [{ id, address: addressOf(id), isWitness: false }] }),
+      confirmedMembership: () => null,
+      openSnapshot: async () => {
+        await raft.propose(Uint8Array.of(1));
+        const reader = await raft.openSnapshot();
+        if (state.begun.push(id) === 2) await released;
+        return reader;
+      },
+    });
+  const first = start(1);
+  await world.until(() => first.readings.ageMs !== null);
+  const schedules = [first, start(2)];
+  await world.until(() => state.begun.length === 2);
+  state.leader = 2;
+  const backups = async () =>
+    backupsOf(await world.result(io.list(""))).filter((one) => one.isVerified);
+  const latest = async () =>
+    (await world.result(scanDestination(io, { clusterName, runtime }))).latest;
+  return { world, state, schedules, start, release, backups, latest };
+}
+
+describe("BackupSchedule after a change of leader", () => {
+  it("finishes the backup, and the next leader does not repeat it", async () => {
+    const { world, state, release, backups } = await deposedWriter();
+    await world.pass(EVERY_MS / 5);
+    release();
+    await world.pass(EVERY_MS / 2);
+    assert.deepEqual(state.begun, [1, 1]);
+    assert.deepEqual((await backups()).map(({ number }) => number), [1, 2]);
+  });
+
+  it("takes over from a slow writer, whose late backup does not become the latest", async () => {
+    const { world, state, schedules, release, backups, latest } = await deposedWriter();
+    await world.pass(EVERY_MS / 2);
+    assert.deepEqual(state.begun, [1, 1, 2]);
+    const before = await latest();
+    release();
+    await world.pass(EVERY_MS / 5);
+    assert.deepEqual((await backups()).map(({ number }) => number), [1, 2, 2]);
+    assert.deepEqual(await latest(), before);
+    await world.pass(5 * EVERY_MS);
+    const numbers = (await backups()).map(({ number }) => number);
+    assert.deepEqual([numbers.includes(2), numbers.at(-1)], [false, 7]);
+    assert.deepEqual(schedules.flatMap(({ notes }) => notes), []);
+  });
+
+  it("drops the backup if the cluster was restored meanwhile, so no fork appears", async () => {
+    const { world, state, start, release, latest } = await deposedWriter();
+    state.leader = 0;
+    start(3, "f".repeat(32));
+    await world.pass(EVERY_MS);
+    const before = await latest();
+    release();
+    await world.pass(EVERY_MS);
+    assert.deepEqual([before.kind, await latest()], ["backup", before]);
+  });
+});
