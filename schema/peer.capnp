@@ -171,6 +171,10 @@ struct Hello {
   recoveries @26 :List(Storage.Recovery);
   # From a peer: its Identity.recoveries. A node that is being retired sends its retirement to the
   # other side of the split brain, with the role `client`.
+
+  machineKind @27 :UInt16;
+  # The kind of the dialer's state machine (see Identity in storage.capnp). 0 from witnesses, from
+  # older releases, and from clients other than joining nodes.
 }
 
 struct NodeProcess {
@@ -323,6 +327,9 @@ struct HelloReply {
   removal @23 :Removal;
   # The cause of the last removal of node Hello.nodeId, from the responding node's committed
   # configuration.
+
+  machineKind @24 :UInt16;
+  # The kind of the responding node's state machine. See Hello.machineKind.
 }
 
 enum Removal {

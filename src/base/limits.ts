@@ -69,6 +69,9 @@ export const BACKUP_READS_MAX = 8;
 /** Snapshot chunks that a downloading client requests in advance. */
 export const BACKUP_READS_AHEAD = 4;
 
+/** The commands that are read to infer which kind of state machine wrote a log. */
+export const KIND_SAMPLE_COMMANDS = 1_000;
+
 export const BACKUP_EVERY_MS_DEFAULT = 3_600_000;
 export const BACKUP_EVERY_MS_MIN = 1_000;
 /** How often a node checks whether it should write a backup. */

@@ -40,6 +40,8 @@ export type RefusalCode =
   | "format_unsupported"
   /** The node does not support a state machine version that the cluster requires. */
   | "machine_version_missing"
+  /** The node runs another kind of state machine than its cluster or its data directory. */
+  | "machine_kind_differs"
   /** The request id was already used for a different command. */
   | "request_id_reused"
   /** The state machine cannot apply an entry. `reasonArgs` holds the failure, then the advice. */

@@ -303,3 +303,9 @@ export const INTEGER_MAX = Number.MAX_SAFE_INTEGER;
  * the same method are comparable. The name is for display.
  */
 export type Code = string;
+
+/** The kinds of state machine. `custom` includes typed ones. The numbers are stored and sent. */
+export const MachineKind = { keyValue: 1, custom: 2 } as const;
+
+/** A kind of state machine. A newer release may use a number that this release does not know. */
+export type MachineKind = number;

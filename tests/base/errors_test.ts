@@ -201,6 +201,8 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   noInodesFix: [advice.noInodesFix(3)],
   notCaughtUpFix: [advice.notCaughtUpFix(3)],
   otherClusterFix: advice.otherClusterFix("blue"),
+  describeKind: [advice.describeKind(1), advice.describeKind(2)],
+  otherKindFix: [advice.otherKindFix(1), advice.otherKindFix(2)],
   otherNodeFix: advice.otherNodeFix(3),
   OTHER_MACHINE_FIX: [advice.OTHER_MACHINE_FIX],
   ownNameFix: [advice.ownNameFix("n1")],

@@ -21,6 +21,16 @@ interface Usage {
 
 const usages = new WeakMap<HookedStateMachine, Usage>();
 
+const initialStates = new WeakMap<HookedStateMachine, Uint8Array[] | null>();
+
+/** The first call takes the snapshot. Returns null if it is too large or has failed. */
+export function initialStateOf(machine: HookedStateMachine): readonly Uint8Array[] | null {
+  const known = usages.get(machine)?.initialState;
+  if (known !== undefined) return known;
+  if (!initialStates.has(machine)) initialStates.set(machine, stateOf(machine));
+  return initialStates.get(machine) ?? null;
+}
+
 /**
  * Resets the state machine if it was used before. Returns a function that releases it.
  *
@@ -51,7 +61,7 @@ export async function acquireMachine(
     throw error;
   }
   const { initialState } = usage;
-  if (initialState === undefined) usage.initialState = stateOf(machine);
+  if (initialState === undefined) usage.initialState = initialStateOf(machine);
   if (!initialState) return end;
   try {
     machine.useFormat?.(FORMAT_MIN);

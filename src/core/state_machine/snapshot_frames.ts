@@ -27,6 +27,7 @@ import { BadDataError } from "../../base/errors.ts";
 import { crc32 } from "../../base/runtime/checksum.ts";
 import { INTEGER_MAX } from "../../base/types.ts";
 import type { ByteSource } from "./byte_source.ts";
+import { getUint32 } from "../../base/bytes.ts";
 
 /** Also the maximum size of one chunk from a snapshot iterator. */
 export const SNAPSHOT_FRAME_BYTES_MAX = 64 * 1024;
@@ -290,6 +291,13 @@ export async function* readSnapshotFrames(
     last = view.getUint8(12) === 1;
     yield body;
   }
+}
+
+/** True if `bytes` starts with an intact frame of any version of `format`. */
+export function startsWithFrame(bytes: Uint8Array, format: SnapshotFormat): boolean {
+  if (bytes.length < SNAPSHOT_FRAME_HEADER_BYTES || bytes[13] !== format.kind) return false;
+  const end = SNAPSHOT_FRAME_HEADER_BYTES + getUint32(bytes, 0);
+  return crc32(bytes.subarray(8, end)) === getUint32(bytes, 4);
 }
 
 function headerFault(

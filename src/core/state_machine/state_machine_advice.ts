@@ -1,7 +1,7 @@
 /** Advice for state machine errors: snapshots, versions, stuck nodes and the quota. */
 import type { Words } from "../../base/advice.ts";
 import { counted, isOrAre, namedNodes } from "../../base/counted.ts";
-import type { NodeId } from "../../base/types.ts";
+import { MachineKind, type NodeId } from "../../base/types.ts";
 
 export const BAD_SNAPSHOT_FIX: Words = {
   program: "keep this node stopped, keep its data directory, and repair it from the other " +
@@ -15,6 +15,28 @@ export const CUSTOM_MACHINE_FIX: Words = {
   program: "if the cluster uses a custom state machine, pass it as stateMachine",
   command: "if the cluster uses a custom state machine, start the node with --state-machine FILE",
 };
+
+export function describeKind(kind: MachineKind | undefined): string {
+  if (kind === MachineKind.keyValue) return "the key-value store";
+  return kind === MachineKind.custom
+    ? "a custom state machine"
+    : "an unknown kind of state machine";
+}
+
+/** Advice for a node that must run a state machine of the kind `needed`. */
+export function otherKindFix(needed: MachineKind): Words {
+  if (needed === MachineKind.keyValue) {
+    return {
+      program: "omit stateMachine; a custom state machine needs a new cluster and data directory",
+      command:
+        "omit --state-machine; a custom state machine needs a new cluster and data directory",
+    };
+  }
+  return {
+    program: "pass the cluster's state machine as stateMachine, and check that it is not undefined",
+    command: "start the node with the cluster's state machine: --state-machine FILE",
+  };
+}
 
 /** Advice for a release that is too old for the active version. */
 export const NEWER_MACHINE_FIX: readonly Words[] = [

@@ -139,14 +139,20 @@ export class StartupLoop {
 
   /** Returns null if the node must wait, or "again" to start the next round immediately. */
   async #round(): Promise<StartupOutcome | "again" | null> {
-    const { clusterName, named, signal } = this.#options;
+    const { clusterName, named, signal, program: { machineKind } } = this.#options;
     const { configured, discoveryFailure } = await this.#discover();
     const listed = await this.#listing?.read() ?? null;
     const backups = listed?.facts ?? null;
     const address = this.#address;
     if (address !== null) this.#port.advertise(address);
     const nodeId = named?.nodeId ?? ANY_ID;
-    const options: StartupOptions = { clusterName, nodeId, address, formation: this.#formation };
+    const options: StartupOptions = {
+      clusterName,
+      nodeId,
+      address,
+      machineKind,
+      formation: this.#formation,
+    };
     const origin = chooseOrigin({ options, backups });
     this.#knowsOrigin = typeof origin === "string";
     if (!this.#own.isWritten) this.#own = { ...this.#own, restores: origin === "backup" };

@@ -12,6 +12,8 @@
  * 3. If the cluster could still be running although no member has responded, wait.
  * 4. Choose the node that creates the cluster (`listed_creator.ts`, `discovered_members.ts`).
  *
+ * A node with data must also run the right kind of state machine (`decide_kind.ts`).
+ *
  * docs/reference/failure-scenarios.md lists the split-brain cases that these rules cannot prevent.
  *
  * @module
@@ -36,6 +38,7 @@ import {
   recordedClusters,
   type StartupFacts,
 } from "./startup_facts.ts";
+import { isOtherKind } from "./decide_kind.ts";
 
 export function decideStartup(given: StartupFacts): StartupDecision {
   const { options: { formation }, directory, backups } = given;
@@ -116,6 +119,13 @@ function decideOnNewCluster(facts: EmptyNodeFacts): StartupDecision {
   if (untrusted !== null) return stop(facts, untrusted);
   const obstacle = findLostCluster(facts, origin) ?? findUnreachable(facts, origin);
   if (obstacle !== null) return wait(obstacle);
+  // A backup determines the kind of state machine. Without one, either node may be the wrong one.
+  const other = origin === "empty" &&
+    facts.probes.find(({ source, result }) =>
+      source === "configured" && result.kind === "empty" &&
+      isOtherKind(result.machineKind, facts.options.machineKind)
+    );
+  if (other) return wait({ code: "machine_kind_differs", address: other.address });
   if (formation.kind === "find") {
     return agreeOnMembers(facts, { origin, address, expect: formation.expect! });
   }

@@ -34,7 +34,8 @@ export function classifyReply(
   }
   if (clusterId === "") {
     if (newcomer === undefined) return { kind: "joining", nodeId };
-    return { kind: "empty", nodeId, address, state: newcomer };
+    const { machineKind } = reply;
+    return { kind: "empty", nodeId, address, state: newcomer, ...(machineKind && { machineKind }) };
   }
   // Without a status, assume that the node has data.
   if (status === null) return { kind: "member", clusterId };

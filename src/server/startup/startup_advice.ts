@@ -40,6 +40,7 @@ const OPTION_OF_FLAG: Readonly<Record<string, string>> = {
   "--expect": "discovery.expect",
   "--voters": "discovery.voters",
   "--cluster": "clusterName",
+  "--state-machine": "stateMachine",
   "--advertise": "advertise",
   "--peers": "formation.peers",
   "--bootstrap": 'formation "bootstrap" and',
@@ -73,6 +74,11 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
   switch (reason.code) {
     case "no_formation":
       return advice(reason.code);
+    case "machine_kind_differs":
+      return advice(
+        `${reason.address} runs another kind of state machine than this node`,
+        "start all servers with the same --state-machine",
+      );
     case "no_member":
       return advice("no member of the cluster responds");
     case "two_clusters":

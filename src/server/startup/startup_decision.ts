@@ -41,6 +41,8 @@ export type StartupReason =
   | { readonly code: "other_name"; readonly address: Address; readonly clusterName: string }
   /** The node at `address` uses another way to form a cluster, or is not ready to agree. */
   | { readonly code: "peer_not_ready"; readonly address: Address }
+  /** The node at `address` runs another kind of state machine. */
+  | { readonly code: "machine_kind_differs"; readonly address: Address }
   | { readonly code: "copied_directory"; readonly address: Address }
   /** The node at `address` sees a backup, and this node does not. */
   | { readonly code: "backups_differ"; readonly address: Address }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
+import type { Address, ClusterId, Index, MachineKind, NodeId } from "../../base/types.ts";
 import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
 
 /** How a node with an empty data directory creates or joins a cluster. */
@@ -24,6 +24,8 @@ export interface StartupOptions {
   readonly nodeId: NodeId;
   /** The advertised address; null while discovery has not returned it. */
   readonly address: Address | null;
+  /** Omitted on a witness. */
+  readonly machineKind?: MachineKind | undefined;
   readonly formation: StartupFormation;
 }
 
@@ -74,6 +76,7 @@ export type ProbeResult =
     readonly nodeId: NodeId;
     readonly address: Address | "";
     readonly state: BootstrapState;
+    readonly machineKind?: MachineKind | undefined;
   };
 
 export interface Probe {

@@ -6,6 +6,8 @@ import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_mach
 import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
 import { SPARE_FORMAT } from "../../../src/base/types.ts";
 import { commandWith, FleetWorld, idOf, oldDirsOf, scenarios } from "./fleet_world.ts";
+import { hasReasonCode } from "../../../src/base/reason_codes.ts";
+import { CounterMachine } from "../../core/state_machine/counter_machine.ts";
 
 const LONG_WAIT_MS = 2 * BOOTSTRAP_DELAY_MS;
 
@@ -80,6 +82,23 @@ describe("runAutopilot", () => {
       const newer = world.add({ command: { ...command, node: { ...command.node, stateMachine } } });
       newer.start();
       assert.match(await world.end(newer), /The joining node supports version 2 of the state/);
+    },
+
+    "creates no cluster with, and admits no server of, another kind of state machine": async () => {
+      const command = commandWith({ expect: 2, voters: 2 });
+      const world = new FleetWorld(command);
+      const node = { ...command.node, stateMachine: new CounterMachine() };
+      const [first, other] = [world.add(), world.add({ command: { ...command, node } })];
+      for (const machine of world.machines) machine.start();
+      await world.runFor(LONG_WAIT_MS);
+      assert.deepEqual([first.identity, other.identity], [null, null]);
+      world.retire(other);
+      world.add().start();
+      await world.until(() => world.hasVoters(2), "the cluster has formed");
+      const late = world.add({ command: other.command });
+      late.start();
+      await world.end(late);
+      assert.ok(hasReasonCode(late.outcome, "machine_kind_differs"));
     },
 
     "finds its cluster again when all addresses have changed": async () => {

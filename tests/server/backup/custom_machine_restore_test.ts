@@ -26,7 +26,7 @@ describe("restoring the data of a custom state machine", () => {
       const { output } = await world.run(`${kind} restore ${source} --data ${SHARE}-data --id 2`);
       assert.ok(output.includes("--state-machine"), output);
       const { exit, errors } = await world.outcome(world.startNode(2, `--data ${SHARE}-data`));
-      assert.equal(exit, 9);
+      assert.equal(exit, 2);
       assert.ok(errors.includes("--state-machine"), errors);
     });
   }

@@ -17,6 +17,7 @@ import type {
   Index,
   InstanceId,
   LogTimeMs,
+  MachineKind,
   MachineVersions,
   MemberChange,
   NodeId,
@@ -140,6 +141,8 @@ export interface MembershipRequest {
   readonly joinIndex?: Index;
   /** For a join request: the newest data format that the node supports. */
   readonly formatMax?: Format;
+  /** For a join request: the kind of the node's state machine. */
+  readonly machineKind?: MachineKind | undefined;
   /** For a join request: the versions that the node's state machine declares. */
   readonly machineVersions?: MachineVersions | undefined;
   /** For `demote`: true if the demotion is temporary, so that the members are listed as drained. */

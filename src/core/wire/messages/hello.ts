@@ -13,6 +13,7 @@ import {
   FORMAT_MIN,
   type Index,
   type InstanceId,
+  type MachineKind,
   type MachineVersions,
   type NodeId,
   type Removal,
@@ -84,6 +85,8 @@ export const REMOVAL_PROTOCOL = 11;
 
 /** The handshake fields that describe a node's state machine. */
 export interface MachineFields {
+  /** Omitted by witnesses and by older releases. */
+  readonly machineKind?: MachineKind | undefined;
   /** Omitted if the state machine declares no versions. */
   readonly machineVersions?: MachineVersions | undefined;
   /** True if the node postpones state machine upgrades (`--hold-version`). */

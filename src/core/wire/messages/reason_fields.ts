@@ -26,6 +26,7 @@ const KNOWN_CODES: Readonly<Record<RefusalCode, true>> = {
   "member_is_server": true,
   "format_unsupported": true,
   "machine_version_missing": true,
+  "machine_kind_differs": true,
   "request_id_reused": true,
   "node_stuck": true,
 };

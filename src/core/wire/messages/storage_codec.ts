@@ -21,6 +21,7 @@ import {
   type Index,
   type InstanceId,
   type LogTimeMs,
+  type MachineKind,
   type Member,
   type NodeId,
   type SnapshotId,
@@ -118,6 +119,8 @@ export interface Identity {
    * recovered cluster from reusing revisions of the old cluster.
    */
   readonly renumberTo: Index;
+  /** The kind of state machine that the data belongs to. Omitted on a witness, and if unknown. */
+  readonly machineKind?: MachineKind | undefined;
   /** Which state machine code wrote each range of the log, in log order. Omitted if unknown. */
   readonly codes?: readonly CodeRun[];
   readonly isWitness?: true;
@@ -258,6 +261,7 @@ const IDENTITY = structOf<Identity>(storageIdentityLayout, {
   hasRules,
   recoveries: RECOVERIES,
   automaticOriginId: omittable(id),
+  machineKind: optional(uint16, 0),
   forkRevision: optional(integer, 0),
   earlierCluster,
 });

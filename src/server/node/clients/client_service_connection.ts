@@ -151,7 +151,7 @@ export interface ClientServiceConnectionOptions {
   /** Returns why new clients from the host of `stream` are rejected, or null. */
   readonly addressLimitOf?: ((stream: ByteStream) => string | null) | undefined;
   /** The formats and state machine versions that the client supports. */
-  readonly program: Pick<Hello, "formatMax" | "machineVersions">;
+  readonly program: Pick<Hello, "formatMax" | "machineKind" | "machineVersions">;
   /** True if the client supports keepalives and notices, which have request id 0. */
   readonly hasKeepalive: boolean;
   /** True if the client supports one response for all its watches. Default: false. */
@@ -614,9 +614,9 @@ export class ClientServiceConnection
       case "changeMembership": {
         // Only a joining node sets `instanceId`. The leader needs that node's formats and versions.
         const isJoining = request.changes.some(({ instanceId }) => instanceId !== "");
-        const { formatMax, machineVersions } = this.#options.program;
+        const { formatMax, machineKind, machineVersions } = this.#options.program;
         const outcome = await this.#leader.changeMembership(
-          isJoining ? { ...request, formatMax, machineVersions } : request,
+          isJoining ? { ...request, formatMax, machineKind, machineVersions } : request,
         );
         return { type: "membershipAnswer", requestId, ...outcome };
       }

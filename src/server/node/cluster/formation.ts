@@ -162,6 +162,7 @@ export class Formation {
       ...directory.identity,
       formatVersion: this.#first().format,
       members: this.#members(),
+      machineKind: declarationOf(this.#node.options).machineKind,
       born: true,
     });
   }

@@ -25,6 +25,7 @@ import {
   type Index,
   type InstanceId,
   MACHINE_VERSION_MIN,
+  type MachineKind,
   type MachineVersion,
   type NodeId,
   ONE_MACHINE_VERSION,
@@ -35,6 +36,9 @@ import {
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
 } from "../../../core/wire/messages/hello.ts";
+import type { RefusalCode } from "../../../base/reason_codes.ts";
+import { isOtherKind } from "../../startup/decide_kind.ts";
+import { describeKind } from "../../../core/state_machine/state_machine_advice.ts";
 
 /** How up to date a node's view of the membership is. */
 export interface ViewState {
@@ -68,6 +72,8 @@ export interface HelloPolicy {
   readonly isMember: (id: NodeId) => boolean;
   readonly standing: ViewState;
   readonly format: Format;
+  /** Omitted on a witness. */
+  readonly machineKind?: MachineKind | undefined;
   /** Default: the first version. */
   readonly machineVersion?: MachineVersion;
 }
@@ -76,6 +82,7 @@ export interface HelloPolicy {
 export interface HelloVerdict {
   readonly refusal: HelloRefusal;
   readonly reason: string;
+  readonly reasonCode?: RefusalCode;
   /**
    * For a removed member, the index of the committed configuration that excludes it. Otherwise 0.
    */
@@ -134,7 +141,14 @@ export function commonProtocol(hello: Hello): number {
 function checkPeer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   const verdict = checkMember(hello, policy);
   // A removed node must learn of its removal, and not be advised to upgrade.
-  const older = verdict.refusal === "none" ? olderProgramMessage(hello, policy) : null;
+  if (verdict.refusal !== "none") return verdict;
+  if (isOtherKind(hello.machineKind, policy.machineKind)) {
+    const reason = `Node ${hello.nodeId} runs ${describeKind(hello.machineKind)}, but node ` +
+      `${policy.nodeId} runs ${describeKind(policy.machineKind)}: start all servers with the ` +
+      "same state machine";
+    return { ...refuse("noCommonVersion", reason), reasonCode: "machine_kind_differs" };
+  }
+  const older = olderProgramMessage(hello, policy);
   return older === null ? verdict : refuse("noCommonVersion", older);
 }
 

@@ -29,7 +29,7 @@ import { adviseOnTwoClusters } from "../../startup/startup_advice.ts";
 import { callNode } from "../../../core/transport/call_node.ts";
 import { Backoff } from "../../../core/transport/backoff.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
-import type { Address, ClusterId, Index, MemberChange } from "../../../base/types.ts";
+import type { Address, ClusterId, Index, MachineKind, MemberChange } from "../../../base/types.ts";
 import type {
   ClientMessage,
   ErrorCode,
@@ -68,6 +68,8 @@ export type JoinFormation = ClusterFormation & { readonly kind: "join" };
 export interface JoinOutcome {
   readonly clusterId: ClusterId;
   readonly clusterName: string;
+  /** Omitted on a witness, and if the leader runs an older release, which does not check it. */
+  readonly machineKind?: MachineKind | undefined;
   /** The index of the configuration that includes the node as a member. */
   readonly configurationIndex: Index;
 }
@@ -204,7 +206,8 @@ export class Joiner {
       }
       const { clusterId, clusterName } = reply;
       const { configurationIndex } = answer;
-      return { outcome: { clusterId, clusterName, configurationIndex } };
+      const machineKind = this.#identity.isWitness ? undefined : reply.machineKind;
+      return { outcome: { clusterId, clusterName, configurationIndex, machineKind } };
     } catch (error) {
       if (error instanceof DeniedError) throw error;
       const message = error instanceof Error ? error.message : String(error);

@@ -1,12 +1,14 @@
 /**
  * Reports the state machine versions of a running node, and rejects joining nodes that lack a
- * required version.
+ * required version or run another kind of state machine.
  *
  * @module
  */
 import {
+  describeKind,
   NEWER_MACHINE_FIX,
   olderRulesFix,
+  otherKindFix,
 } from "../../../core/state_machine/state_machine_advice.ts";
 import type { MembershipRequest } from "../../../core/driver/requests/requests.ts";
 import { RefusedError } from "../../../base/errors.ts";
@@ -20,6 +22,8 @@ import {
 import type { MachineStatus } from "../../../core/wire/messages/node_status.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
+import { isOtherKind } from "../../startup/decide_kind.ts";
+import { declarationOf } from "../options/derived_options.ts";
 
 /** Returns null on a witness, or if no member is known to declare versions. */
 export function machineStatus(node: ThisNode, running: Running): MachineStatus | null {
@@ -32,18 +36,31 @@ export function machineStatus(node: ThisNode, running: Running): MachineStatus |
 
 /**
  * On the leader, throws a RefusedError if a joining node lacks a state machine version that the
- * snapshot or the log needs.
+ * snapshot or the log needs, or if it runs another kind of state machine.
  */
 export function checkJoiner(node: ThisNode, running: Running, request: MembershipRequest): void {
   const { configuration, isLeader, nodeId } = running.consensus;
   // A node that does not support the cluster's format is rejected elsewhere.
   if (!isLeader || (request.formatMax ?? 0) < configuration.format) return;
+  const ids = request.changes.map(({ id }) => id).join(", ");
+  const who = ids === String(ANY_ID) ? "The joining node" : `Node ${ids}`;
+  const { machineKind } = declarationOf(node.options);
+  // A witness that restarts without its option declares the default kind while it repairs itself.
+  const isWitness = request.changes.every(({ action, id }) =>
+    action === "addWitness" || (id !== ANY_ID && id === configuration.witness)
+  );
+  if (!isWitness && isOtherKind(request.machineKind, machineKind)) {
+    throw new RefusedError(
+      `${who} runs ${describeKind(request.machineKind)}, but the cluster runs ` +
+        describeKind(machineKind),
+      [],
+      { fix: [otherKindFix(machineKind!)], reasonCode: "machine_kind_differs" },
+    );
+  }
   const own = request.machineVersions ?? ONE_MACHINE_VERSION;
   const needed = { oldest: neededVersion(node, running), newest: machineVersionOf(configuration) };
   const isOlder = own.newest < needed.newest;
   if (!isOlder && own.oldest <= needed.oldest) return;
-  const ids = request.changes.map(({ id }) => id).join(", ");
-  const who = ids === String(ANY_ID) ? "The joining node" : `Node ${ids}`;
   throw new RefusedError(
     `${who} supports ${describeVersions(own)} of the state machine, but the cluster's data ` +
       `requires ${describeVersions(needed)}`,

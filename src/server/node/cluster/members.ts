@@ -90,9 +90,16 @@ export class Members {
   }
 
   /** Durably stores the result of an accepted join request. */
-  async joined({ clusterId, clusterName, configurationIndex }: JoinOutcome): Promise<void> {
-    const joinIndex = configurationIndex;
-    await this.#writer.save((before) => ({ ...before, clusterId, clusterName, joinIndex }));
+  async joined(outcome: JoinOutcome): Promise<void> {
+    const { clusterId, clusterName, configurationIndex: joinIndex } = outcome;
+    const { machineKind = this.#node.identity.machineKind } = outcome;
+    await this.#writer.save((before) => ({
+      ...before,
+      clusterId,
+      clusterName,
+      joinIndex,
+      machineKind,
+    }));
     this.#isRequesting = false;
   }
 

@@ -13,6 +13,7 @@ import { versionsOf } from "../../../core/state_machine/versioned_state_machine.
 import type { Hello, MachineFields } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "./node_options.ts";
 import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
+import { kindOfMachine } from "../../../core/state_machine/machine_kind.ts";
 
 export interface RaftTiming {
   readonly heartbeatMs: number;
@@ -24,7 +25,7 @@ export function formatMaxOf({ formatMax }: Pick<NodeOptions, "formatMax">): Form
   return formatMax ?? FORMAT_MAX;
 }
 
-/** Returns the formats, state machine versions and holds that a node declares in its handshake. */
+/** Returns the formats, state machine and holds that a node declares in its handshake. */
 export function declarationOf(
   options: Pick<
     NodeOptions,
@@ -40,6 +41,7 @@ export function declarationOf(
   const machineVersions = versionsOf(options.stateMachine);
   return {
     ...formats,
+    machineKind: kindOfMachine(options.stateMachine),
     ...(machineVersions && { machineVersions }),
     ...(options.holdVersion === true && { holdsVersion: true }),
   };

@@ -122,6 +122,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     const members = this.#members;
     const verdict = checkHello(hello, {
       ...identity,
+      machineKind: declarationOf(options).machineKind,
       instanceOf: (id) => members.instanceOf(id),
       isMember: (id) => members.isKnown(id),
       standing: members.standing,

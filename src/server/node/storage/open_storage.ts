@@ -43,6 +43,7 @@ import { checkNotClone } from "../peers/clone_mark.ts";
 import { formatMaxOf, timingOf, tlsFlagsOf } from "../options/derived_options.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import { allowPromises } from "./remembered_promises.ts";
+import { checkDataKind, checkRecordedKind } from "./kind_guard.ts";
 
 export async function openStorage(runtime: Runtime, options: NodeOptions): Promise<RaftStorage> {
   const { segmentBytes } = options;
@@ -63,6 +64,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     if (tlsFlags.length === 0) await checkPlaintextAllowed(runtime.files, directory.path);
     await checkNotClone(runtime.files, directory);
     const { witness = false } = optionsFor(directory, options);
+    const isKindChecked = witness || checkRecordedKind(directory, options);
     await chooseCluster(runtime, directory, options);
     const hardState = await openHardState(directory, options);
     opened.unshift(hardState);
@@ -91,6 +93,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     const configurations = meta === null ? inLog : [meta.configuration, ...inLog];
     checkOwner(directory, configurations);
     checkTerm(hardState.state, log, meta);
+    if (!isKindChecked) await checkDataKind({ directory, log, hardState, snapshots }, options);
     if (!witness) await checkMachine(options, { log, meta });
     await allowPromises(directory, timingOf(options), options.logger);
     await lowerFormat(directory, configurations);

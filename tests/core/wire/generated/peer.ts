@@ -393,6 +393,8 @@ export class Hello extends __S {
     hasRecoveries(): boolean { return !__S.isNull(__S.getPointer(10, this)); }
     initRecoveries(length: number): capnp.List<Recovery> { return __S.initList(10, Hello._Recoveries, length, this); }
     setRecoveries(value: capnp.List<Recovery>): void { __S.copyFrom(value, __S.getPointer(10, this)); }
+    getMachineKind(): number { return __S.getUint16(50, this); }
+    setMachineKind(value: number): void { __S.setUint16(50, value, this); }
     override toString(): string { return "Hello_" + super.toString(); }
 }
 export class NodeProcess extends __S {
@@ -540,6 +542,8 @@ export class HelloReply extends __S {
     setReasonCode(value: string): void { __S.setText(12, value, this); }
     getRemoval(): Removal { return __S.getUint16(36, this); }
     setRemoval(value: Removal): void { __S.setUint16(36, value, this); }
+    getMachineKind(): number { return __S.getUint16(38, this); }
+    setMachineKind(value: number): void { __S.setUint16(38, value, this); }
     override toString(): string { return "HelloReply_" + super.toString(); }
 }
 export enum Removal {

@@ -3,7 +3,7 @@ import * as capnp from "capnp-ts";
 import { ObjectSize as __O, Struct as __S } from 'capnp-ts';
 export const _capnpFileId = "dc109562fa23b5d3";
 export class Identity extends __S {
-    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(48, 13) };
+    static override readonly _capnp = { displayName: "Identity", id: "9af924219db33003", size: new __O(56, 13) };
     static _Members: capnp.ListCtor<Member>;
     static _Codes: capnp.ListCtor<CodeRun>;
     static _Recoveries: capnp.ListCtor<Recovery>;
@@ -111,6 +111,8 @@ export class Identity extends __S {
     hasRecoveries(): boolean { return !__S.isNull(__S.getPointer(12, this)); }
     initRecoveries(length: number): capnp.List<Recovery> { return __S.initList(12, Identity._Recoveries, length, this); }
     setRecoveries(value: capnp.List<Recovery>): void { __S.copyFrom(value, __S.getPointer(12, this)); }
+    getMachineKind(): number { return __S.getUint16(48, this); }
+    setMachineKind(value: number): void { __S.setUint16(48, value, this); }
     override toString(): string { return "Identity_" + super.toString(); }
 }
 export class Recovery extends __S {

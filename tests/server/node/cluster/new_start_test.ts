@@ -5,6 +5,7 @@ import { commandFixOf } from "../../../../src/base/errors.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
 import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import { addressOf, MembershipWorld } from "./membership_world.ts";
+import { CounterMachine } from "../../../core/state_machine/counter_machine.ts";
 
 const JOIN: ClusterFormation = { kind: "join", endpoints: [addressOf(1)], learner: false };
 
@@ -13,7 +14,14 @@ async function refusalOf(world: MembershipWorld, formation: ClusterFormation): P
   const runtime = world.world.addMachine("new").boot();
   await world.result(runtime.files.makeDirectory("/raft4"));
   const commandLine = { named: [], flags: ["--state-machine", "my file.ts"] };
-  const options = { nodeId: 3, dataPath: "/raft3", listen: "new:7238", formation, commandLine };
+  const options = {
+    nodeId: 3,
+    stateMachine: new CounterMachine(),
+    dataPath: "/raft3",
+    listen: "new:7238",
+    formation,
+    commandLine,
+  };
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const raft = await world.result(Raft.start({ runtime, logger, ...options }));
   const { error } = await world.result(raft.stopped);

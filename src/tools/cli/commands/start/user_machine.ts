@@ -10,10 +10,11 @@ import { CODE_NAME_LENGTH_MAX } from "../../../../base/limits.ts";
 import { KeyValueStore } from "../../../../core/state_machine/key_value/key_value_store.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
-import type { Code } from "../../../../base/types.ts";
-import { decodeKvCommand } from "../../../../core/wire/messages/kv_request_decoder.ts";
+import { type Code, MachineKind } from "../../../../base/types.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { isKeyValueCommand } from "../../../../core/state_machine/machine_kind.ts";
+import { readIdentity } from "../../../../core/storage/directory/identity_file.ts";
 
 /** The value of `--state-machine` that selects the built-in key-value store. */
 export const BUILT_IN = "kv";
@@ -116,16 +117,6 @@ export function explainMachineFailure(path: string, error: unknown): unknown {
   });
 }
 
-function isKeyValueCommand(bytes: Uint8Array): boolean {
-  try {
-    const command = decodeKvCommand(bytes);
-    // An empty message decodes as a put with an empty key, but it may be a valid custom command.
-    return command.type !== "put" || command.key.length > 0;
-  } catch {
-    return false;
-  }
-}
-
 /**
  * Makes the leader reject key-value commands before they enter the log. Otherwise an accidental
  * `raft put` could make the state machine throw on every node, and again after every restart.
@@ -171,13 +162,31 @@ export async function readMachinePath(
   return note && new TextDecoder().decode(note).trim();
 }
 
-/** Records the path, so that a later start without `--state-machine` can be rejected. */
+/** Records the path for error messages and for `raft rehearse`. */
 export async function saveMachinePath(
-  { host }: Pick<CommandContext, "host">,
+  context: CommandContext,
   dataPath: string,
   path: string,
 ): Promise<void> {
-  if (path !== BUILT_IN) await host.files.replace(`${dataPath}/${PATH_FILE}`, `${path}\n`);
+  const file = `${dataPath}/${PATH_FILE}`;
+  if (path !== BUILT_IN) await context.host.files.replace(file, `${path}\n`);
+  else if (await readMachinePath(context, dataPath) !== null) {
+    await (await context.runtime()).files.remove(file);
+  }
+}
+
+/** Returns null if the data directory records no `--state-machine` path. */
+export async function forgottenFlagError(
+  context: CommandContext,
+  dataPath: string,
+): Promise<UsageError | null> {
+  const recorded = await readMachinePath(context, dataPath);
+  if (recorded === null) return null;
+  return new UsageError(
+    `Cannot run the key-value store on ${dataPath}: its data was written by ` +
+      `the state machine ${recorded}`,
+    { fix: [`start the node as before: --state-machine ${recorded}`] },
+  );
 }
 
 /** Returns the node options for `--state-machine`. The default key-value store needs none. */
@@ -186,13 +195,12 @@ export async function openMachine(
   { dataPath, path }: { readonly dataPath: string; readonly path: string },
 ): Promise<Partial<UserMachine>> {
   if (path !== BUILT_IN) return await loadUserMachine(context, path);
-  const recorded = await readMachinePath(context, dataPath);
-  if (recorded === null) return {};
-  throw new UsageError(
-    `Cannot run the key-value store on ${dataPath}: its data was written by ` +
-      `the state machine ${recorded}`,
-    { fix: [`start the node as before: --state-machine ${recorded}`] },
-  );
+  const error = await forgottenFlagError(context, dataPath);
+  if (error === null) return {};
+  // The node refuses another kind by itself, but a subclass of the store has the same kind.
+  const identity = await readIdentity(await context.runtime(), dataPath).catch(() => null);
+  if (identity?.machineKind === MachineKind.keyValue) throw error;
+  return {};
 }
 
 /**

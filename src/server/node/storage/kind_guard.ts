@@ -1,0 +1,117 @@
+/**
+ * Gathers the facts about a data directory for `startup/decide_kind.ts`, and acts on the decision.
+ *
+ * @module
+ */
+import { InvalidRequestError } from "../../../base/errors.ts";
+import { APPEND_BYTES_MAX, KIND_SAMPLE_COMMANDS } from "../../../base/limits.ts";
+import { EntryKind, MachineKind } from "../../../base/types.ts";
+import { ByteSource } from "../../../core/state_machine/byte_source.ts";
+import {
+  COMMAND_ID_BYTES,
+  isSessionControl,
+} from "../../../core/state_machine/exactly_once/command_id.ts";
+import { DEDUPLICATION_LIMITS } from "../../../core/state_machine/exactly_once/deduplication.ts";
+import { restoreDeduplication } from "../../../core/state_machine/exactly_once/deduplication_snapshot.ts";
+import { restoreSessions } from "../../../core/state_machine/exactly_once/session_snapshot.ts";
+import { SESSION_LIMITS } from "../../../core/state_machine/exactly_once/session_table.ts";
+import {
+  extendsStore,
+  isKeyValueCommand,
+  kindOfMachine,
+  kindOfSnapshot,
+} from "../../../core/state_machine/machine_kind.ts";
+import { SNAPSHOT_FRAME_BYTES_MAX } from "../../../core/state_machine/snapshot_frames.ts";
+import { describeKind, otherKindFix } from "../../../core/state_machine/state_machine_advice.ts";
+import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
+import type { Log } from "../../../core/storage/log/log.ts";
+import { recordEnd, recordKind, recordPayload } from "../../../core/storage/log/record.ts";
+import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
+import type { RaftStorage } from "../../../core/storage/stores.ts";
+import {
+  type DataKind,
+  decideKindByData,
+  decideKindByRecord,
+  type KindFacts,
+  kindOfCommands,
+} from "../../startup/decide_kind.ts";
+import type { NodeOptions } from "../options/node_options.ts";
+
+/** Call this before the log is opened. Returns false if {@linkcode checkDataKind} must decide. */
+export function checkRecordedKind(directory: DataDirectory, options: NodeOptions): boolean {
+  const facts = factsOf(directory, options);
+  const decision = decideKindByRecord(facts);
+  if (decision?.action === "refuse") throw refusal(directory, { ...facts, ...decision });
+  return decision !== null;
+}
+
+/** Also updates the recorded kind. */
+export async function checkDataKind(storage: RaftStorage, options: NodeOptions): Promise<void> {
+  const { directory, log, snapshots } = storage;
+  const facts = factsOf(directory, options);
+  const data = snapshots.latest === null
+    ? await readLogKind(log)
+    : await readSnapshotKind(snapshots.state(snapshots.latest), options);
+  const decision = decideKindByData(facts, data);
+  if (decision.action === "refuse" && !extendsStore(options.stateMachine)) {
+    throw refusal(directory, { ...facts, ...decision });
+  }
+  const machineKind = decision.action === "start" ? decision.record : undefined;
+  if (machineKind === facts.recorded) return;
+  await directory.saveIdentity({ ...directory.identity, machineKind }).catch((error) => {
+    // The next start can add a missing record, but it would trust an outdated one.
+    if (!(error instanceof NoSpaceError) || facts.recorded !== undefined) throw error;
+  });
+}
+
+function factsOf({ identity }: DataDirectory, { stateMachine }: NodeOptions): KindFacts {
+  const isRejoining = identity.replaces.length > 0;
+  return { own: kindOfMachine(stateMachine), recorded: identity.machineKind, isRejoining };
+}
+
+async function readSnapshotKind(
+  chunks: AsyncIterable<Uint8Array>,
+  { requestIdsMax: idsMax = DEDUPLICATION_LIMITS.idsMax }: NodeOptions,
+): Promise<MachineKind> {
+  const source = new ByteSource(chunks);
+  try {
+    await restoreSessions(source, SESSION_LIMITS);
+    await restoreDeduplication(source, { ...DEDUPLICATION_LIMITS, idsMax });
+    return kindOfSnapshot(await source.read(SNAPSHOT_FRAME_BYTES_MAX));
+  } finally {
+    await source.close();
+  }
+}
+
+async function readLogKind(log: Log): Promise<DataKind> {
+  const { lastIndex } = log;
+  const kinds: MachineKind[] = [];
+  for (let index = log.firstIndex; index <= lastIndex;) {
+    const { bytes } = await log.read({ firstIndex: index, lastIndex, bytesMax: APPEND_BYTES_MAX });
+    for (let offset = 0; offset < bytes.length; offset = recordEnd(bytes, offset), index += 1) {
+      if (recordKind(bytes, offset) !== EntryKind.command) continue;
+      const payload = recordPayload(bytes, offset);
+      if (isSessionControl(payload.subarray(0, COMMAND_ID_BYTES))) continue;
+      const isKeyValue = isKeyValueCommand(payload.subarray(COMMAND_ID_BYTES));
+      kinds.push(isKeyValue ? MachineKind.keyValue : MachineKind.custom);
+      if (kinds.length === KIND_SAMPLE_COMMANDS) return kindOfCommands(kinds);
+    }
+  }
+  return kindOfCommands(kinds);
+}
+
+/** This must not be a BadDataError, because the autopilot would try to repair the directory. */
+function refusal(
+  { path }: DataDirectory,
+  { own, needed, recorded }: KindFacts & { readonly needed: MachineKind },
+): InvalidRequestError {
+  const inferred = "if this node has always run this state machine, take a snapshot with the " +
+    "previous raft release, and upgrade again";
+  return new InvalidRequestError(
+    `Cannot run ${describeKind(own)} on "${path}": its data belongs to ${describeKind(needed)}`,
+    {
+      fix: [otherKindFix(needed), ...recorded === undefined ? [inferred] : []],
+      reasonCode: "machine_kind_differs",
+    },
+  );
+}

@@ -1,0 +1,56 @@
+/**
+ * The part of the startup decision that protects a data directory from a state machine of another
+ * kind. Such a state machine would ignore the commands, and its next snapshot would replace them.
+ *
+ * A node records the kind when it bootstraps or joins a cluster. A directory from an older release
+ * or from a restore has no record. It gets one only after its data has confirmed the kind, so a
+ * wrong start never records the wrong kind.
+ *
+ * @module
+ */
+import { MachineKind } from "../../base/types.ts";
+
+/** The kind that the snapshot or the log shows. An `empty` directory has no snapshot or command. */
+export type DataKind = MachineKind | "empty" | "unclear";
+
+export interface KindFacts {
+  /** The kind of the state machine that the node was started with. */
+  readonly own: MachineKind;
+  readonly recorded: MachineKind | undefined;
+  /** True if the directory was emptied to receive the cluster's data again. */
+  readonly isRejoining: boolean;
+}
+
+export type KindDecision =
+  | { readonly action: "start"; readonly record: MachineKind | undefined }
+  | { readonly action: "refuse"; readonly needed: MachineKind };
+
+/** Returns null if the decision depends on the data. */
+export function decideKindByRecord({ own, recorded, isRejoining }: KindFacts): KindDecision | null {
+  if (recorded === own) return { action: "start", record: own };
+  // The key-value store is the default, so the very first start may have used it by mistake.
+  if (recorded === undefined || (recorded === MachineKind.keyValue && !isRejoining)) return null;
+  return { action: "refuse", needed: recorded };
+}
+
+export function decideKindByData({ own, recorded }: KindFacts, data: DataKind): KindDecision {
+  const needed = data === "empty" ? undefined : recorded ?? (data === "unclear" ? undefined : data);
+  return needed === undefined || needed === own
+    ? { action: "start", record: needed }
+    : { action: "refuse", needed };
+}
+
+/**
+ * A log can contain stray commands, because the key-value store and many custom state machines
+ * accept any bytes. The first command and the majority must therefore agree.
+ */
+export function kindOfCommands(kinds: readonly MachineKind[]): DataKind {
+  const [first] = kinds;
+  if (first === undefined) return "empty";
+  return 2 * kinds.filter((kind) => kind === first).length > kinds.length ? first : "unclear";
+}
+
+/** Witnesses and older releases declare no kind, and match every kind. */
+export function isOtherKind(one: MachineKind | undefined, other: MachineKind | undefined): boolean {
+  return one !== undefined && other !== undefined && one !== other;
+}
