@@ -27,6 +27,7 @@
 # - Version 4 adds Hello.forwarding.
 # - Version 7 adds stuck.
 # - Version 11 adds rulesNotice.
+# - Version 12 adds wallClock.
 
 @0xcf8ae336715091fe;
 
@@ -73,6 +74,8 @@ struct PeerMessage {
     # Since protocol version 7.
     rulesNotice @16 :RulesNotice;
     # Since protocol version 11.
+    wallClock @17 :WallClock;
+    # Since protocol version 12.
   }
 }
 
@@ -565,8 +568,8 @@ enum SnapshotStatus {
 
 struct StateHash {
   # Hashes of the sender's state immediately after it applied an entry, used to detect divergence.
-  # Every node sends its hashes to all other nodes, which compare them with their own. There is no
-  # response, and a lost message is not resent.
+  # Every node sends its hashes to all other nodes, which compare them with their own. Only the
+  # nodes of a typed state machine respond with their own hashes, and resend them after a reconnect.
 
   index @0 :UInt64;
   # The index of the entry after which the hashes were computed.
@@ -588,6 +591,10 @@ struct StateHash {
   deviatesSince @5 :UInt64;
   # The log index at which the sender's state was found to diverge from the majority, or 0 if it has
   # not diverged. The value remains set until the sender's data directory is replaced.
+
+  origin @6 :UInt32;
+  # If `machine` covers a history of writes: the hash of the state at which that history starts.
+  # 0 for the initial state, and for other state machines.
 }
 
 struct Stuck {
@@ -612,6 +619,16 @@ struct RulesNotice {
 
   hasRules @0 :Bool;
   # False only if the newest rule set in the leader's snapshot and log is empty.
+}
+
+struct WallClock {
+  # A node with a typed state machine sends this to every member, after a connect and periodically.
+
+  wallMs @0 :UInt64;
+  # The sender's wall clock, in milliseconds since the Unix epoch.
+
+  isResponse @1 :Bool;
+  # If false, the receiver responds with its own clock.
 }
 
 struct SignOfLife {

@@ -424,6 +424,15 @@ export const STATE_HASH_ENTRIES = 4096;
 
 export const STATE_HASH_INTERVAL_MS = 5_000;
 
+/** A typed state machine's writes are compared after this time without a new entry. */
+export const WRITE_HASH_IDLE_MS = 500;
+
+/** Two wall clocks agree if they differ by at most this much. */
+export const CLOCK_SKEW_MS_MAX = 60_000;
+
+/** The interval at which the nodes of a typed state machine exchange their wall clocks. */
+export const CLOCK_EXCHANGE_MS = 2_000;
+
 export const MACHINE_VERSION_MAX = 65_535;
 
 /** Characters of the state machine error that a stuck node reports to its peers. */

@@ -90,6 +90,7 @@ type InCommandsOnly =
   | "cliText"
   | "confirmRecovery"
   | "confirmRecoveryFix"
+  | "COPY_STATE_FIX"
   | "divergenceMessage"
   | "ETCD_DATABASE_FIX"
   | "movedFix"

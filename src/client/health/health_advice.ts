@@ -140,6 +140,16 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       return [action("check_node", "check the certificates and data directories of both nodes")];
     case "apply_behind":
       return [action("wait", `wait until node ${id} has applied its log`)];
+    case "clock_skew":
+      return [action("check_node", `synchronize the system clock of node ${id}, such as with NTP`)];
+    case "date_ahead":
+      return [
+        action(
+          "check_node",
+          "correct the system clocks of the voters if they are behind; otherwise wait until they " +
+            "reach the date",
+        ),
+      ];
     case "backup_late":
       return [action("check_backups", "look for the cause in the events", "raft events")];
     default:

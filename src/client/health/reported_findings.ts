@@ -18,7 +18,7 @@ import { actionsFor, SAME_MACHINE_FIX, saveOwnDataAction } from "./health_advice
 import type { AssessedState, ClusterState } from "./cluster_state.ts";
 import { canCommitWithout } from "./tolerance.ts";
 
-const STORE_NOTES: readonly FindingCode[] = ["store_full", "store_nearly_full"];
+const STATE_NOTES: readonly FindingCode[] = ["store_full", "store_nearly_full", "date_ahead"];
 
 /** A problem appears once even if several nodes report it. */
 export function reportedFindings(state: AssessedState): HealthFinding[] {
@@ -31,10 +31,10 @@ export function reportedFindings(state: AssessedState): HealthFinding[] {
     ...stuckEntries(statuses).map((entry) =>
       finding("stuck", stuckMessage(entry.nodes, entry), { nodes: entry.nodes })
     ),
-    // All servers have the same store, so take its notes only from the most up-to-date node.
+    // All servers have the same state, so take its notes only from the most up-to-date node.
     ...statuses.flatMap((status, at) =>
       noteFindings(status, statuses.slice(0, at)).filter(({ code }) =>
-        !STORE_NOTES.includes(code) || status === state.reference || isFromWitness(state.reference)
+        !STATE_NOTES.includes(code) || status === state.reference || isFromWitness(state.reference)
       )
     ),
     ...relayedFindings(state),

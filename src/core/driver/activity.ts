@@ -47,6 +47,7 @@ const KINDS: Readonly<Record<PeerPayload["type"], ShownMessageKind>> = {
   stateHash: "other",
   stuck: "other",
   rulesNotice: "other",
+  wallClock: "other",
 };
 
 /** The activity that an uninitialized node reports. */

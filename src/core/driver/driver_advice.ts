@@ -55,8 +55,8 @@ export const SEE_STATUS_FIX: Words = {
   command: "check the status of each node: raft status",
 };
 
-export function divergenceMessage(id: NodeId, index: Index, versions = ""): string {
-  return `${divergence(id, index)}${versions}. If the other voters have a quorum, stop it, ` +
+export function divergenceMessage(id: NodeId, index: Index, details = ""): string {
+  return `${divergence(id, index)}${details}. If the other voters have a quorum, stop it, ` +
     'run "raft recover rejoin --data DIR" on its data directory, and start it again';
 }
 
@@ -74,6 +74,15 @@ function divergence(id: NodeId, index: Index): string {
   return `The state of node ${id} has diverged from the majority of the voters since entry ` +
     `${index}, so the node rejects client requests`;
 }
+
+/**
+ * Advice for the replicas of a typed state machine that differ without a majority. A rejoin is not
+ * enough, because the node may replay the commands that caused the difference.
+ */
+export const COPY_STATE_FIX = "stop all writes, make the node with the correct state the leader " +
+  'with "raft transfer N", and run "raft snapshot save FILE". Then stop all ' +
+  'nodes, run "raft snapshot restore FILE --data NEW_DIR --id N", start that node, and let the ' +
+  "others join it with empty data directories";
 
 /**
  * Advice for diverged states if no majority shows which state is correct. In that case no node is

@@ -38,6 +38,7 @@ import { type ApplyListener, ApplyLoop } from "./apply/apply_loop.ts";
 import { positionOf } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
 import { StuckNodes } from "./apply/stuck_nodes.ts";
+import { ClusterClock } from "./cluster_clock.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import { EntrySender } from "./entry_sender.ts";
 import type { AppliedPosition, DriverView, Inbox } from "./inbox.ts";
@@ -73,6 +74,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   // Each component depends on those declared before it, and calls back through `Inbox`.
   readonly timers: Timers;
   readonly logTime: LogTime;
+  readonly clusterClock: ClusterClock;
   readonly ticks: TickTimer;
   readonly cache: TailCache;
   readonly proposals = new Proposals();
@@ -126,13 +128,14 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const { clock, lastTimestampMs, tailCacheBytesMax = TAIL_CACHE_BYTES_MAX } = options;
     this.timers = new Timers(options, this);
     this.logTime = new LogTime(clock, lastTimestampMs);
+    this.clusterClock = new ClusterClock(options);
     this.ticks = new TickTimer(options, this, this.logTime);
     const { isWitness } = options.consensus;
     // A witness rarely sends entries, so its cache holds only the last batch.
     this.cache = new TailCache(isWitness ? 1 : tailCacheBytesMax);
     this.witness = isWitness ? new WitnessStore(options, this.logTime) : null;
     const { cache, logTime, proposals, witness } = this;
-    const readClock = () => ({ wallMs: Math.floor(clock.wallMs()), isAgreed: true });
+    const readClock = () => this.clusterClock.read();
     const stamper = this.#stamper = isWitness || options.gate.stamping === null
       ? null
       : new Stamper(options, this, { proposals, readClock });
@@ -212,6 +215,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   start(): void {
     this.states.start();
+    this.clusterClock.start();
     this.#options.log.watchShortage?.(() => this.#spaceChanged());
     if (this.witness !== null) {
       this.taker.stop();
@@ -481,6 +485,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.applyLoop.stop();
     this.taker.stop();
     this.states.close();
+    this.clusterClock.close();
     this.stuckNodes.close();
     this.snapshotSender.stop();
     this.snapshotIntake.stop();
@@ -595,6 +600,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (version === this.#membershipVersion || this.#stopped) return;
     this.#membershipVersion = version;
     this.states.membersChanged();
+    this.clusterClock.membersChanged();
     this.#options.node.membersChanged();
   }
 

@@ -95,7 +95,9 @@ const peerMessage: fc.Arbitrary<PeerPayload | Keepalive> = fc.oneof(
     machine: fc.nat(0xffffffff),
     machineVersion: fc.nat(),
     deviatesSince: integer,
+    origin: fc.integer({ min: 1, max: 0xffffffff }),
   }),
+  tagged("wallClock", { term: integer, wallMs: integer, isResponse: fc.boolean() }),
   tagged("installSnapshotResponse", {
     term: integer,
     snapshotId: hexId,

@@ -8,23 +8,38 @@
  *
  * The state of the majority of voters counts as correct. A node with a different state has
  * diverged, and stops serving clients. If there is no majority, as with two voters that differ, the
- * correct state is unknown. All nodes then raise an alarm but keep serving.
+ * correct state is unknown. All nodes then raise an alarm but keep serving. A node that has
+ * diverged does not count towards a majority. Otherwise a rolling deployment of changed code could
+ * stop every node in turn.
+ *
+ * A typed state machine hashes the history of its writes (`WriteHistory`). Nodes whose histories
+ * have different origins raise an alarm, but never stop each other.
  *
  * An alarm stays until an operator replaces an affected node or reinitializes its data directory
  * (`raft recover rejoin`). A diverged node records the divergence in its data directory, and
- * reports it with every hash.
+ * reports it with every hash. An alarm without a majority also ends if the write histories agree
+ * again, which happens if the nodes replay their logs with the same code.
  *
  * Two cases are not prevented. A leader that sends a snapshot before its divergence is detected
  * passes the wrong state to the receiver. A majority with the same wrong state counts as correct.
  *
  * @module
  */
-import { divergedRead, divergenceMessage, UNDECIDED_STATE_FIX } from "../driver_advice.ts";
+import {
+  COPY_STATE_FIX,
+  divergedRead,
+  divergenceMessage,
+  UNDECIDED_STATE_FIX,
+} from "../driver_advice.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
 import { allMembers, majority } from "../../consensus/quorum.ts";
 import { votingServers } from "../../consensus/witness_quorum.ts";
 import { NoQuorumError } from "../../../base/errors.ts";
-import { STATE_HASH_INTERVAL_MS, STATE_HASHES_KEPT } from "../../../base/limits.ts";
+import {
+  STATE_HASH_INTERVAL_MS,
+  STATE_HASHES_KEPT,
+  WRITE_HASH_IDLE_MS,
+} from "../../../base/limits.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { Transport } from "../../transport/transport.ts";
@@ -36,6 +51,7 @@ import type { DriverNode, DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
 import type { Reads } from "../requests/reads.ts";
 import { namedNodes } from "../../../base/counted.ts";
+import { CommandRanges } from "./command_ranges.ts";
 
 /** The version of the algorithm that hashes the deduplication tables (command_gate.ts). */
 const TABLES_VERSION = 1;
@@ -48,7 +64,7 @@ type StateComparisonOptions =
   & {
     readonly transport: Pick<Transport, "send" | "peerReply" | "isConnected" | "flush">;
     readonly consensus: Pick<Consensus, "nodeId" | "configuration">;
-    readonly gate: Pick<CommandGate, "stateHash">;
+    readonly gate: Pick<CommandGate, "stateHash" | "writeHistory">;
     readonly node: Pick<DriverNode, "diverged" | "alarmed">;
     /** This node's software version, for alarm messages. */
     readonly version?: string;
@@ -71,6 +87,7 @@ export class StateComparison {
   readonly #nodeId: NodeId;
   /** The known state hashes by log index and node, including this node's own hashes. */
   readonly #hashes = new Map<Index, Map<NodeId, StateHashes>>();
+  readonly #commands = new CommandRanges();
   /** The active alarms, keyed by the id of the diverged node or by `UNDECIDED`. */
   readonly #alarms = new Map<NodeId, RaisedAlarm>();
   /** The data directory of each member. Hashes from a directory that was replaced are discarded. */
@@ -101,6 +118,7 @@ export class StateComparison {
 
   start(): void {
     if (this.#divergedSince > 0) this.#stopServing(this.#divergedSince);
+    if (this.#hasHistory) this.applied(this.#driver.readableIndex);
   }
 
   get alarms(): readonly WireAlarm[] {
@@ -119,22 +137,27 @@ export class StateComparison {
   hashAt(index: Index): void {
     if (this.#isClosed) return;
     this.#hashedIndex = index;
-    const { gate, consensus, transport } = this.#options;
-    const nodeId = this.#nodeId;
+    const { gate } = this.#options;
+    const history = gate.writeHistory;
     const { tables, machine } = gate.stateHash();
     const own: StateHashes = {
       tables,
       tablesVersion: TABLES_VERSION,
       machine: machine?.value ?? 0,
       machineVersion: machine?.version ?? 0,
+      origin: history?.origin || undefined,
     };
-    this.#record(index, nodeId, own);
-    for (const { id } of allMembers(consensus.configuration)) {
-      if (id !== nodeId) this.#send(id, index, own);
+    if (history !== null) {
+      this.#commands.add(index, history);
+      // A difference from before the history began must not stop a node that replays its log.
+      for (const known of this.#hashes.values()) {
+        if (known.get(this.#nodeId)?.machineVersion === 0) known.delete(this.#nodeId);
+      }
     }
-    transport.flush();
+    this.#record(index, this.#nodeId, own);
+    this.#broadcast(index);
     // Also compare the earlier indexes, without waiting any longer for missing hashes.
-    for (const known of [...this.#hashes.keys()]) this.#compare(known);
+    for (const known of this.#indexes) this.#compare(known);
   }
 
   /**
@@ -144,7 +167,8 @@ export class StateComparison {
     if (!this.awaitsEntries || this.#isClosed || index <= this.#hashedIndex) return;
     this.awaitsEntries = false;
     this.#armedIndex = index;
-    this.#timer = this.#options.clock.setTimer(() => this.#expired(), STATE_HASH_INTERVAL_MS);
+    const delayMs = this.#hasHistory ? WRITE_HASH_IDLE_MS : STATE_HASH_INTERVAL_MS;
+    this.#timer = this.#options.clock.setTimer(() => this.#expired(), delayMs);
   }
 
   /**
@@ -159,20 +183,37 @@ export class StateComparison {
   restored(): void {
     for (const known of this.#hashes.values()) known.delete(this.#nodeId);
     this.#hashedIndex = 0;
+    if (this.#hasHistory) this.applied(this.#driver.readableIndex);
   }
 
+  /** Resends the hashes of a write history, because the peer may have restarted with other code. */
   connected(peer: NodeId): void {
-    for (const [index, known] of this.#hashes) {
-      const own = known.get(this.#nodeId);
-      if (own !== undefined) this.#send(peer, index, own);
-    }
+    if (!this.#hasHistory) return;
+    // The connection accepts messages only after the handshake callback has returned.
+    this.#options.clock.defer(() => {
+      if (this.#isClosed) return;
+      for (const index of this.#indexes) this.#send(peer, index);
+      this.#options.transport.flush();
+    });
+  }
+
+  /** Discards the hashes of a peer whose process may have ended. The next one can differ. */
+  forget(peer: NodeId): void {
+    if (this.#isClosed) return;
+    for (const known of this.#hashes.values()) known.delete(peer);
+    this.#compare(this.#hashedIndex);
   }
 
   receive(from: NodeId, message: StateHashMessage): void {
-    const { index, tables, tablesVersion, machine, machineVersion, deviatesSince } = message;
+    const { index, deviatesSince } = message;
     if (this.#isClosed || !this.#instances.has(from)) return;
-    if (deviatesSince > 0) this.#raise(from, deviatesSince);
-    this.#record(index, from, { tables, tablesVersion, machine, machineVersion });
+    if (deviatesSince > 0) this.#raise(from, deviatesSince, { comparedTo: this.#nodeId });
+    // The peer may have missed this node's hash while it was starting, or may have discarded it.
+    if (this.#hasHistory && this.#hashes.get(index)?.has(from) === false) {
+      this.#send(from, index);
+      this.#options.transport.flush();
+    }
+    this.#record(index, from, message);
     // If this node is at the same index, as in an idle cluster, hash the state now for comparison.
     if (index === this.#driver.readableIndex && index !== this.#hashedIndex) this.hashAt(index);
     else this.#compare(index);
@@ -206,7 +247,27 @@ export class StateComparison {
     else this.applied(index);
   }
 
-  #send(peer: NodeId, index: Index, hashes: StateHashes): void {
+  get #hasHistory(): boolean {
+    return this.#options.gate.writeHistory !== null;
+  }
+
+  /** The indexes for which a hash is known, in ascending order. */
+  get #indexes(): Index[] {
+    return [...this.#hashes.keys()].sort((a, b) => a - b);
+  }
+
+  #broadcast(index: Index): void {
+    const { consensus, transport } = this.#options;
+    for (const { id } of allMembers(consensus.configuration)) {
+      if (id !== this.#nodeId) this.#send(id, index);
+    }
+    transport.flush();
+  }
+
+  /** Sends this node's hashes at `index`, if it has any. */
+  #send(peer: NodeId, index: Index): void {
+    const hashes = this.#hashes.get(index)?.get(this.#nodeId);
+    if (hashes === undefined) return;
     const { transport } = this.#options;
     const protocol = transport.peerReply(peer)?.protocol ?? 0;
     if (protocol < STATE_HASH_PROTOCOL || !transport.isConnected(peer)) return;
@@ -221,42 +282,68 @@ export class StateComparison {
     known.set(from, hashes);
     this.#hashes.set(index, known);
     if (this.#hashes.size <= STATE_HASHES_KEPT) return;
-    this.#hashes.delete([...this.#hashes.keys()].reduce((least, one) => Math.min(least, one)));
+    this.#hashes.delete(this.#indexes[0]!);
   }
 
   #compare(index: Index): void {
     const known = this.#hashes.get(index);
     const own = known?.get(this.#nodeId);
     if (known === undefined || own === undefined) return;
-    const comparable = [...known].filter(([, hashes]) => isComparable(hashes, own));
-    const differing = comparable.filter(([, hashes]) => !isSame(hashes, own));
-    if (differing.length === 0) return;
+    this.#clearUndecided();
+    const comparable = [...known].filter(([id, hashes]) =>
+      !this.#alarms.has(id) && isComparable(hashes, own)
+    );
+    if (areSame(comparable.map(([, hashes]) => hashes))) return;
     const { consensus, transport } = this.#options;
-    const voters = votingServers(consensus.configuration);
-    const isRight = (hashes: StateHashes) => {
-      const same = voters.filter(({ id }) => {
-        const other = known.get(id);
-        return other !== undefined && isComparable(other, own) && isSame(other, hashes);
-      });
+    const voters = votingServers(consensus.configuration).map(({ id }) => id);
+    const right = comparable.find(([, hashes]) => {
+      const same = comparable.filter(([id, other]) => voters.includes(id) && isSame(other, hashes));
       return same.length >= majority(voters.length);
-    };
-    const right = comparable.find(([, hashes]) => isRight(hashes))?.[1];
+    });
     if (right === undefined) {
-      const isPending = voters.some(({ id }) => !known.has(id) && transport.isConnected(id));
+      const isPending = voters.some((id) =>
+        !known.has(id) && !this.#alarms.has(id) && transport.isConnected(id)
+      );
       if (isPending && index === this.#hashedIndex) return;
-      this.#raiseUndecided(index, comparable.map(([id]) => id));
-      return;
+    } else {
+      const [comparedTo, expected] = right;
+      for (const [id, hashes] of comparable) {
+        if (hashes.origin !== expected.origin || isSame(hashes, expected)) continue;
+        this.#raise(id, index, { comparedTo });
+      }
     }
-    for (const [id, hashes] of comparable) if (!isSame(hashes, right)) this.#raise(id, index);
+    const serving = new Map(comparable.filter(([id]) => !this.#alarms.has(id)));
+    if (!areSame([...serving.values()])) this.#raiseUndecided(index, serving);
   }
 
-  #raise(id: NodeId, index: Index): void {
+  /** Returns the last index below `limit` at which these nodes are known to agree, or 0. */
+  #agreedIndex(ids: readonly NodeId[], limit: Index = Infinity): Index {
+    return this.#indexes.findLast((index) => {
+      const hashes = ids.flatMap((id) => this.#hashes.get(index)!.get(id) ?? []);
+      return index < limit && hashes.length === ids.length && areSame(hashes);
+    }) ?? 0;
+  }
+
+  /** Equal write histories at `index` or later prove that the difference no longer exists. */
+  #isResolved(ids: readonly NodeId[], index: Index): boolean {
+    return this.#hasHistory && this.#agreedIndex(ids) >= index;
+  }
+
+  #clearUndecided(): void {
+    const alarm = this.#alarms.get(UNDECIDED);
+    if (alarm === undefined) return;
+    if (this.#isResolved([...alarm.nodes.keys()], alarm.index)) this.#alarms.delete(UNDECIDED);
+  }
+
+  #raise(id: NodeId, index: Index, { comparedTo }: { readonly comparedTo: NodeId }): void {
     if (this.#alarms.has(id)) return;
     this.#alarms.delete(UNDECIDED);
-    this.#add(this.#alarmFor(id, index));
+    this.#add(this.#alarmFor(id, index, this.#rangeText([id, comparedTo], index)));
     if (id !== this.#nodeId) return;
     this.#divergedSince = index;
     this.#stopServing(index);
+    // The peers must stop counting this node now. A quiet cluster has no next hash.
+    if (this.#hasHistory) this.#broadcast(index);
   }
 
   #stopServing(index: Index): void {
@@ -265,26 +352,44 @@ export class StateComparison {
     this.#driver.push({ type: "stateDeviates" });
   }
 
-  #alarmFor(id: NodeId, index: Index): RaisedAlarm {
+  #alarmFor(id: NodeId, index: Index, range = ""): RaisedAlarm {
     return {
       nodeId: id,
       index,
-      message: divergenceMessage(id, index, this.#versionsText),
+      message: divergenceMessage(id, index, this.#versionsText + range),
       nodes: new Map([[id, this.#instanceOf(id)]]),
     };
   }
 
-  #raiseUndecided(index: Index, ids: readonly NodeId[]): void {
-    if (this.#alarms.size > 0) return;
-    const nodes = [...ids].sort((a, b) => a - b);
+  #raiseUndecided(index: Index, hashes: ReadonlyMap<NodeId, StateHashes>): void {
+    const nodes = [...hashes.keys()].sort((a, b) => a - b);
+    if (this.#alarms.has(UNDECIDED) || this.#isResolved(nodes, index)) return;
+    const origins = new Set(nodes.map((id) => hashes.get(id)!.origin));
+    const groups = [...origins].map((origin) =>
+      namedNodes(nodes.filter((id) => hashes.get(id)!.origin === origin))
+    );
+    const fix = this.#hasHistory
+      ? `run the same deterministic code on all nodes. If the alarm remains, ${COPY_STATE_FIX}`
+      : UNDECIDED_STATE_FIX;
+    const message = groups.length > 1
+      ? "The states of the nodes had diverged before the format upgrade: one state is on " +
+        `${groups.join(", another on ")}. These nodes keep serving, and can return different ` +
+        `results. To repair the cluster, ${COPY_STATE_FIX}`
+      : `The states of nodes ${nodes.join(", ")} have diverged since entry ${index}, and ` +
+        `no majority of the voters agrees on one state${this.#versionsText}` +
+        `${this.#rangeText(nodes, index)}: ${fix}`;
     this.#add({
       nodeId: UNDECIDED,
       index,
-      message: `The states of nodes ${nodes.join(", ")} have diverged since entry ${index}, and ` +
-        `no majority of the voters agrees on one state${this.#versionsText}: ` +
-        `${UNDECIDED_STATE_FIX}`,
+      message,
       nodes: new Map(nodes.map((id) => [id, this.#instanceOf(id)])),
     });
+  }
+
+  /** Names the entries and commands since these nodes last agreed. Empty without a history. */
+  #rangeText(ids: readonly NodeId[], index: Index): string {
+    const range = this.#commands.describe(this.#agreedIndex(ids, index), index);
+    return range === "" ? "" : `. The difference began in ${range}`;
   }
 
   #add(alarm: RaisedAlarm): void {
@@ -326,5 +431,10 @@ function isComparable(one: StateHashes, other: StateHashes): boolean {
 }
 
 function isSame(one: StateHashes, other: StateHashes): boolean {
-  return one.tables === other.tables && one.machine === other.machine;
+  return one.tables === other.tables && one.machine === other.machine &&
+    one.origin === other.origin;
+}
+
+function areSame(all: readonly StateHashes[]): boolean {
+  return all.every((hashes) => isSame(hashes, all[0]!));
 }

@@ -32,7 +32,7 @@ export const PROTOCOL_VERSION_MIN = 1;
  * A node closes the connection if it receives an unknown union member or enum value. So a new
  * message may be sent only if both sides support the version that introduced it.
  */
-export const PROTOCOL_VERSION_MAX = 11;
+export const PROTOCOL_VERSION_MAX = 12;
 
 /**
  * Each of the following constants is the first protocol version with a feature. In this one, a
@@ -82,6 +82,9 @@ export const RULES_PROTOCOL = 11;
 
 /** A node that leaves because it stops marks its request as automatic. */
 export const REMOVAL_PROTOCOL = 11;
+
+/** Peers exchange their wall clocks. */
+export const WALL_CLOCK_PROTOCOL = 12;
 
 /** The handshake fields that describe a node's state machine. */
 export interface MachineFields {

@@ -59,6 +59,10 @@ export const NOTE_CODES = [
   "witness_filling",
   /** Only one server has the latest writes. */
   "one_copy",
+  /** The node's wall clock does not agree with the clocks of a majority of the voters. */
+  "clock_skew",
+  /** The date of a typed state machine is ahead of the voters' clocks, so it does not advance. */
+  "date_ahead",
   /** A note of an older or newer version that this version cannot classify. */
   "other",
 ] as const;

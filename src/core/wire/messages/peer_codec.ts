@@ -67,6 +67,8 @@ export interface StateHashes {
   readonly machine: number;
   /** The version of the algorithm for `machine`, or 0 if the state machine provides no hash. */
   readonly machineVersion: number;
+  /** See `WriteHistory.origin`. Omitted if it is 0. */
+  readonly origin?: number | undefined;
 }
 
 /** The sender's state hashes after it applied entry `index`. */
@@ -96,8 +98,16 @@ export interface RulesNotice {
   readonly hasRules: boolean;
 }
 
-/** A message that the consensus core does not see. It expects no response. */
-export type DriverMessage = StateHashMessage | StuckMessage | RulesNotice;
+/** The sender's wall clock. The receiver responds with its own, unless this is a response. */
+export interface WallClockMessage {
+  readonly type: "wallClock";
+  readonly term: Term;
+  readonly wallMs: number;
+  readonly isResponse: boolean;
+}
+
+/** A message that the consensus core does not see. The sender does not wait for a response. */
+export type DriverMessage = StateHashMessage | StuckMessage | RulesNotice | WallClockMessage;
 
 /** A Raft RPC from the consensus core, or a message from the driver. */
 export type PeerPayload = Message | DriverMessage;
@@ -172,6 +182,14 @@ const readIndex: Encoding<Index | null> = (scope, name) => {
   };
 };
 
+/** A state hash without an origin omits the last word of the struct. */
+const SHORT_STATE_HASH = { dataWords: 4, pointers: 0 } as const;
+
+const origin: Encoding<number | undefined> = (scope, name) => {
+  const { read, write } = optional(uint32, 0)(scope, name);
+  return { read, write: (struct, value) => value !== undefined && write(struct, value) };
+};
+
 const snapshotId = checked(id, (value) => {
   if (value === "") throw new ProtocolError("Cannot use a snapshot without an id");
 });
@@ -232,20 +250,22 @@ const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLay
     session: uint32,
     status: choice(SNAPSHOT_STATUSES),
   }),
-  stateHash: struct({
+  stateHash: struct<Body<StateHashMessage>>({
     index: integer,
     tables: uint32,
     tablesVersion: uint32,
     machine: uint32,
     machineVersion: uint32,
     deviatesSince: integer,
-  }),
+    origin,
+  }, ({ origin }) => origin === undefined ? SHORT_STATE_HASH : layouts.peerStateHashLayout),
   stuck: struct({
     index: integer,
     reason: text,
     passedBy: integer,
   }),
   rulesNotice: struct({ hasRules: bool }),
+  wallClock: struct({ wallMs: integer, isResponse: bool }),
 }, { term: integer });
 
 const NO_RECORDS: readonly Uint8Array[] = [];

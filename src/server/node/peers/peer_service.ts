@@ -228,6 +228,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
       driver?.stuckNodes.receive(from, frame);
       return driver?.states.sendPast(frame.index);
     }
+    if (frame.type === "wallClock") return driver?.clusterClock.receive(from, frame);
     if (frame.type === "rulesNotice") return this.onRulesNotice(frame);
     const message = verifiedMessage(frame);
     driver?.push({ type: "message", from, message });
@@ -252,6 +253,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     });
     // After bootstrap, the log determines the instance ids.
     if (driver === null) this.#init.accepted(peer, reply.instanceId);
+    driver?.clusterClock.connected(peer);
     // Messages sent before this connection were dropped. Make the core resend them now.
     driver?.push({ type: "connectionLost", peer });
     driver?.push({ type: "peerReached", peer, formatWord: reply });
@@ -261,6 +263,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
   lost(peer: NodeId): void {
     this.#node.logger.warn("Lost the connection to a peer", { event: "disconnected", peer });
     this.#driver?.push({ type: "connectionLost", peer });
+    this.#driver?.states.forget(peer);
     this.#members.lost(peer);
     this.#processes.lost(peer);
   }
@@ -351,6 +354,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     this.#history.add(connection.hello.recoveries);
     this.code.checkPeer(nodeId, connection.hello);
     this.#node.port.accepted(nodeId);
+    if (connection.hello.role === "peer") this.#driver?.states.forget(nodeId);
     this.#node.transport.accept(connection, reply);
   }
 

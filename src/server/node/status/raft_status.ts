@@ -16,6 +16,7 @@ import type { Initialization } from "../cluster/initialization.ts";
 import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
 import type { Running, ThisNode } from "../this_node.ts";
+import { clockNotes } from "./clock_notes.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 
@@ -47,6 +48,7 @@ export function runningStatus(
     ...driver.witness?.notes ?? [],
     ...faults.notes,
     ...applyLagNotes(running),
+    ...clockNotes(running, node.clock.wallMs()),
     ...certificateNotes(node),
   ];
   const status: RaftStatus = {

@@ -63,6 +63,7 @@ class HashGroup {
           flush: () => {},
         },
         gate: {
+          writeHistory: null,
           stateHash: () => ({
             tables: 5,
             machine: { version: this.versions.get(id) ?? 1, value: this.nodes.get(id)!.state },
@@ -159,6 +160,25 @@ describe("state_comparison", () => {
     group.agree(25, []);
     group.agree(25, []);
     assert.deepEqual(group.deviating, ["3 at 25"]);
+  });
+
+  it("does not count a diverged node towards the majority", () => {
+    const group = new HashGroup([1, 2, 3]);
+    group.nodes.get(1)!.state = 7;
+    group.agree(20);
+    group.nodes.get(2)!.state = 7;
+    group.agree(30);
+    assert.deepEqual(group.deviating, ["1 at 20"]);
+    for (const id of [1, 2, 3]) assert.deepEqual(group.alarms(id), ["1 at 20", "0 at 30"]);
+  });
+
+  it("does not count the hash of a peer's previous process", () => {
+    const group = new HashGroup([1, 2, 3]);
+    group.agree(20, [2, 3]);
+    group.nodes.get(1)!.comparison.forget(2);
+    group.nodes.get(1)!.state = 7;
+    group.agree(20, [1]);
+    assert.deepEqual(group.deviating, []);
   });
 
   it("does not count learners towards the majority", () => {

@@ -163,7 +163,8 @@ function transportOf(sent: (message: Message) => void): Transport {
     setPeers: () => {},
     send: (_, message) => {
       if (
-        message.type !== "stateHash" && message.type !== "stuck" && message.type !== "rulesNotice"
+        message.type !== "stateHash" && message.type !== "stuck" &&
+        message.type !== "rulesNotice" && message.type !== "wallClock"
       ) sent(message);
     },
     flush: () => {},

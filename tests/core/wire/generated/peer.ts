@@ -18,7 +18,8 @@ export enum PeerMessage_Which {
     STATE_HASH = 11,
     SIGN_OF_LIFE = 12,
     STUCK = 13,
-    RULES_NOTICE = 14
+    RULES_NOTICE = 14,
+    WALL_CLOCK = 15
 }
 export class PeerMessage extends __S {
     static readonly HELLO = PeerMessage_Which.HELLO;
@@ -36,6 +37,7 @@ export class PeerMessage extends __S {
     static readonly SIGN_OF_LIFE = PeerMessage_Which.SIGN_OF_LIFE;
     static readonly STUCK = PeerMessage_Which.STUCK;
     static readonly RULES_NOTICE = PeerMessage_Which.RULES_NOTICE;
+    static readonly WALL_CLOCK = PeerMessage_Which.WALL_CLOCK;
     static override readonly _capnp = { displayName: "PeerMessage", id: "cdae66700fefea60", size: new __O(16, 1) };
     getChecksum(): number { return __S.getUint32(0, this); }
     setChecksum(value: number): void { __S.setUint32(0, value, this); }
@@ -307,6 +309,25 @@ export class PeerMessage extends __S {
     isRulesNotice(): boolean { return __S.getUint16(4, this) === 14; }
     setRulesNotice(value: RulesNotice): void {
         __S.setUint16(4, 14, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
+    adoptWallClock(value: capnp.Orphan<WallClock>): void {
+        __S.setUint16(4, 15, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownWallClock(): capnp.Orphan<WallClock> { return __S.disown(this.getWallClock()); }
+    getWallClock(): WallClock {
+        __S.testWhich("wallClock", __S.getUint16(4, this), 15, this);
+        return __S.getStruct(0, WallClock, this);
+    }
+    hasWallClock(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initWallClock(): WallClock {
+        __S.setUint16(4, 15, this);
+        return __S.initStructAt(0, WallClock, this);
+    }
+    isWallClock(): boolean { return __S.getUint16(4, this) === 15; }
+    setWallClock(value: WallClock): void {
+        __S.setUint16(4, 15, this);
         __S.copyFrom(value, __S.getPointer(0, this));
     }
     override toString(): string { return "PeerMessage_" + super.toString(); }
@@ -751,7 +772,7 @@ export enum SnapshotStatus {
     REFUSED
 }
 export class StateHash extends __S {
-    static override readonly _capnp = { displayName: "StateHash", id: "cd911b5c40d5b421", size: new __O(32, 0) };
+    static override readonly _capnp = { displayName: "StateHash", id: "cd911b5c40d5b421", size: new __O(40, 0) };
     getIndex(): bigint { return __S.getUint64(0, this); }
     setIndex(value: bigint): void { __S.setUint64(0, value, this); }
     getTables(): number { return __S.getUint32(8, this); }
@@ -764,6 +785,8 @@ export class StateHash extends __S {
     setMachineVersion(value: number): void { __S.setUint32(20, value, this); }
     getDeviatesSince(): bigint { return __S.getUint64(24, this); }
     setDeviatesSince(value: bigint): void { __S.setUint64(24, value, this); }
+    getOrigin(): number { return __S.getUint32(32, this); }
+    setOrigin(value: number): void { __S.setUint32(32, value, this); }
     override toString(): string { return "StateHash_" + super.toString(); }
 }
 export class Stuck extends __S {
@@ -781,6 +804,14 @@ export class RulesNotice extends __S {
     getHasRules(): boolean { return __S.getBit(0, this); }
     setHasRules(value: boolean): void { __S.setBit(0, value, this); }
     override toString(): string { return "RulesNotice_" + super.toString(); }
+}
+export class WallClock extends __S {
+    static override readonly _capnp = { displayName: "WallClock", id: "8b235424b20aec56", size: new __O(16, 0) };
+    getWallMs(): bigint { return __S.getUint64(0, this); }
+    setWallMs(value: bigint): void { __S.setUint64(0, value, this); }
+    getIsResponse(): boolean { return __S.getBit(64, this); }
+    setIsResponse(value: boolean): void { __S.setBit(64, value, this); }
+    override toString(): string { return "WallClock_" + super.toString(); }
 }
 export class SignOfLife extends __S {
     static override readonly _capnp = { displayName: "SignOfLife", id: "d52c808df2972e58", size: new __O(16, 0) };

@@ -56,7 +56,7 @@ const client = plainHello;
 const accepted: readonly (readonly [string, Hello])[] = [
   ["a member with its registered data directory", peer],
   ["a member that connects for the first time", { ...peer, nodeId: 3, instanceId: OTHER_INSTANCE }],
-  ["a peer that also supports newer protocol versions", { ...peer, protocolMax: 12 }],
+  ["a peer that also supports newer protocol versions", { ...peer, protocolMax: 13 }],
   ["a peer that specifies no target node", { ...peer, targetNodeId: 0 }],
   ["a client that specifies no cluster or node", client],
   ["a client that expects this cluster", { ...client, clusterId: CLUSTER }],
@@ -71,10 +71,10 @@ const refused: readonly {
 }[] = [
   {
     name: "a peer that supports only newer protocol versions",
-    hello: { ...peer, protocolMin: 12, protocolMax: 13 },
+    hello: { ...peer, protocolMin: 13, protocolMax: 14 },
     refusal: "noCommonVersion",
     reason:
-      /Node 1 supports protocol versions 1 to 11, but the connecting side supports 12 to 13: upgrade the older one/,
+      /Node 1 supports protocol versions 1 to 12, but the connecting side supports 13 to 14: upgrade the older one/,
   },
   {
     name: "a peer that is not a member",
@@ -214,7 +214,7 @@ describe("checkHello", () => {
   });
 
   it("reports a version mismatch first, because other fields cannot be trusted", () => {
-    const hello = { ...peer, protocolMin: 12, protocolMax: 12, clusterId: OTHER_CLUSTER };
+    const hello = { ...peer, protocolMin: 13, protocolMax: 13, clusterId: OTHER_CLUSTER };
     assert.equal(checkHello(hello, policy).refusal, "noCommonVersion");
   });
 });
@@ -222,6 +222,6 @@ describe("checkHello", () => {
 describe("commonProtocol", () => {
   it("is the newest version that both sides support", () => {
     assert.equal(commonProtocol(peer), 1);
-    assert.equal(commonProtocol({ ...peer, protocolMax: 12 }), 11);
+    assert.equal(commonProtocol({ ...peer, protocolMax: 13 }), 12);
   });
 });

@@ -6,7 +6,7 @@ import type { ActionCode, FindingCode } from "../../../../src/core/wire/messages
 import { LAG_MAX } from "../../../../src/client/health/tolerance.ts";
 import { healthyDisk } from "../../../../src/tools/simulator/world/simulated_disk.ts";
 import { nodeAddress } from "../node_lines.ts";
-import { type AdviceWorld, APPLICATION, FIND, JOIN, PEERS } from "./advice_world.ts";
+import { type AdviceWorld, APPLICATION, FIND, JOIN, PEERS, TYPED } from "./advice_world.ts";
 
 export interface Scenario {
   /** The findings that the fault causes, and that the advice removes. */
@@ -633,6 +633,22 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.up(1, `--id 1 --join ${nodeAddress(2)}`);
     },
     follow: (world) => world.up(1, "--id 1"),
+  },
+  "the clock of a node is wrong": {
+    findings: ["clock_skew"],
+    advice: "check_node",
+    cause: (world) => world.form(3, TYPED).then(() => world.host(2).clock.stepWall(3_600_000)),
+    follow: (world) => world.host(2).clock.stepWall(-3_600_000),
+  },
+  "the clock of the only voter is set back": {
+    findings: ["date_ahead"],
+    advice: "check_node",
+    async cause(world) {
+      await world.form(1, TYPED);
+      await world.result(world.typedClient().now());
+      world.host(1).clock.stepWall(-3_600_000);
+    },
+    follow: (world) => world.host(1).clock.stepWall(3_600_000),
   },
   "--join points to a node with an untrusted certificate": {
     findings: ["other_cluster_suspected"],

@@ -8,6 +8,8 @@ import { encodeHandshake } from "../../../../src/core/wire/messages/hello_codec.
 import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
 import { loadLeave, loadSupervisor } from "../../../../src/server/library/optional_parts.ts";
 import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import { defineStateMachine } from "../../../../src/client/typed_machine/define_state_machine.ts";
+import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 import { LineWorld, type RunningLine, textOf } from "../line_world.ts";
@@ -42,6 +44,18 @@ function counter(step: number): StateMachine {
   };
 }
 
+export const TYPED = "--state-machine typed.ts";
+
+/** A typed state machine. `store` does not return its value, so only a hash of writes covers it. */
+// deno-lint-ignore explicit-module-boundary-types -- The type is inferred from the handlers.
+export function typedMachine(produce: () => unknown = () => 1, fields: object = {}) {
+  return defineStateMachine({ values: [] as unknown[], count: 0, ...fields })
+    .command("store", ({ values }) => void values.push(produce()))
+    .command("count", (state) => ++state.count)
+    .command("now", () => Date.now())
+    .query("values", ({ values }) => values);
+}
+
 export class AdviceWorld extends LineWorld {
   /** The hosts whose certificates no node trusts. */
   readonly untrusted = new Set<string>();
@@ -49,6 +63,8 @@ export class AdviceWorld extends LineWorld {
   readonly hiddenFromClients = new Set<string>();
   /** The step of `counter.ts` on each host. The default is 1. */
   readonly steps = new Map<number, number>();
+  /** The typed state machine on each host. The default is `typedMachine()`. */
+  readonly definitions = new Map<number, ReturnType<typeof typedMachine>>();
   readonly #machines = new Map<number, SimulatedMachine>();
   readonly #authority = new FakeHost();
   readonly #flags = new Map<number, string>();
@@ -67,8 +83,8 @@ export class AdviceWorld extends LineWorld {
   }
 
   /** Starts servers 1 and 2, and witness 3 with a capacity of 64 KiB. */
-  async formWithWitness(): Promise<void> {
-    await this.form(2);
+  async formWithWitness(serverFlags = ""): Promise<void> {
+    await this.form(2, serverFlags);
     this.up(3, `--id 3 --witness --witness-store 64KiB ${JOIN}`);
     await this.ready(3);
     await this.pass(3_000);
@@ -119,6 +135,9 @@ export class AdviceWorld extends LineWorld {
     host.files.set("counter.ts", "");
     const step = this.steps.get(number) ?? 1;
     host.modules.set("counter.ts", () => Promise.resolve({ default: counter(step) }));
+    host.files.set("typed.ts", "");
+    const definition = this.definitions.get(number) ?? typedMachine();
+    host.modules.set("typed.ts", () => Promise.resolve({ default: definition }));
     const { network } = running.machine.runtime!;
     const { connect, listen } = network;
     // The node checks its certificate, but the simulated connections are not encrypted.
@@ -129,6 +148,14 @@ export class AdviceWorld extends LineWorld {
         ? Promise.reject(new NetworkError("ETLSCERTIFICATE", "The certificate is not trusted"))
         : connect(options);
     return running;
+  }
+
+  /** Returns a client of the typed state machine on a new machine. */
+  // deno-lint-ignore explicit-module-boundary-types -- The type is inferred from the handlers.
+  typedClient() {
+    const runtime = this.world.addMachine(`client-${this.world.machines.length}`).boot();
+    const { endpoints } = this;
+    return typedMachine().client(new RaftClient(runtime, { endpoints, timeoutMs: 20_000 }));
   }
 
   kill(...numbers: number[]): void {
