@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
+import { randomFillSync } from "node:crypto";
 import { describe, it } from "node:test";
 import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { STATE_HASHES_KEPT } from "../../../../src/base/limits.ts";
@@ -9,7 +9,8 @@ import { nodeAddress } from "../../../tools/cli/node_lines.ts";
 const IDS = [1, 2, 3];
 const DETECTION_MS = 2_000;
 
-const randomText = () => randomBytes(8).toString("hex");
+// On Deno, `randomBytes` calls the global `crypto`, which is deterministic in a handler.
+const randomText = () => randomFillSync(new Uint8Array(8)).join();
 
 class TypedWorld extends AdviceWorld {
   async command(name: "store" | "count"): Promise<void> {
