@@ -60,7 +60,7 @@ const mutations: readonly Mutation[] = [
     name: "early_command_sent",
     fault: "a node's client sends a command of the next version to an older leader",
     file: "src/server/node/clients/versioned_client.ts",
-    find: "if (needed <= Math.max(version, versions.oldest))",
+    find: "if (needed <= active)",
     replace: "if (needed <= versions.newest)",
   },
   {

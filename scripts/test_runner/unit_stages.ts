@@ -53,7 +53,8 @@ export const unitStage: Stage = {
     partsOnBun(context, {
       name: "unit",
       files: findUnitTests(context.root).filter((file) => !SLOW_TESTS.includes(file)),
-      count: 2,
+      // In a round, half of the files would come close to the time limit of one process.
+      count: context.coverage.kind === "round" ? 6 : 2,
     }),
 };
 

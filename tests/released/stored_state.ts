@@ -1,6 +1,7 @@
 /**
  * The commands and the typed state machine behind the fixtures `retries` and `typed` in
- * tests/testdata/formats/release-0.3.0. Do not change them: the fixtures contain their results.
+ * tests/testdata/formats/release-0.3.0. `ticketsOf` is behind v10/typed.
+ * Do not change them: the fixtures contain their results.
  */
 import { z } from "zod";
 import { defineStateMachine, type KeyValueClient } from "raft";
@@ -34,3 +35,15 @@ export const orders = defineStateMachine({
   )
   .command("cancel", z.string(), (state, id) => state.orders.delete(id))
   .query("all", (state) => state.orders);
+
+const draw = () => ({ at: new Date(), code: crypto.randomUUID(), share: Math.random() });
+
+export const ticketsOf = (newest: number) =>
+  defineStateMachine({ byId: new Map<string, object>(), all: [] as object[] }, {
+    versions: { oldest: 1, newest },
+    upgrade: ({ all }) => all.push(draw()),
+  })
+    .command("issue", z.string().default(() => crypto.randomUUID()), ({ byId, all }, id) => {
+      byId.set(id, all[all.length] = draw());
+    })
+    .query("all", ({ byId, all }) => [all, [...byId].map(([id, one]) => [id, all.indexOf(one)])]);

@@ -1,15 +1,15 @@
-/** Starts a node on the data directories that release 0.3.0 wrote. */
+/** Starts a node on the data directories that earlier builds wrote. */
 import assert from "node:assert/strict";
-import { cpSync } from "node:fs";
+import { cpSync, readFileSync } from "node:fs";
 import { it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { KeyValueClient, Raft } from "raft";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
-import { chosenId, orders, WRITES } from "./stored_state.ts";
+import { chosenId, orders, ticketsOf, WRITES } from "./stored_state.ts";
 
 async function withNode(name: string, options: object, body: (raft: Raft) => Promise<void>) {
   using folder = temporaryFolder();
-  const fixture = new URL(`../testdata/formats/release-0.3.0/${name}`, import.meta.url);
+  const fixture = new URL(`../testdata/formats/${name}`, import.meta.url);
   cpSync(fileURLToPath(fixture), folder.path, { recursive: true });
   const raft = await Raft.start({
     nodeId: 1,
@@ -27,7 +27,7 @@ async function withNode(name: string, options: object, body: (raft: Raft) => Pro
 }
 
 it("deduplicates retries of the commands in a snapshot and a log of release 0.3.0", () =>
-  withNode("retries", {}, async (raft) => {
+  withNode("release-0.3.0/retries", {}, async (raft) => {
     const store = new KeyValueClient(raft.client);
     const before = (await store.list("")).items;
     assert.equal(before.length, 8);
@@ -39,7 +39,7 @@ it("deduplicates retries of the commands in a snapshot and a log of release 0.3.
   }));
 
 it("restores and replays the typed state of release 0.3.0", () =>
-  withNode("typed", { stateMachine: orders }, async (raft) => {
+  withNode("release-0.3.0/typed", { stateMachine: orders }, async (raft) => {
     assert.deepEqual(
       await orders.client(raft).all(),
       new Map([
@@ -48,3 +48,12 @@ it("restores and replays the typed state of release 0.3.0", () =>
       ]),
     );
   }));
+
+it("replays the dates, random values and write hash of format 10", () => {
+  const machine = ticketsOf(2).create();
+  return withNode("v10/typed", { stateMachine: machine }, async (raft) => {
+    const path = new URL("../testdata/formats/v10/typed.json", import.meta.url);
+    const found = JSON.stringify([await ticketsOf(2).client(raft).all(), machine.stateHash!()]);
+    assert.deepEqual(JSON.parse(found), JSON.parse(readFileSync(path, "utf8")));
+  });
+});

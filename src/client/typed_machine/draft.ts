@@ -105,7 +105,11 @@ export class KeyedDraft implements Draft {
   }
 
   get written(): Entry[] {
-    return [...this.#updated ?? [], ...this.#appended ?? []];
+    const written: Entry[] = [];
+    const add = (value: unknown, key: unknown): unknown => written.push([key, value]);
+    this.#updated?.forEach(add);
+    this.#appended?.forEach(add);
+    return written;
   }
 
   hash(written: readonly Entry[], hasher: ValueHasher): number {

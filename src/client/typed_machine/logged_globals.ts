@@ -151,7 +151,7 @@ export const CONTEXT_PROTOTYPE: HandlerContext = contextPrototype({
 
 function refuse(): never {
   const message = "Cannot use the clock or randomness of the context before the cluster has data " +
-    "format 10: upgrade every node, and remove --hold-format";
+    "format 10: upgrade every node, and let no node hold the format";
   throw Object.assign(new Error(message), { code: "format_too_old" });
 }
 

@@ -144,7 +144,7 @@ class Transaction implements DraftOwner {
     // A view inside a new value stands for a container that is already in the state.
     const copies = new Map<unknown, Container>();
     for (const [stored, { view }] of this.#visits) copies.set(view, stored);
-    const validated = Array.from(this.#changed, (draft) => {
+    const validated = [...this.#changed].map((draft) => {
       try {
         const written = draft.written.map(([key, value]) => {
           checkKey(key, [""]);

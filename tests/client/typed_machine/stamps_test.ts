@@ -245,7 +245,11 @@ describe("the views of format 10", () => {
     assert.equal(run(state, copyDate).result, 6);
     const copies = run(state, ({ map, set }) =>
       types.isMap(map) && set instanceof Set &&
-      [new map.constructor(map), new set.constructor(set), [...set], typeof (set as Loose).union]);
+      [
+        ...[map, set].map((view: Loose) => new view.constructor(view)),
+        [...set],
+        typeof (set as Loose).union,
+      ]);
     assert.deepEqual(copies.result, [state.map, state.set, [1], "undefined"]);
     assert.deepEqual(run(state, (view) => structuredClone(view)).result, state);
   });
