@@ -132,12 +132,7 @@ export class KeyedDraft implements Draft {
       else (stored as Set<unknown>).delete(key);
     }
     for (const entry of written) putEntry(stored, kind, entry);
-    if (this.#deleted !== undefined || this.#appended !== undefined) {
-      keysChanged(stored, {
-        deleted: [...this.#deleted ?? []],
-        added: [...this.#appended?.keys() ?? []],
-      });
-    }
+    keysChanged(stored, { deleted: this.#deleted, added: this.#appended });
     // A promise of the handler may still read the view.
     this.#updated = this.#deleted = this.#appended = undefined;
     this.#sizeChange = 0;

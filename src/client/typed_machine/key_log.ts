@@ -74,19 +74,25 @@ export function containerFilled(container: Container, size: number): void {
   if (size > TYPED_PAGE_ENTRIES && !Array.isArray(container)) rebuild(container);
 }
 
+interface KeyChanges {
+  readonly deleted: ReadonlySet<unknown> | undefined;
+  readonly added: ReadonlyMap<unknown, unknown> | undefined;
+}
+
 /** Reports that the keys in `deleted` were deleted, and those in `added` were then added. */
-export function keysChanged(
-  container: Container,
-  { deleted, added }: { readonly deleted: readonly unknown[]; readonly added: readonly unknown[] },
-): void {
+export function keysChanged(container: Container, { deleted, added }: KeyChanges): void {
+  const deletedCount = deleted?.size ?? 0;
+  const addedCount = added?.size ?? 0;
+  if (deletedCount + addedCount === 0) return;
   const log = logs.get(container) ?? 0;
   if (typeof log === "number") {
-    if (log + added.length > TYPED_PAGE_ENTRIES) rebuild(container);
-    else logs.set(container, log + added.length);
-  } else if (2 * deleted.length > log.keys.length) rebuild(container);
+    if (log + addedCount > TYPED_PAGE_ENTRIES) rebuild(container);
+    else logs.set(container, log + addedCount);
+  } else if (2 * deletedCount > log.keys.length) rebuild(container);
   else {
-    for (const key of deleted) log.delete(key);
-    for (const key of added) log.keys.push(key);
-    logs.set(container, log.compact(deleted.length + added.length));
+    deleted?.forEach((key) => log.delete(key));
+    added?.forEach((_, key) => log.keys.push(key));
+    const compacted = log.compact(deletedCount + addedCount);
+    if (compacted !== log) logs.set(container, compacted);
   }
 }
