@@ -168,6 +168,16 @@ describe("a streamed snapshot of a StateStore", () => {
     assertSameBytes(bytesOf(store), bytesOf(storeOf({ kept: true })));
   });
 
+  it("keeps the order of keys that move while their log is compacted", () => {
+    const prng = new Prng(1);
+    const store = storeOf(new Set(range(LARGE)));
+    for (const step of range(3 * LARGE)) {
+      const key = prng.range(0, LARGE);
+      change(store, (set) => [set.delete(key), set.add(key)]);
+      if (step % 100 === 0) assertSameBytes(bytesOf(store), bytesOf(storeOf(store.root)));
+    }
+  });
+
   it("finds a key log in every large container, however it was created", async () => {
     const store = storeOf({ initial: tablesOf(LARGE), grown: tablesOf(0) });
     change(store, (state) => state.assigned = tablesOf(LARGE));
