@@ -79,6 +79,9 @@ export const HASTY_SEEDS: Runs = { whole: 50, slice: 1 };
 /** State machine upgrades. Each takes a few hundred milliseconds. */
 export const RELEASE_SEEDS: Runs = { whole: 126, slice: 3 };
 
+/** Generated typed state machines. Each takes about a second. */
+export const TYPED_SEEDS: Runs = { whole: 30, slice: 1 };
+
 /** Simulations that save and replay incidents. Each takes one or two seconds. */
 export const INCIDENT_SEEDS: Runs = { whole: 100, slice: 1 };
 

@@ -1,6 +1,6 @@
 /** Runs the testing tools on definitions that use the clock and randomness. */
 import assert from "node:assert/strict";
-import { randomUUID } from "node:crypto";
+import { randomInt } from "node:crypto";
 import { describe, it } from "node:test";
 import { z } from "zod";
 import { defineStateMachine, type DefinitionOptions } from "../../../mod.ts";
@@ -11,7 +11,7 @@ import {
   StateMachineSimulationError,
 } from "../../../src/tools/testing/mod.ts";
 import { stateMachineChecks } from "../../../src/tools/testing/state_machine_contract.ts";
-import { SEED, sliceOf } from "../../kit/slice.ts";
+import { sliceOf } from "../../kit/slice.ts";
 import { ShopWorld } from "../../tools/rehearsal/shop_world.ts";
 
 interface State {
@@ -20,8 +20,10 @@ interface State {
 }
 
 const safeCalls = (): unknown => [Date.now(), new Date(), Math.random(), crypto.randomUUID()];
+/** On Deno, `randomUUID` and `randomBytes` of node:crypto would take their values from the log. */
+const nodeRandom = () => randomInt(2 ** 40);
 let counter = 0;
-const UNSAFE_CALLS = { "node:crypto": () => randomUUID(), "a module variable": () => counter++ };
+const UNSAFE_CALLS = { "node:crypto": nodeRandom, "a module variable": () => counter++ };
 
 function releasesOf({ inHandler = safeCalls, inUpgrade = safeCalls, inSchema = safeCalls } = {}) {
   const order = z.object({
@@ -54,7 +56,7 @@ describe("stateMachineContract with a definition", () => {
     });
 
   // A schema may use any source, because only the leader runs it.
-  for (const { name, run } of sliceOf(checksOf({ inSchema: () => randomUUID() }), { oneIn: 5 })) {
+  for (const { name, run } of sliceOf(checksOf({ inSchema: nodeRandom }), { oneIn: 5 })) {
     it(name, run);
   }
 
@@ -71,7 +73,7 @@ describe("simulateStateMachine with a definition", () => {
     const states: State[] = [];
     await simulateStateMachine({
       ...{ createMachine: second, earlierReleases: [first], createCommand, queries },
-      ...{ seed: SEED, seeds: 1, durationMs: 1_000, nodeCount: 3, faults: [] },
+      ...{ seeds: 1, durationMs: 1_000, nodeCount: 3, faults: [] },
       check: ({ state }) => void states.push(state),
     });
     return states;
@@ -112,7 +114,7 @@ describe("rehearse with a definition", () => {
   it("accepts node:crypto in a schema, but not in upgrade", async () => {
     const world = await worldOf(first);
     for (const [place, expected] of [["inSchema", []], ["inUpgrade", ["deterministic"]]] as const) {
-      const createMachine = releasesOf({ [place]: () => randomUUID() }).second;
+      const createMachine = releasesOf({ [place]: nodeRandom }).second;
       const { faults } = await world.rehearse({ createMachine, createOldMachine: first });
       assert.deepEqual(faults.map(({ check }) => check), expected);
     }
