@@ -169,7 +169,7 @@ describe("the formats on disk", () => {
           BadDataError,
         );
         const pattern =
-          `format version is ${NEWER}, but this program supports only versions up to [1-${FORMAT_MAX}]$`;
+          `format version is ${NEWER}, but this program supports only versions up to (1|${FORMAT_MAX})$`;
         assert.match(error.message, new RegExp(pattern));
         assert.deepEqual(error.fix, [
           "run the newer version of the program that wrote this file",
