@@ -1,6 +1,6 @@
 /**
  * The commands and the typed state machine behind the fixtures `retries` and `typed` in
- * tests/testdata/formats/release-0.3.0. `ticketsOf` is behind v10/typed.
+ * tests/testdata/formats/release-0.3.0. `tickets` is behind v10/typed.
  * Do not change them: the fixtures contain their results.
  */
 import { z } from "zod";
@@ -38,7 +38,7 @@ export const orders = defineStateMachine({
 
 const draw = () => ({ at: new Date(), code: crypto.randomUUID(), share: Math.random() });
 
-export const ticketsOf = (newest: number) =>
+const ticketsOf = (newest: number) =>
   defineStateMachine({ byId: new Map<string, object>(), all: [] as object[] }, {
     versions: { oldest: 1, newest },
     upgrade: ({ all }) => all.push(draw()),
@@ -47,3 +47,6 @@ export const ticketsOf = (newest: number) =>
       byId.set(id, all[all.length] = draw());
     })
     .query("all", ({ byId, all }) => [all, [...byId].map(([id, one]) => [id, all.indexOf(one)])]);
+
+/** The fixture has commands of both versions. */
+export const tickets = ticketsOf(2);

@@ -5,7 +5,7 @@ import { it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { KeyValueClient, Raft } from "raft";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
-import { chosenId, orders, ticketsOf, WRITES } from "./stored_state.ts";
+import { chosenId, orders, tickets, WRITES } from "./stored_state.ts";
 
 async function withNode(name: string, options: object, body: (raft: Raft) => Promise<void>) {
   using folder = temporaryFolder();
@@ -50,10 +50,10 @@ it("restores and replays the typed state of release 0.3.0", () =>
   }));
 
 it("replays the dates, random values and write hash of format 10", () => {
-  const machine = ticketsOf(2).create();
+  const machine = tickets.create();
   return withNode("v10/typed", { stateMachine: machine }, async (raft) => {
     const path = new URL("../testdata/formats/v10/typed.json", import.meta.url);
-    const found = JSON.stringify([await ticketsOf(2).client(raft).all(), machine.stateHash!()]);
+    const found = JSON.stringify([await tickets.client(raft).all(), machine.stateHash!()]);
     assert.deepEqual(JSON.parse(found), JSON.parse(readFileSync(path, "utf8")));
   });
 });

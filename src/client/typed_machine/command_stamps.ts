@@ -175,7 +175,7 @@ export class CommandStamps implements MachineStamping {
     this.#advance([timeMs, logTimeMs]);
     const request = parseRequest(text);
     const forHandler = this.#valuesOf(timeMs, seed);
-    // The versions differ only in a rehearsal, which replays old commands under a new version.
+    // The stored output is valid only for the definition that produced it.
     if (source === "schema" || validatedIn !== version) {
       const values = this.#valuesOf(timeMs, `${seed}/schema`);
       return [this.#operations.revalidate(request, { kind, version, values }), forHandler];

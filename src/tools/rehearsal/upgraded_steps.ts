@@ -18,8 +18,8 @@ import { textOf } from "../../client/typed_machine/messages.ts";
 import {
   COMMAND_ID_BYTES,
   encodeCommandPayload,
-  isSessionRequest,
 } from "../../core/state_machine/exactly_once/command_gate.ts";
+import { isSessionControl } from "../../core/state_machine/exactly_once/command_id.ts";
 import type { MachineStamping, StampContext } from "../../core/state_machine/machine_stamping.ts";
 import type { ApplyContext } from "../../core/state_machine/state_machine.ts";
 import { FakeGlobals } from "./fake_globals.ts";
@@ -44,7 +44,7 @@ export function restamped(
   const { payload, logTimeMs } = step;
   const [id, command] = [payload.subarray(0, COMMAND_ID_BYTES), payload.subarray(COMMAND_ID_BYTES)];
   const logged = loggedStampOf(step);
-  if (isSessionRequest(id) || logged?.[3] === "retry") return step;
+  if (isSessionControl(id) || logged?.[3] === "retry") return step;
   const stamp = logged ? { wallMs: logged[1], isAgreed: true, seed: logged[2] } : fallback!;
   const request = logged ? withoutAnnotation(command) : command;
   const entry = stamping.stamp(request, { ...stamp, logTimeMs, version });

@@ -17,7 +17,7 @@ import {
   TYPED_FORMAT,
 } from "../../../base/types.ts";
 import { isSameBytes } from "../../../base/bytes.ts";
-import { isSessionRequest } from "../../state_machine/exactly_once/command_gate.ts";
+import { isSessionControl } from "../../state_machine/exactly_once/command_id.ts";
 import type { StampRefusal } from "../../state_machine/machine_stamping.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
@@ -74,7 +74,7 @@ export class Stamper {
     const batch: StampedBatch = { accepted: [], refused: [] };
     proposals.forEach((proposal, position) => {
       const { commandId, command, sink, requestId } = proposal;
-      if (isSessionRequest(commandId)) return void batch.accepted.push(proposal);
+      if (isSessionControl(commandId)) return void batch.accepted.push(proposal);
       const context = { wallMs, isAgreed, seed: `${seed}.${position}`, logTimeMs, version };
       let entry = gate.stamping!.stamp(command, context);
       if ("reason" in entry) {

@@ -54,6 +54,7 @@ import {
   decodeOpenSession,
   decodeSessionControl,
   isSessionCommand,
+  isSessionControl,
   readSessionCommandId,
   requestIssueTimeMs,
   SESSION_NONCE_BYTES,
@@ -172,12 +173,6 @@ export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8
   return payload;
 }
 
-/** True if the command opens, renews or closes a session. The state machine never receives it. */
-export function isSessionRequest(id: Uint8Array): boolean {
-  const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
-  return numbers !== null && numbers.session * numbers.sequence === 0;
-}
-
 /** A resource that a command creates for a client. */
 export type Grant = "session" | "lease";
 
@@ -242,7 +237,7 @@ export class CommandGate {
 
   /** Returns the state machine version that a command requires. */
   versionOf(id: Uint8Array, command: Uint8Array): MachineVersion {
-    return isSessionRequest(id) ? MACHINE_VERSION_MIN : this.inForce.neededBy(command);
+    return isSessionControl(id) ? MACHINE_VERSION_MIN : this.inForce.neededBy(command);
   }
 
   isTooEarly(query: Uint8Array): boolean {
@@ -416,7 +411,7 @@ export class CommandGate {
    * command always passes, because it writes nothing.
    */
   shortage(id: Uint8Array, command: Uint8Array): RefusedError | null {
-    if (isSessionRequest(id)) return null;
+    if (isSessionControl(id)) return null;
     const shortage = this.#machine.shortage?.(command) ?? null;
     return shortage === null || this.hasResult(id) ? null : shortage;
   }
