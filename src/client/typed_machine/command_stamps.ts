@@ -120,7 +120,8 @@ export class CommandStamps implements MachineStamping {
     const [since] = splitAnnotation(text);
     if (typeof since !== "number" || since <= version) return version;
     try {
-      const values = this.#valuesOf(this.#readClock?.().wallMs ?? Date.now(), "trial");
+      // The seed must not repeat, because a library may keep random bytes for later commands.
+      const values = this.#valuesOf(this.#readClock?.().wallMs ?? Date.now(), crypto.randomUUID());
       this.#operations.accept(parseRequest(text), { kind: "command", version, values });
       return version;
     } catch {

@@ -87,16 +87,16 @@ function copyWithout(value: unknown, keys: Suspect["keys"]): unknown {
   return copy;
 }
 
-/** Returns the path of a dropped field, or null. `output` is the result of `validate(input)`. */
+/** Returns the path of a dropped field, or null. `validate` may use another seed than `output`. */
 export function findDropped(input: unknown, output: unknown, validate: Validate): Path | null {
   const suspects = findSuspects(input, output);
   if (suspects.length === 0) return null;
   // A default from a source such as node:crypto makes every output different.
-  const again = validate(copyWithout(input, new Map()));
-  const isRepeatable = "value" in again && isSame(again.value, output);
+  const whole = validate(copyWithout(input, new Map()));
+  const isRepeatable = "value" in whole && isSame(validate(copyWithout(input, new Map())), whole);
   return suspects.find(({ keys, isMissing }, trial) => {
     if (trial >= TRIALS_MAX) return isMissing;
     const result = validate(copyWithout(input, keys));
-    return "value" in result && (isRepeatable ? isSame(result.value, output) : isMissing);
+    return "value" in result && (isRepeatable ? isSame(result, whole) : isMissing);
   })?.path ?? null;
 }

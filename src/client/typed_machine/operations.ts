@@ -76,9 +76,10 @@ export class Operations {
     // Some schema libraries modify their input, which the search for dropped fields still needs.
     const result = runSchema(operation, isNewer ? copyContainers(input) : input, values);
     if ("problem" in result) throw new Error(`the ${kind} "${name}" is invalid: ${result.problem}`);
-    const dropped = isNewer
-      ? findDropped(input, result.value, (other) => runSchema(operation, other, values))
-      : null;
+    if (!isNewer) return { operation, value: result.value };
+    // With the same seed, a library such as nanoid would refill its pool with bytes that it has used.
+    const trial = values?.seed ? { ...values, seed: `${values.seed}/trial` } : values;
+    const dropped = findDropped(input, result.value, (other) => runSchema(operation, other, trial));
     if (dropped === null) return { operation, value: result.value };
     throw new Error(
       `the ${kind} "${name}" was made for version ${since}, and the active version ${version} ` +

@@ -198,6 +198,27 @@ describe("a request of a newer definition", () => {
       );
     });
   }
+
+  it("does not repeat the ids of a library that keeps a pool of random bytes", () => {
+    const pool: bigint[] = [];
+    const nextId = () => {
+      if (pool.length === 0) pool.push(...crypto.getRandomValues(new BigUint64Array(7)));
+      return pool.pop()!;
+    };
+    const schema = z.array(z.object({ id: z.bigint().default(nextId), name: z.string().trim() }));
+    const definition = defineStateMachine({}, { versions: { oldest: 1, newest: 2 } })
+      .command("add", schema, (_, lines) => lines.map(({ id }) => id))
+      .command("add", schema, () => [], { since: 2 });
+    for (const isCheckedFirst of [false, true]) {
+      const machine = machineOf(definition);
+      const ids = Array.from({ length: 30 }, (_, at) => {
+        const command = definition.encode.add(Array(1 + at % 5).fill({ name: " a" }));
+        if (isCheckedFirst) machine.stamping.neededVersion(command, 1);
+        return apply(machine, entryOf(machine, command, { seed: `${isCheckedFirst} ${at}` }));
+      }).flat();
+      assert.equal(new Set(ids).size, ids.length);
+    }
+  });
 });
 
 describe("the hash of the writes", () => {
