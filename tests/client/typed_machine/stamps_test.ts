@@ -253,7 +253,7 @@ describe("the hash of the writes", () => {
   it("ignores reads, writes without an effect, and the order of independent writes", () => {
     assert.equal(
       hashOf((s) => [s.a.n = 1, s.b.n = 2]),
-      hashOf((s) => [s.list[0] = 1, s.one.sort(), s.set.add(1), s.b.n = 2, s.a.n = 1]),
+      hashOf((s) => [s.list[0] = 1, s.one.sort(() => 0), s.set.add(1), s.b.n = 2, s.a.n = 1]),
     );
   });
 });
