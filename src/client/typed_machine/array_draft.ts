@@ -68,10 +68,9 @@ export class ArrayDraft implements Draft {
 
   get(index: number): unknown {
     this.#owner.checkOpen();
-    if (this.#copy !== null) return this.#reveal(this.#copy[index], index);
+    if (this.#copy !== null) return this.#reveal(this.#copy[index]);
     return this.#reveal(
       this.#changes.get(index) ?? (index < this.#keptLength ? this.stored[index] : undefined),
-      index,
     );
   }
 
@@ -95,7 +94,7 @@ export class ArrayDraft implements Draft {
     this.#length = this.#copy.length;
     const start = hashPrimitive(this.#splicesHash, Math.trunc(Number(args[0])) || 0);
     this.#splicesHash = hashInteger(hashInteger(start, removed.length), this.#length);
-    return removed.map((element, at) => this.#reveal(element, -1 - at));
+    return removed.map((element) => this.#reveal(element));
   }
 
   get overwritten(): Overwritten {
@@ -137,8 +136,7 @@ export class ArrayDraft implements Draft {
     for (const [index, value] of written) stored[index as number] = value;
   }
 
-  #reveal(element: unknown, index: number): unknown {
-    if (element instanceof Written) return element.value;
-    return this.#owner.reveal(element, this.stored, index);
+  #reveal(element: unknown): unknown {
+    return element instanceof Written ? element.value : this.#owner.reveal(element);
   }
 }

@@ -30,8 +30,8 @@ export interface Draft {
 /** The part of a transaction that its drafts need. */
 export interface DraftOwner {
   readonly hasNativeViews: boolean;
-  /** Returns the form of a stored value that a handler may see. It is in `parent` at `key`. */
-  reveal(stored: unknown, parent: Container, key: unknown): unknown;
+  /** Returns the form of a stored value that a handler may see. */
+  reveal(stored: unknown): unknown;
   /** Throws if the handler has returned, and another handler is using its view. */
   checkOpen(): void;
   /** Registers a change. Throws in a query. */
@@ -71,7 +71,7 @@ export class KeyedDraft implements Draft {
     if (this.#appended?.has(key)) return this.#appended.get(key);
     if (this.#updated?.has(key)) return this.#updated.get(key);
     if (!this.#keepsStored(key)) return undefined;
-    return this.#owner.reveal(this.#storedAt(key), this.stored, key);
+    return this.#owner.reveal(this.#storedAt(key));
   }
 
   *keys(): Generator<unknown, void> {

@@ -38,6 +38,28 @@ function seeded(): SeededRandom | null {
   return generator ??= new SeededRandom(current.seed);
 }
 
+/** An array that is longer than a key or a token is probably the pool of a library. */
+const POOL_BYTES_MIN = 128;
+
+/** The pools that the last call of `withLoggedGlobals` filled. */
+let pools: ArrayBufferView[] | null = null;
+
+function fillSeeded<Target extends ArrayBufferView>(target: Target): Target | undefined {
+  const filled = seeded()?.fill(target);
+  if (filled !== undefined && filled.byteLength >= POOL_BYTES_MIN) (pools ??= []).push(filled);
+  return filled;
+}
+
+/**
+ * Call this after a handler. A library such as nanoid keeps unused random bytes for later calls.
+ * Code outside the handler would otherwise receive the same bytes on every node.
+ */
+export function refillPools(): void {
+  const filled = pools;
+  pools = null;
+  filled?.forEach((pool) => pool.byteLength > 0 && crypto.getRandomValues(pool as never));
+}
+
 /** Returns the object that has the methods of `crypto`. A test may have mocked them. */
 function cryptoMethods(): Crypto {
   const { crypto } = globalThis;
@@ -73,7 +95,7 @@ function replacementsFor(real: Globals): Globals {
     randomUUID: () => seeded()?.uuid() ?? real.randomUUID.call(crypto),
     getRandomValues:
       ((target: Uint8Array<ArrayBuffer>) =>
-        seeded()?.fill(target) ?? real.getRandomValues.call(crypto, target)) as never,
+        fillSeeded(target) ?? real.getRandomValues.call(crypto, target)) as never,
     structuredClone: (value, options) =>
       clone(current?.clonesViews ? copyContainers(value) as typeof value : value, options),
   };
@@ -121,6 +143,7 @@ export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () 
   const isReplaced = Date === logged.Date;
   if (isReplaced) prototype.constructor = logged.Date;
   current = values;
+  pools = null;
   try {
     return work();
   } finally {
@@ -146,7 +169,7 @@ export const CONTEXT_PROTOTYPE: HandlerContext = contextPrototype({
   now: () => current?.timeMs ?? Date.now(),
   random: () => seeded()?.fraction() ?? Math.random(),
   randomUUID: () => seeded()?.uuid() ?? crypto.randomUUID(),
-  getRandomValues: (target) => seeded()?.fill(target) ?? crypto.getRandomValues(target as never),
+  getRandomValues: (target) => fillSeeded(target) ?? crypto.getRandomValues(target as never),
 });
 
 function refuse(): never {

@@ -12,6 +12,7 @@ import { containerFilled, keyLogOf } from "./key_log.ts";
 import { PagedList } from "./paged_list.ts";
 import { decodeDocument, type DecodedSnapshot, foreignSnapshot } from "./state_snapshot.ts";
 import { STREAM_VERSION } from "./stream_encoder.ts";
+import { labels } from "./value_hash.ts";
 import {
   type Container,
   type ContainerKind,
@@ -94,13 +95,14 @@ class StreamDecoder {
     this.#size = 0;
   }
 
-  #containerOf([name]: unknown[]): Container {
+  #containerOf([name, label]: unknown[]): Container {
     const containers = this.#containers;
     if (typeof name === "number" && name >>> 0 === name && name < containers.length) {
       return containers.get(name);
     }
     if (!KINDS.includes(name)) throw corrupt("a reference to a container is invalid");
     const container = createContainer(name as ContainerKind);
+    if (typeof label === "number") labels.set(container, label);
     containers.push(container);
     return container;
   }

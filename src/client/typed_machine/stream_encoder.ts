@@ -10,18 +10,20 @@
  * token is the root. The contents of each container follow, in the order in which the containers
  * were introduced. An object or Map alternates keys and values.
  *
- * - `["object"]`, `["array"]`, `["map"]` and `["set"]` introduce a container.
+ * - `["object"]`, `["array"]`, `["map"]` and `["set"]` introduce a container. A second element is
+ *   its label (value_hash.ts).
  * - `[N]` refers to a container again. Containers are numbered from 0 as they are introduced.
  * - `[]` ends the contents of a container.
  * - `["text", S]` is a part of a long string, which continues in the next token.
  * - Any other token is a primitive or a date, in the encoding of values.ts.
  *
- * The bytes, including the line breaks, depend only on the state and `meta`.
+ * The bytes, including the line breaks, depend only on the state, its labels and `meta`.
  *
  * @module
  */
 import { TYPED_LINE_LENGTH } from "../../base/limits.ts";
 import type { FrozenState } from "./frozen_state.ts";
+import { labels } from "./value_hash.ts";
 import { type Container, encodeValue, kindOf } from "./values.ts";
 
 export const STREAM_VERSION = 2;
@@ -30,7 +32,6 @@ export const STREAM_VERSION = 2;
 const TOKEN_LENGTH = 16;
 
 const END: readonly unknown[] = [];
-const INTRODUCTIONS = { object: ["object"], array: ["array"], map: ["map"], set: ["set"] };
 const PATH = ["state"];
 
 const encoder = new TextEncoder();
@@ -64,7 +65,9 @@ function tokenOf(value: unknown, state: FrozenState): unknown {
   const kind = kindOf(value)!;
   if (kind === "primitive" || kind === "date") return encodeValue(value, PATH);
   const number = state.visit(value as Container);
-  return number === null ? INTRODUCTIONS[kind] : [number];
+  if (number !== null) return [number];
+  const label = labels.get(value as Container);
+  return label === undefined ? [kind] : [kind, label];
 }
 
 /** Each chunk takes a bounded time to produce, and may be empty. */

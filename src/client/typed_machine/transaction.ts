@@ -7,9 +7,9 @@
  *
  * @module
  */
-import { finishHash, HASH_SEED, hashInteger } from "../../core/state_machine/content_hash.ts";
+import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
 import type { Draft, DraftOwner } from "./draft.ts";
-import { hashPrimitive, ValueHasher } from "./value_hash.ts";
+import { labels, ValueHasher } from "./value_hash.ts";
 import { containerFilled } from "./key_log.ts";
 import {
   ARRAY_GAP_MAX,
@@ -31,22 +31,14 @@ export interface TransactionOptions {
   readonly isReadOnly: boolean;
   /** True if a view of a Date, Map or Set has that constructor. False for entries before format 10. */
   readonly hasNativeViews: boolean;
-  /** Receives a hash of the changes and their paths, if the transaction changes the state. */
-  readonly onWrites: ((hash: number) => void) | null;
+  /** The hash of all earlier writes. A commit adds its changes to it. */
+  readonly writes: { hash: number } | null;
 }
 
 interface TransactionTarget {
   readonly root: Container;
   /** Called before a draft modifies its container. */
   beforeCommit(draft: Draft): void;
-}
-
-/** A container that the handler has read, and the path by which it first reached it. */
-interface Visit {
-  readonly view: object;
-  readonly parent: Container | null;
-  readonly key: unknown;
-  pathHash: number | undefined;
 }
 
 const LATE_CHANGE = "A change of the state was discarded, because its handler had already " +
@@ -99,7 +91,8 @@ class Transaction implements DraftOwner {
   isOpen = true;
   readonly hasNativeViews: boolean;
   readonly #options: TransactionOptions;
-  readonly #visits = new Map<Container, Visit>();
+  /** The view of each stored container that the handler has read. */
+  readonly #views = new Map<Container, object>();
   readonly #changed = new Set<Draft>();
   #hasLateChange = false;
 
@@ -108,15 +101,13 @@ class Transaction implements DraftOwner {
     this.#options = options;
   }
 
-  reveal(stored: unknown, parent: Container | null, key: unknown): unknown {
+  reveal(stored: unknown): unknown {
     const kind = kindOf(stored)!;
     if (kind === "primitive") return stored;
     if (kind === "date") return dateViewOf(stored as Date, this);
-    const known = this.#visits.get(stored as Container);
-    if (known !== undefined) return known.view;
-    const view = viewOf(stored as Container, kind, this);
-    const pathHash = parent === null ? HASH_SEED : undefined;
-    this.#visits.set(stored as Container, { view, parent, key, pathHash });
+    const container = stored as Container;
+    const view = this.#views.get(container) ?? viewOf(container, kind, this);
+    this.#views.set(container, view);
     return view;
   }
 
@@ -143,7 +134,7 @@ class Transaction implements DraftOwner {
     if (this.#changed.size === 0) return;
     // A view inside a new value stands for a container that is already in the state.
     const copies = new Map<unknown, Container>();
-    for (const [stored, { view }] of this.#visits) copies.set(view, stored);
+    for (const [stored, view] of this.#views) copies.set(view, stored);
     const validated = [...this.#changed].map((draft) => {
       try {
         const written = draft.written.map(([key, value]) => {
@@ -157,35 +148,20 @@ class Transaction implements DraftOwner {
         throw new UnsupportedValueError(path, error.problem);
       }
     });
-    const { onWrites } = this.#options;
-    if (onWrites !== null) {
-      const hasher = new ValueHasher((container) => this.#pathHashOf(container));
+    const { writes } = this.#options;
+    if (writes !== null) {
       let sum = 0;
       for (const { draft, written } of validated) {
-        const hash = draft.hash(written, hasher);
-        if (hash === 0) continue;
-        sum = sum + finishHash(hashInteger(this.#pathHashOf(draft.stored)!, hash)) | 0;
+        const place = hashInteger(writes.hash, labels.get(draft.stored)!);
+        const hash = draft.hash(written, new ValueHasher(place));
+        if (hash !== 0) sum = sum + finishHash(hashInteger(place, hash)) | 0;
       }
-      if (sum !== 0) onWrites(sum);
+      if (sum !== 0) writes.hash = hashInteger(writes.hash, sum);
     }
     for (const { draft, written } of validated) {
       target.beforeCommit(draft);
       draft.commit(written);
     }
-  }
-
-  /** Returns undefined for a container that is new. */
-  #pathHashOf(container: Container): number | undefined {
-    let visit = this.#visits.get(container);
-    if (visit === undefined) return undefined;
-    const steps: Visit[] = [];
-    for (; visit.pathHash === undefined; visit = this.#visits.get(visit.parent!)!) {
-      steps.push(visit);
-    }
-    return steps.reduceRight(
-      (hash, step) => step.pathHash = hashPrimitive(hash, step.key),
-      visit.pathHash,
-    );
   }
 }
 
@@ -198,7 +174,7 @@ export function runTransaction<Result>(
   const transaction = new Transaction(options);
   handlers.runningCount += 1;
   try {
-    const result = handler(transaction.reveal(target.root, null, null));
+    const result = handler(transaction.reveal(target.root));
     transaction.commit(target);
     return result;
   } finally {

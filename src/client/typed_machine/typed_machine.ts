@@ -12,7 +12,7 @@ import {
   TYPED_FORMAT,
 } from "../../base/types.ts";
 import { type DigestKind, digestOfBytes } from "../../core/state_machine/command_digest.ts";
-import { HASH_SEED, hashInteger, toDigest } from "../../core/state_machine/content_hash.ts";
+import { HASH_SEED, toDigest } from "../../core/state_machine/content_hash.ts";
 import type {
   HookedStateMachine,
   WriteHistory,
@@ -28,6 +28,7 @@ import { CommandStamps, type DatePoint } from "./command_stamps.ts";
 import {
   CONTEXT_PROTOTYPE,
   type LoggedValues,
+  refillPools,
   UNSTAMPED_CONTEXT_PROTOTYPE,
   withLoggedGlobals,
 } from "./logged_globals.ts";
@@ -253,9 +254,12 @@ export class TypedMachine implements HookedStateMachine {
   ): Result {
     const writes = isReadOnly ? null : this.#currentWrites();
     this.#mayBeChanged ||= !isReadOnly;
-    const onWrites = writes && ((hash: number) => writes.hash = hashInteger(writes.hash, hash));
-    const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, onWrites };
-    return withLoggedGlobals(values, () => this.#store.transact(options, handler));
+    const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, writes };
+    try {
+      return withLoggedGlobals(values, () => this.#store.transact(options, handler));
+    } finally {
+      refillPools();
+    }
   }
 
   #run({ operation, value }: Call, context: object, values: LoggedValues | null): Uint8Array {

@@ -4,8 +4,16 @@
  *
  * @module
  */
-import { hashByteString, hashInteger } from "../../core/state_machine/content_hash.ts";
+import { finishHash, hashByteString, hashInteger } from "../../core/state_machine/content_hash.ts";
+import { hiddenField } from "./hidden_field.ts";
 import { type Container, kindOf } from "./values.ts";
+
+/**
+ * The label of a stored container identifies it in the hash of a write. It is assigned when the
+ * container enters the state, and snapshots store it. A path cannot serve instead: a shared
+ * container has several, and the order in which a handler reads them can depend on the runtime.
+ */
+export const labels = hiddenField<number>();
 
 const bits = new DataView(new ArrayBuffer(8));
 
@@ -19,15 +27,14 @@ export function hashPrimitive(hash: number, value: unknown): number {
   return hashInteger(hashInteger(hashInteger(hash, 3), bits.getInt32(0)), bits.getInt32(4));
 }
 
-/** Hashes validated values, including the order of keys and the references between the values. */
+/** Hashes validated values with the order of their keys, and labels the new containers in them. */
 export class ValueHasher {
-  readonly #locate: (container: Container) => number | undefined;
-  #numbers: Map<unknown, number> | undefined;
+  readonly #salt: number;
   readonly #pending: Container[] = [];
 
-  /** `locate` returns a hash that identifies a container whose contents need no hash. */
-  constructor(locate: (container: Container) => number | undefined = () => undefined) {
-    this.#locate = locate;
+  /** `salt` gives different labels to equal values that are written at different places or times. */
+  constructor(salt = 0) {
+    this.#salt = salt;
   }
 
   /** Uses no recursion, because a state can be deeper than the call stack. */
@@ -54,10 +61,10 @@ export class ValueHasher {
     if (kindOf(value) === "date") {
       return hashPrimitive(hashInteger(hash, 4), (value as Date).getTime());
     }
-    const numbers = this.#numbers ??= new Map();
-    const known = this.#locate(value as Container) ?? numbers.get(value);
+    const known = labels.get(value);
     if (known !== undefined) return hashInteger(hashInteger(hash, 5), known);
-    numbers.set(value, numbers.size);
+    // Every engine stores an integer of 30 bits without an allocation.
+    labels.set(value, finishHash(hashInteger(this.#salt, hash)) >>> 2);
     this.#pending.push(value as Container);
     return hashInteger(hash, 6);
   }

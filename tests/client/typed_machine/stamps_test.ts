@@ -78,6 +78,13 @@ describe("the clock and the randomness of a handler", () => {
     assert.ok(kept() > STAMP.wallMs);
   });
 
+  it("do not stay in a library's pool of random bytes", () => {
+    const pools = [new Uint8Array(256), new Uint8Array(256)];
+    const used = pools.map((pool) => run({}, () => [...crypto.getRandomValues(pool)]).result);
+    assert.deepEqual(used[0], used[1]);
+    assert.notDeepEqual(pools[0], pools[1]);
+  });
+
   it("leave the context storable", () => {
     assert.deepEqual(run({}, (_, context) => context).result, { ...CONTEXT, version: 1 });
   });
@@ -247,7 +254,14 @@ describe("the hash of the writes", () => {
   it("differs for different states, and has the same values in every release", () => {
     const hashes = edits.map(hashOf);
     assert.equal(new Set(hashes).size, edits.length);
-    assert.equal(hashes.reduce((sum, hash) => sum + hash), 49_419_906_109);
+    assert.equal(hashes.reduce((sum, hash) => sum + hash), 49_255_900_819);
+  });
+
+  it("does not depend on the path by which a handler reached a shared object", () => {
+    const item = { n: 0 };
+    const hashVia = (key: string) =>
+      run({ a: item, b: item }, (s) => (s.c = s[key]).n = 1).machine.stateHash().value;
+    assert.equal(hashVia("a"), hashVia("b"));
   });
 
   it("ignores reads, writes without an effect, and the order of independent writes", () => {
