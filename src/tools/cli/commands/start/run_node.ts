@@ -10,13 +10,7 @@ import { dataPathOf, type Formation, type StartValues } from "./node_plan.ts";
 import { isPiloted, type NodeRun, type PlannedStart, planStart } from "./plan_start.ts";
 import { onStopSignals } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
-import {
-  BUILT_IN,
-  explainMachineFailure,
-  forgottenFlagError,
-  saveMachinePath,
-} from "./user_machine.ts";
-import { hasReasonCode } from "../../../../base/reason_codes.ts";
+import { BUILT_IN, explainMachineFailure, saveMachinePath } from "./user_machine.ts";
 
 /** A graceful shutdown is abandoned this long before `--stop-timeout` expires. */
 const GIVE_UP_AHEAD_MS = 500;
@@ -160,9 +154,6 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   } catch (error) {
     if (starting.signal.aborted && error instanceof AbortedError) {
       return planned.last?.nodeId ?? null;
-    }
-    if (values.stateMachine === BUILT_IN && hasReasonCode(error, "machine_kind_differs")) {
-      throw await forgottenFlagError(context, dataPathOf(values)) ?? error;
     }
     throw values.find === undefined ? error : withFindAdvice(error, dataPathOf(values));
   } finally {

@@ -10,7 +10,7 @@ import { CODE_NAME_LENGTH_MAX } from "../../../../base/limits.ts";
 import { KeyValueStore } from "../../../../core/state_machine/key_value/key_value_store.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
-import { type Code, MachineKind } from "../../../../base/types.ts";
+import type { Code } from "../../../../base/types.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { isKeyValueCommand } from "../../../../core/state_machine/machine_kind.ts";
@@ -162,7 +162,7 @@ export async function readMachinePath(
   return note && new TextDecoder().decode(note).trim();
 }
 
-/** Records the path for error messages and for `raft rehearse`. */
+/** Records the path, so that a later start without `--state-machine` can be rejected. */
 export async function saveMachinePath(
   context: CommandContext,
   dataPath: string,
@@ -175,32 +175,25 @@ export async function saveMachinePath(
   }
 }
 
-/** Returns null if the data directory records no `--state-machine` path. */
-export async function forgottenFlagError(
-  context: CommandContext,
-  dataPath: string,
-): Promise<UsageError | null> {
-  const recorded = await readMachinePath(context, dataPath);
-  if (recorded === null) return null;
-  return new UsageError(
-    `Cannot run the key-value store on ${dataPath}: its data was written by ` +
-      `the state machine ${recorded}`,
-    { fix: [`start the node as before: --state-machine ${recorded}`] },
-  );
-}
-
 /** Returns the node options for `--state-machine`. The default key-value store needs none. */
 export async function openMachine(
   context: CommandContext,
   { dataPath, path }: { readonly dataPath: string; readonly path: string },
 ): Promise<Partial<UserMachine>> {
   if (path !== BUILT_IN) return await loadUserMachine(context, path);
-  const error = await forgottenFlagError(context, dataPath);
-  if (error === null) return {};
-  // The node refuses another kind by itself, but a subclass of the store has the same kind.
+  const recorded = await readMachinePath(context, dataPath);
+  if (recorded === null) return {};
+  // If no cluster has admitted the node, the recorded state machine may have been the mistake.
   const identity = await readIdentity(await context.runtime(), dataPath).catch(() => null);
-  if (identity?.machineKind === MachineKind.keyValue) throw error;
-  return {};
+  if (identity?.born === false && identity.joinIndex === 0 && identity.replaces.length === 0) {
+    return {};
+  }
+  // The node refuses another kind by itself, but a subclass of the store has the same kind.
+  throw new UsageError(
+    `Cannot run the key-value store on ${dataPath}: its data was written by ` +
+      `the state machine ${recorded}`,
+    { fix: [`start the node as before: --state-machine ${recorded}`] },
+  );
 }
 
 /**
