@@ -97,7 +97,7 @@ function replacementsFor(real: Globals): Globals {
       ((target: Uint8Array<ArrayBuffer>) =>
         fillSeeded(target) ?? real.getRandomValues.call(crypto, target)) as never,
     structuredClone: (value, options) =>
-      clone(current?.clonesViews ? copyContainers(value) as typeof value : value, options),
+      clone(current?.clonesViews ? copyContainers(value) as typeof value : value, options as never),
   };
 }
 

@@ -476,10 +476,11 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     findings: ["state_machine_mismatch"],
     advice: /start all nodes with the same --state-machine/,
     async cause(world) {
-      await world.form(2, COUNTER);
+      // A node with another kind of state machine could not join.
+      await world.form(2, "--state-machine store.ts");
       world.up(3, `--id 3 ${JOIN}`);
     },
-    follow: (world) => world.up(3, `--id 3 ${JOIN} ${COUNTER}`),
+    follow: (world) => world.up(3, `--id 3 ${JOIN} --state-machine store.ts`),
   },
   "a server of a cluster with a witness is stopped": {
     findings: ["witness_active", "witness_filling"],

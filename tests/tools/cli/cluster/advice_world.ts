@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readTlsFacts } from "../../../../src/base/runtime/shared/tls_facts.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../src/base/runtime/runtime.ts";
+import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { helloOfClient } from "../../../../src/core/transport/dial.ts";
 import { encodeHandshake } from "../../../../src/core/wire/messages/hello_codec.ts";
@@ -135,6 +136,8 @@ export class AdviceWorld extends LineWorld {
     host.files.set("counter.ts", "");
     const step = this.steps.get(number) ?? 1;
     host.modules.set("counter.ts", () => Promise.resolve({ default: counter(step) }));
+    host.files.set("store.ts", "");
+    host.modules.set("store.ts", () => Promise.resolve({ default: new KeyValueStore() }));
     host.files.set("typed.ts", "");
     const definition = this.definitions.get(number) ?? typedMachine();
     host.modules.set("typed.ts", () => Promise.resolve({ default: definition }));
