@@ -5,7 +5,7 @@
  * @module
  */
 
-interface HiddenField<Value> {
+export interface HiddenField<Value> {
   get(target: object): Value | undefined;
   set(target: object, value: Value): void;
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { finishHash, hashByteString, hashInteger } from "../../core/state_machine/content_hash.ts";
-import { hiddenField } from "./hidden_field.ts";
+import { type HiddenField, hiddenField } from "./hidden_field.ts";
 import { type Container, kindOf } from "./values.ts";
 
 /**
@@ -13,7 +13,7 @@ import { type Container, kindOf } from "./values.ts";
  * container enters the state, and snapshots store it. A path cannot serve instead: a shared
  * container has several, and the order in which a handler reads them can depend on the runtime.
  */
-export const labels = hiddenField<number>();
+export const labels: HiddenField<number> = hiddenField();
 
 const bits = new DataView(new ArrayBuffer(8));
 
