@@ -6,14 +6,17 @@
  */
 import process from "node:process";
 import { defineStateMachine } from "../mod.ts";
+import { FORMAT_MAX } from "../src/base/types.ts";
 import { encodeState } from "../src/client/typed_machine/state_snapshot.ts";
 import { StateStore } from "../src/client/typed_machine/state_store.ts";
+import type { TypedMachine } from "../src/client/typed_machine/typed_machine.ts";
 import { type Item, itemOf, measureCluster } from "./typed_machine_cluster.ts";
 
 const USAGE = `Usage: npx bun scripts/measure_typed_machine.ts [--cluster] [RECORDS...]
 --cluster runs three nodes on the ports PORT + 1 to PORT + 3 (default PORT: 24300).`;
 
 const CONTEXT = { index: 1, term: 1, logTimeMs: 0 };
+const STAMP = { wallMs: 0, isAgreed: true, seed: "0".repeat(64), logTimeMs: 0, version: 1 };
 const REPEAT_MS = 200;
 
 const SHAPES: Record<string, (items: Item[]) => unknown> = {
@@ -53,10 +56,13 @@ async function measureCommands(records: number): Promise<Record<string, string>>
       throw new Error("Rejected");
     })
     .command("read every record", ({ items }) => items.some(({ count }) => count < 0));
-  const machine = definition.create();
+  const machine = definition.create() as unknown as TypedMachine;
+  machine.useFormat(FORMAT_MAX);
   const figures: Record<string, string> = {};
   for (const [name, encode] of Object.entries(definition.encode).reverse()) {
-    const command = encode();
+    const command = machine.stamping.stamp(encode(), STAMP) as Uint8Array;
+    // The first calls include the compilation.
+    for (let round = 0; round < 5; round += 1) await cpuMs(() => machine.apply(command, CONTEXT));
     figures[name] = await cpuMs(() => machine.apply(command, CONTEXT));
   }
   return figures;
