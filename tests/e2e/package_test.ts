@@ -240,7 +240,7 @@ describe("the npm package", () => {
   });
 
   it("adds no server code to a bundle that uses only a client", () => {
-    for (const name of ["RaftClient", "KeyValueClient"]) {
+    for (const name of ["RaftClient", "KeyValueClient", "defineStateMachine"]) {
       const sources = bundledSources(name);
       assert.ok(sources.some((path) => path.startsWith("src/client/")), sources.join());
       assert.deepEqual(sources.filter((path) => serverCode.test(path)), [], name);
