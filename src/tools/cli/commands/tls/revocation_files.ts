@@ -31,7 +31,6 @@ export type Revocations = ReadonlyMap<string, string>;
 
 const HEADER = "# Revoked certificates and tokens. Add entries with: raft tls revoke";
 
-const LOCK_ATTEMPTS = 200;
 const LOCK_RETRY_MS = 50;
 
 export async function readIfExists(files: UserFiles, path: string): Promise<Uint8Array | null> {
@@ -74,7 +73,7 @@ export async function revoke(
   const what = name === null ? kind : `${kind} of ${JSON.stringify(name)}`;
   const comment = `${kind === "id" ? "" : `${what}, `}revoked on ${dayOf(runtime.clock.wallMs())}`;
   const written: string[] = [];
-  const lock = await lockList(runtime, ca);
+  const lock = await lockList(context, ca);
   let isNew: boolean;
   try {
     // Read all lists first, so that nothing is changed if one of them is damaged.
@@ -118,13 +117,19 @@ async function holderDirectories({ files }: Runtime, ca: string): Promise<string
   return found;
 }
 
-/** Without the lock, one of two concurrent commands would overwrite the other's entry. */
-async function lockList({ files, clock }: Runtime, ca: string): Promise<FileLock> {
-  for (let attempt = 1;; attempt += 1) {
+/**
+ * Without the lock, one of two concurrent commands would overwrite the other's entry. The wait has
+ * no limit, because the holder may be on a slow disk, and the lock ends with its process.
+ */
+async function lockList(context: CommandContext, ca: string): Promise<FileLock> {
+  const { files, clock } = await context.runtime();
+  for (;;) {
+    context.signal.throwIfAborted();
     try {
       return await files.lock(`${ca}/.revoked.lock`);
     } catch (error) {
-      if (!(error instanceof LockedError) || attempt === LOCK_ATTEMPTS) throw error;
+      if (!(error instanceof LockedError)) throw error;
+      context.waitsFor("the revocation list", "another raft tls revoke is writing it");
     }
     await sleep(clock, LOCK_RETRY_MS);
   }
