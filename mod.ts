@@ -391,13 +391,18 @@ export type {
 export { EntryKind } from "./src/base/types.ts";
 
 // Typed state machines.
-export {
-  defineStateMachine,
-  type DefinitionOptions,
-  type HandlerResult,
-  type OperationOptions,
-  type StateMachineDefinition,
-} from "./src/client/typed_machine/define_state_machine.ts";
+export type { EffectContext } from "./src/core/state_machine/machine_agenda.ts";
+export type { TimerOptions } from "./src/client/typed_machine/agenda_requests.ts";
+export type {
+  CommandContext,
+  DefinitionOptions,
+  EffectOptions,
+  EffectOutcome,
+  HandlerResult,
+  OperationOptions,
+  StateMachineDefinition,
+} from "./src/client/typed_machine/definition.ts";
+export { defineStateMachine } from "./src/client/typed_machine/define_state_machine.ts";
 export type { HandlerContext } from "./src/client/typed_machine/logged_globals.ts";
 export { HandlerError } from "./src/client/typed_machine/messages.ts";
 export type { StandardSchema } from "./src/client/typed_machine/standard_schema.ts";

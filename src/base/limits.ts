@@ -567,6 +567,15 @@ export const TYPED_PAGE_ENTRIES = 256;
 /** The approximate length of a line in the snapshot of a typed state machine. */
 export const TYPED_LINE_LENGTH = 32 * KIB;
 
+/** The leader proposes this many due timers at once, so that a backlog leaves room for clients. */
+export const TIMER_COMMANDS_MAX = 256;
+
+/** The delay between the attempts of an effect stops doubling here. */
+export const EFFECT_BACKOFF_MS_MAX = 60_000;
+
+/** The encoded size of the result that an effect reports to its outcome handler. */
+export const EFFECT_RESULT_BYTES_MAX = 8 * MIB;
+
 /** A state machine is lagging if a committed entry has waited this long to be applied. */
 export const APPLY_LAG_ELECTION_TIMEOUTS = 2;
 

@@ -69,6 +69,19 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     }
   }
 
+  /** Counts the items that are due at `timeMs`, up to `max`. */
+  countUntil(timeMs: LogTimeMs, max: number): number {
+    let count = 0;
+    for (const pending = [0]; pending.length > 0 && count < max;) {
+      const at = pending.pop()!;
+      const item = this.#heap[at];
+      if (item === undefined || item.queuedMs > timeMs) continue;
+      if (item.deadlineMs <= timeMs) count += 1;
+      pending.push(2 * at + 1, 2 * at + 2);
+    }
+    return count;
+  }
+
   #indexOf(item: Item): number {
     const index = item.queuePlace;
     assert(this.#heap[index] === item, () => `place ${index} of the queue holds another item`);

@@ -150,6 +150,10 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
             "reach the date",
         ),
       ];
+    case "effect_failing":
+      return [
+        action("check_node", `look for the error in the log of node ${id} (event effect_failed)`),
+      ];
     case "backup_late":
       return [action("check_backups", "look for the cause in the events", "raft events")];
     default:

@@ -30,7 +30,7 @@ import {
   sharedBytesOf,
   textOf,
 } from "./messages.ts";
-import type { Call, Operations } from "./operations.ts";
+import { type Call, INTERNAL, type Operations } from "./operations.ts";
 import { type Container, decodeValue, encodeValue, kindOf } from "./values.ts";
 
 /** A date of the cluster, and the log time at which it was current. */
@@ -142,6 +142,8 @@ export class CommandStamps implements MachineStamping {
     };
     try {
       request = parseRequest(text);
+      const isInternal = request.name === INTERNAL.name && context.isFromClient !== true;
+      if (isInternal && this.isEnabled) return entryOf('"input"')!;
       const values = this.isEnabled ? this.#valuesOf(timeMs, `${seed}/schema`) : null;
       const { value } = this.#operations.accept(request, { kind: "command", version, values });
       if (!this.isEnabled) return command;
@@ -176,6 +178,9 @@ export class CommandStamps implements MachineStamping {
     this.#advance([timeMs, logTimeMs]);
     const request = parseRequest(text);
     const forHandler = this.#valuesOf(timeMs, seed);
+    if (request.name === INTERNAL.name) {
+      return [{ operation: INTERNAL, value: request.input }, forHandler];
+    }
     // The stored output is valid only for the definition that produced it.
     if (source === "schema" || validatedIn !== version) {
       const values = this.#valuesOf(timeMs, `${seed}/schema`);

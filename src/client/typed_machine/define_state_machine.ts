@@ -3,176 +3,71 @@
  *
  * @module
  */
-import { checkNumber, checkObject, invalid } from "../../base/checks.ts";
+import { checkNumber, invalid } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
-import {
-  MACHINE_VERSION_MIN,
-  type MachineVersion,
-  type MachineVersions,
-} from "../../base/types.ts";
-import type {
-  ApplyContext,
-  QueryContext,
-  StateMachine,
-} from "../../core/state_machine/state_machine.ts";
-import { type Versioned, versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
-import { clusterOf, type ProposeOptions, type Proposer, type QueryOptions } from "../proposer.ts";
-import type { HandlerContext } from "./logged_globals.ts";
+import { MACHINE_VERSION_MIN, ONE_MACHINE_VERSION } from "../../base/types.ts";
+import type { StateMachine } from "../../core/state_machine/state_machine.ts";
+import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
+import { clusterOf, type ProposeOptions, type Proposer } from "../proposer.ts";
+import type { DefinitionOptions, StateMachineDefinition } from "./definition.ts";
 import { decodeResponse, encodeRequest } from "./messages.ts";
-import type { Operation } from "./operations.ts";
+import { checkOptionNames, DEFAULT_POLICY, type Operation } from "./operations.ts";
 import type { StandardSchema } from "./standard_schema.ts";
 import { encodeState } from "./state_snapshot.ts";
 import { copyValue } from "./transaction.ts";
 import { type MachineParts, TypedMachine } from "./typed_machine.ts";
 import { type Container, kindOf, UnsupportedValueError } from "./values.ts";
 
-/** The options of {@linkcode defineStateMachine}. You need them once its behavior changes. */
-export interface DefinitionOptions<State> {
-  /** The versions that this code supports. Default: the state machine declares no versions. */
-  readonly versions?: MachineVersions;
-  /** Migrates the state. It runs on every node when `context.version` becomes active. */
-  readonly upgrade?: (state: State, context: Versioned<ApplyContext> & HandlerContext) => void;
+/** Runtimes cannot wait much longer with one timer. */
+const DELAY_RANGE = { min: 1, max: 14 * 24 * 3_600_000 };
+
+function effectOptionsOf(name: string, options: object): NonNullable<Operation["effect"]> {
+  const given = Object.entries(options).filter(([, value]) => value !== undefined);
+  const effect = { ...DEFAULT_POLICY, outcome: undefined, ...Object.fromEntries(given) };
+  const { attempts, concurrency, timeoutMs, backoffMs, runsInDrill, outcome } = effect;
+  checkNumber(`"attempts" of "${name}"`, attempts, { min: 1, isInteger: attempts !== Infinity });
+  checkNumber(`"concurrency" of "${name}"`, concurrency, { min: 1, isInteger: true });
+  checkNumber(`"timeoutMs" of "${name}"`, timeoutMs, DELAY_RANGE);
+  checkNumber(`"backoffMs" of "${name}"`, backoffMs, DELAY_RANGE);
+  if (typeof runsInDrill !== "boolean") {
+    throw invalid(`"runsInDrill" of "${name}"`, runsInDrill, "true or false");
+  }
+  if (outcome !== undefined && typeof outcome !== "function") {
+    throw invalid(`"outcome" of "${name}"`, outcome, "a function");
+  }
+  return effect;
 }
 
-/** The options of one command or query. */
-export interface OperationOptions {
-  /**
-   * The first version in which this definition applies. To change an operation, define its name
-   * again with a higher `since`, and keep the older definition. Default: 1.
-   */
-  readonly since?: MachineVersion;
+function withVersion(parts: MachineParts, version: unknown, migrate: unknown): MachineParts {
+  const { oldest, newest } = parts.versions ?? ONE_MACHINE_VERSION;
+  if (version !== newest + 1) throw invalid("the next version", version, `${newest + 1}`);
+  if (typeof migrate !== "function") throw invalid("the migration", migrate, "a function");
+  const migrations = new Map(parts.migrations).set(version, migrate as Operation["handler"]);
+  return { ...parts, versions: { oldest, newest: version }, migrations };
 }
 
-/** The result of a handler. A promise is not allowed, because handlers run synchronously. */
-export type HandlerResult<Result> = Result extends PromiseLike<unknown> ? never : Result;
-
-/**
- * The state, commands and queries of an application. See {@linkcode defineStateMachine}.
- *
- * Pass it as `stateMachine` to `Raft.start`, as `createMachine` to the functions of `raft/testing`,
- * or make it the default export of the file in `--state-machine`.
- *
- * A definition is immutable: `command` and `query` return a new one.
- */
-export interface StateMachineDefinition<State, Client = unknown, Encoders = unknown> {
-  /** The same as `create`. It makes a definition usable wherever a factory function is expected. */
-  (): StateMachine & { readonly state: State };
-
-  /**
-   * Adds a command. The leader validates the input with `schema` before it appends the command to
-   * the log. Every node then runs `handler`, which may modify `state` in place.
-   *
-   * `Date`, `Math.random` and the global `crypto` return the same values on every node. The handler
-   * must use no other source of data, such as a file or the time zone.
-   *
-   * If the handler throws, its changes are discarded and the client receives a `HandlerError`.
-   */
-  command<Name extends string, Input, Output, Result>(
-    name: Name,
-    schema: StandardSchema<Input, Output>,
-    handler: (
-      state: State,
-      input: Output,
-      context: Versioned<ApplyContext> & HandlerContext,
-    ) => HandlerResult<Result>,
-    options?: OperationOptions,
-  ): StateMachineDefinition<
-    State,
-    Record<Name, (input: Input, options?: ProposeOptions) => Promise<Result>> & Client,
-    Record<Name, (input: Input) => Uint8Array> & Encoders
-  >;
-  /** Adds a command that takes no input. */
-  command<Name extends string, Result>(
-    name: Name,
-    handler: (
-      state: State,
-      context: Versioned<ApplyContext> & HandlerContext,
-    ) => HandlerResult<Result>,
-    options?: OperationOptions,
-  ): StateMachineDefinition<
-    State,
-    Record<Name, (options?: ProposeOptions) => Promise<Result>> & Client,
-    Record<Name, () => Uint8Array> & Encoders
-  >;
-
-  /** Adds a query. One node runs `handler`. An attempt to modify `state` fails the query. */
-  query<Name extends string, Input, Output, Result>(
-    name: Name,
-    schema: StandardSchema<Input, Output>,
-    handler: (
-      state: State,
-      input: Output,
-      context: Versioned<QueryContext> & HandlerContext,
-    ) => HandlerResult<Result>,
-    options?: OperationOptions,
-  ): StateMachineDefinition<
-    State,
-    Record<Name, (input: Input, options?: QueryOptions) => Promise<Result>> & Client,
-    Record<Name, (input: Input) => Uint8Array> & Encoders
-  >;
-  /** Adds a query that takes no input. */
-  query<Name extends string, Result>(
-    name: Name,
-    handler: (
-      state: State,
-      context: Versioned<QueryContext> & HandlerContext,
-    ) => HandlerResult<Result>,
-    options?: OperationOptions,
-  ): StateMachineDefinition<
-    State,
-    Record<Name, (options?: QueryOptions) => Promise<Result>> & Client,
-    Record<Name, () => Uint8Array> & Encoders
-  >;
-
-  /**
-   * Returns a new state machine in the initial state. Each node needs its own. Its `state` property
-   * returns a copy of the whole state, for tests.
-   */
-  readonly create: () => StateMachine & { readonly state: State };
-
-  /**
-   * Returns an object with one method for each command and query.
-   *
-   * @param cluster A `Raft` node, a `RaftClient` or a `Session`.
-   */
-  client(cluster: Proposer): Client;
-
-  /** One function for each command and query, which returns its bytes. The simulator takes these. */
-  readonly encode: Encoders;
-}
-
-/** Rejects a misspelled option, because ignoring it would change how the log is replayed. */
-function checkOptionNames(subject: string, options: unknown, names: readonly string[]): void {
-  checkObject(`the options of ${subject}`, options);
-  const unknown = Object.keys(options as object).find((name) => !names.includes(name));
-  if (unknown === undefined) return;
-  throw new InvalidRequestError(
-    `Unknown option "${unknown}" for ${subject}: expected one of ${names.join(", ")}`,
-  );
-}
-
-/** Validates the arguments of `command` or `query`. */
+/** Validates the arguments of `command`, `query` or `effect`. */
 function toOperation(parts: MachineParts, kind: Operation["kind"], args: unknown[]): Operation {
   const [name, ...rest] = args;
   // A client with a method named "then" would be mistaken for a promise.
   if (typeof name !== "string" || name === "" || name === "then") {
-    throw invalid(`the name of a ${kind}`, name, 'a non-empty string other than "then"');
+    throw invalid(`the name of the ${kind}`, name, 'a non-empty string other than "then"');
   }
   const schema = "~standard" in Object(rest[0]) ? rest.shift() as StandardSchema : null;
   const [handler, options = {}] = rest;
   if (typeof handler !== "function") {
     throw invalid(`the handler of "${name}"`, handler, "a function, after an optional schema");
   }
-  checkOptionNames(`"${name}"`, options, ["since"]);
-  const { since = MACHINE_VERSION_MIN } = options as OperationOptions;
+  const isEffect = kind === "effect";
+  if (isEffect && schema === null) throw invalid(`the schema of "${name}"`, handler, "a schema");
+  const effectNames = isEffect ? ["outcome", ...Object.keys(DEFAULT_POLICY)] : [];
+  checkOptionNames(`"${name}"`, options, ["since", ...effectNames]);
+  const min = Math.max(MACHINE_VERSION_MIN, ...parts.migrations.keys());
+  const { since = min } = options as Partial<Operation>;
   const max = parts.versions?.newest ?? MACHINE_VERSION_MIN;
-  checkNumber(`"since" of "${name}" (at most versions.newest)`, since, {
-    min: MACHINE_VERSION_MIN,
-    max,
-    isInteger: true,
-  });
+  checkNumber(`"since" of "${name}" (at most versions.newest)`, since, { min, max, isInteger: true });
   const conflicts = (other: Operation): boolean =>
-    other.name === name &&
+    other.name === name && (other.kind === "effect") === isEffect &&
     (other.since === since || other.kind !== kind || (other.schema === null) !== (schema === null));
   if (parts.operations.some(conflicts)) {
     throw new InvalidRequestError(
@@ -180,11 +75,13 @@ function toOperation(parts: MachineParts, kind: Operation["kind"], args: unknown
         "same kind, and must take an input if and only if the first one does",
     );
   }
-  return { kind, name, since, schema, handler: handler as Operation["handler"] };
+  const operation = { kind, name, since, schema, handler: handler as Operation["handler"] };
+  return isEffect ? { ...operation, effect: effectOptionsOf(name, options as object) } : operation;
 }
 
-/** Returns the newest definition of each name. */
-function newestOf({ operations }: MachineParts): Operation[] {
+/** Returns the newest definition of each command and query. */
+function newestOf(parts: MachineParts): Operation[] {
+  const operations = parts.operations.filter(({ kind }) => kind !== "effect");
   return operations.filter((one) => one === operations.find(({ name }) => name === one.name));
 }
 
@@ -215,6 +112,9 @@ function createDefinition(parts: MachineParts): unknown {
   return Object.assign(() => create(), {
     command: add("command"),
     query: add("query"),
+    effect: add("effect"),
+    version: (version: unknown, migrate: unknown = () => {}) =>
+      createDefinition(withVersion(parts, version, migrate)),
     create,
     client: (cluster: Proposer) => createClient(parts, cluster),
     encode: Object.fromEntries(
@@ -272,6 +172,7 @@ export function defineStateMachine<State extends object>(
       operations: [],
       versions: versionsOf(machine) ?? undefined,
       upgrade,
+      migrations: new Map(),
     }) as StateMachineDefinition<State>;
   } catch (error) {
     if (!(error instanceof UnsupportedValueError)) throw error;

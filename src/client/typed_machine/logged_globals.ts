@@ -157,8 +157,8 @@ export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () 
  * Returns a prototype for contexts. Such a context still counts as a plain object without
  * functions, so a handler can store it or return it.
  */
-function contextPrototype(functions: HandlerContext): HandlerContext {
-  const prototype = Object.create(null, Object.getOwnPropertyDescriptors(Object.prototype));
+export function contextPrototype(functions: object, base: object = Object.prototype): HandlerContext {
+  const prototype = Object.create(null, Object.getOwnPropertyDescriptors(base));
   for (const [name, value] of Object.entries(functions)) {
     Object.defineProperty(prototype, name, { value, writable: true });
   }
@@ -169,19 +169,19 @@ export const CONTEXT_PROTOTYPE: HandlerContext = contextPrototype({
   now: () => current?.timeMs ?? Date.now(),
   random: () => seeded()?.fraction() ?? Math.random(),
   randomUUID: () => seeded()?.uuid() ?? crypto.randomUUID(),
-  getRandomValues: (target) => fillSeeded(target) ?? crypto.getRandomValues(target as never),
+  getRandomValues: (target: ArrayBufferView) => fillSeeded(target) ?? crypto.getRandomValues(target as never),
 });
 
-function refuse(): never {
-  const message = "Cannot use the clock or randomness of the context before the cluster has data " +
-    "format 10: upgrade every node, and let no node hold the format";
+export function refuseUnstamped(): never {
+  const message = "Cannot use timers, effects, or the context's clock and randomness before the " +
+    "cluster has data format 10: upgrade every node, and let no node hold the format";
   throw Object.assign(new Error(message), { code: "format_too_old" });
 }
 
 /** For the entries of a format that has no stamps. Real values would make the replicas differ. */
 export const UNSTAMPED_CONTEXT_PROTOTYPE: HandlerContext = contextPrototype({
-  now: refuse,
-  random: refuse,
-  randomUUID: refuse,
-  getRandomValues: refuse,
+  now: refuseUnstamped,
+  random: refuseUnstamped,
+  randomUUID: refuseUnstamped,
+  getRandomValues: refuseUnstamped,
 });

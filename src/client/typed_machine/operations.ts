@@ -3,20 +3,52 @@
  *
  * @module
  */
-import type { MachineVersion } from "../../base/types.ts";
+import { checkObject } from "../../base/checks.ts";
+import { InvalidRequestError } from "../../base/errors.ts";
+import { MACHINE_VERSION_MIN, type MachineVersion } from "../../base/types.ts";
+import type { EffectPolicy } from "../../core/state_machine/machine_agenda.ts";
 import { findDropped } from "./dropped_input.ts";
 import { type LoggedValues, withLoggedGlobals } from "./logged_globals.ts";
 import type { Request } from "./messages.ts";
 import { type StandardSchema, validate } from "./standard_schema.ts";
 import { copyContainers, formatPath } from "./values.ts";
 
-/** One definition of a command or query. A name can have one for each version. */
+/** One definition of a command, query or effect. A name can have one for each version. */
 export interface Operation {
-  readonly kind: "command" | "query";
+  readonly kind: "command" | "query" | "effect";
   readonly name: string;
   readonly since: MachineVersion;
   readonly schema: StandardSchema | null;
   readonly handler: (state: unknown, ...rest: unknown[]) => unknown;
+  /** The options of an effect. Its `handler` is the application's async function. */
+  readonly effect?: EffectPolicy & { readonly outcome: Operation["handler"] | undefined };
+}
+
+/** The leader's own commands (agenda_commands.ts). */
+export const INTERNAL: Operation = {
+  kind: "command",
+  name: "then",
+  since: MACHINE_VERSION_MIN,
+  schema: null,
+  handler: () => {},
+};
+
+export const DEFAULT_POLICY: EffectPolicy = {
+  attempts: Infinity,
+  concurrency: 16,
+  timeoutMs: 60_000,
+  backoffMs: 500,
+  runsInDrill: false,
+};
+
+/** Rejects a misspelled option, because ignoring it would change how the log is replayed. */
+export function checkOptionNames(subject: string, options: unknown, names: readonly string[]): void {
+  checkObject(`the options of ${subject}`, options);
+  const unknown = Object.keys(options as object).find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+  throw new InvalidRequestError(
+    `Unknown option "${unknown}" for ${subject}: expected one of ${names.join(", ")}`,
+  );
 }
 
 /** An operation with its validated input. */
@@ -91,17 +123,17 @@ export class Operations {
    * Validates a logged command whose entry has no output of the schema. It also tries older
    * definitions, because the version may have changed since the leader validated the command.
    */
-  revalidate({ name, input }: Request, selection: Selection): Call {
-    const { since } = this.find(name, selection);
+  revalidate({ name, input }: Pick<Request, "name" | "input">, selection: Selection): Call {
+    const { kind, since } = this.find(name, selection);
     let problem: string | undefined;
     for (const operation of this.#all) {
-      if (operation.name !== name || operation.since > since) continue;
+      if (operation.name !== name || operation.kind !== kind || operation.since > since) continue;
       const result = runSchema(operation, input, selection.values);
       // A schema may return the same default object for every command. If a handler modified that
       // object, a restarted node would see a different default than the other nodes.
       if ("value" in result) return { operation, value: copyContainers(result.value) };
       problem ??= result.problem;
     }
-    throw new Error(`the command "${name}" is invalid: ${problem}`);
+    throw new Error(`the ${kind} "${name}" is invalid: ${problem}`);
   }
 }

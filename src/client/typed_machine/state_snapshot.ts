@@ -32,7 +32,7 @@ export interface DecodedSnapshot {
 
 const INLINE_DEPTH_MAX = 64;
 
-function isContainer(value: unknown): value is Container {
+export function isContainer(value: unknown): value is Container {
   return typeof value === "object" && value !== null && kindOf(value) !== "date";
 }
 

@@ -4,15 +4,18 @@
  * @module
  */
 import { withCleanup } from "../../core/state_machine/snapshot_frames.ts";
+import { Agenda } from "./agenda.ts";
 import type { Draft } from "./draft.ts";
 import { FrozenState } from "./frozen_state.ts";
-import { decodeState, encodeState } from "./state_snapshot.ts";
+import { decodeState, encodeState, foreignSnapshot, isContainer } from "./state_snapshot.ts";
 import { decodeSnapshot } from "./stream_decoder.ts";
 import { encodeStream } from "./stream_encoder.ts";
 import { runTransaction, type TransactionOptions } from "./transaction.ts";
+import { labels } from "./value_hash.ts";
 import type { Container } from "./values.ts";
 
 export class StateStore {
+  readonly agenda: Agenda = new Agenda();
   #root: Container;
   /** The references are weak, so that a snapshot that is dropped without `return` stops growing. */
   readonly #openSnapshots = new Set<WeakRef<FrozenState>>();
@@ -30,6 +33,18 @@ export class StateStore {
     return runTransaction(this, options, handler);
   }
 
+  /** Like `transact`, but `migrate` returns the new state, which may contain parts of the old one. */
+  replace(options: TransactionOptions, migrate: (state: unknown) => unknown): void {
+    const root = { migrated: this.#root };
+    labels.set(root, 0);
+    const target = { root, beforeCommit: (draft: Draft) => this.beforeCommit(draft) };
+    runTransaction(target, options, (view) => {
+      const holder = view as { migrated: unknown };
+      holder.migrated = migrate(holder.migrated);
+    });
+    this.#root = root.migrated;
+  }
+
   beforeCommit(draft: Draft): void {
     if (this.#openSnapshots.size === 0) return;
     const { stored, overwritten } = draft;
@@ -45,18 +60,25 @@ export class StateStore {
     meta: unknown,
     { isStreamed }: { readonly isStreamed: boolean },
   ): IterableIterator<Uint8Array, void> {
-    if (!isStreamed) return [encodeState(this.#root, meta)].values();
+    const fields = this.agenda.toFields();
+    if (!isStreamed && fields.length === 0) return [encodeState(this.#root, meta)].values();
     const frozen = new FrozenState();
     const reference = new WeakRef(frozen);
     this.#openSnapshots.add(reference);
-    const chunks = encodeStream(frozen, { root: this.#root, meta });
+    const content = fields.length === 0
+      ? { root: this.#root, meta }
+      : { root: [this.#root, fields], meta: { ...Object(meta), hasAgenda: true } };
+    const chunks = encodeStream(frozen, content);
     return withCleanup(chunks, () => this.#openSnapshots.delete(reference));
   }
 
   /** Returns the `meta` of the snapshot. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<unknown> {
     const { root, meta } = await decodeSnapshot(chunks);
-    this.#root = root;
+    const { 0: state, 1: fields } = Object(meta).hasAgenda ? root as unknown[] : [root, []];
+    if (!isContainer(state) || !Array.isArray(fields)) throw foreignSnapshot();
+    this.agenda.restore(fields);
+    this.#root = state;
     // Open snapshots keep reading the old state, which no longer changes.
     this.#openSnapshots.clear();
     return meta;

@@ -23,18 +23,21 @@ import type {
   StateHash,
   VersionContext,
 } from "../../core/state_machine/state_machine.ts";
+import { AgendaCommands } from "./agenda_commands.ts";
+import { AgendaRequests, type OpenRequests } from "./agenda_requests.ts";
 import { withoutAnnotation } from "./annotations.ts";
 import { CommandStamps, type DatePoint } from "./command_stamps.ts";
 import {
   CONTEXT_PROTOTYPE,
+  contextPrototype,
   type LoggedValues,
   refillPools,
   UNSTAMPED_CONTEXT_PROTOTYPE,
   withLoggedGlobals,
 } from "./logged_globals.ts";
 import { decodeRequest, encodeError, encodeInvalid, encodeResult, messageOf } from "./messages.ts";
-import { type Call, type Operation, Operations } from "./operations.ts";
-import { decodeState, encodeState, encodeStateInChunks } from "./state_snapshot.ts";
+import { type Call, INTERNAL, type Operation, Operations } from "./operations.ts";
+import { decodeState, encodeState, encodeStateInChunks, isContainer } from "./state_snapshot.ts";
 import { StateStore } from "./state_store.ts";
 import { ValueHasher } from "./value_hash.ts";
 import { copyContainers } from "./values.ts";
@@ -46,6 +49,15 @@ export interface MachineParts {
   readonly operations: readonly Operation[];
   readonly versions: MachineVersions | undefined;
   readonly upgrade: ((state: never, context: never) => void) | undefined;
+  /** The functions that `version` has added. Each returns the state of its version. */
+  readonly migrations: ReadonlyMap<MachineVersion, Operation["handler"]>;
+}
+
+/** The conditions under which a handler runs. */
+interface Run {
+  readonly mode: "query" | "command" | "migration";
+  readonly version: MachineVersion;
+  readonly values: LoggedValues | null;
 }
 
 /** A hash of the state at the upgrade to format 10, and of every later write. */
@@ -101,6 +113,9 @@ function versionIn(context: object | undefined): MachineVersion {
 export class TypedMachine implements HookedStateMachine {
   readonly machineVersions: MachineVersions | undefined;
   readonly stamping: CommandStamps;
+  readonly agenda: AgendaCommands;
+  readonly #requests: AgendaRequests;
+  readonly #prototypes: { readonly stamped: object; readonly unstamped: object };
   readonly #parts: MachineParts;
   readonly #operations: Operations;
   readonly #store: StateStore;
@@ -116,6 +131,13 @@ export class TypedMachine implements HookedStateMachine {
     this.#operations = new Operations(parts.operations);
     this.stamping = new CommandStamps(this.#operations);
     this.#store = new StateStore(parts.initialState);
+    this.agenda = new AgendaCommands(this.#store.agenda, this.#operations, this.stamping);
+    this.#requests = new AgendaRequests(this.#store.agenda, this.#operations);
+    const functions = this.#requests.functions(parts.operations);
+    this.#prototypes = {
+      stamped: contextPrototype(functions, CONTEXT_PROTOTYPE),
+      unstamped: contextPrototype(functions, UNSTAMPED_CONTEXT_PROTOTYPE),
+    };
   }
 
   get state(): unknown {
@@ -128,7 +150,7 @@ export class TypedMachine implements HookedStateMachine {
 
   versionOf(command: Uint8Array): MachineVersion {
     const { name } = decodeRequest(command);
-    const oldest = this.#parts.operations.findLast((operation) => operation.name === name);
+    const oldest = this.#parts.operations.findLast((one) => one.name === name && one.kind !== "effect");
     return oldest?.since ?? MACHINE_VERSION_MIN;
   }
 
@@ -160,6 +182,7 @@ export class TypedMachine implements HookedStateMachine {
     const logged = this.stamping.read(command, context);
     if (logged === null) return encodeError(RETRY_TOO_LATE, null);
     const [call, values] = logged;
+    if (call.operation === INTERNAL) return this.#applyInternal(call.value, context, values!);
     this.#lastIndexes.set(call.operation.name, context.index);
     return this.#run(call, context, values);
   }
@@ -182,9 +205,14 @@ export class TypedMachine implements HookedStateMachine {
     const context = this.#contextOf(applyContext);
     const values = this.stamping.readUpgrade(context);
     this.#lastIndexes.set(`upgrade to version ${context.version}`, context.index);
-    this.#transact({ isReadOnly: false, values }, (state) => {
-      const result = this.#parts.upgrade?.(state as never, context as never);
+    const { version } = context;
+    const migrate = this.#parts.migrations.get(version);
+    this.#transact({ mode: migrate ? "migration" : "command", version, values }, (state) => {
+      const result = (migrate ?? this.#parts.upgrade)?.(state as never, context as never);
       checkSynchronous("The upgrade function", result);
+      if (migrate === undefined || result === undefined) return state;
+      if (isContainer(result)) return result;
+      throw new Error(`The migration to version ${version} must return the new state, or nothing`);
     });
   }
 
@@ -213,6 +241,8 @@ export class TypedMachine implements HookedStateMachine {
   /** Handlers can observe the order of keys and elements, so only equal bytes are equal states. */
   *canonicalState(): Iterable<Uint8Array> {
     yield* encodeStateInChunks(this.#store.root);
+    const fields = this.#store.agenda.toFields();
+    if (fields.length > 0) yield* encodeStateInChunks({ agenda: fields });
   }
 
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -240,7 +270,7 @@ export class TypedMachine implements HookedStateMachine {
 
   #contextOf(from: ApplyContext): ApplyContext & VersionContext {
     const { isEnabled } = this.stamping;
-    const context = Object.create(isEnabled ? CONTEXT_PROTOTYPE : UNSTAMPED_CONTEXT_PROTOTYPE);
+    const context = Object.create(this.#prototypes[isEnabled ? "stamped" : "unstamped"]);
     context.index = from.index;
     context.term = from.term;
     context.logTimeMs = from.logTimeMs;
@@ -248,16 +278,44 @@ export class TypedMachine implements HookedStateMachine {
     return context;
   }
 
-  #transact<Result>(
-    { isReadOnly, values }: { readonly isReadOnly: boolean; readonly values: LoggedValues | null },
-    handler: (state: unknown) => Result,
-  ): Result {
+  /** Fires a timer or finishes an effect. No client waits for the handler's result. */
+  #applyInternal(
+    input: unknown,
+    context: ApplyContext & VersionContext,
+    values: LoggedValues,
+  ): Uint8Array {
+    const finished = this.agenda.read(input, context.version, values);
+    if (finished === null) return encodeResult(undefined);
+    this.#store.agenda.commit(finished.removal, this.#currentWrites());
+    let error: string | null;
+    try {
+      const call = finished.call();
+      this.#lastIndexes.set(call.operation.name, context.index);
+      error = this.agenda.errorIn(this.#run(call, context, values));
+    } catch {
+      error = "no active definition accepts its input";
+    }
+    if (error === null) return encodeResult(undefined);
+    return encodeError(`${finished.subject} failed: ${error}`, null);
+  }
+
+  #transact<Result>({ mode, version, values }: Run, handler: (state: unknown) => Result): Result {
+    const isReadOnly = mode === "query";
+    const store = this.#store;
     const writes = isReadOnly ? null : this.#currentWrites();
     this.#mayBeChanged ||= !isReadOnly;
     const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, writes };
+    const requests: OpenRequests = { version, timeMs: values?.timeMs ?? null };
+    if (!isReadOnly) this.#requests.open = requests;
     try {
-      return withLoggedGlobals(values, () => this.#store.transact(options, handler));
+      const result = withLoggedGlobals(
+        values,
+        () => store[mode === "migration" ? "replace" : "transact"](options, handler),
+      );
+      store.agenda.commit(requests, writes);
+      return result as Result;
     } finally {
+      this.#requests.open = null;
       refillPools();
     }
   }
@@ -265,8 +323,9 @@ export class TypedMachine implements HookedStateMachine {
   #run({ operation, value }: Call, context: object, values: LoggedValues | null): Uint8Array {
     const { kind, schema, handler } = operation;
     let failure: Uint8Array | undefined;
+    const mode = kind === "query" ? kind : "command";
     try {
-      return this.#transact({ isReadOnly: kind === "query", values }, (state) => {
+      return this.#transact({ mode, version: versionIn(context), values }, (state) => {
         try {
           const result = schema === null ? handler(state, context) : handler(state, value, context);
           checkSynchronous(`The handler of the ${kind} "${operation.name}"`, result);

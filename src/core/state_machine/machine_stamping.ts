@@ -10,6 +10,8 @@ export interface StampContext extends Stamp {
   readonly logTimeMs: LogTimeMs;
   /** The version that will be active when the entry is applied. */
   readonly version: MachineVersion;
+  /** If true, an internal command is refused, so that no client can forge an effect's outcome. */
+  readonly isFromClient?: boolean;
 }
 
 export interface StampRefusal {

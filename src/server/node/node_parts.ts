@@ -11,8 +11,10 @@ import type { AppliedPosition } from "../../core/driver/inbox.ts";
 import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { DEDUPLICATION_LIMITS } from "../../core/state_machine/exactly_once/deduplication.ts";
 import { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
+import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { InboundConnection } from "../../core/transport/transport.ts";
+import { AgendaService } from "./agenda_service.ts";
 import { BackupService } from "./backup_service.ts";
 import { AccessControl } from "./clients/access_control.ts";
 import { ClientService, type ServedNode } from "./clients/client_service.ts";
@@ -79,6 +81,7 @@ export class NodeParts {
   etcd: Gateway | null = null;
   /** Null unless the node serves the HTTP API. */
   api: Gateway | null = null;
+  readonly #agenda: AgendaService | null;
   readonly #owner: PartsOwner;
   readonly #membershipEvents: MembershipEvents;
 
@@ -158,6 +161,8 @@ export class NodeParts {
     this.backups = new BackupService(node, owner, { forks: this.forks, history });
     this.#membershipEvents = new MembershipEvents(node, members);
     this.acceptance = new AcceptanceWatch(node);
+    const agenda = agendaOf(this.stateMachine);
+    this.#agenda = agenda && new AgendaService(node, agenda);
     this.services = [
       this.forks,
       this.peers.cloneAlarm,
@@ -177,6 +182,7 @@ export class NodeParts {
       this.peers,
       { onDriverStarted: () => this.#notifyApplication("members") },
       this.backups,
+      this.#agenda ?? {},
     ];
   }
 
@@ -216,6 +222,7 @@ export class NodeParts {
       callbacks: {
         roleChanged: () => {
           this.rules.roleChanged();
+this.#agenda?.update();
           this.ownAddress.check();
           this.#notifyApplication("leader");
         },
@@ -231,12 +238,16 @@ export class NodeParts {
         truncated: (lastIndexKept) => this.rules.truncated(lastIndexKept),
         applied: () => {
           this.rules.applied();
+this.#agenda?.update();
           for (const listener of node.afterApplied) listener();
           this.#membershipEvents.logIfCommitted();
         },
         saveFormat: (format) => members.saveFormat(format),
         diverged: (index) => members.markDiverged(index),
-        alarmed: () => this.#owner.emitter?.changed("alarm"),
+        alarmed: () => {
+this.#agenda?.update();
+this.#owner.emitter?.changed("alarm");
+},
         failed: (error) => node.owner.fail(error),
       },
     });

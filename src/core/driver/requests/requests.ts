@@ -71,6 +71,8 @@ export interface ProposalSink extends Sink {
   readonly client?: object;
   /** The client's name or address, for per-client limits. If omitted, no such limit applies. */
   readonly clientName?: string | undefined;
+  /** True if the leader itself proposes the command, for a timer or an effect. */
+  readonly isInternal?: boolean;
   /** The node may reuse `outcome` and its result bytes after this call. */
   proposalApplied(requestId: number, outcome: ProposalOutcome): void;
   /** `error.applied` indicates whether the command may have been applied. */

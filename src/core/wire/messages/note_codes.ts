@@ -63,6 +63,8 @@ export const NOTE_CODES = [
   "clock_skew",
   /** The date of a typed state machine is ahead of the voters' clocks, so it does not advance. */
   "date_ahead",
+  /** An effect of a typed state machine has failed several times in a row. */
+  "effect_failing",
   /** A note of an older or newer version that this version cannot classify. */
   "other",
 ] as const;

@@ -1,0 +1,148 @@
+/**
+ * Writes and reads the internal commands with which the leader fires timers and reports effects.
+ * They use the one name that an application cannot define:
+ *
+ * ```
+ * fire the first timer   { "then": "timer" }
+ * effect succeeded       { "then": { "id": ID, "ok": true, "result": VALUE } }
+ * effect failed          { "then": { "id": ID, "ok": false, "error": { "message": …, "code": … } } }
+ * ```
+ *
+ * @module
+ */
+import { EFFECT_RESULT_BYTES_MAX } from "../../base/limits.ts";
+import { orElse } from "../../base/or_else.ts";
+import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
+import type {
+  EffectContext,
+  EffectFunctions,
+  EffectPolicy,
+  MachineAgenda,
+  PendingEffect,
+} from "../../core/state_machine/machine_agenda.ts";
+import type { Agenda, AgendaChanges, Effect, Timer } from "./agenda.ts";
+import { inputOf } from "./agenda_requests.ts";
+import type { CommandStamps } from "./command_stamps.ts";
+import { type LoggedValues, refillPools } from "./logged_globals.ts";
+import { encodeRequest, messageOf } from "./messages.ts";
+import { type Call, DEFAULT_POLICY, INTERNAL, type Operations } from "./operations.ts";
+import { fromJsonBytes } from "./values.ts";
+
+const ERROR_LENGTH_MAX = 1_000;
+
+/** The timer or effect that an internal command finishes. */
+interface Finished {
+  /** Describes the handler, for an error message. */
+  readonly subject: string;
+  /** Applies even if the handler throws, because another attempt would throw again. */
+  readonly removal: AgendaChanges;
+  /** Throws if no definition accepts the stored input. */
+  call(): Call;
+}
+
+export class AgendaCommands implements MachineAgenda {
+  readonly timerCommand: Uint8Array = encodeRequest(INTERNAL, "timer");
+  readonly #agenda: Agenda;
+  readonly #operations: Operations;
+  readonly #stamps: CommandStamps;
+  #replacements: EffectFunctions | null = null;
+
+  constructor(agenda: Agenda, operations: Operations, stamps: CommandStamps) {
+    this.#agenda = agenda;
+    this.#operations = operations;
+    this.#stamps = stamps;
+  }
+
+  get nextDueMs(): number {
+    return this.#agenda.firstTimer?.deadlineMs ?? Infinity;
+  }
+
+  dateAt(logTimeMs: LogTimeMs): number | null {
+    return this.#stamps.forQuery(logTimeMs)?.timeMs ?? null;
+  }
+
+  dueCount(dateMs: number, max: number): number {
+    return this.#agenda.dueCount(dateMs, max);
+  }
+
+  followEffects(listener: ((effect: PendingEffect) => void) | null): void {
+    this.#agenda.onEffect = listener;
+    if (listener !== null) this.#agenda.effects.forEach((effect) => listener(effect));
+  }
+
+  useEffects(functions: EffectFunctions): void {
+    this.#replacements = Object.assign(Object.create(null), functions);
+  }
+
+  policyOf(name: string, version: MachineVersion): EffectPolicy | null {
+    if (this.#replacements !== null && this.#replacements[name] === undefined) return null;
+    // If a release has deleted the definition, the attempts fail and health reports them.
+    const find = () => this.#operations.find(name, { kind: "effect", version }).effect!;
+    return orElse<EffectPolicy, EffectPolicy>(find, DEFAULT_POLICY);
+  }
+
+  async runEffect(context: EffectContext, version: MachineVersion): Promise<Uint8Array> {
+    const { id } = context;
+    const effect = this.#agenda.effects.get(id)!;
+    const { operation, value } = this.#callOf(effect, version, effect.seed);
+    const run = this.#replacements?.[effect.name] ?? operation.handler;
+    const result = await run(value as never, context);
+    if (operation.effect!.outcome === undefined) return encodeRequest(INTERNAL, { id, ok: true });
+    try {
+      const command = encodeRequest(INTERNAL, { id, ok: true, result });
+      if (command.length <= EFFECT_RESULT_BYTES_MAX) return command;
+      throw new Error(`it has more than ${EFFECT_RESULT_BYTES_MAX} bytes`);
+    } catch (error) {
+      const reason = messageOf(Object(error).cause ?? error);
+      const message = `The effect ran, but its result cannot be stored: ${reason}`;
+      throw Object.assign(new Error(message), { code: "invalid_result", permanent: true });
+    }
+  }
+
+  failureCommand(id: string, thrown: unknown): Uint8Array {
+    const code: unknown = orElse(() => Object(thrown).code, null);
+    const error = {
+      message: orElse(() => messageOf(thrown), "unknown error").slice(0, ERROR_LENGTH_MAX),
+      code: typeof code === "string" ? code.slice(0, ERROR_LENGTH_MAX) : null,
+    };
+    return encodeRequest(INTERNAL, { id, ok: false, error });
+  }
+
+  errorIn(result: Uint8Array): string | null {
+    return Object(fromJsonBytes(result)).error?.message ?? null;
+  }
+
+  /** Returns null if no timer is due, or if the effect already has an outcome. */
+  read(input: unknown, version: MachineVersion, { timeMs, seed }: LoggedValues): Finished | null {
+    if (input === "timer") {
+      const timer = this.#agenda.firstTimer;
+      return timer === undefined || timer.deadlineMs > timeMs ? null : {
+        subject: `The command "${timer.name}" of the timer "${timer.key}"`,
+        removal: { timers: new Map([[timer.key, null]]) },
+        call: () => this.#callOf(timer, version, `${seed}/schema`),
+      };
+    }
+    const effect = this.#agenda.effects.get(Object(input).id);
+    return effect === undefined ? null : {
+      subject: `The outcome handler of the effect "${effect.name}" (id ${effect.id})`,
+      removal: { effects: new Map([[effect.id, null]]) },
+      call: () => {
+        const { operation, value } = this.#callOf(effect, version, effect.seed);
+        const handler = operation.effect!.outcome ?? INTERNAL.handler;
+        return { operation: { ...operation, handler }, value: { ...Object(input), input: value } };
+      },
+    };
+  }
+
+  /** Selects the newest active definition that accepts the stored input. */
+  #callOf(item: Timer | Effect, version: MachineVersion, seed: string): Call {
+    const kind = "key" in item ? "command" : "effect";
+    const values = { timeMs: item.timeMs, seed, clonesViews: false };
+    const request = { name: item.name, input: inputOf(item) };
+    try {
+      return this.#operations.revalidate(request, { kind, version, values });
+    } finally {
+      refillPools();
+    }
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * Implements `schedule`, `cancel` and `effects` on the context of a command. They only collect
+ * changes, which the state machine commits if the handler succeeds.
+ *
+ * @module
+ */
+import { checkNumber, checkText, invalid } from "../../base/checks.ts";
+import type { MachineVersion } from "../../base/types.ts";
+import type { Agenda, AgendaChanges, StoredRequest } from "./agenda.ts";
+import { CONTEXT_PROTOTYPE, refuseUnstamped } from "./logged_globals.ts";
+import { checkOptionNames, type Operation, type Operations } from "./operations.ts";
+import { decodeValue, encodeValue, kindOf } from "./values.ts";
+
+/** The due time of a timer, as either `afterMs` or `at`, and its key. */
+export type TimerOptions =
+  & {
+    /** Replaces the pending timer with this key, whatever its command. Default: a new UUID. */
+    readonly key?: string;
+  }
+  & (
+    | { readonly afterMs: number; readonly at?: never }
+    | { readonly at: Date | number; readonly afterMs?: never }
+  );
+
+/** The requests of one handler. */
+export interface OpenRequests extends AgendaChanges {
+  readonly version: MachineVersion;
+  /** Null if the entry has no stamp. */
+  readonly timeMs: number | null;
+}
+
+/** The range of a `Date`. A time in the past is allowed, and is due immediately. */
+const DATE_RANGE = { min: -8.64e15, max: 8.64e15 };
+
+const LATE_REQUEST = "A change to the timers or effects was discarded, because its handler had " +
+  "already returned. Call schedule, cancel and effects synchronously, in a command";
+
+function deadlineOf({ afterMs, at }: TimerOptions, nowMs: number): number {
+  if ((afterMs === undefined) === (at === undefined)) {
+    throw invalid("the options of a timer", { afterMs, at }, 'exactly one of "afterMs" and "at"');
+  }
+  const isDelay = at === undefined;
+  const valueMs = isDelay ? afterMs : kindOf(at) === "date" ? Number(at) : at;
+  checkNumber(`"${isDelay ? "afterMs" : "at"}" of a timer`, valueMs, DATE_RANGE);
+  return Math.ceil(valueMs as number) + (isDelay ? nowMs : 0);
+}
+
+export function inputOf({ input }: StoredRequest): unknown {
+  return decodeValue(JSON.parse(input), ["input"]);
+}
+
+export class AgendaRequests {
+  /** Null unless a handler that may change the state is running. */
+  open: OpenRequests | null = null;
+  readonly #agenda: Agenda;
+  readonly #operations: Operations;
+
+  constructor(agenda: Agenda, operations: Operations) {
+    this.#agenda = agenda;
+    this.#operations = operations;
+  }
+
+  /** Returns the properties to add to the context. */
+  functions(all: readonly Operation[]): object {
+    const methods = (kind: string, call: (one: Operation, args: unknown[]) => string): object =>
+      Object.freeze(Object.fromEntries(
+        all.filter((one) => one.kind === kind).map((one) => [
+          one.name,
+          (...args: unknown[]) => this.#isOpen() ? call(one, args) : "",
+        ]),
+      ));
+    return {
+      schedule: methods("command", (command, args) => this.#schedule(command, args)),
+      cancel: (key: string) => this.#isOpen() && this.#cancel(key),
+      effects: methods("effect", (effect, [input]) => this.#requestEffect(effect, input)),
+    };
+  }
+
+  /** Does not throw in a promise, because that would end the process on every node. */
+  #isOpen(): boolean {
+    if (this.open === null) console.error(new Error(LATE_REQUEST));
+    else if (this.open.timeMs === null) refuseUnstamped();
+    return this.open !== null;
+  }
+
+  #schedule(command: Operation, args: unknown[]): string {
+    const request = this.#validated(command, command.schema === null ? null : args.shift());
+    const options = args[0] as TimerOptions;
+    checkOptionNames("a timer", options, ["key", "afterMs", "at"]);
+    const deadlineMs = deadlineOf(options, request.timeMs);
+    const { key = CONTEXT_PROTOTYPE.randomUUID() } = options;
+    checkText("the key of a timer", key);
+    const timers = this.open!.timers ??= new Map();
+    // A replacement runs after the timers with the same deadline that were scheduled before it.
+    timers.delete(key);
+    timers.set(key, { ...request, key, deadlineMs });
+    return key;
+  }
+
+  #cancel(key: string): boolean {
+    checkText("the key of a timer", key);
+    const timers = this.open!.timers ??= new Map();
+    const isPending = timers.has(key) ? timers.get(key) !== null : this.#agenda.timers.has(key);
+    if (isPending) timers.set(key, null);
+    return isPending;
+  }
+
+  #requestEffect(effect: Operation, input: unknown): string {
+    const request = this.#validated(effect, input);
+    const [id, seed] = [CONTEXT_PROTOTYPE.randomUUID(), CONTEXT_PROTOTYPE.randomUUID()];
+    (this.open!.effects ??= new Map()).set(id, { ...request, id, seed });
+    return id;
+  }
+
+  /** An invalid input fails the requesting command, whose caller can still see the error. */
+  #validated({ kind, name }: Operation, input: unknown): StoredRequest {
+    const { version, timeMs } = this.open!;
+    const request = { name, input: JSON.stringify(encodeValue(input, ["input"])), timeMs: timeMs! };
+    // An unchanged handler of an older version passes the input of an older definition.
+    this.#operations.revalidate({ name, input: inputOf(request) }, { kind, version, values: null });
+    return request;
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Runs the timers and effects of a typed state machine while this node is the leader.
+ *
+ * @module
+ */
+import { isDrillId } from "../../base/drill_id.ts";
+import type { Term } from "../../base/types.ts";
+import type { ProposalSink } from "../../core/driver/requests/requests.ts";
+import type { AgendaHost } from "../../core/state_machine/agenda/agenda_host.ts";
+import { EffectRunner } from "../../core/state_machine/agenda/effect_runner.ts";
+import { TimerRunner } from "../../core/state_machine/agenda/timer_runner.ts";
+import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
+import type { MachineAgenda } from "../../core/state_machine/machine_agenda.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { NodeService } from "./node_service.ts";
+import type { Running, ThisNode } from "./this_node.ts";
+
+const DATE_CHECK_MS = 1_000;
+
+type AgendaNode = Pick<ThisNode, "clock" | "identity" | "logger" | "running" | "runtime">;
+
+interface Runners {
+  readonly term: Term;
+  readonly timers: TimerRunner;
+  readonly effects: EffectRunner;
+}
+
+export class AgendaService implements NodeService {
+  readonly #node: AgendaNode;
+  readonly #agenda: MachineAgenda;
+  readonly #ids: RequestIds;
+  #runners: Runners | null = null;
+  #isClosed = false;
+
+  constructor(node: AgendaNode, agenda: MachineAgenda) {
+    this.#node = node;
+    this.#agenda = agenda;
+    this.#ids = new RequestIds(node.runtime.random);
+  }
+
+  get notes(): Note[] {
+    return this.#runners?.effects.notes ?? [];
+  }
+
+  /** Call this after entries were applied, and after the role or an alarm has changed. */
+  update(): void {
+    const term = this.#activeTerm;
+    if (this.#runners?.term !== term) {
+      this.#runners?.timers.close();
+      this.#runners?.effects.close();
+      this.#runners = null;
+      if (term === null) return;
+      const host = this.#hostOf(this.#node.running!);
+      this.#runners = { term, timers: new TimerRunner(host), effects: new EffectRunner(host) };
+    }
+    this.#runners.timers.update();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.update();
+  }
+
+  /**
+   * A leader that is still replaying its log would repeat finished effects. A stuck or diverged
+   * leader may have a wrong agenda.
+   */
+  get #activeTerm(): Term | null {
+    const driver = this.#node.running?.driver;
+    if (this.#isClosed || !driver?.isLeader || driver.reads.refusal !== null) return null;
+    return driver.appliedTerm === driver.term ? driver.term : null;
+  }
+
+  #hostOf(running: Running): AgendaHost {
+    const { clock, identity, logger, runtime } = this.#node;
+    return {
+      agenda: this.#agenda,
+      clock,
+      isDrill: isDrillId(identity.clusterId),
+      dateCheckMs: DATE_CHECK_MS,
+      logTimeMs: () => running.driver.logTimeMs,
+      version: () => running.gate.inForce.version,
+      jitter: () => runtime.random.uint32() / 2 ** 32,
+      propose: (command) => this.#propose(running, command),
+      effectFailed: (message, reason) => logger.warn(message, { event: "effect_failed", reason }),
+    };
+  }
+
+  #propose({ driver }: Running, command: Uint8Array): Promise<boolean> {
+    return new Promise((resolve) => {
+      const sink: ProposalSink = {
+        client: this,
+        isInternal: true,
+        proposalApplied: (_, { result }) => {
+          const message = this.#agenda.errorIn(result);
+          if (message !== null) this.#node.logger.warn(message, { event: "handler_failed" });
+          resolve(true);
+        },
+        proposalFailed: () => resolve(false),
+      };
+      driver.propose({ commandId: this.#ids.next(driver.logTimeMs), command, sink, requestId: 0 });
+    });
+  }
+}
