@@ -131,7 +131,8 @@ function writing(
 }
 
 const REQUEST = ["timeoutMs", "signal"];
-const PROPOSE = [...REQUEST, "commandId"];
+const COMMAND_ID = ["commandId", "idempotencyKey"];
+const PROPOSE = [...REQUEST, ...COMMAND_ID];
 const FRESHNESS = ["consistency", "maxAgeMs"];
 const QUERY = [...REQUEST, ...FRESHNESS, "endpoint", "spread"];
 const DELETE = [...PROPOSE, "ifUnchanged", "condition"];
@@ -175,7 +176,7 @@ export const OPTIONS = {
   delete: writing("delete", DELETE),
   deletePrefix: writing("deletePrefix", [...PROPOSE, "dryRun"]),
   increment: writing("increment", [...PROPOSE, "amount"], LIFETIME, AMOUNT),
-  transaction: writing("the options of a transaction", [...QUERY, "commandId"], LIFETIME),
+  transaction: writing("the options of a transaction", [...QUERY, ...COMMAND_ID], LIFETIME),
 
   steps: writing("a transaction", ["compare", "then", "else"]),
   compare: knownOptions("a compare", {

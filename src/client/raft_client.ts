@@ -52,6 +52,7 @@ import {
 import { openSnapshot } from "./administration/open_snapshot.ts";
 import type { SnapshotDownload } from "./administration/snapshot_download.ts";
 import { securedRuntime } from "./connections/secured_runtime.ts";
+import { givenIdOf } from "./idempotency_key.ts";
 import { OPTIONS, warnOfTls } from "./known_options.ts";
 import type { Leader } from "./operations/leader_operation.ts";
 import {
@@ -360,7 +361,8 @@ export class RaftClient {
       checkBytes("the command", command);
       if (command.length > ENTRY_BYTES_MAX - COMMAND_ID_BYTES) throw tooLarge("command", command);
       checkOptions(options, OPTIONS.propose);
-      const { commandId = null, isAwaited = true } = options as SessionCommandOptions;
+      const { isAwaited = true } = options as SessionCommandOptions;
+      const commandId = givenIdOf(options);
       // A string id would be copied as zeros, so every later command would count as a duplicate.
       if (commandId !== null && !(isBytes(commandId) && commandId.length === COMMAND_ID_BYTES)) {
         throw invalid("commandId", commandId, `a Uint8Array of ${COMMAND_ID_BYTES} bytes`);
@@ -374,6 +376,7 @@ export class RaftClient {
         command,
         commandId,
         isRetry: commandId !== null && (options as AttemptOptions)[reportsAttemptOnly] !== true,
+        hasKey: options.idempotencyKey !== undefined,
         settle: { resolve, reject },
       });
       this.#scheduler.start(operation);

@@ -9,6 +9,7 @@
 import {
   AbortedError,
   DeniedError,
+  InvalidRequestError,
   NotLeaderError,
   ofCommand,
   RaftError,
@@ -33,20 +34,25 @@ export interface AttemptOptions {
 interface Retry {
   readonly commandId: Uint8Array;
   readonly signal?: AbortSignal | null | undefined;
+  /** True if the id comes from the option `idempotencyKey`. */
+  readonly hasKey?: boolean;
 }
 
 /** Converts the error of one attempt into an error that also accounts for the earlier attempts. */
 export function retryError(
   error: RaftError,
-  { attempts, signal }: { readonly attempts: CommandAttempts; readonly signal: Retry["signal"] },
+  { attempts, signal, hasKey }: Omit<Retry, "commandId"> & { readonly attempts: CommandAttempts },
 ): RaftError {
   if (attempts.outcomeOf(error) === error.applied) return error;
+  // An idempotency key is also sent with the first attempt, and an invalid command was invalid in
+  // any earlier attempt too. If a schema depends on the date, the leader looks up the id first.
+  if (hasKey && error instanceof InvalidRequestError) return error;
   return ofCommand(withUnknownOutcome(error, signal), attempts.id!);
 }
 
-export function throwRetryError(thrown: unknown, { commandId, signal }: Retry): never {
+export function throwRetryError(thrown: unknown, { commandId, ...retry }: Retry): never {
   if (!(thrown instanceof RaftError)) throw thrown;
-  throw retryError(thrown, { attempts: new CommandAttempts(commandId), signal });
+  throw retryError(thrown, { attempts: new CommandAttempts(commandId), ...retry });
 }
 
 /** Preserves the error class if the caller needs it to decide how to continue. */
@@ -70,7 +76,7 @@ function withUnknownOutcome(error: RaftError, signal: Retry["signal"]): RaftErro
   return new UnknownOutcomeError(message, {
     ...options,
     ...codedReasonOf(error),
-    fix: [...error.fix, "retry with the same commandId, not as a new command"],
+    fix: [...error.fix, "retry with the same commandId or idempotencyKey, not as a new command"],
     attemptError: error,
   });
 }

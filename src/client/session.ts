@@ -127,6 +127,12 @@ export class Session implements Proposer {
    */
   async propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
     checkOptions(options);
+    if (options.idempotencyKey !== undefined) {
+      throw new InvalidRequestError(
+        "Cannot use idempotencyKey in a session, because the session assigns command ids itself: " +
+          "send this command through the RaftClient or the Raft node",
+      );
+    }
     if (options.commandId !== undefined) {
       // Rejecting a retry with `applied: "no"` would make the caller send the command twice.
       if (this.#hasIssued(options.commandId)) return await this.#send(command, options);

@@ -34,10 +34,8 @@ import { parseDuration, parseSize } from "../../src/core/config/units.ts";
 import { UsageError } from "../../src/core/config/usage_error.ts";
 import { InvalidRequestError } from "../../src/base/errors.ts";
 import { parseLockRecord } from "../../src/base/runtime/shared/lock_record.ts";
-import {
-  formatRequestId,
-  requestIdFromText,
-} from "../../src/core/state_machine/exactly_once/command_id.ts";
+import { formatRequestId } from "../../src/core/state_machine/exactly_once/command_id.ts";
+import { requestIdFromText } from "../../src/client/idempotency_key.ts";
 import { encodeKvCommand } from "../../src/core/wire/messages/kv_codec.ts";
 import type { Target } from "./fuzzer.ts";
 
@@ -238,7 +236,7 @@ export const textTargets: readonly Target[] = [
   textTarget(
     "request-id",
     [`raft-${"0123456789abcdef".repeat(2)}`, "nightly backup"],
-    async (text) => formatRequestId(await requestIdFromText(text)),
+    (text) => formatRequestId(requestIdFromText(text)),
     { refusals: [InvalidRequestError] },
   ),
   textTarget(

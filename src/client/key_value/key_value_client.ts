@@ -913,7 +913,7 @@ export class KeyValueClient {
     // An etcd client may already use the command's log index as a lease id. A retry gets a
     // different index.
     const isTaken = readResult(outcome.result, "no").type === "leaseIdTaken";
-    if (isTaken && options.commandId === undefined && triesLeft > 1) {
+    if (isTaken && (options.commandId ?? options.idempotencyKey) === undefined && triesLeft > 1) {
       return await this.#changeLease(command, options, triesLeft - 1);
     }
     const result = resultOf(outcome, "lease");

@@ -29,6 +29,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     readonly command: Uint8Array;
   };
   readonly #attempts: CommandAttempts;
+  readonly #hasKey: boolean;
 
   /** If `commandId` is null, an id is generated just before the first attempt. */
   constructor(
@@ -36,12 +37,14 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
       readonly command: Uint8Array;
       readonly commandId: Uint8Array | null;
       readonly isRetry: boolean;
+      readonly hasKey: boolean;
     },
   ) {
     super(options);
     const { slab } = options.host;
     const givenId = options.commandId === null ? null : slab.copy(options.commandId);
     this.#attempts = new CommandAttempts(givenId, options.isRetry);
+    this.#hasKey = options.hasKey;
     this.message = {
       type: "propose",
       requestId: 0,
@@ -92,7 +95,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   override fail(error: RaftError): void {
     const attempts = this.#attempts;
     if (!attempts.isInDoubt) {
-      return super.fail(retryError(error, { attempts, signal: this.signal }));
+      return super.fail(retryError(error, { attempts, signal: this.signal, hasKey: this.#hasKey }));
     }
     const keepsError = attempts.outcomeOf(error) !== "unknown" ||
       error instanceof UnknownOutcomeError || error instanceof SessionExpiredError ||

@@ -5,6 +5,7 @@
  */
 import { checkObject, checkOptions, copyBytes, isBytes } from "../../base/checks.ts";
 import type { MembershipOutcome, TransferOutcome } from "../../client/administration/membership.ts";
+import { givenIdOf } from "../../client/idempotency_key.ts";
 import { OPTIONS, warnOfOptions } from "../../client/known_options.ts";
 import {
   clusterClient,
@@ -414,16 +415,18 @@ export class Raft extends EventTarget implements Proposer {
     const options: ProposeOptions = isBytes(given) ? { commandId: given } : given;
     checkOptions(options, OPTIONS.propose);
     const taken = copyBytes("the command", command);
-    const commandId = copyBytes("the command id", options.commandId ?? node.newCommandId());
+    const givenId = givenIdOf(options);
+    const commandId = copyBytes("the command id", givenId ?? node.newCommandId());
     const outcome = node.limiter.within(options, {
       begin: () => awaitProposal(node, taken, commandId),
       applied: "unknown",
       expired: (timeoutMs) => timeoutError("The command", timeoutMs),
       commandId,
     });
-    if (!isBytes(options.commandId)) return await outcome;
+    if (givenId === null) return await outcome;
+    const hasKey = options.idempotencyKey !== undefined;
     return await outcome.catch((error) =>
-      throwRetryError(error, { commandId, signal: options.signal })
+      throwRetryError(error, { commandId, signal: options.signal, hasKey })
     );
   }
 

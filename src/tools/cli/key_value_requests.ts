@@ -10,7 +10,7 @@ import {
 import type { ProposeOptions, QueryOptions } from "../../client/raft_client.ts";
 import { integer, optional, type Setting, text } from "../../core/config/settings.ts";
 import { RaftError } from "../../base/errors.ts";
-import { requestIdFromText } from "../../core/state_machine/exactly_once/command_id.ts";
+import { requestIdFromText } from "../../client/idempotency_key.ts";
 import type { KvCondition, KvLifetime } from "../../core/wire/messages/kv_messages.ts";
 import { printable, toBytes } from "./bytes_text.ts";
 import type { CommandContext } from "./command.ts";
@@ -40,13 +40,13 @@ export function lifetimeFields(ttlMs?: number, leaseId?: number): { lifetime?: K
   return leaseId === undefined ? {} : { lifetime: { type: "lease", leaseId } };
 }
 
-export async function writeOptions(
+export function writeOptions(
   context: CommandContext,
   requestId: string | undefined,
-): Promise<ProposeOptions> {
+): ProposeOptions {
   const timeoutMs = context.remainingMs();
   if (requestId === undefined) return { timeoutMs };
-  return { timeoutMs, commandId: await requestIdFromText(requestId) };
+  return { timeoutMs, commandId: requestIdFromText(requestId) };
 }
 
 /**

@@ -32,7 +32,6 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { getUint32BigEndian, putUint32BigEndian } from "../../../base/bytes.ts";
-import { InvalidRequestError } from "../../../base/errors.ts";
 import type { Random } from "../../../base/runtime/runtime.ts";
 import { type Index, INTEGER_MAX, type LogTimeMs } from "../../../base/types.ts";
 
@@ -41,9 +40,6 @@ export const COMMAND_ID_BYTES = 16;
 const TWO_POW_32 = 4294967296;
 
 export const REQUEST_ID_RANDOM_BYTES = 10;
-
-/** Measured in UTF-8 bytes. */
-const REQUEST_ID_TEXT_BYTES_MAX = 128;
 
 const TIME_BYTES = 6;
 /** The top bit is reserved to mark session ids. */
@@ -105,31 +101,6 @@ export function parseRequestId(text: string): Uint8Array | null {
     id[i] = Number.parseInt(digits.slice(2 * i, 2 * i + 2), 16);
   }
   return id;
-}
-
-/**
- * Derives a request id from a user's text. Only clients may call this function, because awaiting
- * Web Crypto breaks deterministic replay.
- *
- * @throws {InvalidRequestError} If the text is empty or too long.
- */
-export async function userRequestId(text: string): Promise<Uint8Array> {
-  const bytes = new TextEncoder().encode(text);
-  if (bytes.length === 0 || bytes.length > REQUEST_ID_TEXT_BYTES_MAX) {
-    throw new InvalidRequestError(
-      `The request id must have 1 to ${REQUEST_ID_TEXT_BYTES_MAX} bytes, but it has ` +
-        `${bytes.length}`,
-    );
-  }
-  const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", bytes));
-  const id = new Uint8Array(COMMAND_ID_BYTES);
-  id.set(digest.subarray(0, REQUEST_ID_RANDOM_BYTES), TIME_BYTES);
-  return id;
-}
-
-/** @throws {InvalidRequestError} If the text is empty or too long. */
-export async function requestIdFromText(text: string): Promise<Uint8Array> {
-  return parseRequestId(text) ?? await userRequestId(text);
 }
 
 export const SESSION_NONCE_BYTES = 8;

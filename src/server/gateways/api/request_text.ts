@@ -7,18 +7,12 @@
  *
  * @module
  */
-import { Sha256 } from "../../../base/runtime/sha256.ts";
 import type { Index } from "../../../base/types.ts";
-import {
-  formatRequestId,
-  parseRequestId,
-} from "../../../core/state_machine/exactly_once/command_id.ts";
+import { requestIdFromText } from "../../../client/idempotency_key.ts";
 import { invalidRequest } from "./problems.ts";
 
 const REVISION_TAG = /^(?:W\/)?"?([1-9]\d*)(?:-(?:gzip|deflate|br|zstd))?"?$/;
 const UNRESERVED = /[\w.~/-]/;
-/** The part of a user-chosen request id that precedes the digest. See command_id.ts. */
-const USER_ID_PREFIX = formatRequestId(new Uint8Array(16)).slice(0, -20);
 
 export function percentDecode(text: string): string {
   if (!text.includes("%")) return text;
@@ -77,15 +71,7 @@ export function matchesRevision(tags: string, revision: Index): boolean {
   return tags === "*" || revisionsOfTags(tags).includes(revision);
 }
 
-/**
- * Returns the same id as `requestIdFromText`, which is asynchronous. The header may be quoted,
- * because the IETF draft defines it as a structured string.
- */
+/** The header may be quoted, because the IETF draft defines it as a structured string. */
 export function commandIdOf(idempotencyKey: string): Uint8Array {
-  const text = /^"(.+)"$/.exec(idempotencyKey)?.[1] ?? idempotencyKey;
-  const printed = parseRequestId(text);
-  if (printed !== null) return printed;
-  const sum = new Sha256();
-  sum.update(new TextEncoder().encode(text));
-  return parseRequestId(USER_ID_PREFIX + sum.digest().slice(0, 20))!;
+  return requestIdFromText(/^"(.+)"$/.exec(idempotencyKey)?.[1] ?? idempotencyKey);
 }

@@ -6,6 +6,7 @@
  * @module
  */
 import { isBytes } from "../../../base/checks.ts";
+import { givenIdOf } from "../../../client/idempotency_key.ts";
 import type { ProposeOptions, ProposeOutcome } from "../../../client/proposer.ts";
 import {
   CLIENT_TIMEOUT_MS,
@@ -74,8 +75,9 @@ export class VersionedClient extends RaftClient {
         ),
       end: () => void (wait.isOver = true),
     }).then(() => super.propose(copy, options), (error) => {
-      if (!isBytes(commandId) || (options as AttemptOptions)[reportsAttemptOnly]) throw error;
-      return throwRetryError(error, { commandId, signal });
+      const givenId = givenIdOf(options);
+      if (!isBytes(givenId) || (options as AttemptOptions)[reportsAttemptOnly]) throw error;
+      return throwRetryError(error, { commandId: givenId, signal });
     });
   }
 

@@ -81,7 +81,7 @@ export const historyKeep = declareCommand({
       changesMax: changes ?? before.changesMax,
       bytesMax: bytes ?? before.bytesMax,
     };
-    return resultOf(await keyValue.keepHistory(bounds, await writeOptions(context, requestId)));
+    return resultOf(await keyValue.keepHistory(bounds, writeOptions(context, requestId)));
   },
 });
 
@@ -103,7 +103,7 @@ export const historyCompact = declareCommand({
   options: settings({ requestId: requestIdSetting() }),
   async run(context, { arguments: { revision }, options }) {
     const { keyValue } = await context.cluster();
-    const send = await writeOptions(context, options.requestId);
+    const send = writeOptions(context, options.requestId);
     return resultOf(await keyValue.compactHistory(revision, send));
   },
 });

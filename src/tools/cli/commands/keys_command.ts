@@ -221,7 +221,7 @@ export const put = declareCommand({
     );
     const { keyValue } = await context.cluster();
     const send = {
-      ...await writeOptions(context, options.requestId),
+      ...writeOptions(context, options.requestId),
       condition,
       returnPrevious: options.previous,
       ...lifetime,
@@ -282,7 +282,7 @@ export const incr = declareCommand({
   async run(context, { arguments: { key, by }, options }) {
     const bytes = keyBytes(key);
     const { keyValue } = await context.cluster();
-    const send = { ...await writeOptions(context, options.requestId), amount: by ?? 1 };
+    const send = { ...writeOptions(context, options.requestId), amount: by ?? 1 };
     const { value, revision } = await keyValue.increment(bytes, send)
       .catch((error) => explainIncr(error, bytes));
     return { document: { ...keyFields(bytes), value, revision }, text: String(value) };

@@ -45,7 +45,7 @@ export const leaseGrant = declareCommand({
   options: settings({ requestId: requestIdSetting() }),
   async run(context, { arguments: { ttl }, options }) {
     const { keyValue } = await context.cluster();
-    const send = await writeOptions(context, options.requestId);
+    const send = writeOptions(context, options.requestId);
     const { id, ttlMs, revision, term, index } = await keyValue.grantLease(ttl, send);
     return {
       document: { id, ttlMs, revision, term, index },
@@ -85,7 +85,7 @@ export const leaseKeep = declareCommand({
       const held = { what: `lease ${id}`, lease };
       return await runWithLease(context, held, { command, environment: {} });
     }
-    const send = await writeOptions(context, options.requestId);
+    const send = writeOptions(context, options.requestId);
     const lease = await keyValue.keepLeaseAlive(id, send).catch(explainLease);
     const { ttlMs, remainingMs, keyCount, revision } = lease;
     return {
@@ -107,7 +107,7 @@ export const leaseRevoke = declareCommand({
   options: settings({ requestId: requestIdSetting() }),
   async run(context, { arguments: { id }, options }) {
     const { keyValue } = await context.cluster();
-    const send = await writeOptions(context, options.requestId);
+    const send = writeOptions(context, options.requestId);
     const { count, revision } = await keyValue.revokeLease(id, send).catch(explainLease);
     return {
       document: { id, deleted: count, revision },

@@ -72,7 +72,7 @@ export const propose = declareCommand({
     const cluster = await context.cluster();
     const { result, index, term, duplicate } = await cluster.propose(
       command,
-      await writeOptions(context, options.requestId),
+      writeOptions(context, options.requestId),
     );
     checkMachine(result);
     return { document: { ...resultFields(result), index, term, duplicate }, text: result };

@@ -58,6 +58,6 @@ export const quotaSet = declareCommand({
     const { keyValue } = await context.cluster();
     // This read fails on a custom state machine, which must never receive the key-value command.
     await keyValue.quota({ timeoutMs: context.remainingMs() });
-    return resultOf(await keyValue.setQuota(size, await writeOptions(context, requestId)));
+    return resultOf(await keyValue.setQuota(size, writeOptions(context, requestId)));
   },
 });

@@ -13,8 +13,8 @@ import {
   makeOpenSessionId,
   makeRequestId,
   makeSessionCommandId,
-  userRequestId,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import type {
   ApplyContext,
@@ -132,7 +132,7 @@ describe("command digests", () => {
     it(`reject a different command that reuses a ${kind} id`, async () => {
       const id = kind === "made"
         ? makeRequestId(1_000, new Uint8Array(10).fill(7))
-        : await userRequestId("nightly");
+        : requestIdFromText("nightly");
       const first = encodeKvCommand(put("job1", "first"));
       const other = encodeKvCommand(put("job2", "second"));
       // The same command with a different encoding, as a client in another language might send.
@@ -163,7 +163,7 @@ describe("command digests", () => {
 
   it("are not compared for request ids first used before data format 2, so a different command with such an id counts as a duplicate", async () => {
     const world = new World(new KeyValueStore(), 1);
-    const id = await userRequestId("nightly");
+    const id = requestIdFromText("nightly");
     const [first, other] = [put("job1", "first"), put("job2", "second")].map(encodeKvCommand);
     world.apply(id, first!);
     assert.equal(world.apply(id, other!), "duplicate");

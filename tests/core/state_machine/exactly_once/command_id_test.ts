@@ -13,12 +13,11 @@ import {
   makeSessionCommandId,
   parseRequestId,
   readSessionCommandId,
-  requestIdFromText,
   requestIssueTimeMs,
   SESSION_DISTANCE_MAX,
   SESSION_SEQUENCE_MAX,
-  userRequestId,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
 import { fc } from "../../../kit/fast_check.ts";
 
 describe("command_id", () => {
@@ -90,7 +89,7 @@ describe("command_id", () => {
     const session = makeSessionCommandId({ session: 9, sequence: 1, lowestUnanswered: 1 });
     const text = formatRequestId(session);
     assert.equal(parseRequestId(text), null);
-    assert.ok(!isSessionCommand(await requestIdFromText(text)));
+    assert.ok(!isSessionCommand(requestIdFromText(text)));
   });
 });
 
@@ -139,26 +138,25 @@ describe("request_id", () => {
     for (const text of texts) assert.equal(parseRequestId(text), null);
   });
 
-  it("userRequestId builds an id from six zero bytes followed by the first ten bytes of the text's SHA-256 digest", async () => {
+  it("requestIdFromText builds an id from six zero bytes followed by the first ten bytes of the text's SHA-256 digest", () => {
     // The first bytes of the digest of "abc", from FIPS 180-2.
     assert.equal(
-      formatRequestId(await userRequestId("abc")),
+      formatRequestId(requestIdFromText("abc")),
       "raft-000000000000ba7816bf8f01cfea4141",
     );
-    assert.equal(requestIssueTimeMs(await userRequestId("abc")), 0);
+    assert.equal(requestIssueTimeMs(requestIdFromText("abc")), 0);
   });
 
-  it("userRequestId rejects empty text and text longer than 128 bytes", async () => {
-    await userRequestId("x".repeat(128));
-    await assert.rejects(userRequestId(""), InvalidRequestError);
-    await assert.rejects(userRequestId("ä".repeat(65)), InvalidRequestError);
+  it("requestIdFromText rejects empty text and text longer than 128 bytes", () => {
+    requestIdFromText("x".repeat(128));
+    assert.throws(() => requestIdFromText(""), InvalidRequestError);
+    assert.throws(() => requestIdFromText("ä".repeat(65)), InvalidRequestError);
   });
 
-  it("requestIdFromText parses a formatted id and hashes any other text", async () => {
+  it("requestIdFromText parses a formatted id and hashes any other text", () => {
     const id = makeRequestId(77, random);
-    assert.deepEqual(await requestIdFromText(formatRequestId(id)), id);
-    assert.deepEqual(await requestIdFromText("nightly"), await userRequestId("nightly"));
+    assert.deepEqual(requestIdFromText(formatRequestId(id)), id);
     const digest = "5d41402abc4b2a76b9719d911017c592";
-    assert.deepEqual(await requestIdFromText(digest), await userRequestId(digest));
+    assert.equal(requestIssueTimeMs(requestIdFromText(digest)), 0);
   });
 });

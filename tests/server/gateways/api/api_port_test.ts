@@ -16,7 +16,7 @@ import {
 } from "../../../../mod.ts";
 import { splitAtPort } from "../../../../src/base/address.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
-import { requestIdFromText } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
 import { encodePlainPut, readPutResult } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { ApiPort } from "../../../../src/server/gateways/api/api_port.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
@@ -137,7 +137,7 @@ describe("HTTP API port", () => {
     }
     // The main port must not replay what an operator has read with the same id and writes either.
     await store.put("b", "secret");
-    const commandId = await requestIdFromText("shared");
+    const commandId = requestIdFromText("shared");
     const reading = (get: string) => ({ then: [{ put: "alice/t", value: "" }, { get }] });
     await store.transaction(reading("b"), { commandId });
     using client = new RaftClient(runtime, { endpoints: [leader.address], tls });

@@ -17,10 +17,8 @@ import {
   VALUE_BYTES_MAX,
   WATCH_PROGRESS_MS,
 } from "../../../../src/base/limits.ts";
-import {
-  requestIdFromText,
-  RequestIds,
-} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { RequestIds } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
 import { ClusterCalls } from "../../../../src/server/gateways/api/cluster_calls.ts";
 import { PROBLEMS, unauthenticated } from "../../../../src/server/gateways/api/problems.ts";
 import { handleRequest } from "../../../../src/server/gateways/api/router.ts";
@@ -308,7 +306,7 @@ describe("HTTP API routes", () => {
       undefined,
       "true",
     ]);
-    await store.increment("n", { amount: -5, commandId: await requestIdFromText("once") });
+    await store.increment("n", { amount: -5, commandId: requestIdFromText("once") });
     assert.equal(await store.getText("n"), "-5");
     assert.equal(await codeOf("POST /v1/increment/n", { headers }), "request_id_reused");
   });

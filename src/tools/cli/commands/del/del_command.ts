@@ -175,7 +175,7 @@ async function deletePrefix(
   const { keyValue } = await context.cluster();
   const { quiet, yes, timeoutMs } = context.globals;
   const prefix = toBytes(flags.prefix);
-  const options = { ...await writeOptions(context, requestId), dryRun };
+  const options = { ...writeOptions(context, requestId), dryRun };
   if (dryRun) return resultOf(await keyValue.deletePrefix(prefix, options), dryRun);
   const isAll = prefix.length === 0;
   if (isAll) await confirmAll(context);
@@ -219,7 +219,7 @@ async function deleteKey(
   const condition: KvCondition = ifRevision === undefined
     ? NO_CONDITION
     : { type: "revision", revision: ifRevision };
-  const options = { ...await writeOptions(context, requestId), condition };
+  const options = { ...writeOptions(context, requestId), condition };
   const result = await keyValue.delete(bytes, options)
     .catch((error) => explainCondition(error, { context, key: bytes, condition }));
   return await withHint(result);

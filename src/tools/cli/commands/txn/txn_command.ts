@@ -154,7 +154,7 @@ export const txn = declareCommand({
     const { keyValue } = await context.cluster();
     const { consistency, maxAgeMs } = readOptions(context);
     const send = {
-      ...await writeOptions(context, options.requestId),
+      ...writeOptions(context, options.requestId),
       ...(consistency === undefined ? {} : { consistency }),
       ...(maxAgeMs === undefined ? {} : { maxAgeMs }),
     };

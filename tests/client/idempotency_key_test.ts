@@ -1,0 +1,131 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { z } from "zod";
+import {
+  defineStateMachine,
+  HandlerError,
+  InvalidRequestError,
+  KeyValueClient,
+  type ProposeOptions,
+  Raft,
+  RaftClient,
+  RefusedError,
+  UnknownOutcomeError,
+} from "../../mod.ts";
+import { commandIdOf } from "../../src/server/gateways/api/request_text.ts";
+import { rejectionOf } from "../kit/rejection_of.ts";
+import { ClusterWorld } from "../server/node/cluster_world.ts";
+
+const define = (newest: number) =>
+  defineStateMachine({ rows: [] as number[] }, { versions: { oldest: 1, newest } })
+    .command("add", z.int(), ({ rows }, row) => rows.push(row))
+    .command("take", ({ rows }) => {
+      if (rows.length === 0) throw new Error("Empty");
+      return rows.pop();
+    });
+const list = define(1);
+const KEY = { idempotencyKey: "order 1" };
+
+function connect({ world, cluster }: ClusterWorld, name: string) {
+  const endpoints = cluster.nodes.map(({ id }) => cluster.addressOf(id));
+  return new RaftClient(world.addMachine(name).boot(), { endpoints, timeoutMs: 20_000 });
+}
+
+async function start() {
+  const world = new ClusterWorld(1, { nodeCount: 3, createMachine: list, mustAgree: true });
+  await world.pass(5_000);
+  const remote = connect(world, "one");
+  return { world, remote, client: list.client(remote) };
+}
+
+describe("idempotencyKey", () => {
+  it("is unknown during an outage, and then returns the first result to any client", async () => {
+    const { world, client } = await start();
+    assert.equal(await world.result(client.add(7, KEY)), 1);
+    for (const node of world.cluster.nodes) {
+      world.cluster.crash(node, "kill");
+      world.cluster.startAfter(node, 2_000);
+    }
+    const other = list.client(connect(world, "other"));
+    const error = await world.settle(other.add(7, { ...KEY, timeoutMs: 500 }));
+    assert.ok(error instanceof UnknownOutcomeError);
+    assert.equal(await world.result(other.add(7, KEY)), 1);
+    assert.equal(await world.result(other.add(7, { ...KEY, commandId: error.commandId! })), 1);
+    assert.equal(await world.result(other.add(7, { idempotencyKey: undefined })), 2);
+  });
+
+  it("stays unused after an invalid input, and is refused with another input", async () => {
+    const { world, client } = await start();
+    assert.ok(await world.settle(client.add(0.5, KEY)) instanceof InvalidRequestError);
+    assert.equal(await world.result(client.add(1, KEY)), 1);
+    for (const input of [2, 0.5]) {
+      const error = await world.settle(client.add(input, KEY));
+      assert.ok(error instanceof RefusedError);
+      assert.deepEqual([error.reasonCode, error.applied], ["request_id_reused", "no"]);
+    }
+  });
+
+  it("repeats the error of a handler", async () => {
+    const { world, client } = await start();
+    assert.ok(await world.settle(client.take(KEY)) instanceof HandlerError);
+    await world.result(client.add(1));
+    assert.ok(await world.settle(client.take(KEY)) instanceof HandlerError);
+  });
+
+  it("keeps the order of pipelined commands", async () => {
+    const { world, client } = await start();
+    await world.result(client.add(0));
+    const calls = [KEY, {}, KEY, { idempotencyKey: "b" }, {}].map((key) => client.add(0, key));
+    assert.deepEqual(await world.result(Promise.all(calls)), [2, 3, 2, 4, 5]);
+  });
+
+  it("is rejected if it is malformed, contradicts commandId, or is used in a session", async () => {
+    const { world, client, remote } = await start();
+    const malformed = ["", "ä".repeat(65), 7, null].map((idempotencyKey) => ({ idempotencyKey }));
+    for (const options of [...malformed, { ...KEY, commandId: commandIdOf("other") }]) {
+      const error = await world.settle(client.add(1, options as ProposeOptions));
+      assert.ok(error instanceof InvalidRequestError);
+    }
+    const session = list.client(await world.result(remote.openSession()));
+    assert.ok(await world.settle(session.add(1, KEY)) instanceof InvalidRequestError);
+  });
+
+  it("deduplicates key-value writes, with the id that the HTTP API uses", async () => {
+    const world = new ClusterWorld(1, { nodeCount: 1 });
+    const store = new KeyValueClient(connect(world, "one"));
+    await world.result(store.increment("n", { commandId: commandIdOf(KEY.idempotencyKey) }));
+    assert.equal((await world.result(store.increment("n", KEY))).value, 1);
+    const put = () =>
+      store.transaction({ then: [{ put: "a", value: "1" }] }, { idempotencyKey: "b" });
+    assert.deepEqual(await world.result(put()), await world.result(put()));
+  });
+
+  it("works through an embedded node", async () => {
+    const dataPath = mkdtempSync(join(tmpdir(), "raft-key-"));
+    const stateMachine = define(2).command("newer", () => {}, { since: 2 });
+    const raft = await Raft.start({
+      nodeId: 1,
+      dataPath,
+      listen: "127.0.0.1:0",
+      formation: { kind: "bootstrap" },
+      stateMachine,
+      holdVersion: true,
+    });
+    try {
+      await raft.ready();
+      const client = stateMachine.client(raft);
+      await rejectionOf(client.add(0.5, KEY), InvalidRequestError);
+      await rejectionOf(raft.propose(list.encode.add(0.5), KEY), InvalidRequestError);
+      // This node cannot rule out that it lags behind a node that has applied the command.
+      await rejectionOf(client.newer(KEY), UnknownOutcomeError);
+      await client.add(1, KEY);
+      assert.equal((await raft.propose(list.encode.add(1), KEY)).duplicate, true);
+    } finally {
+      await raft.stop();
+      rmSync(dataPath, { recursive: true });
+    }
+  });
+});
