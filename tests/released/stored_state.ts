@@ -50,3 +50,15 @@ const ticketsOf = (newest: number) =>
 
 /** The fixture has commands of both versions. */
 export const tickets = ticketsOf(2);
+
+/** The snapshot and the log of v10/agenda have finished and pending timers and effects. */
+export const reminders = defineStateMachine({ done: [] as unknown[] })
+  .effect("send", z.boolean(), (hangs) => hangs ? new Promise(() => {}) : 1n, {
+    outcome: ({ done }, outcome) => done.push(outcome),
+  })
+  .command("ring", ({ done }) => done.push(draw()))
+  .command("plan", z.boolean(), (_, isPending, { schedule, effects }) => {
+    schedule.ring({ at: isPending ? 8e15 : 0 });
+    effects.send(isPending);
+  })
+  .query("count", ({ done }) => done.length);

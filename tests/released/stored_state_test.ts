@@ -5,7 +5,7 @@ import { it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { KeyValueClient, Raft } from "raft";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
-import { chosenId, orders, tickets, WRITES } from "./stored_state.ts";
+import { chosenId, orders, reminders, tickets, WRITES } from "./stored_state.ts";
 
 async function withNode(name: string, options: object, body: (raft: Raft) => Promise<void>) {
   using folder = temporaryFolder();
@@ -55,5 +55,31 @@ it("replays the dates, random values and write hash of format 10", () => {
     const path = new URL("../testdata/formats/v10/typed.json", import.meta.url);
     const found = JSON.stringify([await tickets.client(raft).all(), machine.stateHash!()]);
     assert.deepEqual(JSON.parse(found), JSON.parse(readFileSync(path, "utf8")));
+  });
+});
+
+it("restores and replays the timers and effects of format 10", () => {
+  const machine = reminders.create();
+  return withNode("v10/agenda", { stateMachine: machine }, async (raft) => {
+    assert.equal(await reminders.client(raft).count(), 4);
+    const state = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
+    const path = new URL("../testdata/formats/v10/agenda.json", import.meta.url);
+    assert.deepEqual(
+      [state.join(""), machine.stateHash!()],
+      JSON.parse(readFileSync(path, "utf8")),
+    );
+  });
+});
+
+it("postpones a migration until the format has timers", async () => {
+  const next = orders
+    .version(2, (_, { schedule }) => void schedule.cancel("b", { key: "b", at: 8e15 }))
+    .command("keep", (_, { cancel }) => cancel("b"));
+  await withNode("release-0.3.0/typed", { stateMachine: next, holdFormat: true }, async (raft) => {
+    await assert.rejects(next.client(raft).keep(), { code: "refused", applied: "no" });
+    assert.equal((await next.client(raft).all()).size, 2);
+  });
+  await withNode("release-0.3.0/typed", { stateMachine: next }, async (raft) => {
+    assert.equal(await next.client(raft).keep(), true);
   });
 });

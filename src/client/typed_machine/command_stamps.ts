@@ -70,6 +70,7 @@ function sourceOf({ name, text }: Request, output: unknown): string {
 
 export class CommandStamps implements MachineStamping {
   format: Format = FORMAT_MIN;
+  needsUpgradeStamp = false;
   readonly #operations: Operations;
   #applied: DatePoint | null = null;
   /** The later of `#applied` and the last date that this node stamped. It is not replicated. */

@@ -65,7 +65,11 @@ function toOperation(parts: MachineParts, kind: Operation["kind"], args: unknown
   const min = Math.max(MACHINE_VERSION_MIN, ...parts.migrations.keys());
   const { since = min } = options as Partial<Operation>;
   const max = parts.versions?.newest ?? MACHINE_VERSION_MIN;
-  checkNumber(`"since" of "${name}" (at most versions.newest)`, since, { min, max, isInteger: true });
+  checkNumber(`"since" of "${name}" (at most versions.newest)`, since, {
+    min,
+    max,
+    isInteger: true,
+  });
   const conflicts = (other: Operation): boolean =>
     other.name === name && (other.kind === "effect") === isEffect &&
     (other.since === since || other.kind !== kind || (other.schema === null) !== (schema === null));

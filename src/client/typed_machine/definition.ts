@@ -5,7 +5,12 @@
  */
 import type { MachineVersion, MachineVersions } from "../../base/types.ts";
 import type { EffectContext } from "../../core/state_machine/machine_agenda.ts";
-import type { ApplyContext, QueryContext, StateMachine, VersionContext } from "../../core/state_machine/state_machine.ts";
+import type {
+  ApplyContext,
+  QueryContext,
+  StateMachine,
+  VersionContext,
+} from "../../core/state_machine/state_machine.ts";
 import type { Versioned } from "../../core/state_machine/versioned_state_machine.ts";
 import type { ProposeOptions, Proposer, QueryOptions } from "../proposer.ts";
 import type { TimerOptions } from "./agenda_requests.ts";
@@ -85,7 +90,13 @@ export type HandlerResult<Result> = Result extends PromiseLike<unknown> ? never 
  *
  * A definition is immutable: each method that adds to it returns a new one.
  */
-export interface StateMachineDefinition<State, Client = unknown, Encoders = unknown, Timers = unknown, Effects = unknown> {
+export interface StateMachineDefinition<
+  State,
+  Client = unknown,
+  Encoders = unknown,
+  Timers = unknown,
+  Effects = unknown,
+> {
   /** The same as `create`. It makes a definition usable wherever a factory function is expected. */
   (): StateMachine & { readonly state: State };
 
@@ -104,15 +115,18 @@ export interface StateMachineDefinition<State, Client = unknown, Encoders = unkn
     handler: (
       state: State,
       input: Output,
-      context: CommandContext<Record<Name, (input: Input, options: TimerOptions) => string> & Timers, Effects>,
+      context: CommandContext<
+        Record<Name, (input: Input, options: TimerOptions) => string> & Timers,
+        Effects
+      >,
     ) => HandlerResult<Result>,
     options?: OperationOptions,
   ): StateMachineDefinition<
     State,
     Record<Name, (input: Input, options?: ProposeOptions) => Promise<Result>> & Client,
     Record<Name, (input: Input) => Uint8Array> & Encoders,
-Record<Name, (input: Input, options: TimerOptions) => string> & Timers,
-Effects
+    Record<Name, (input: Input, options: TimerOptions) => string> & Timers,
+    Effects
   >;
   /** Adds a command that takes no input. */
   command<Name extends string, Result>(
@@ -126,8 +140,8 @@ Effects
     State,
     Record<Name, (options?: ProposeOptions) => Promise<Result>> & Client,
     Record<Name, () => Uint8Array> & Encoders,
-Record<Name, (options: TimerOptions) => string> & Timers,
-Effects
+    Record<Name, (options: TimerOptions) => string> & Timers,
+    Effects
   >;
 
   /** Adds a query. One node runs `handler`. An attempt to modify `state` fails the query. */
@@ -144,8 +158,8 @@ Effects
     State,
     Record<Name, (input: Input, options?: QueryOptions) => Promise<Result>> & Client,
     Record<Name, (input: Input) => Uint8Array> & Encoders,
-Timers,
-Effects
+    Timers,
+    Effects
   >;
   /** Adds a query that takes no input. */
   query<Name extends string, Result>(
@@ -159,8 +173,8 @@ Effects
     State,
     Record<Name, (options?: QueryOptions) => Promise<Result>> & Client,
     Record<Name, () => Uint8Array> & Encoders,
-Timers,
-Effects
+    Timers,
+    Effects
   >;
 
   /**
@@ -178,7 +192,20 @@ Effects
       EffectOutcome<Output, Awaited<Result>>,
       CommandContext<Timers, Record<Name, (input: Input) => string> & Effects>
     >,
-  ): StateMachineDefinition<State, Client, Encoders, Timers, Record<Name, (input: Input) => string> & Effects>;
+  ): StateMachineDefinition<
+    State,
+    Client,
+    Encoders,
+    Timers,
+    Record<Name, {
+      (input: Input): string;
+      /** Phantom field for the type of a test's replacement; never set. */
+      readonly "~run"?: (
+        input: Output,
+        context: EffectContext,
+      ) => Awaited<Result> | Promise<Awaited<Result>>;
+    }> & Effects
+  >;
 
   /**
    * Starts the next version. `migrate` runs on every node when the version becomes active. It
@@ -208,4 +235,3 @@ Effects
   /** One function for each command and query, which returns its bytes. The simulator takes these. */
   readonly encode: Encoders;
 }
-

@@ -157,7 +157,10 @@ export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () 
  * Returns a prototype for contexts. Such a context still counts as a plain object without
  * functions, so a handler can store it or return it.
  */
-export function contextPrototype(functions: object, base: object = Object.prototype): HandlerContext {
+export function contextPrototype(
+  functions: object,
+  base: object = Object.prototype,
+): HandlerContext {
   const prototype = Object.create(null, Object.getOwnPropertyDescriptors(base));
   for (const [name, value] of Object.entries(functions)) {
     Object.defineProperty(prototype, name, { value, writable: true });
@@ -169,7 +172,8 @@ export const CONTEXT_PROTOTYPE: HandlerContext = contextPrototype({
   now: () => current?.timeMs ?? Date.now(),
   random: () => seeded()?.fraction() ?? Math.random(),
   randomUUID: () => seeded()?.uuid() ?? crypto.randomUUID(),
-  getRandomValues: (target: ArrayBufferView) => fillSeeded(target) ?? crypto.getRandomValues(target as never),
+  getRandomValues: (target: ArrayBufferView) =>
+    fillSeeded(target) ?? crypto.getRandomValues(target as never),
 });
 
 export function refuseUnstamped(): never {

@@ -42,7 +42,11 @@ export const DEFAULT_POLICY: EffectPolicy = {
 };
 
 /** Rejects a misspelled option, because ignoring it would change how the log is replayed. */
-export function checkOptionNames(subject: string, options: unknown, names: readonly string[]): void {
+export function checkOptionNames(
+  subject: string,
+  options: unknown,
+  names: readonly string[],
+): void {
   checkObject(`the options of ${subject}`, options);
   const unknown = Object.keys(options as object).find((name) => !names.includes(name));
   if (unknown === undefined) return;

@@ -130,6 +130,8 @@ export class TypedMachine implements HookedStateMachine {
     this.#parts = parts;
     this.#operations = new Operations(parts.operations);
     this.stamping = new CommandStamps(this.#operations);
+    // Without a stamp, a migration that schedules a timer would leave every node stuck.
+    this.stamping.needsUpgradeStamp = parts.migrations.size > 0;
     this.#store = new StateStore(parts.initialState);
     this.agenda = new AgendaCommands(this.#store.agenda, this.#operations, this.stamping);
     this.#requests = new AgendaRequests(this.#store.agenda, this.#operations);
@@ -150,7 +152,9 @@ export class TypedMachine implements HookedStateMachine {
 
   versionOf(command: Uint8Array): MachineVersion {
     const { name } = decodeRequest(command);
-    const oldest = this.#parts.operations.findLast((one) => one.name === name && one.kind !== "effect");
+    const oldest = this.#parts.operations.findLast((one) =>
+      one.name === name && one.kind !== "effect"
+    );
     return oldest?.since ?? MACHINE_VERSION_MIN;
   }
 

@@ -28,6 +28,8 @@ export interface Capabilities {
   readonly machineVersions?: MachineVersions | undefined;
   /** True if the member postpones state machine upgrades (`--hold-version`). */
   readonly holdsVersion?: boolean | undefined;
+  /** The format that the state machine needs for a version upgrade. Peers do not declare it. */
+  readonly versionFormat?: Format;
 }
 
 /** The timers that the core arms. The driver runs them and adds the random jitter. */

@@ -81,6 +81,8 @@ export interface ConsensusOptions {
   readonly machineVersions?: MachineVersions | undefined;
   /** True to postpone state machine version upgrades. */
   readonly holdsVersion?: boolean | undefined;
+  /** See {@linkcode Capabilities.versionFormat}. */
+  readonly versionFormat?: Format;
   readonly isWitness?: boolean | undefined;
 }
 
@@ -142,6 +144,7 @@ export class ConsensusState {
       holdsFormat: options.holdsFormat ?? false,
       machineVersions: options.machineVersions,
       holdsVersion: options.holdsVersion,
+      ...(options.versionFormat !== undefined && { versionFormat: options.versionFormat }),
     };
     this.commitIndex = options.commitIndex;
     this.appliableIndex = options.commitIndex;

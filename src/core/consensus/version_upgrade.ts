@@ -6,7 +6,7 @@
  * and does not use `--hold-version`.
  *
  * An unreachable server delays the upgrade, because it may return with its old code. A witness
- * never delays the upgrade, because it applies nothing and can store entries of any version.
+ * applies nothing and can store entries of any version, so it can only delay a needed format.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import {
   withMachineVersion,
 } from "../../base/types.ts";
 import type { UpgradeWait } from "./change_refusal.ts";
-import { capabilitiesOf, nextFormat } from "./format_upgrade.ts";
+import { capabilitiesOf, formatWaits, nextFormat } from "./format_upgrade.ts";
 import type { Capabilities } from "./input.ts";
 import { appendConfiguration } from "./own_entries.ts";
 import type { ConsensusState } from "./state.ts";
@@ -69,7 +69,8 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
   const { configuration } = state.membership.latest;
   const present = machineVersionOf(configuration);
   let version = readyVersion(state.capabilities);
-  if (version <= present || format < VERSIONED_FORMAT || hasFullServer(state)) return null;
+  const { versionFormat = VERSIONED_FORMAT } = state.capabilities;
+  if (version <= present || format < versionFormat || hasFullServer(state)) return null;
   for (const member of allServers(configuration)) {
     const capabilities = capabilitiesOf(state, member);
     if (capabilities === null) return null;
@@ -94,7 +95,7 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Upgra
   if (
     !members.some(({ capabilities }) => capabilities !== null && newestOf(capabilities) >= next)
   ) return [];
-  return members.flatMap(({ id, capabilities }): UpgradeWait[] => {
+  const waits = members.flatMap(({ id, capabilities }): UpgradeWait[] => {
     if (capabilities === null) return [{ id, cause: "unreachable" }];
     if (capabilities.formatMax < VERSIONED_FORMAT) return [{ id, cause: "older_release" }];
     if (newestOf(capabilities) < next) return [{ id, cause: "lacks_version", version: next }];
@@ -102,6 +103,8 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Upgra
     const isHeld = capabilities.holdsFormat && configuration.format < VERSIONED_FORMAT;
     return isHeld ? [{ id, cause: "holds_format" }] : [];
   });
+  const lacksFormat = configuration.format < (state.capabilities.versionFormat ?? 0);
+  return waits.length === 0 && lacksFormat ? formatWaits(state) : waits;
 }
 
 function hasFullServer({ health, leader }: ConsensusState): boolean {

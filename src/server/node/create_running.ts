@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { TYPED_FORMAT } from "../../base/types.ts";
 import type { BlackBox } from "../../core/black_box/black_box.ts";
 import { Consensus } from "../../core/consensus/consensus.ts";
 import type { ConsensusOptions } from "../../core/consensus/state.ts";
@@ -48,6 +49,7 @@ export function createRunning(
     mayHavePromised: owedMs > 0,
     heartbeatsPerAnswer: heartbeatsPerAnswerOf(timing),
     ...declarationOf(options),
+    ...(gate.stamping?.needsUpgradeStamp && { versionFormat: TYPED_FORMAT }),
   };
   const owner = { nodeId, clusterId, instanceId, version, heartbeatMs, electionTimeoutMs };
   const consensus = blackBox?.createCore(coreOptions, owner) ?? new Consensus(coreOptions);

@@ -222,7 +222,7 @@ export class NodeParts {
       callbacks: {
         roleChanged: () => {
           this.rules.roleChanged();
-this.#agenda?.update();
+          this.#agenda?.update();
           this.ownAddress.check();
           this.#notifyApplication("leader");
         },
@@ -238,16 +238,17 @@ this.#agenda?.update();
         truncated: (lastIndexKept) => this.rules.truncated(lastIndexKept),
         applied: () => {
           this.rules.applied();
-this.#agenda?.update();
+          this.#agenda?.update();
           for (const listener of node.afterApplied) listener();
           this.#membershipEvents.logIfCommitted();
         },
         saveFormat: (format) => members.saveFormat(format),
         diverged: (index) => members.markDiverged(index),
         alarmed: () => {
-this.#agenda?.update();
-this.#owner.emitter?.changed("alarm");
-},
+          // A node that has diverged starts to refuse requests only after this callback.
+          if (this.#agenda !== null) node.clock.defer(() => this.#agenda!.update());
+          this.#owner.emitter?.changed("alarm");
+        },
         failed: (error) => node.owner.fail(error),
       },
     });

@@ -101,6 +101,11 @@ export {
   type StateMachineSimulationOptions,
   type StateMachineSimulationReport,
 } from "../simulator/simulate_state_machine.ts";
+export {
+  type StateMachineTest,
+  type StateMachineTestOptions,
+  testStateMachine,
+} from "./test_state_machine.ts";
 export type { ModelMachine } from "../simulator/machine_checker.ts";
 export { type RehearsalOptions, rehearse } from "../rehearsal/rehearse.ts";
 export type { RehearsedCluster } from "../rehearsal/cluster_recording.ts";

@@ -75,7 +75,14 @@ export class Stamper {
     proposals.forEach((proposal, position) => {
       const { commandId, command, sink, requestId } = proposal;
       if (isSessionControl(commandId)) return void batch.accepted.push(proposal);
-      const context = { wallMs, isAgreed, seed: `${seed}.${position}`, logTimeMs, version, isFromClient: sink.isInternal !== true };
+      const context = {
+        wallMs,
+        isAgreed,
+        seed: `${seed}.${position}`,
+        logTimeMs,
+        version,
+        isFromClient: sink.isInternal !== true,
+      };
       let entry = gate.stamping!.stamp(command, context);
       if ("reason" in entry) {
         // A rule such as "must be in the future" can reject the retry of an accepted command.

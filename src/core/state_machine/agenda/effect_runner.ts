@@ -164,7 +164,10 @@ export class EffectRunner {
     if (isLast || nowMs - lane.warnedAtMs >= WARNING_INTERVAL_MS) {
       lane.warnedAtMs = nowMs;
       const next = isLast ? "giving up" : "retrying";
-      this.#host.effectFailed(`Effect "${lane.name}" failed in attempt ${count}, ${next} (id ${id})`, orElse(() => String(thrown), "unknown error"));
+      this.#host.effectFailed(
+        `Effect "${lane.name}" failed in attempt ${count}, ${next} (id ${id})`,
+        orElse(() => String(thrown), "unknown error"),
+      );
     }
     if (isLast) return false;
     if (count >= FAILURES_REPORTED) lane.failing.add(job);

@@ -6,7 +6,15 @@ import type { ActionCode, FindingCode } from "../../../../src/core/wire/messages
 import { LAG_MAX } from "../../../../src/client/health/tolerance.ts";
 import { healthyDisk } from "../../../../src/tools/simulator/world/simulated_disk.ts";
 import { nodeAddress } from "../node_lines.ts";
-import { type AdviceWorld, APPLICATION, FIND, JOIN, PEERS, TYPED } from "./advice_world.ts";
+import {
+  type AdviceWorld,
+  APPLICATION,
+  FIND,
+  JOIN,
+  PEERS,
+  TYPED,
+  typedMachine,
+} from "./advice_world.ts";
 
 export interface Scenario {
   /** The findings that the fault causes, and that the advice removes. */
@@ -634,6 +642,19 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.up(1, `--id 1 --join ${nodeAddress(2)}`);
     },
     follow: (world) => world.up(1, "--id 1"),
+  },
+  "an effect keeps failing": {
+    findings: ["effect_failing"],
+    advice: "check_node",
+    async cause(world) {
+      world.definitions.set(1, typedMachine(() => Promise.reject(new Error("Refused"))));
+      await world.form(1, TYPED);
+      await world.result(world.typedClient().request());
+    },
+    follow(world) {
+      world.definitions.clear();
+      world.up(1, `--id 1 ${TYPED}`);
+    },
   },
   "the clock of a node is wrong": {
     findings: ["clock_skew"],

@@ -1,5 +1,6 @@
 /** A simulated cluster whose nodes and operator both use the CLI, on virtual time. */
 import assert from "node:assert/strict";
+import { z } from "zod";
 import { readTlsFacts } from "../../../../src/base/runtime/shared/tls_facts.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../src/base/runtime/runtime.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
@@ -53,6 +54,8 @@ export function typedMachine(produce: () => unknown = () => 1, fields: object = 
   return defineStateMachine({ values: [] as unknown[], count: 0, ...fields })
     .command("store", ({ values }) => void values.push(produce()))
     .command("count", (state) => ++state.count)
+    .effect("produce", z.null(), produce)
+    .command("request", (_, { effects }) => effects.produce(null))
     .command("now", () => Date.now())
     .query("values", ({ values }) => values);
 }

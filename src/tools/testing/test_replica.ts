@@ -1,0 +1,105 @@
+/**
+ * One typed state machine that acts as a whole cluster: it stamps each command and applies it
+ * immediately.
+ *
+ * @module
+ */
+import { InvalidRequestError, RefusedError } from "../../base/errors.ts";
+import { randomHexId } from "../../base/runtime/runtime.ts";
+import { FORMAT_MAX, type Stamp } from "../../base/types.ts";
+import { givenIdOf } from "../../client/idempotency_key.ts";
+import type { ProposeOptions, ProposeOutcome, Proposer } from "../../client/proposer.ts";
+import {
+  CommandGate,
+  encodeCommandPayload,
+} from "../../core/state_machine/exactly_once/command_gate.ts";
+import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
+import type { ApplyContext, StateMachine } from "../../core/state_machine/state_machine.ts";
+import type { QueryOutcome } from "../../core/wire/messages/client_messages.ts";
+import type { Prng } from "../simulator/prng.ts";
+import { VirtualClock } from "./virtual_clock.ts";
+
+export class TestReplica implements Proposer {
+  readonly clock: VirtualClock = new VirtualClock();
+  onApplied: () => void = () => {};
+  gate: CommandGate;
+  readonly #startMs: number;
+  readonly #prng: Prng;
+  readonly #ids: RequestIds;
+  #index = 0;
+
+  constructor(machine: StateMachine, startMs: number, prng: Prng) {
+    this.#startMs = startMs;
+    this.#prng = prng;
+    this.#ids = new RequestIds(prng);
+    this.gate = this.#activate(new CommandGate(machine));
+  }
+
+  get dateMs(): number {
+    return this.#startMs + this.clock.nowMs();
+  }
+
+  get logTimeMs(): number {
+    return this.clock.nowMs() + 1;
+  }
+
+  /** Moves the state into `machine` through a snapshot, and activates its newest version. */
+  async moveTo(machine: StateMachine): Promise<void> {
+    const [from, to] = [this.gate, new CommandGate(machine)];
+    async function* chunks(): AsyncGenerator<Uint8Array, void> {
+      for (const chunk of { [Symbol.iterator]: () => from.takeSnapshot() }) yield chunk.slice();
+    }
+    await to.restoreSnapshot(chunks(), {
+      format: FORMAT_MAX,
+      machineVersion: from.inForce.version,
+    });
+    this.gate = this.#activate(to);
+  }
+
+  async propose(
+    command: Uint8Array,
+    options: ProposeOptions = {},
+  ): Promise<ProposeOutcome<Uint8Array>> {
+    const { gate, logTimeMs } = this;
+    const commandId = givenIdOf(options) ?? this.#ids.next(logTimeMs);
+    const { version } = gate.inForce;
+    let entry = gate.stamping!.stamp(command, { ...this.#stamp(), logTimeMs, version });
+    if ("reason" in entry) {
+      if (!entry.retryEntry || !gate.hasResult(commandId)) {
+        throw new InvalidRequestError(entry.reason);
+      }
+      entry = entry.retryEntry;
+    }
+    const position = this.#nextPosition();
+    const outcome = gate.applyEntry(encodeCommandPayload(commandId, entry), position);
+    this.onApplied();
+    if ("result" in outcome) {
+      return { ...position, ...outcome, duplicate: outcome.type === "duplicate", commandId };
+    }
+    const details = outcome.type === "otherCommand"
+      ? { reasonCode: "request_id_reused" as const }
+      : {};
+    throw new RefusedError(`Cannot use the request id again (${outcome.type})`, [], details);
+  }
+
+  async query(query: Uint8Array): Promise<QueryOutcome<Uint8Array>> {
+    const result = this.gate.query(query, { logTimeMs: this.logTimeMs });
+    return { result, servedBy: 1, index: this.#index, ageMs: 0 };
+  }
+
+  #activate(gate: CommandGate): CommandGate {
+    gate.useFormat(FORMAT_MAX);
+    gate.stamping!.attach(() => ({ wallMs: this.dateMs, isAgreed: true }));
+    gate.stamping!.useUpgradeStamp(this.#stamp());
+    gate.inForce.raise(gate.inForce.versions.newest, this.#nextPosition());
+    return gate;
+  }
+
+  #stamp(): Stamp {
+    return { wallMs: this.dateMs, isAgreed: true, seed: randomHexId(this.#prng) };
+  }
+
+  #nextPosition(): ApplyContext {
+    return { index: ++this.#index, term: 1, logTimeMs: this.logTimeMs };
+  }
+}

@@ -1,0 +1,53 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { z } from "zod";
+import { InvalidRequestError, RaftClient } from "../../../mod.ts";
+import { AdviceWorld, TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
+
+const withTimer = (extraMs = 0) =>
+  typedMachine(() => new Promise(() => {})).command(
+    "later",
+    z.int(),
+    (_, afterMs, { schedule }) => {
+      schedule.count({ afterMs: afterMs + extraMs });
+    },
+  ).query("total", ({ count }) => count);
+
+async function start(definitions: unknown[]) {
+  const world = new AdviceWorld();
+  definitions.forEach((definition, at) => world.definitions.set(at + 1, definition as never));
+  await world.form(definitions.length, TYPED);
+  const { endpoints } = world;
+  const remote = new RaftClient(world.world.addMachine("client").boot(), { endpoints });
+  return { world, remote, client: withTimer().client(remote) };
+}
+
+describe("the agenda of a cluster", () => {
+  it("appends nothing while a timer waits, and fires it after the clock jumps", async () => {
+    const { world, remote, client } = await start([withTimer()]);
+    const { index } = await world.result(remote.propose(withTimer().encode.later(3_600_000)));
+    await world.pass(30_000);
+    assert.equal((await world.result(remote.query(withTimer().encode.total()))).index, index);
+    world.host(1).clock.stepWall(3_600_000);
+    await world.pass(1_100);
+    assert.equal(await world.result(client.total()), 1);
+  });
+
+  it("refuses an outcome from a client", async () => {
+    const { world, remote, client } = await start([withTimer()]);
+    const id = await world.result(client.request());
+    const forged = new TextEncoder().encode(`{"then":{"id":"${id}","ok":true}}`);
+    await world.result(assert.rejects(remote.propose(forged), InvalidRequestError));
+  });
+
+  it("detects a replica that has a different timer", async () => {
+    const { world, client } = await start([withTimer(), withTimer(), withTimer(1)]);
+    await world.result(client.later(3_600_000));
+    await world.pass(5_000);
+    const { findings } = JSON.parse((await world.run("health -o json")).output);
+    assert.deepEqual(
+      findings.find(({ code }: { code: string }) => code === "state_divergence")?.nodes,
+      [3],
+    );
+  });
+});
