@@ -18,7 +18,7 @@ export class Fifo<Item> {
   }
 
   get first(): Item | null {
-    if (this.#first !== null && this.#items.has(this.#first)) return this.#first;
+    if (this.#first !== null) return this.#first;
     let next = this.#iterator.next();
     if (next.done === true) {
       this.#iterator = this.#items.values();
@@ -32,6 +32,8 @@ export class Fifo<Item> {
   }
 
   delete(item: Item): boolean {
+    // If the item is added again, it must not keep its place.
+    if (item === this.#first) this.#first = null;
     return this.#items.delete(item);
   }
 
