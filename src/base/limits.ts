@@ -690,6 +690,9 @@ export const REHEARSAL_LOG_BYTES_MAX: number = 1024 * MIB;
 export const REHEARSAL_RESULT_BYTES_MAX: number = 64 * MIB;
 /** Points at which a rehearsal run inspects the state. Fewer are used for a large state. */
 export const REHEARSAL_STOPS_MAX = 8;
+
+/** The number of pending timers that a rehearsal fires after the last entry. */
+export const REHEARSAL_TIMERS_MAX = 10_000;
 /** Approximate limit for the snapshots that one rehearsal run takes. */
 export const REHEARSAL_SNAPSHOT_BYTES_MAX: number = 128 * MIB;
 /** A rehearsal keeps a snapshot up to this size in memory, and a larger one in a temporary file. */

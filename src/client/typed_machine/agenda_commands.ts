@@ -24,11 +24,12 @@ import type { Agenda, AgendaChanges, Effect, Timer } from "./agenda.ts";
 import { inputOf } from "./agenda_requests.ts";
 import type { CommandStamps } from "./command_stamps.ts";
 import { type LoggedValues, refillPools } from "./logged_globals.ts";
-import { encodeRequest, messageOf } from "./messages.ts";
+import { decodeRequest, encodeRequest, messageOf, textOf } from "./messages.ts";
 import { type Call, DEFAULT_POLICY, INTERNAL, type Operations } from "./operations.ts";
 import { fromJsonBytes } from "./values.ts";
 
 const ERROR_LENGTH_MAX = 1_000;
+const SHOWN_INPUT_MAX = 160;
 
 /** The timer or effect that an internal command finishes. */
 interface Finished {
@@ -110,6 +111,29 @@ export class AgendaCommands implements MachineAgenda {
 
   errorIn(result: Uint8Array): string | null {
     return Object(fromJsonBytes(result)).error?.message ?? null;
+  }
+
+  describe(entry: Uint8Array): string | null {
+    if (!textOf(entry).includes(`"${INTERNAL.name}"`)) return null;
+    const request = orElse(() => decodeRequest(entry), null);
+    if (request?.name !== INTERNAL.name) return null;
+    const callOf = ({ name, input }: Timer | Effect): string =>
+      `{"${name}":${
+        input.length > SHOWN_INPUT_MAX ? `${input.slice(0, SHOWN_INPUT_MAX)}…` : input
+      }}`;
+    if (request.input === "timer") {
+      const timer = this.#agenda.firstTimer;
+      return timer === undefined
+        ? "a check for due timers"
+        : `the timer "${timer.key}": ${callOf(timer)}`;
+    }
+    const { id, ok } = Object(request.input);
+    const effect = this.#agenda.effects.get(id);
+    return `the ${ok ? "success" : "failure"} of the effect ${effect ? callOf(effect) : id}`;
+  }
+
+  hasEffect(name: string, version: MachineVersion): boolean {
+    return orElse(() => this.#operations.find(name, { kind: "effect", version }), null) !== null;
   }
 
   /** Returns null if no timer is due, or if the effect already has an outcome. */

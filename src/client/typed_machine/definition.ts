@@ -234,4 +234,7 @@ export interface StateMachineDefinition<
 
   /** One function for each command and query, which returns its bytes. The simulator takes these. */
   readonly encode: Encoders;
+
+  /** Phantom field for type inference; never set. */
+  readonly "~effects"?: Effects;
 }

@@ -57,6 +57,9 @@ export interface MachineAgenda {
   failureCommand(id: string, thrown: unknown): Uint8Array;
   /** Returns the error message in the result of an internal command, or null. */
   errorIn(result: Uint8Array): string | null;
+  /** Describes an entry before it is applied. Returns null unless it is an internal command. */
+  describe(entry: Uint8Array): string | null;
+  hasEffect(name: string, version: MachineVersion): boolean;
 }
 
 export function agendaOf(machine: object): MachineAgenda | null {

@@ -83,7 +83,7 @@ export class Findings {
   at(steps: readonly Step[], position: number): Omit<RehearsalFinding, "check" | "message"> {
     const step = steps[position]!;
     const command = step.type === "command"
-      ? plainRequest(step.payload.subarray(COMMAND_ID_BYTES))
+      ? step.label ?? plainRequest(step.payload.subarray(COMMAND_ID_BYTES))
       : step.type === "tick"
       ? "a tick"
       : `the upgrade to version ${step.version}`;
@@ -181,8 +181,16 @@ export class Findings {
     if (matchedAt < 0 || position - matchedAt <= 1 || runs[1].plan.restarts) return diff;
     const stops = spread({ from: matchedAt, to: position }, NARROWING_PARTS);
     const closer = await this.#stage.spool.scoped(async () => {
-      const expected = await MachineRun.of(this.#stage, { ...runs[0].plan, stops });
-      const found = await MachineRun.of(this.#stage, { ...runs[1].plan, stops });
+      const expected = await MachineRun.of(this.#stage, {
+        ...runs[0].plan,
+        stops,
+        firesTimers: false,
+      });
+      const found = await MachineRun.of(this.#stage, {
+        ...runs[1].plan,
+        stops,
+        firesTimers: false,
+      });
       return await this.#divergence([expected, found], position);
     });
     const isCloser = closer?.excuse === null &&

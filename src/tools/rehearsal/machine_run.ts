@@ -12,10 +12,12 @@ import { nextTurn } from "../../base/runtime/next_turn.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import { digestOfBytes } from "../../core/state_machine/command_digest.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
+import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import type { StateHash } from "../../core/state_machine/state_machine.ts";
 import type { Configuration, LogTimeMs, MachineVersion } from "../../base/types.ts";
 import { BytePages } from "./byte_pages.ts";
 import type { MachineCode, MachineSnapshot, Replica } from "./machine_code.ts";
+import { firePendingTimers } from "./pending_timers.ts";
 import type { CommandStep, RecordedSnapshot, Step } from "./recording.ts";
 import { type ClockMode, FakeGlobals } from "./fake_globals.ts";
 import { chunksOf, type Spool, type SpooledBytes } from "./spool.ts";
@@ -49,6 +51,8 @@ export interface RunPlan {
    * log.
    */
   readonly checksRefusal?: boolean;
+  /** True to fire the pending timers after the last stop. */
+  readonly firesTimers?: boolean;
   /**
    * At each stop in `at`, the run continues with a new instance of `code`, restored from a
    * snapshot.
@@ -110,6 +114,8 @@ export class MachineRun {
   failure: RunFailure | null = null;
   /** The first command that `plan.checksRefusal` found. */
   refused: { readonly position: number; readonly reason: string } | null = null;
+  /** The first error that `plan.firesTimers` found. */
+  timerError: string | null = null;
   readonly #context: RunContext;
   readonly #results: StepResult[] = [];
   #resultBytes = 0;
@@ -160,6 +166,13 @@ export class MachineRun {
         : before;
       replica = after && await this.#attempt("look", () => this.#capture(after));
     }
+    if (replica === null || replica.gate.inForce.isTooOld || !this.plan.firesTimers) return;
+    const { lastIncludedIndex: index = 0, lastIncludedTerm: term = 0, logTimeMs = 0 } =
+      this.#context.snapshot?.meta ?? {};
+    this.timerError = firePendingTimers(
+      replica,
+      this.plan.steps.at(-1) ?? { index, term, logTimeMs },
+    );
   }
 
   async #yield(appliedCount: number): Promise<void> {
@@ -205,11 +218,16 @@ export class MachineRun {
   #applyBatch(replica: Replica, stop: number): void {
     const { clock } = this.#context;
     const end = Math.min(stop, this.position + SLICE_STEPS);
+    const agenda = agendaOf(replica.machine);
     let beforeMs = clock.nowMs();
     for (const endMs = beforeMs + SLICE_MS; this.position < end && beforeMs < endMs;) {
       const step = this.plan.steps[this.position]!;
       if (this.plan.checksRefusal && this.refused === null && step.type === "command") {
         this.#checkRefusal(replica, step);
+        beforeMs = clock.nowMs();
+      }
+      if (agenda !== null && step.type === "command" && step.label === undefined) {
+        step.label = agenda.describe(step.payload.subarray(COMMAND_ID_BYTES));
         beforeMs = clock.nowMs();
       }
       const result = this.#apply(replica, step);

@@ -32,6 +32,8 @@ export interface CommandStep extends ApplyContext {
   readonly payload: Uint8Array;
   /** The reason why the new version of a typed state machine rejects the command, if it does. */
   readonly refusal?: string;
+  /** Names the timer or the effect of an internal command. The first run sets it, or sets null. */
+  label?: string | null | undefined;
 }
 
 interface VersionStep extends ApplyContext {

@@ -95,7 +95,7 @@ export class Rehearsal {
     const hasNext = code.versions.newest > this.version;
     const stops = this.#stops(0, steps.length);
     const saves = hasNext ? [stops[stops.length >> 1]!, steps.length] : [];
-    const run = await this.#run({ code, steps, saves, checksRefusal: true });
+    const run = await this.#run({ code, steps, saves, checksRefusal: true, firesTimers: true });
     if (snapshot !== null && old === null) findings.checks.add("old_snapshot");
     if (!this.#checkThrows(run)) return;
     if (run.refused !== null) {
@@ -153,6 +153,17 @@ export class Rehearsal {
   #checkThrows(run: MachineRun): boolean {
     const { findings } = this;
     if (run.failure?.during !== "start") findings.checks.add("throws");
+    // This is not a fault, because a handler may throw on purpose.
+    if (run.timerError !== null) {
+      findings.warnings.push({
+        check: "throws",
+        message: "A pending timer would fail with the new code",
+        ...findings.after(run.plan.steps, run.position),
+        found: shown(run.timerError),
+        fix: "keep a definition of its command that accepts the stored input, and that works on " +
+          "the state of this version; a failed timer is not retried",
+      });
+    }
     if (run.failure === null) return true;
     const isReading = run.failure.during === "start" && this.#context.snapshot !== null;
     const fault = findings.thrown(run, isReading ? OLD_SNAPSHOT : THROWS);
@@ -274,7 +285,8 @@ export class Rehearsal {
       if (from?.position === 0) continue;
       const steps = await upgradedSteps(this.#input, position, this.#context);
       const { runs } = await this.#context.spool.scoped(async () => {
-        const run = await this.#run({ code, steps, from });
+        const firesTimers = position === present.position;
+        const run = await this.#run({ code, steps, from, firesTimers });
         this.next ??= this.#changes(present, run);
         this.#checkThrows(run);
         return await this.#checkRepeatable(run);

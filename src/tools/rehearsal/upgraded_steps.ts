@@ -49,7 +49,7 @@ export function restamped(
   const request = logged ? withoutAnnotation(command) : command;
   const entry = stamping.stamp(request, { ...stamp, logTimeMs, version });
   if ("reason" in entry) return { ...step, refusal: entry.reason };
-  return { ...step, payload: encodeCommandPayload(id, entry) };
+  return { ...step, payload: encodeCommandPayload(id, entry), label: undefined };
 }
 
 /** Estimates the date at which log time was 0. */

@@ -12,6 +12,7 @@
 import { isSameBytes } from "../../base/bytes.ts";
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 import type { HookedStateMachine } from "../../core/state_machine/hooked_state_machine.ts";
+import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import { beginSnapshot } from "../../core/state_machine/machine_snapshot.ts";
 import { stampingOf } from "../../core/state_machine/machine_stamping.ts";
 import type {
@@ -72,6 +73,8 @@ type Results = readonly (Uint8Array | null)[];
 interface Entry {
   readonly context: ApplyContext & Partial<VersionContext>;
   readonly command: Uint8Array | "tick" | "upgrade";
+  /** Names the timer or the effect of an internal command. */
+  readonly label?: string | null | undefined;
 }
 
 interface Replica {
@@ -150,7 +153,8 @@ export class MachineChecker {
     const version = release.oldest;
     const inst: Instance = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
     const watched: HookedStateMachine = {
-      apply: (command, context) => this.#apply(inst, { command, context }),
+      apply: (command, context) =>
+        this.#apply(inst, { command, context, label: agendaOf(machine)?.describe(command) }),
       tick: (context) => void this.#apply(inst, { command: "tick", context }),
       query: (query, context) => {
         this.#checkCall(inst, "answers a query", context);
@@ -407,6 +411,8 @@ function forwardTypedHooks(inst: Instance, watched: HookedStateMachine): void {
   watched.digestOf = machine.digestOf!.bind(machine);
   Object.defineProperties(watched, {
     stamping: { value: stamping },
+    agenda: { value: agendaOf(machine) },
+    watches: { get: () => machine.watches },
     writeHistory: { get: () => machine.writeHistory },
   });
 }
@@ -417,9 +423,9 @@ function feed(machine: Replica["machine"], { command, context }: Entry): Uint8Ar
   return NO_RESULT;
 }
 
-function describeEntry({ command, context }: Entry): string {
+function describeEntry({ command, context, label }: Entry): string {
   if (command === "upgrade") return `the upgrade to version ${context.version}`;
-  return command === "tick" ? command : describeBytes(command);
+  return command === "tick" ? command : label ?? describeBytes(command);
 }
 
 function agrees(one: Uint8Array | null, other: Uint8Array | null): boolean {

@@ -4,7 +4,9 @@
  */
 import { checkBytes } from "../../base/checks.ts";
 import { StateMachineError } from "../../base/errors.ts";
+import { sleep } from "../../base/runtime/next_turn.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
+import { agendaOf, type EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
 import {
   pause,
   proposeUntilKnown,
@@ -27,9 +29,14 @@ export const LINES_SHOWN = 20;
 const PAUSE_MS_MAX = 100;
 const RETRIES_MAX = 2;
 const QUERY_CHANCE = 0.2;
+/** How long timers and effects keep running after the cluster has recovered from the faults. */
+const AGENDA_GRACE_MS = 3_000;
+const AGENDA_GRACE_ENTRIES_MAX = 1_000;
+const AGENDA_POLL_MS = 20;
 
 export interface MachineTest extends Omit<CheckerOptions, "threw" | "versionAt" | "found"> {
   readonly createCommand: (prng: Prng) => Uint8Array;
+  readonly effects?: EffectFunctions | undefined;
   /** Increments a named counter of rollout events. */
   readonly count: (what: string) => void;
 }
@@ -39,6 +46,7 @@ interface Run extends SubjectContext {
   readonly watch: MachineChecker;
   /** Null if there is only one release. */
   readonly rollout: Rollout | null;
+  isAgendaRunning: boolean;
 }
 
 export function machineSubject(
@@ -67,12 +75,17 @@ export function machineSubject(
     ...(first.newest > MACHINE_VERSION_MIN || watch.usesStamps ? { olderChance: 0 } : {}),
     begin: (ctx) => {
       const rollout = releases.length > 1 ? new Rollout(ctx, test) : null;
-      run = { ...ctx, test, watch, rollout };
+      run = { ...ctx, test, watch, rollout, isAgendaRunning: watch.usesStamps };
       watch.begin();
     },
     close: () => watch.close(),
     unfinished: () => run.rollout?.unfinished ?? null,
-    createMachine: (id) => watch.create(id, run.rollout?.start(id).release ?? first),
+    createMachine: (id) => {
+      const machine = watch.create(id, run.rollout?.start(id).release ?? first);
+      limitAgenda(machine, run);
+      return machine;
+    },
+    effects: test.effects,
     holdsVersion: (id) => run.rollout?.programAt(id)?.holdVersion ?? false,
     explains: (id, what) => {
       if (what !== "stuck" && !(what instanceof StateMachineError)) {
@@ -84,6 +97,15 @@ export function machineSubject(
     },
     hire: (options) => new MachineClients(run, options),
   };
+}
+
+/** Stops timers and effects at the end of a run. With a recurring timer, it might never settle. */
+function limitAgenda(machine: object, run: Run): void {
+  const agenda = agendaOf(machine);
+  if (agenda === null) return;
+  const [dateAt, policyOf] = [agenda.dateAt.bind(agenda), agenda.policyOf.bind(agenda)];
+  agenda.dateAt = (logTimeMs) => run.isAgendaRunning ? dateAt(logTimeMs) : null;
+  agenda.policyOf = (name, version) => run.isAgendaRunning ? policyOf(name, version) : null;
 }
 
 /**
@@ -117,7 +139,7 @@ class MachineClients implements Workload {
   }
 
   get idle(): boolean {
-    return this.#working === 0;
+    return this.#working === 0 && !this.#run.isAgendaRunning;
   }
 
   probe(served: () => void): void {
@@ -126,6 +148,7 @@ class MachineClients implements Workload {
       while (!await this.#propose(worker, this.#draw(worker)));
       served();
       worker.client.close();
+      await this.#endAgenda(worker);
     };
     write().catch(this.#options.found);
   }
@@ -136,6 +159,16 @@ class MachineClients implements Workload {
 
   lastOperations(): string[] {
     return this.#run.watch.lines.slice(-LINES_SHOWN);
+  }
+
+  async #endAgenda({ runtime: { clock } }: Worker): Promise<void> {
+    const run = this.#run;
+    const endMs = clock.nowMs() + AGENDA_GRACE_MS;
+    const entriesMax = run.watch.lines.length + AGENDA_GRACE_ENTRIES_MAX;
+    while (run.isAgendaRunning) {
+      await sleep(clock, AGENDA_POLL_MS);
+      run.isAgendaRunning &&= clock.nowMs() < endMs && run.watch.lines.length < entriesMax;
+    }
   }
 
   async #work(worker: Worker): Promise<void> {

@@ -2,8 +2,9 @@
  * Tests an application's state machine in simulated clusters, with crashes, network partitions and
  * disk failures.
  */
-import { checkNumber } from "../../base/checks.ts";
+import { checkNumber, checkObject, invalid } from "../../base/checks.ts";
 import { detectMicrotaskDrain, detectTemporaryFiles } from "../../base/runtime/detect.ts";
+import { agendaOf, type EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 import type { FaultKind } from "./faults/fault_table.ts";
@@ -11,7 +12,7 @@ import { checkMachineTest } from "./machine_checks.ts";
 import { LINES_SHOWN, machineSubject, type MachineTest } from "./machine_subject.ts";
 import type { ModelMachine } from "./machine_checker.ts";
 import type { Prng } from "./prng.ts";
-import { releasesOf } from "./releases.ts";
+import { type Release, releasesOf } from "./releases.ts";
 import type { SimulationFailure, SimulationOptions } from "./simulation_report.ts";
 import { runSeed, type SeedResult, summarize } from "./simulation_series.ts";
 
@@ -23,9 +24,22 @@ const SHRINK_RUNS_MAX = 20;
 /**
  * Options for {@linkcode simulateStateMachine}. They extend the options of `stateMachineContract`.
  */
-export interface StateMachineSimulationOptions<Machine extends StateMachine = StateMachine> {
+export interface StateMachineSimulationOptions<
+  Machine extends StateMachine = StateMachine,
+  Effects = unknown,
+> {
   /** Creates a state machine in its initial state. */
-  readonly createMachine: () => Machine;
+  readonly createMachine: (() => Machine) & { readonly "~effects"?: Effects };
+  /**
+   * Replacements for the effects of a typed state machine. Its own functions never run, so an effect
+   * without a replacement stays pending. A replacement must not wait for real time or I/O.
+   */
+  readonly effects?: NoInfer<
+    {
+      readonly [Name in keyof Effects]?: Effects[Name] extends { readonly "~run"?: infer Run } ? Run
+        : never;
+    }
+  >;
   /**
    * Factories for the releases before `createMachine`, oldest first. Each cluster starts with the
    * first release. The later ones are deployed node by node while faults are injected, with and
@@ -55,7 +69,8 @@ export interface StateMachineSimulationOptions<Machine extends StateMachine = St
   /**
    * Creates the reference model: a simple second implementation that defines the expected results.
    * Default: an instance of your state machine that never crashes, from the earliest release that
-   * supports the active version.
+   * supports the active version. If you use timers or effects, the model must be a typed state machine
+   * that requests the same ones.
    */
   readonly createModel?: () => ModelMachine;
   /** The first seed. Default: 1. */
@@ -120,8 +135,8 @@ export interface StateMachineSimulationReport {
  * });
  * ```
  */
-export async function simulateStateMachine<Machine extends StateMachine>(
-  options: StateMachineSimulationOptions<Machine>,
+export async function simulateStateMachine<Machine extends StateMachine, Effects = unknown>(
+  options: StateMachineSimulationOptions<Machine, Effects>,
 ): Promise<StateMachineSimulationReport> {
   const { seed: first = 1, seeds = SEEDS_DEFAULT } = options;
   const { clientCount = CLIENTS_DEFAULT, nodeCount, kinds, faults } = options;
@@ -142,6 +157,7 @@ export async function simulateStateMachine<Machine extends StateMachine>(
     releases,
     files,
     count,
+    effects: checkedEffects(options.effects ?? {}, releases),
     queries: options.queries,
     mendsThrows: options.mendsThrows === true,
     createCommand: (prng) => options.createCommand(prng),
@@ -168,6 +184,20 @@ export async function simulateStateMachine<Machine extends StateMachine>(
   const summary = summarize(results);
   const report = { seeds: summary.seeds, operations: summary.operations, faults: summary.faults };
   return releases.length === 1 ? report : { ...report, rollouts };
+}
+
+/** With a misspelled name, the effect would stay pending and the test would pass. */
+function checkedEffects(effects: object, releases: readonly Release[]): EffectFunctions {
+  checkObject("effects", effects);
+  for (const [name, run] of Object.entries(effects)) {
+    if (!releases.some(({ inspector, newest }) => agendaOf(inspector)?.hasEffect(name, newest))) {
+      throw invalid("a name in effects", name, "an effect that the state machine defines");
+    }
+    if (run !== undefined && typeof run !== "function") {
+      throw invalid(`effects.${name}`, run, "a function");
+    }
+  }
+  return effects as EffectFunctions;
 }
 
 /** Thrown if a state machine behaved incorrectly in a simulated cluster. */

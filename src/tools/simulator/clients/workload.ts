@@ -72,7 +72,7 @@ export interface SubjectContext {
 
 /** The state machine that a simulation tests, and the workload that exercises it. */
 export interface SimulationSubject
-  extends Pick<SimulatedClusterOptions, "holdsVersion" | "explains" | "olderChance"> {
+  extends Pick<SimulatedClusterOptions, "effects" | "holdsVersion" | "explains" | "olderChance"> {
   /** Called before the first node starts. */
   readonly begin?: (context: SubjectContext) => void;
   /** Describes work that must finish before the cluster may settle, or returns null. */

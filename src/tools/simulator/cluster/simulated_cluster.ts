@@ -23,6 +23,7 @@ import type {
 import { type RunningNode, startNode } from "../../../server/library/start_node.ts";
 import { silentLogger } from "../../../core/observability/logger.ts";
 import { hasReasonCode } from "../../../base/reason_codes.ts";
+import { agendaOf, type EffectFunctions } from "../../../core/state_machine/machine_agenda.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import { verifyDirectory } from "../../../core/storage/inspection/verify_directory.ts";
 import {
@@ -116,6 +117,13 @@ export interface SimulatedClusterOptions {
   readonly requestIdsMax?: number | undefined;
   /** Creates the state machine for a node. Default: the key-value store. */
   readonly createMachine?: (id: NodeId) => StateMachine;
+  /**
+   * Replacements for the effects of a typed state machine. Its own functions never run, so an effect
+   * without a replacement stays pending.
+   *
+   * @ignore
+   */
+  readonly effects?: EffectFunctions | undefined;
   /**
    * Returns true if the node should run with `--hold-version`. Called after `createMachine`.
    * Default: false for all nodes.
@@ -550,8 +558,10 @@ export class SimulatedCluster {
     if (node === this.witness) {
       return { witness: true, ...(witnessStoreBytes === undefined ? {} : { witnessStoreBytes }) };
     }
+    const stateMachine = createMachine?.(node.id);
+    if (stateMachine !== undefined) agendaOf(stateMachine)?.useEffects(this.#options.effects ?? {});
     return {
-      ...(createMachine === undefined ? {} : { stateMachine: createMachine(node.id) }),
+      ...(stateMachine === undefined ? {} : { stateMachine }),
       holdVersion: holdsVersion?.(node.id) ?? false,
       ...(answersEtcd ? { etcd: etcdOptions(node.id) } : {}),
       ...(answersApi ? { api: { host: machineName(node.id), port: API_PORT } } : {}),

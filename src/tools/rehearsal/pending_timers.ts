@@ -1,0 +1,32 @@
+/**
+ * Fires the timers that are still pending at the end of a recording. The old code has scheduled
+ * them, but the new code will run them.
+ *
+ * @module
+ */
+import { REHEARSAL_TIMERS_MAX } from "../../base/limits.ts";
+import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
+import type { ApplyContext } from "../../core/state_machine/state_machine.ts";
+import type { Replica } from "./machine_code.ts";
+
+const HORIZON_MS = 2 * 366 * 86_400_000;
+
+/** Returns the error of the first timer that fails, or null. `last` is the last applied entry. */
+export function firePendingTimers({ machine, gate }: Replica, last: ApplyContext): string | null {
+  const { stamping, inForce: { version } } = gate;
+  const agenda = agendaOf(machine);
+  if (agenda === null || stamping === null) return null;
+  const { lastTimeMs } = stamping;
+  const count = agenda.dueCount(lastTimeMs + HORIZON_MS, REHEARSAL_TIMERS_MAX);
+  // All timers fire at one date, as after an outage. Otherwise a recurring timer could use every turn.
+  let delayMs = 1;
+  while (agenda.dueCount(lastTimeMs + delayMs, count) < count) delayMs *= 2;
+  for (let index = last.index + 1; index <= last.index + count; index += 1) {
+    const context = { index, term: last.term, logTimeMs: last.logTimeMs + delayMs, version };
+    const stamp = { wallMs: lastTimeMs + delayMs, isAgreed: true, seed: `${index}` };
+    const entry = stamping.stamp(agenda.timerCommand, { ...context, ...stamp });
+    const error = "reason" in entry ? entry.reason : agenda.errorIn(machine.apply(entry, context));
+    if (error !== null) return error;
+  }
+  return null;
+}

@@ -1,0 +1,77 @@
+/** Restores a backup that has pending timers and effects, on virtual time. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { z } from "zod";
+import { defineStateMachine } from "../../../mod.ts";
+import { nodeAddress } from "../../tools/cli/node_lines.ts";
+import { BackupWorld, SHARE } from "./backup_world.ts";
+
+const BACKUP = `--backup ${SHARE}`;
+const DELAY_MS = 60_000;
+
+/** Returns the name and id of each attempt. The attempts of node 1 never finish. */
+function start(world: BackupWorld, node: number, flags: string): string[] {
+  const attempts: string[] = [];
+  const run = (name: string, { id }: { id: string }): unknown => {
+    attempts.push(`${name} ${id}`);
+    return node === 1 ? new Promise(() => {}) : null;
+  };
+  const outcome = (done: string[], { input }: { input: string }) => done.push(input);
+  const machine = defineStateMachine<string[]>([])
+    .effect("mail", z.string(), run, { outcome })
+    .effect("audit", z.string(), run, { outcome, runsInDrill: true })
+    .command("ring", z.string(), (done, name) => done.push(name))
+    .command("begin", (_, { schedule, effects }) => {
+      schedule.ring("overdue", { afterMs: DELAY_MS });
+      schedule.ring("later", { afterMs: 2 * DELAY_MS });
+      effects.mail("mail");
+      effects.audit("audit");
+    })
+    .query("done", (done) => done.toSorted((a, b) => a.localeCompare(b)));
+  const { host } = world.startNode(node, `${flags} --state-machine m.ts`);
+  host.files.contents.set("m.ts", new Uint8Array());
+  host.modules.set("m.ts", () => Promise.resolve({ default: machine }));
+  world.endpoints = [nodeAddress(node)];
+  return attempts;
+}
+
+async function backedUp(): Promise<{ world: BackupWorld; original: string[] }> {
+  const world = await BackupWorld.create(1);
+  const original = start(world, 1, `--bootstrap ${BACKUP} --cluster shop`);
+  await world.nextBackup();
+  await world.document('propose {"begin":null}');
+  await world.document(`backup run ${SHARE}`);
+  world.stopAll();
+  await world.pass(DELAY_MS);
+  return { world, original };
+}
+
+async function doneAfter(world: BackupWorld, durationMs: number): Promise<string[]> {
+  await world.pass(durationMs);
+  return JSON.parse((await world.run('query {"done":null}')).output).result;
+}
+
+describe("a backup with pending timers and effects", () => {
+  for (const isManual of [true, false]) {
+    it(`finishes them after ${isManual ? "raft backup restore" : "--restore latest"}`, async () => {
+      const { world, original } = await backedUp();
+      if (isManual) await world.document(`backup restore ${SHARE} --data ${SHARE}-data --id 2`);
+      const automatic = `--bootstrap ${BACKUP} --cluster shop --restore latest --restore-after 0s`;
+      const attempts = start(world, 2, isManual ? `--data ${SHARE}-data` : automatic);
+      assert.deepEqual(await doneAfter(world, DELAY_MS / 2), ["audit", "mail", "overdue"]);
+      assert.deepEqual(await doneAfter(world, DELAY_MS), ["audit", "later", "mail", "overdue"]);
+      assert.deepEqual(attempts, original);
+    });
+  }
+
+  it("fires timers in a drill, but runs only the effects with runsInDrill", async () => {
+    const { world, original } = await backedUp();
+    const attempts = start(world, 2, `--bootstrap ${BACKUP} --cluster drill --restore-from shop`);
+    assert.deepEqual(await doneAfter(world, DELAY_MS / 2), ["audit", "overdue"]);
+    // The node is still a drill after a restart without the flag.
+    world.stopNode(2);
+    const later = start(world, 2, BACKUP);
+    assert.deepEqual(await doneAfter(world, DELAY_MS), ["audit", "later", "overdue"]);
+    assert.deepEqual([attempts, later], [original.slice(1), []]);
+  });
+});
