@@ -406,3 +406,4 @@ export { defineStateMachine } from "./src/client/typed_machine/define_state_mach
 export type { HandlerContext } from "./src/client/typed_machine/logged_globals.ts";
 export { HandlerError } from "./src/client/typed_machine/messages.ts";
 export type { StandardSchema } from "./src/client/typed_machine/standard_schema.ts";
+export type { LiveQuery } from "./src/client/typed_machine/subscription.ts";

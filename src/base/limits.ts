@@ -281,6 +281,10 @@ export const WATCHES_MAX = 256 * KIB;
 export const CLIENT_SHARE = 0.75;
 /** Memory for all watches of a node. */
 export const WATCHES_BYTES_MAX = 256 * MIB;
+/** Reads that a node tracks for all live queries. A query beyond it runs after every change. */
+export const LIVE_READS_MAX = 1_000_000;
+/** One result of a live query. The rest of its frame is for the ids of the subscribers. */
+export const LIVE_RESULT_BYTES_MAX: number = 12 * MIB;
 /** Watched ranges other than a key or a prefix. Every change is checked against each of them. */
 export const RANGES_WATCHED_MAX = 1024;
 /** A single larger change is still sent. */

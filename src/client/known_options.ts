@@ -155,6 +155,7 @@ export const OPTIONS = {
   tlsFiles: taking("tls", ["directory", "caFile", "certificateFile", "keyFile", "revokedFile"]),
   propose: forwarded(taking("propose", PROPOSE)),
   query: forwarded(taking("query", QUERY)),
+  subscribe: taking("subscribe", QUERY),
   request: taking("this call", REQUEST),
   openSession: taking("openSession", REQUEST, ["sessionTimeoutMs"]),
   status: taking("status", REQUEST, ["endpoint", "activity"]),

@@ -11,6 +11,8 @@ import type { Proposer, QueryOptions } from "./proposer.ts";
 
 /** The consumer of a watch. It tracks the position from which the watch resumes. */
 export interface WatchReader {
+  /** True for a live query. */
+  readonly isSubscription?: boolean;
   /** Returns the encoded request that starts or resumes the watch on a node. */
   request(): Uint8Array;
   /** Called with each result that the serving node sends. */
@@ -24,7 +26,7 @@ export interface WatchReader {
 /** A handle for a running watch, which fails over between nodes. */
 export interface OpenWatch {
   /** The reader enters this hold to keep the process alive while the application waits. */
-  readonly processHold: ProcessHold;
+  readonly processHold: Pick<ProcessHold, "enter" | "leave">;
   /**
    * Passes the latest progress notification to the reader. Delivery is lazy, because a node sends
    * one notification for all watches on a connection.
@@ -45,6 +47,6 @@ export function watchOpenerOf(
   const open = client[openWatch];
   if (open !== undefined) return (reader, options) => open.call(client, reader, options);
   throw new InvalidRequestError(
-    "Cannot watch with this client: expected a RaftClient, a Session or a Raft",
+    "Cannot watch or subscribe with this client: expected a RaftClient, a Session or a Raft",
   );
 }

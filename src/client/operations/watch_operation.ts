@@ -12,7 +12,7 @@ import type {
   QueryFreshness,
   WatchRequest,
 } from "../../core/wire/messages/client_messages.ts";
-import { WATCH_PROTOCOL } from "../../core/wire/messages/hello.ts";
+import { LIVE_QUERY_PROTOCOL, WATCH_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import type { SharedProgress, Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";
@@ -33,6 +33,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly #extensionMs: number;
   readonly #timeoutMs: number;
   #isServed = false;
+  #wasServed = false;
   /** Null while no node serves this watch. */
   #progress: SharedProgress | null = null;
   /** The last shared progress notification that the reader has received or does not need. */
@@ -135,12 +136,15 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
 
   /** Does not try another node, because no node serves watches until all nodes are upgraded. */
   #refuse({ nodeId, address }: Endpoint): void {
-    const why = `node ${nodeId} at ${address} runs a version that does not support watches`;
-    const message = `Cannot watch until every node is upgraded: ${why}`;
+    const [verb, feature] = this.#reader.isSubscription
+      ? ["subscribe", "live queries"]
+      : ["watch", "watches"];
+    const why = `node ${nodeId} at ${address} runs a version that does not support ${feature}`;
+    const message = `Cannot ${verb} until every node is upgraded: ${why}`;
     this.fail(
       new RefusedError(message, [why], {
         ...this.causedBy(),
-        fix: [`upgrade node ${nodeId} and any other older node, then watch again`],
+        fix: [`upgrade node ${nodeId} and any other older node, then ${verb} again`],
       }),
     );
   }
@@ -154,14 +158,28 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
         return this.#reader.told(this.host.slab.detach(answer.result));
       case "errorAnswer":
         if (answer.code === "overloaded") this.#limiter.respondedMs = atMs;
+        if (
+          this.#reader.isSubscription && this.endpoint !== null && lacksLiveQueries(this.endpoint)
+        ) {
+          return this.#leaveOlderNode(this.endpoint);
+        }
         return this.refused(answer);
       default:
         this.failUnexpected(answer);
     }
   }
 
+  /** During a rolling upgrade, any upgraded server can serve a subscription. */
+  #leaveOlderNode(older: Endpoint): void {
+    const mayServe = (other: Endpoint): boolean =>
+      !other.isWitness && !other.isDown && !lacksLiveQueries(other);
+    const hasChoice = this.#wasServed || [...this.host.directory.values()].some(mayServe);
+    if (hasChoice && this.pinnedEndpoint === null) this.tryAnother();
+    else this.#refuse(older);
+  }
+
   #onStarted(atMs: number): void {
-    this.#isServed = true;
+    this.#isServed = this.#wasServed = true;
     this.deadlineMs = Infinity;
     this.#limiter.lastStartMs = atMs;
     this.#limiter.respondedMs = atMs;
@@ -201,6 +219,10 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
 /** An older node closes the connection if it receives a watch request. */
 function supportsWatches({ protocol }: Endpoint): boolean {
   return protocol >= WATCH_PROTOCOL;
+}
+
+function lacksLiveQueries({ isOpen, protocol }: Endpoint): boolean {
+  return isOpen && protocol < LIVE_QUERY_PROTOCOL;
 }
 
 const EMPTY = new Uint8Array(0);

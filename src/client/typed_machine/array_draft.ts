@@ -10,7 +10,7 @@
  * @module
  */
 import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
-import type { Draft, DraftOwner } from "./draft.ts";
+import { type ChangeListener, type Draft, type DraftOwner, type Entry, SIZE } from "./draft.ts";
 import { hashPrimitive, type ValueHasher } from "./value_hash.ts";
 import type { Overwritten } from "./frozen_container.ts";
 import { ARRAY_GAP_MAX, ARRAY_GAP_PROBLEM } from "./values.ts";
@@ -50,6 +50,7 @@ export class ArrayDraft implements Draft {
 
   get length(): number {
     this.#owner.checkOpen();
+    this.#owner.onRead?.(this.stored, "shape", SIZE);
     return this.#length;
   }
 
@@ -68,6 +69,7 @@ export class ArrayDraft implements Draft {
 
   get(index: number): unknown {
     this.#owner.checkOpen();
+    this.#owner.onRead?.(this.stored, "value", index);
     if (this.#copy !== null) return this.#reveal(this.#copy[index]);
     return this.#reveal(
       this.#changes.get(index) ?? (index < this.#keptLength ? this.stored[index] : undefined),
@@ -125,6 +127,22 @@ export class ArrayDraft implements Draft {
       sum = sum + finishHash(hasher.hash(hashPrimitive(0, index), value)) | 0;
     }
     return sum;
+  }
+
+  reportChanges(written: readonly Entry[], changed: ChangeListener): void {
+    const { stored } = this;
+    const copy = this.#copy;
+    if (this.#length !== stored.length) changed("shape", SIZE);
+    for (const [index, value] of written) {
+      if (!Object.is(value, stored[index as number])) changed("value", index);
+    }
+    // The remaining changes are elements that were moved or removed.
+    const end = Math.max(stored.length, copy?.length ?? 0);
+    for (let index = copy === null ? this.#keptLength : 0; index < end; index += 1) {
+      const element = copy === null ? this.#changes.get(index) : copy[index];
+      if (element instanceof Written || Object.is(element, stored[index])) continue;
+      changed("value", index);
+    }
   }
 
   commit(written: readonly (readonly [unknown, unknown])[]): void {

@@ -8,12 +8,14 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import { MACHINE_VERSION_MIN, ONE_MACHINE_VERSION } from "../../base/types.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
-import { clusterOf, type ProposeOptions, type Proposer } from "../proposer.ts";
+import { clusterOf, type ProposeOptions, type Proposer, type QueryOptions } from "../proposer.ts";
+import { watchOpenerOf } from "../watch_opener.ts";
 import type { DefinitionOptions, StateMachineDefinition } from "./definition.ts";
 import { decodeResponse, encodeRequest } from "./messages.ts";
 import { checkOptionNames, DEFAULT_POLICY, type Operation } from "./operations.ts";
 import type { StandardSchema } from "./standard_schema.ts";
 import { encodeState } from "./state_snapshot.ts";
+import { Subscription } from "./subscription.ts";
 import { copyValue } from "./transaction.ts";
 import { type MachineParts, TypedMachine } from "./typed_machine.ts";
 import { type Container, kindOf, UnsupportedValueError } from "./values.ts";
@@ -91,7 +93,7 @@ function newestOf(parts: MachineParts): Operation[] {
 
 function createClient(parts: MachineParts, proposer: Proposer): unknown {
   const cluster = clusterOf(proposer);
-  return Object.fromEntries(
+  const client = Object.fromEntries(
     newestOf(parts).map(({ kind, name, since, schema }) => [
       name,
       async (...args: unknown[]): Promise<unknown> => {
@@ -104,6 +106,15 @@ function createClient(parts: MachineParts, proposer: Proposer): unknown {
       },
     ]),
   );
+  for (const operation of newestOf(parts)) {
+    if (operation.kind !== "query") continue;
+    const subscribe = (...args: unknown[]): Subscription => {
+      const request = encodeRequest(operation, operation.schema === null ? null : args.shift());
+      return new Subscription(watchOpenerOf(cluster), request, args[0] as QueryOptions | undefined);
+    };
+    Object.assign(client[operation.name]!, { subscribe });
+  }
+  return client;
 }
 
 /** The types of a definition exist only at compile time, so this function is untyped. */

@@ -16,6 +16,7 @@ import type { ProposeOptions, Proposer, QueryOptions } from "../proposer.ts";
 import type { TimerOptions } from "./agenda_requests.ts";
 import type { HandlerContext } from "./logged_globals.ts";
 import type { StandardSchema } from "./standard_schema.ts";
+import type { LiveQuery } from "./subscription.ts";
 
 /** The options of {@linkcode defineStateMachine}. You need them once its behavior changes. */
 export interface DefinitionOptions<State> {
@@ -156,7 +157,11 @@ export interface StateMachineDefinition<
     options?: OperationOptions,
   ): StateMachineDefinition<
     State,
-    Record<Name, (input: Input, options?: QueryOptions) => Promise<Result>> & Client,
+    Record<Name, {
+      (input: Input, options?: QueryOptions): Promise<Result>;
+      /** Returns the current result, and then each changed result. */
+      readonly subscribe: (input: Input, options?: QueryOptions) => LiveQuery<Result>;
+    }> & Client,
     Record<Name, (input: Input) => Uint8Array> & Encoders,
     Timers,
     Effects
@@ -171,7 +176,11 @@ export interface StateMachineDefinition<
     options?: OperationOptions,
   ): StateMachineDefinition<
     State,
-    Record<Name, (options?: QueryOptions) => Promise<Result>> & Client,
+    Record<Name, {
+      (options?: QueryOptions): Promise<Result>;
+      /** Returns the current result, and then each changed result. */
+      readonly subscribe: (options?: QueryOptions) => LiveQuery<Result>;
+    }> & Client,
     Record<Name, () => Uint8Array> & Encoders,
     Timers,
     Effects

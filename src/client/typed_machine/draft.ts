@@ -10,7 +10,21 @@ import type { Overwritten } from "./frozen_container.ts";
 import { keysChanged } from "./key_log.ts";
 import { type Container, type ContainerKind, putEntry } from "./values.ts";
 
-type Entry = readonly [key: unknown, value: unknown];
+export type Entry = readonly [key: unknown, value: unknown];
+
+/**
+ * A part of a container is an aspect and a key. The shape of a key is whether it exists. The shape
+ * also has the special keys `SIZE` and `KEYS`.
+ */
+export type Aspect = "value" | "shape";
+
+/** The size of a Map or Set, or the length of an array. */
+export const SIZE: unique symbol = Symbol("size");
+/** All keys, and their order. */
+const KEYS = Symbol("keys");
+
+export type PartListener = (container: Container, aspect: Aspect, key: unknown) => void;
+export type ChangeListener = (aspect: Aspect, key: unknown) => void;
 
 /** The part of a draft that its transaction needs. */
 export interface Draft {
@@ -23,6 +37,8 @@ export interface Draft {
    */
   hash(written: readonly Entry[], hasher: ValueHasher): number;
   readonly overwritten: Overwritten;
+  /** Reports the parts that the commit will change. */
+  reportChanges(written: readonly Entry[], changed: ChangeListener): void;
   /** Modifies the container. `written` holds the validated form of `this.written`. */
   commit(written: readonly Entry[]): void;
 }
@@ -30,6 +46,8 @@ export interface Draft {
 /** The part of a transaction that its drafts need. */
 export interface DraftOwner {
   readonly hasNativeViews: boolean;
+  /** Set only while a live query runs. */
+  readonly onRead: PartListener | undefined;
   /** Returns the form of a stored value that a handler may see. */
   reveal(stored: unknown): unknown;
   /** Throws if the handler has returned, and another handler is using its view. */
@@ -58,16 +76,19 @@ export class KeyedDraft implements Draft {
   /** The number of elements of a Map or Set. */
   get size(): number {
     this.#owner.checkOpen();
+    this.#owner.onRead?.(this.stored, "shape", SIZE);
     return (this.stored as Set<unknown>).size + this.#sizeChange;
   }
 
   has(key: unknown): boolean {
     this.#owner.checkOpen();
+    this.#owner.onRead?.(this.stored, "shape", key);
     return this.#appended?.has(key) === true || this.#keepsStored(key);
   }
 
   get(key: unknown): unknown {
     this.#owner.checkOpen();
+    if (typeof key !== "symbol") this.#owner.onRead?.(this.stored, "value", key);
     if (this.#appended?.has(key)) return this.#appended.get(key);
     if (this.#updated?.has(key)) return this.#updated.get(key);
     if (!this.#keepsStored(key)) return undefined;
@@ -76,6 +97,7 @@ export class KeyedDraft implements Draft {
 
   *keys(): Generator<unknown, void> {
     this.#owner.checkOpen();
+    this.#owner.onRead?.(this.stored, "shape", KEYS);
     const stored = this.kind === "object"
       ? Object.keys(this.stored)
       : (this.stored as Set<unknown>).keys();
@@ -123,6 +145,19 @@ export class KeyedDraft implements Draft {
       sum = sum + finishHash(hasher.hash(start, value)) | 0;
     }
     return sum;
+  }
+
+  reportChanges(written: readonly Entry[], changed: ChangeListener): void {
+    const moved = [...this.#deleted ?? [], ...this.#appended?.keys() ?? []];
+    if (moved.length > 0) changed("shape", KEYS);
+    if (this.#sizeChange !== 0) changed("shape", SIZE);
+    for (const key of moved) {
+      changed("shape", key);
+      changed("value", key);
+    }
+    for (const [key, value] of written) {
+      if (this.#updated?.has(key) && !Object.is(value, this.#storedAt(key))) changed("value", key);
+    }
   }
 
   commit(written: readonly Entry[]): void {

@@ -136,6 +136,10 @@ export function encodeError(message: string, code: string | null): Uint8Array {
   return toJsonBytes({ error: { message, code } });
 }
 
+export function invalidQuery(problem: string): InvalidRequestError {
+  return new InvalidRequestError(`Cannot run the query: ${problem}`);
+}
+
 export function encodeInvalid(problem: string): Uint8Array {
   return toJsonBytes({ invalid: problem });
 }
@@ -159,7 +163,7 @@ export function decodeResponse(bytes: Uint8Array): unknown {
     result?: unknown;
     error?: { message: string; code: string | null };
   };
-  if (invalid !== undefined) throw new InvalidRequestError(`Cannot run the query: ${invalid}`);
+  if (invalid !== undefined) throw invalidQuery(invalid);
   if (error !== undefined) throw new HandlerError(error.message, error.code);
   return decodeValue(result, ["result"]);
 }

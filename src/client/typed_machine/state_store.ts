@@ -5,7 +5,7 @@
  */
 import { withCleanup } from "../../core/state_machine/snapshot_frames.ts";
 import { Agenda } from "./agenda.ts";
-import type { Draft } from "./draft.ts";
+import type { Draft, Entry } from "./draft.ts";
 import { FrozenState } from "./frozen_state.ts";
 import { decodeState, encodeState, foreignSnapshot, isContainer } from "./state_snapshot.ts";
 import { decodeSnapshot } from "./stream_decoder.ts";
@@ -16,6 +16,8 @@ import type { Container } from "./values.ts";
 
 export class StateStore {
   readonly agenda: Agenda = new Agenda();
+  /** Called before a draft commits. Null unless a live query has subscribers. */
+  onChange: ((draft: Draft, written: readonly Entry[]) => void) | null = null;
   #root: Container;
   /** The references are weak, so that a snapshot that is dropped without `return` stops growing. */
   readonly #openSnapshots = new Set<WeakRef<FrozenState>>();
@@ -37,7 +39,7 @@ export class StateStore {
   replace(options: TransactionOptions, migrate: (state: unknown) => unknown): void {
     const root = { migrated: this.#root };
     labels.set(root, 0);
-    const target = { root, beforeCommit: (draft: Draft) => this.beforeCommit(draft) };
+    const target = { root, beforeCommit: this.beforeCommit.bind(this) };
     runTransaction(target, options, (view) => {
       const holder = view as { migrated: unknown };
       holder.migrated = migrate(holder.migrated);
@@ -45,7 +47,8 @@ export class StateStore {
     this.#root = root.migrated;
   }
 
-  beforeCommit(draft: Draft): void {
+  beforeCommit(draft: Draft, written: readonly Entry[]): void {
+    this.onChange?.(draft, written);
     if (this.#openSnapshots.size === 0) return;
     const { stored, overwritten } = draft;
     for (const reference of this.#openSnapshots) {

@@ -8,7 +8,7 @@
  * @module
  */
 import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
-import type { Draft, DraftOwner } from "./draft.ts";
+import type { Draft, DraftOwner, Entry, PartListener } from "./draft.ts";
 import { labels, ValueHasher } from "./value_hash.ts";
 import { containerFilled } from "./key_log.ts";
 import {
@@ -33,12 +33,14 @@ export interface TransactionOptions {
   readonly hasNativeViews: boolean;
   /** The hash of all earlier writes. A commit adds its changes to it. */
   readonly writes: { hash: number } | null;
+  /** Receives each part of the state that the handler reads. */
+  readonly onRead?: PartListener | undefined;
 }
 
 interface TransactionTarget {
   readonly root: Container;
   /** Called before a draft modifies its container. */
-  beforeCommit(draft: Draft): void;
+  beforeCommit(draft: Draft, written: readonly Entry[]): void;
 }
 
 const LATE_CHANGE = "A change of the state was discarded, because its handler had already " +
@@ -89,6 +91,7 @@ function pathOf(root: Container, wanted: Container): Path {
 
 class Transaction implements DraftOwner {
   isOpen = true;
+  onRead: PartListener | undefined;
   readonly hasNativeViews: boolean;
   readonly #options: TransactionOptions;
   /** The view of each stored container that the handler has read. */
@@ -98,6 +101,7 @@ class Transaction implements DraftOwner {
 
   constructor(options: TransactionOptions) {
     this.hasNativeViews = options.hasNativeViews;
+    this.onRead = options.onRead;
     this.#options = options;
   }
 
@@ -159,7 +163,7 @@ class Transaction implements DraftOwner {
       if (sum !== 0) writes.hash = hashInteger(writes.hash, sum);
     }
     for (const { draft, written } of validated) {
-      target.beforeCommit(draft);
+      target.beforeCommit(draft, written);
       draft.commit(written);
     }
   }
@@ -180,5 +184,6 @@ export function runTransaction<Result>(
   } finally {
     handlers.runningCount -= 1;
     transaction.isOpen = false;
+    transaction.onRead = undefined;
   }
 }

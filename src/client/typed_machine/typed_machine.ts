@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { RaftError } from "../../base/errors.ts";
 import {
   type Format,
   type Index,
@@ -27,6 +28,8 @@ import { AgendaCommands } from "./agenda_commands.ts";
 import { AgendaRequests, type OpenRequests } from "./agenda_requests.ts";
 import { withoutAnnotation } from "./annotations.ts";
 import { CommandStamps, type DatePoint } from "./command_stamps.ts";
+import type { PartListener } from "./draft.ts";
+import { LiveQueries, type QueryObserver } from "./live_queries.ts";
 import {
   CONTEXT_PROTOTYPE,
   contextPrototype,
@@ -35,7 +38,15 @@ import {
   UNSTAMPED_CONTEXT_PROTOTYPE,
   withLoggedGlobals,
 } from "./logged_globals.ts";
-import { decodeRequest, encodeError, encodeInvalid, encodeResult, messageOf } from "./messages.ts";
+import {
+  decodeRequest,
+  encodeError,
+  encodeInvalid,
+  encodeResult,
+  invalidQuery,
+  messageOf,
+  parseRequest,
+} from "./messages.ts";
 import { type Call, INTERNAL, type Operation, Operations } from "./operations.ts";
 import { decodeState, encodeState, encodeStateInChunks, isContainer } from "./state_snapshot.ts";
 import { StateStore } from "./state_store.ts";
@@ -58,6 +69,7 @@ interface Run {
   readonly mode: "query" | "command" | "migration";
   readonly version: MachineVersion;
   readonly values: LoggedValues | null;
+  readonly onRead?: PartListener | undefined;
 }
 
 /** A hash of the state at the upgrade to format 10, and of every later write. */
@@ -114,6 +126,7 @@ export class TypedMachine implements HookedStateMachine {
   readonly machineVersions: MachineVersions | undefined;
   readonly stamping: CommandStamps;
   readonly agenda: AgendaCommands;
+  readonly watches: LiveQueries;
   readonly #requests: AgendaRequests;
   readonly #prototypes: { readonly stamped: object; readonly unstamped: object };
   readonly #parts: MachineParts;
@@ -133,6 +146,7 @@ export class TypedMachine implements HookedStateMachine {
     // Without a stamp, a migration that schedules a timer would leave every node stuck.
     this.stamping.needsUpgradeStamp = parts.migrations.size > 0;
     this.#store = new StateStore(parts.initialState);
+    this.watches = new LiveQueries(this.#store, this.#liveQuery.bind(this));
     this.agenda = new AgendaCommands(this.#store.agenda, this.#operations, this.stamping);
     this.#requests = new AgendaRequests(this.#store.agenda, this.#operations);
     const functions = this.#requests.functions(parts.operations);
@@ -148,6 +162,7 @@ export class TypedMachine implements HookedStateMachine {
 
   useFormat(format: Format): void {
     this.stamping.format = format;
+    this.watches.invalidateAll();
   }
 
   versionOf(command: Uint8Array): MachineVersion {
@@ -210,6 +225,7 @@ export class TypedMachine implements HookedStateMachine {
     const values = this.stamping.readUpgrade(context);
     this.#lastIndexes.set(`upgrade to version ${context.version}`, context.index);
     const { version } = context;
+    this.watches.invalidateAll();
     const migrate = this.#parts.migrations.get(version);
     this.#transact({ mode: migrate ? "migration" : "command", version, values }, (state) => {
       const result = (migrate ?? this.#parts.upgrade)?.(state as never, context as never);
@@ -255,6 +271,7 @@ export class TypedMachine implements HookedStateMachine {
     this.#writes = meta?.writes ?? null;
     this.#mayBeChanged = true;
     this.#lastIndexes.clear();
+    this.watches.invalidateAll();
   }
 
   get #hasTypedFormat(): boolean {
@@ -282,6 +299,44 @@ export class TypedMachine implements HookedStateMachine {
     return context;
   }
 
+  /** Like `query`, but reports each read of the state or of a clock. */
+  #liveQuery(
+    text: string,
+    from: QueryContext,
+    { onRead, onClockRead }: QueryObserver,
+  ): Uint8Array | RaftError {
+    const version = versionIn(from);
+    const stamped = this.stamping.forQuery(from.logTimeMs);
+    const timeMs = stamped?.timeMs ?? Date.now();
+    const observed = (clockMs: number): number => {
+      onClockRead();
+      return clockMs;
+    };
+    const values: LoggedValues = {
+      get timeMs() {
+        return observed(timeMs);
+      },
+      seed: null,
+      clonesViews: this.#hasTypedFormat,
+    };
+    let call: Call;
+    try {
+      const { operation, value } = this.#operations.accept(parseRequest(text), {
+        kind: "query",
+        version,
+        values,
+      });
+      call = { operation, value: copyContainers(value) };
+    } catch (error) {
+      return invalidQuery(messageOf(error));
+    }
+    const context = Object.create(CONTEXT_PROTOTYPE, {
+      logTimeMs: { get: () => observed(from.logTimeMs), enumerable: true },
+      version: { value: version, enumerable: true },
+    });
+    return this.#run({ ...call, onRead }, context, values);
+  }
+
   /** Fires a timer or finishes an effect. No client waits for the handler's result. */
   #applyInternal(
     input: unknown,
@@ -303,13 +358,17 @@ export class TypedMachine implements HookedStateMachine {
     return encodeError(`${finished.subject} failed: ${error}`, null);
   }
 
-  #transact<Result>({ mode, version, values }: Run, handler: (state: unknown) => Result): Result {
+  #transact<Result>(
+    { mode, version, values, onRead }: Run,
+    handler: (state: unknown) => Result,
+  ): Result {
     const isReadOnly = mode === "query";
     const store = this.#store;
     const writes = isReadOnly ? null : this.#currentWrites();
     this.#mayBeChanged ||= !isReadOnly;
-    const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, writes };
-    const requests: OpenRequests = { version, timeMs: values?.timeMs ?? null };
+    const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, writes, onRead };
+    // Reading the date here would make every live query depend on the clock.
+    const requests: OpenRequests = { version, timeMs: isReadOnly ? null : values?.timeMs ?? null };
     if (!isReadOnly) this.#requests.open = requests;
     try {
       const result = withLoggedGlobals(
@@ -324,12 +383,16 @@ export class TypedMachine implements HookedStateMachine {
     }
   }
 
-  #run({ operation, value }: Call, context: object, values: LoggedValues | null): Uint8Array {
+  #run(
+    { operation, value, onRead }: Call & Pick<Run, "onRead">,
+    context: object,
+    values: LoggedValues | null,
+  ): Uint8Array {
     const { kind, schema, handler } = operation;
     let failure: Uint8Array | undefined;
     const mode = kind === "query" ? kind : "command";
     try {
-      return this.#transact({ mode, version: versionIn(context), values }, (state) => {
+      return this.#transact({ mode, version: versionIn(context), values, onRead }, (state) => {
         try {
           const result = schema === null ? handler(state, context) : handler(state, value, context);
           checkSynchronous(`The handler of the ${kind} "${operation.name}"`, result);

@@ -19,7 +19,6 @@ import type { Input } from "../consensus/input.ts";
 import type { Message } from "../consensus/messages.ts";
 import { allMembers } from "../consensus/quorum.ts";
 import {
-  InvalidRequestError,
   OverloadedError,
   RaftError,
   ShutdownError,
@@ -426,11 +425,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   watch(request: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
     if (this.witness !== null) return sink.watchFailed(requestId, this.contact.notLeader());
-    if (this.#options.gate.watches !== null) {
-      return this.watches.open(request, freshness, sink, requestId);
-    }
-    const message = "Cannot watch: the state machine of this node does not support watches";
-    sink.watchFailed(requestId, new InvalidRequestError(message));
+    this.watches.open(request, freshness, sink, requestId);
   }
 
   #confirm(query: Query): void {

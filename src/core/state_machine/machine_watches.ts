@@ -6,7 +6,10 @@
  *
  * @module
  */
+import type { RaftError } from "../../base/errors.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index } from "../../base/types.ts";
+import type { QueryContext } from "./state_machine.ts";
 
 /** A watch, identified by the request that opened it. */
 export interface NamedWatch {
@@ -29,6 +32,17 @@ export interface WatchReader {
   toldAll?(result: Uint8Array): boolean;
   /** Reports that `watches` have ended. `result` is their final message. */
   ended(watches: readonly NamedWatch[], result: Uint8Array): void;
+  /** Reports that a live query has ended with an error. */
+  failed?(watch: NamedWatch, error: RaftError): void;
+}
+
+/** The parts of a node that live queries need. */
+export interface WatchHost {
+  readonly clock: Pick<Clock, "nowMs" | "setTimer" | "clearTimer">;
+  readonly appliedIndex: () => Index;
+  readonly queryContext: () => QueryContext;
+  /** Requests calls of `catchUp`, although no entry was applied. */
+  readonly wake: () => void;
 }
 
 export interface WatchHandle {
@@ -50,8 +64,12 @@ export interface MachineWatches {
   /** True if some watches need to catch up. */
   readonly isBehind: boolean;
 
+  /** Present if the watches are live queries instead of key watches. Call it before `open`. */
+  serveQueries?(host: WatchHost): void;
+
   /**
-   * Opens a watch, and immediately reports its start position to the reader.
+   * Opens a watch. A key watch immediately reports its start position to the reader. A live query
+   * delivers its first result in `catchUp`.
    *
    * @param lastIndex The index of the last applied entry of any type. Default: 0.
    * @returns Null if the watch ended immediately.

@@ -8,7 +8,13 @@ import { InvalidRequestError, RefusedError } from "../../base/errors.ts";
 import { randomHexId } from "../../base/runtime/runtime.ts";
 import { FORMAT_MAX, type Stamp } from "../../base/types.ts";
 import { givenIdOf } from "../../client/idempotency_key.ts";
-import type { ProposeOptions, ProposeOutcome, Proposer } from "../../client/proposer.ts";
+import type {
+  ProposeOptions,
+  ProposeOutcome,
+  Proposer,
+  QueryOptions,
+} from "../../client/proposer.ts";
+import { type OpenWatch, openWatch, type WatchReader } from "../../client/watch_opener.ts";
 import {
   CommandGate,
   encodeCommandPayload,
@@ -17,6 +23,7 @@ import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts"
 import type { ApplyContext, StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { QueryOutcome } from "../../core/wire/messages/client_messages.ts";
 import type { Prng } from "../simulator/prng.ts";
+import { TestSubscriptions } from "./test_subscriptions.ts";
 import { VirtualClock } from "./virtual_clock.ts";
 
 export class TestReplica implements Proposer {
@@ -26,6 +33,7 @@ export class TestReplica implements Proposer {
   readonly #startMs: number;
   readonly #prng: Prng;
   readonly #ids: RequestIds;
+  readonly #subscriptions = new TestSubscriptions();
   #index = 0;
 
   constructor(machine: StateMachine, startMs: number, prng: Prng) {
@@ -33,6 +41,10 @@ export class TestReplica implements Proposer {
     this.#prng = prng;
     this.#ids = new RequestIds(prng);
     this.gate = this.#activate(new CommandGate(machine));
+  }
+
+  get index(): number {
+    return this.#index;
   }
 
   get dateMs(): number {
@@ -73,6 +85,7 @@ export class TestReplica implements Proposer {
     const position = this.#nextPosition();
     const outcome = gate.applyEntry(encodeCommandPayload(commandId, entry), position);
     this.onApplied();
+    this.#subscriptions.deliver();
     if ("result" in outcome) {
       return { ...position, ...outcome, duplicate: outcome.type === "duplicate", commandId };
     }
@@ -87,11 +100,16 @@ export class TestReplica implements Proposer {
     return { result, servedBy: 1, index: this.#index, ageMs: 0 };
   }
 
+  [openWatch](reader: WatchReader, { signal }: QueryOptions): OpenWatch {
+    return this.#subscriptions.open(reader, signal);
+  }
+
   #activate(gate: CommandGate): CommandGate {
     gate.useFormat(FORMAT_MAX);
     gate.stamping!.attach(() => ({ wallMs: this.dateMs, isAgreed: true }));
     gate.stamping!.useUpgradeStamp(this.#stamp());
     gate.inForce.raise(gate.inForce.versions.newest, this.#nextPosition());
+    this.#subscriptions.attach(gate, this);
     return gate;
   }
 

@@ -3,6 +3,8 @@
  * as fresh as the client requires. After that, the state machine produces events whenever entries
  * are applied. Watches that are behind catch up in time slices between other events.
  *
+ * A watch follows keys of the key-value store, or a query of a typed state machine.
+ *
  * Any node can serve a watch. The watch ends with an error if the node might miss changes: the node
  * stops, its state diverges, or it has had no contact with a leader for two election timeouts. The
  * client then resumes on another node, after the last event that it received. A watch with stale
@@ -10,12 +12,23 @@
  *
  * @module
  */
-import { NoQuorumError, OverloadedError, RaftError } from "../../../base/errors.ts";
+import {
+  InvalidRequestError,
+  NoQuorumError,
+  OverloadedError,
+  RaftError,
+} from "../../../base/errors.ts";
 import { WATCH_PROGRESS_MS, WATCHES_STARTING_MAX } from "../../../base/limits.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
-import type { NamedWatch, WatchHandle, WatchReader } from "../../state_machine/machine_watches.ts";
+import type {
+  MachineWatches,
+  NamedWatch,
+  WatchHandle,
+  WatchReader,
+} from "../../state_machine/machine_watches.ts";
 import type { QueryFreshness } from "../../wire/messages/client_messages.ts";
+import { decodeLiveMessage } from "../../wire/messages/live_query_messages.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
 import type { LeaderContact } from "./leader_contact.ts";
@@ -35,6 +48,13 @@ interface OpenWatch extends QueryFreshness {
   readonly request: Uint8Array | null;
   /** Null until the watch has started. */
   handle: WatchHandle | null;
+}
+
+interface WatchStart {
+  readonly request: Uint8Array;
+  readonly freshness: QueryFreshness;
+  /** If true, the watch starts with a linearizable read, whatever its freshness. */
+  readonly isBehind: boolean;
 }
 
 /** The watches of one sink, which is usually one client connection. */
@@ -83,10 +103,36 @@ class Reader implements WatchReader {
     for (const { requestId } of watches) this.remove(requestId);
     this.sink.watchEvent(watches, result);
   }
+
+  failed({ requestId }: NamedWatch, error: RaftError): void {
+    this.remove(requestId);
+    this.sink.watchFailed(requestId, error);
+  }
+}
+
+/** Returns an error if the state machine does not serve this kind of watch. */
+function unsupportedError(
+  watches: MachineWatches | null,
+  isSubscription: boolean,
+): RaftError | null {
+  const isTyped = watches?.serveQueries !== undefined;
+  if (watches !== null && isTyped === isSubscription) return null;
+  if (isSubscription) {
+    return new InvalidRequestError(
+      "Cannot subscribe: this node does not run a typed state machine",
+      {
+        fix: ["connect to a cluster whose state machine comes from defineStateMachine"],
+      },
+    );
+  }
+  return new InvalidRequestError(
+    "Cannot watch: the state machine of this node does not support watches",
+    isTyped ? { fix: ["a typed state machine has no keys: subscribe to one of its queries"] } : {},
+  );
 }
 
 type WatchesOptions = Pick<DriverOptions, "clock" | "electionTimeoutMs"> & {
-  readonly gate: Pick<CommandGate, "watches" | "access">;
+  readonly gate: Pick<CommandGate, "watches" | "access" | "inForce">;
 };
 
 interface WatchesParts {
@@ -126,10 +172,26 @@ export class Watches {
     // delivered under the old ones.
     const { access } = options.gate;
     if (access !== null) access.rulesChanged = () => this.#recheckAccess();
+    options.gate.watches?.serveQueries?.({
+      clock: options.clock,
+      appliedIndex: () => driver.appliedIndex,
+      queryContext: () => options.gate.inForce.ofQuery({ logTimeMs: driver.logTimeMs }),
+      wake: () => this.#deferCatchUp(),
+    });
   }
 
   open(request: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
     this.cancel(sink, requestId);
+    const subscription = decodeLiveMessage(request);
+    const unsupported = unsupportedError(this.#options.gate.watches, subscription !== null);
+    if (unsupported !== null) return sink.watchFailed(requestId, unsupported);
+    // If the subscriber has seen a later index, this node is behind or the cluster was restored. In
+    // both cases, the result of a linearizable read is the newest that exists.
+    const isBehind = (subscription?.index ?? 0) > this.#driver.appliedIndex;
+    this.#start({ request, freshness, isBehind }, sink, requestId);
+  }
+
+  #start({ request, freshness, isBehind }: WatchStart, sink: WatchSink, requestId: number): void {
     const { reads } = this.#parts;
     if (reads.watchCount >= WATCHES_STARTING_MAX) {
       const message = `Cannot accept the watch because ${reads.watchCount} watches are waiting ` +
@@ -176,7 +238,8 @@ export class Watches {
     reads.watchCount += 1;
     this.#hasMaxAge ||= consistency === "stale" && maxAgeMs > 0;
     const askedAtMs = this.#options.clock.nowMs();
-    this.#parts.submit({ query: READ_POINT, sink: startSink, requestId, askedAtMs }, freshness);
+    const query = { query: READ_POINT, sink: startSink, requestId, askedAtMs };
+    this.#parts.submit(query, isBehind ? LINEARIZABLE : freshness);
   }
 
   cancel(sink: WatchSink, requestId: number | null): void {

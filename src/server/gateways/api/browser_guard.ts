@@ -26,12 +26,15 @@ const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+(?:%[\w.-]+)?\])(?::
 
 /** Returns null unless a web page may have sent the request. `knownHosts` is called only if the request uses a host name. If it is null, any name is accepted. */
 export function pageProblem(
-  exchange: Pick<HttpExchange, "header" | "client">,
+  exchange: Pick<HttpExchange, "header" | "client" | "path">,
   knownHosts: (() => readonly string[]) | null,
 ): Problem | null {
   // `none` means that the user typed the address.
   const site = exchange.header("sec-fetch-site") ?? "none";
-  if (exchange.header("origin") !== null || site !== "none") {
+  // The API serves no pages. A page of the same origin therefore comes from the operator's reverse
+  // proxy, or from DNS rebinding, which the check of the host name detects.
+  const isOwnPage = site === "same-origin" && exchange.path.startsWith("/v1/subscribe/");
+  if (exchange.header("origin") !== null || (site !== "none" && !isOwnPage)) {
     return new Problem("denied", "Requests from web pages are not allowed", {
       fix: ["send the request from a server, without the headers Origin and Sec-Fetch-Site"],
     });

@@ -27,7 +27,9 @@ type Request = Pick<HttpExchange, "method" | "path" | "header">;
  */
 export function rejectionStream(request: Request, problem: Problem): string | null {
   if (problem.status !== 429 && problem.status !== 503) return null;
-  if (request.method !== "GET" || !/^\/v1\/watch(?:\/|$)/.test(request.path)) return null;
+  if (request.method !== "GET" || !/^\/v1\/(?:watch|subscribe)(?:\/|$)/.test(request.path)) {
+    return null;
+  }
   const id = request.header("last-event-id");
   if (id === null && !request.header("accept")?.toLowerCase().includes(EVENTS_MEDIA)) return null;
   // By the standard, a stream whose first event has no id erases the client's last event id.

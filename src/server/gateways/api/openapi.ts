@@ -26,6 +26,11 @@ const PATH_PARAMETERS = [
     description: "The percent-encoded name of the lock. Slashes need no encoding.",
     schema: { type: "string", minLength: 1 },
   },
+  {
+    name: "query",
+    description: "The percent-encoded name of the query.",
+    schema: { type: "string", minLength: 1 },
+  },
   { name: "id", description: "The id of the lease.", schema: { type: "integer", minimum: 1 } },
 ].map((parameter) => ({ ...parameter, in: "path", required: true }));
 

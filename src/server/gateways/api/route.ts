@@ -63,7 +63,7 @@ export interface Route<Parameters extends Fields = Fields, Headers extends Field
   readonly operationId: string;
   /** A GET route also serves HEAD. */
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** A final `{key}`, `{name}` or `{id}` matches the rest of the path, and becomes `Call.key`. */
+  /** A final parameter such as `{key}` matches the rest of the path, and becomes `Call.key`. */
   readonly path: string;
   readonly summary: string;
   /** The state machine that the route needs. Default: any. */

@@ -19,6 +19,7 @@ import { invalidRequest, Problem, PROBLEM_TYPE, problemOf } from "./problems.ts"
 import { percentDecode } from "./request_text.ts";
 import { JSON_MEDIA, jsonReply, type Reply, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
+import { subscribeRoute } from "./subscribe_route.ts";
 import { readHeaders, readParameters } from "./validation.ts";
 import { watchRoutes } from "./watch_routes.ts";
 
@@ -51,6 +52,7 @@ export const ROUTES: readonly Route[] = [
   ...leaseRoutes,
   ...lockRoutes,
   ...machineRoutes,
+  subscribeRoute,
   describe,
 ];
 

@@ -62,6 +62,10 @@ export const parameters = {
     revision,
     ...freshness,
   }),
+  subscribe: fields({
+    input: optional(text(), "The input of the query, as JSON. Default: null."),
+    ...freshness,
+  }),
   watchKey: fields(watching),
   watchPrefix: fields({ prefix, ...watching }),
 };
@@ -100,6 +104,12 @@ export const headers = {
   conditionalRead: fields({
     "If-Match": optional(text(), "The response is 412 unless the key has one of these ETags."),
     "If-None-Match": optional(text(), "The response is 304 if the key has one of these ETags."),
+  }),
+  subscribe: fields({
+    "Last-Event-ID": optional(
+      matching(/^\d{0,15}$/, "the id of an event, such as 12"),
+      "The first result is not older than the event with this id.",
+    ),
   }),
   watch: fields({
     "Last-Event-ID": optional(

@@ -19,13 +19,11 @@ import type { QueryFreshness } from "../../../core/wire/messages/client_messages
 import { type KvKeys, PLAIN_RANGE } from "../../../core/wire/messages/kv_messages.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA } from "./event_source.ts";
+import { streamWatch } from "./event_stream.ts";
 import { compactedProblem, invalidRequest, Problem } from "./problems.ts";
 import { type Call, freshnessOf, READ_PROBLEMS, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
-import { eventText, WatchPosition } from "./watch_position.ts";
-
-/** Clients ignore this line. */
-const COMMENT = ":\n\n";
+import { WatchPosition } from "./watch_position.ts";
 
 const common = {
   method: "GET",
@@ -61,12 +59,11 @@ export const watchRoutes: readonly Route[] = [
   }),
 ];
 
-/** Resolves after the stream has ended. Rejects if the watch fails before the response starts. */
 async function stream(
   call: Call<z.output<typeof parameters.watchKey>, z.output<typeof headers.watch>>,
   keys: KvKeys,
 ): Promise<null> {
-  const { cluster, exchange, parameters: { from = 0, previous = false } } = call;
+  const { cluster, parameters: { from = 0, previous = false } } = call;
   const position = new WatchPosition(call.headers["Last-Event-ID"] ?? "", from);
   const freshness = freshnessOf(call.parameters);
   // A future `from` produces ids in the future.
@@ -80,42 +77,11 @@ async function stream(
     withoutPuts: false,
     withoutDeletes: false,
   });
-  exchange.isEndless = true;
-  // Reverse proxies such as nginx would otherwise delay the events.
-  call.responseHeaders["x-accel-buffering"] = "no";
-  let cancel = (): void => {};
-  return await new Promise<null>((resolve, reject) => {
-    const failed = (problem: Problem): void => {
-      if (exchange.state !== "goes on") return reject(problem);
-      exchange.write(eventText("problem", { data: problem.toJson() }));
-      resolve(null);
-    };
-    exchange.listen({ cancelled: () => resolve(null), drained: () => {}, filler: COMMENT });
-    const opened = cluster.watch({ watch, freshness }, {
-      get takesMore(): boolean {
-        return exchange.takesMore;
-      },
-      notify(bytes) {
-        const result = decodeKvResult(bytes);
-        if (result.type === "compacted") return failed(compactedProblem(result.keptFrom));
-        if (result.type === "invalid") return failed(invalidRequest(result.message));
-        if (result.type !== "changes") return;
-        exchange.begin(200, EVENTS_MEDIA);
-        exchange.write(position.eventsOf(result));
-        if (exchange.method === "HEAD") resolve(null);
-      },
-      keepAlive() {
-        if (exchange.takesMore) exchange.write(COMMENT);
-      },
-      failed,
-    });
-    cancel = opened.cancel;
-    opened.started.catch(reject);
-  }).finally(() => {
-    // This runs outside the node's callbacks, which must not open or cancel watches. Ending the
-    // response can start a pipelined request.
-    cancel();
-    exchange.end();
+  return await streamWatch(call, { watch, freshness }, (bytes) => {
+    const result = decodeKvResult(bytes);
+    if (result.type === "compacted") return compactedProblem(result.keptFrom);
+    if (result.type === "invalid") return invalidRequest(result.message);
+    return result.type === "changes" ? position.eventsOf(result) : null;
   });
 }
 

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import * as z from "zod";
-import { defineStateMachine, detectRuntime, KeyValueClient, Raft } from "../../../../mod.ts";
+import { defineStateMachine, detectRuntime, KeyValueClient } from "../../../../mod.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import * as errors from "../../../../src/base/errors.ts";
 import {
@@ -63,13 +63,18 @@ const options = {
 } as const;
 const counter = defineStateMachine({ total: 0 })
   .command("add", z.int(), (state, amount) => state.total += amount)
-  .query("total", (state) => state.total);
+  .query("total", (state) => state.total)
+  .query("echo", z.string(), (_, text) => text || assert.fail("empty"));
 const nodes = {
   keyValue: await RaftNode.start(new Port(runtime, options), {
     ...options,
     dataPath: join(folder, "kv"),
   }),
-  custom: await Raft.start({ ...options, dataPath: join(folder, "own"), stateMachine: counter }),
+  custom: await RaftNode.start(new Port(runtime, options), {
+    ...options,
+    dataPath: join(folder, "own"),
+    stateMachine: counter(),
+  }),
 };
 await Promise.all(Object.values(nodes).map((node) => node.ready("leader", { timeoutMs: 60_000 })));
 const store = new KeyValueClient(nodes.keyValue.client);
@@ -78,7 +83,11 @@ const document = (await exchange("GET /v1/openapi.json", {})).json;
 const seen = new Set<string>();
 
 async function exchange(line: string, sent: SendOptions): Promise<Answer> {
-  const { machine = /propose|query/.test(line) ? "custom" : "keyValue", faults = [], until } = sent;
+  const {
+    machine = /propose|query|subscribe/.test(line) ? "custom" : "keyValue",
+    faults = [],
+    until,
+  } = sent;
   const { idleMs = 0 } = sent;
   const node = nodes[machine];
   const clock = new ManualClock();
@@ -94,11 +103,10 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
     clock,
     requests: {
       logTimeMs: node.logTimeMs,
-      cancelWatch: (sink) => nodes.keyValue.cancelWatch(sink, null),
+      cancelWatch: (sink) => node.cancelWatch(sink, null),
       queryTo: (...args) =>
         attempt((e) => args[2].queryFailed(args[3], e), () => node.queryTo(...args)),
-      watchTo: (...args) =>
-        attempt((e) => args[2].watchFailed(0, e), () => nodes.keyValue.watchTo(...args)),
+      watchTo: (...args) => attempt((e) => args[2].watchFailed(0, e), () => node.watchTo(...args)),
     },
     forwarder: {
       proposeTo: (id, command, sink, requestId) => {
@@ -173,7 +181,7 @@ function transact(transaction: unknown, sent: SendOptions = {}): Promise<Answer>
 
 const READS = ["GET /v1/kv/a", "GET /v1/kv", "GET /v1/watch/a", "GET /v1/watch", "POST /v1/query"];
 const WRITES = ["PUT /v1/kv/a", "DELETE /v1/kv/a", "POST /v1/increment/a", "POST /v1/propose"];
-READS.push("GET /v1/leases/1", "GET /v1/locks/a");
+READS.push("GET /v1/leases/1", "GET /v1/locks/a", "GET /v1/subscribe/total");
 WRITES.push("POST /v1/leases", "POST /v1/leases/1", "DELETE /v1/leases/1");
 WRITES.push("POST /v1/locks/a?lease=1", "DELETE /v1/locks/a?lease=1&token=1");
 const WRITING = { body: '{"then":[{"delete":"a"}]}' };
@@ -477,8 +485,41 @@ describe("HTTP API routes", () => {
     }
     assert.equal((await send("POST /v1/query", { body: '{"total":null}' })).body, '{"result":5}');
     for (const line of [...READS, ...WRITES, "POST /v1/txn"]) {
-      const machine = /propose|query/.test(line) ? "keyValue" : "custom";
+      const machine = /propose|query|subscribe/.test(line) ? "keyValue" : "custom";
       assert.equal(await codeOf(line, { machine }), "wrong_state_machine");
+    }
+  });
+
+  it("streams a live query, also after an event id from before a restore", async () => {
+    const first = async (end: string, sent: SendOptions = {}) =>
+      parseEvents((await send(`GET /v1/subscribe/${end}`, { ...sent, until: "data:" })).body)[0]!;
+    const { event, id, data } = await first(`echo?input=${encodeURIComponent('"é\\n"')}`);
+    assert.deepEqual([event, Number(id)], ["message", nodes.custom.status().appliedIndex]);
+    assert.deepEqual(
+      data,
+      JSON.parse((await send("POST /v1/query", { body: '{"echo":"\\u00e9\\n"}' })).body),
+    );
+    assert.equal((await first("echo?input=%22%22")).data.error.message, "empty");
+    const headers = { "last-event-id": "999999" };
+    assert.equal((await first("total?consistency=stale", { headers })).id, id);
+    const outage = await first("total", { headers, faults: [new errors.NoQuorumError("a")] });
+    assert.deepEqual([outage.event, outage.id], ["problem", "999999"]);
+    for (
+      const end of ["", "add?input=1", "echo", "echo?input=a", "echo?input=1,%22echo%22:%22a%22"]
+    ) {
+      assert.equal(await codeOf(`GET /v1/subscribe/${end}`), "invalid_request", end);
+    }
+    const faults = [new errors.TooLargeError("a")];
+    assert.equal(await codeOf("GET /v1/subscribe/total", { faults }), "too_large");
+    assert.equal(nodes.custom.readings().watches!.count, 0);
+  });
+
+  it("lets a page of the same origin subscribe, and do nothing else", async () => {
+    const headers = { "sec-fetch-site": "same-origin" };
+    for (const line of [...READS, ...WRITES]) {
+      const { status } = await send(line, { headers, until: "data:" });
+      assert.equal(status, line.includes("subscribe") ? 200 : 403, line);
+      assert.equal(await codeOf(line, { headers: { ...headers, host: "page.example" } }), "denied");
     }
   });
 

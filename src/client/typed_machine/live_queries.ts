@@ -1,0 +1,306 @@
+/**
+ * Serves the subscriptions to queries on one node, as the watches of a typed state machine.
+ *
+ * A command only marks the queries that it affects. The node then calls `catchUp` in time slices,
+ * and each call runs one query or sends one result. Only the latest result of a query is stored, so
+ * a busy node or a slow reader skips results instead of queueing them.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../base/bytes.ts";
+import { OverloadedError, RaftError, TooLargeError } from "../../base/errors.ts";
+import {
+  LIVE_RESULT_BYTES_MAX,
+  MACHINE_SLICE_MS,
+  WATCHES_BYTES_MAX,
+  WATCHES_MAX,
+} from "../../base/limits.ts";
+import type { TimerHandle } from "../../base/runtime/runtime.ts";
+import type { Index } from "../../base/types.ts";
+import type {
+  MachineWatches,
+  NamedWatch,
+  WatchHandle,
+  WatchHost,
+  WatchReader,
+} from "../../core/state_machine/machine_watches.ts";
+import type { QueryContext } from "../../core/state_machine/state_machine.ts";
+import {
+  decodeLiveMessage,
+  encodeLiveMessage,
+} from "../../core/wire/messages/live_query_messages.ts";
+import type { PartListener } from "./draft.ts";
+import { textOf } from "./messages.ts";
+import { ReadTracker } from "./read_tracker.ts";
+import type { StateStore } from "./state_store.ts";
+
+/** How often a query that reads the clock runs again. */
+const CLOCK_REFRESH_MS = 1_000;
+
+/** A slow query pauses for this multiple of its duration, which leaves time for commands. */
+const PAUSE_FACTOR = 3;
+
+export interface QueryObserver {
+  readonly onRead: PartListener;
+  readonly onClockRead: () => void;
+}
+
+/** Returns the response, which may hold a handler's error, or an error for an invalid query. */
+type RunQuery = (
+  text: string,
+  context: QueryContext,
+  observer: QueryObserver,
+) => Uint8Array | RaftError;
+
+interface Subscriber extends NamedWatch {
+  /** The applied index at the start. An older result must not be sent. */
+  readonly startIndex: Index;
+  /** The `changeCount` of the last result that was sent. */
+  sentCount: number;
+}
+
+/** The subscribers of one query on one connection. They share each message. */
+interface Audience {
+  readonly query: SharedQuery;
+  readonly reader: WatchReader;
+  readonly subscribers: Set<Subscriber>;
+}
+
+class SharedQuery {
+  readonly text: string;
+  readonly audiences = new Map<WatchReader, Audience>();
+  result: Uint8Array = new Uint8Array(0);
+  /** An applied index at which `result` was current. */
+  index: Index = -1;
+  changeCount = 0;
+  isOutdated = false;
+  readsClock = false;
+  /** True if a new subscriber needs the next result even if it is unchanged. */
+  isAwaited = false;
+  durationMs = 0;
+  pausedUntilMs = 0;
+  timer: TimerHandle | null = null;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/** A queue without duplicates. */
+class WorkQueue<Item> extends Set<Item> {
+  /** A new iterator would have to skip all deleted items again. */
+  #cursor: Iterator<Item> | null = null;
+
+  /** The queue must not be empty. */
+  take(): Item {
+    const item: Item = (this.#cursor ??= this.values()).next().value;
+    this.delete(item);
+    if (this.size === 0) this.#cursor = null;
+    return item;
+  }
+}
+
+export class LiveQueries implements MachineWatches {
+  readonly isOn = true;
+  count = 0;
+  toldCount = 0;
+  readonly #store: StateStore;
+  readonly #runQuery: RunQuery;
+  readonly #queries = new Map<string, SharedQuery>();
+  readonly #tracker = new ReadTracker<SharedQuery>();
+  readonly #toRun = new WorkQueue<SharedQuery>();
+  readonly #toSend = new WorkQueue<Audience>();
+  /** The audiences that wait because their reader applies backpressure. */
+  readonly #blocked = new Map<WatchReader, Set<Audience>>();
+  #unblockAtMs = 0;
+  /** The size of all queries and results. */
+  #bytes = 0;
+  #host!: WatchHost;
+
+  constructor(store: StateStore, runQuery: RunQuery) {
+    this.#store = store;
+    this.#runQuery = runQuery;
+  }
+
+  get isBehind(): boolean {
+    return this.#toRun.size + this.#toSend.size + this.#blocked.size > 0;
+  }
+
+  serveQueries(host: WatchHost): void {
+    this.#host = host;
+  }
+
+  open(request: Uint8Array, reader: WatchReader, requestId: number): WatchHandle {
+    const text = textOf(decodeLiveMessage(request)!.body);
+    if (this.count >= WATCHES_MAX) throw this.#overloaded();
+    const query = this.#queries.get(text) ?? this.#add(text);
+    const audience = query.audiences.get(reader) ?? { query, reader, subscribers: new Set() };
+    const subscriber = { requestId, startIndex: this.#host.appliedIndex(), sentCount: 0 };
+    query.audiences.set(reader, audience);
+    audience.subscribers.add(subscriber);
+    this.count += 1;
+    if (query.readsClock) this.#invalidate(query);
+    if (query.isOutdated) query.isAwaited = true;
+    else {
+      query.index = subscriber.startIndex;
+      this.#toSend.add(audience);
+    }
+    return { tellProgress: () => {}, end: () => this.#remove(audience, subscriber) };
+  }
+
+  /** Call this after the state, or the code that reads it, was replaced. */
+  invalidateAll(): void {
+    this.#queries.forEach(this.#invalidate);
+  }
+
+  /** Applying never waits for subscribers, because they need only the latest result. */
+  follow(): boolean {
+    return false;
+  }
+
+  tellProgress(): void {}
+
+  catchUp(): boolean {
+    if (this.#blocked.size > 0) this.#unblock();
+    if (this.#toSend.size > 0) this.#send(this.#toSend.take());
+    else if (this.#toRun.size > 0) this.#run(this.#toRun.take());
+    return this.#toRun.size + this.#toSend.size > 0;
+  }
+
+  #add(text: string): SharedQuery {
+    if (this.#bytes + text.length > WATCHES_BYTES_MAX) throw this.#overloaded();
+    const query = new SharedQuery(text);
+    this.#queries.set(text, query);
+    this.#bytes += text.length;
+    this.#store.onChange ??= (draft, written) =>
+      this.#tracker.forEachAffected(draft, written, this.#invalidate);
+    this.#invalidate(query);
+    return query;
+  }
+
+  #remove(audience: Audience, subscriber: Subscriber): void {
+    const { query, reader, subscribers } = audience;
+    if (!subscribers.delete(subscriber)) return;
+    this.count -= 1;
+    if (subscribers.size > 0) return;
+    this.#toSend.delete(audience);
+    const blocked = this.#blocked.get(reader);
+    if (blocked?.delete(audience) && blocked.size === 0) this.#blocked.delete(reader);
+    query.audiences.delete(reader);
+    if (query.audiences.size > 0) return;
+    this.#clearTimer(query);
+    this.#toRun.delete(query);
+    this.#tracker.forget(query);
+    this.#queries.delete(query.text);
+    this.#bytes -= query.text.length + query.result.length;
+    if (this.#queries.size === 0) this.#store.onChange = null;
+  }
+
+  readonly #invalidate = (query: SharedQuery): void => {
+    if (!query.isOutdated) this.#toRun.add(query);
+    query.isOutdated = true;
+  };
+
+  #run(query: SharedQuery): void {
+    const { clock, queryContext, appliedIndex } = this.#host;
+    const startMs = clock.nowMs();
+    this.#clearTimer(query);
+    if (startMs < query.pausedUntilMs) return this.#runAfter(query, query.pausedUntilMs - startMs);
+    query.isOutdated = query.readsClock = false;
+    const result = this.#checked(
+      query,
+      this.#runQuery(query.text, queryContext(), {
+        onRead: this.#tracker.track(query),
+        onClockRead: () => query.readsClock = true,
+      }),
+    );
+    if (result instanceof RaftError) return this.#fail(query, result);
+    const endMs = clock.nowMs();
+    // A single slow run may be due to garbage collection.
+    const usualMs = Math.min(query.durationMs, endMs - startMs);
+    if (usualMs > MACHINE_SLICE_MS) query.pausedUntilMs = endMs + PAUSE_FACTOR * usualMs;
+    query.durationMs = endMs - startMs;
+    if (query.readsClock) this.#runAfter(query, CLOCK_REFRESH_MS);
+    query.index = appliedIndex();
+    if (!isSameBytes(result, query.result)) {
+      this.#bytes += result.length - query.result.length;
+      query.result = result;
+      query.changeCount += 1;
+    } else if (!query.isAwaited) return;
+    query.isAwaited = false;
+    for (const audience of query.audiences.values()) this.#toSend.add(audience);
+  }
+
+  /** Replaces a result that exceeds a limit with an error. */
+  #checked(query: SharedQuery, result: Uint8Array | RaftError): Uint8Array | RaftError {
+    if (result instanceof RaftError) return result;
+    if (result.length > LIVE_RESULT_BYTES_MAX) {
+      return new TooLargeError(
+        `Cannot send a live result of ${result.length} bytes: the limit is ${LIVE_RESULT_BYTES_MAX}`,
+        { fix: ["subscribe to a query that returns less data"] },
+      );
+    }
+    const fits = this.#bytes + result.length - query.result.length <= WATCHES_BYTES_MAX;
+    return fits ? result : this.#overloaded();
+  }
+
+  #runAfter(query: SharedQuery, delayMs: number): void {
+    query.timer = this.#host.clock.setTimer(() => {
+      query.timer = null;
+      query.isOutdated = true;
+      this.#toRun.add(query);
+      this.#host.wake();
+    }, Math.ceil(delayMs));
+  }
+
+  #clearTimer(query: SharedQuery): void {
+    if (query.timer !== null) this.#host.clock.clearTimer(query.timer);
+    query.timer = null;
+  }
+
+  #send(audience: Audience): void {
+    const { query: { index, result, changeCount }, reader, subscribers } = audience;
+    if (!reader.takesMore) {
+      return void this.#blocked.set(
+        reader,
+        (this.#blocked.get(reader) ?? new Set<Audience>()).add(audience),
+      );
+    }
+    const due: Subscriber[] = [];
+    for (const subscriber of subscribers) {
+      if (subscriber.sentCount === changeCount || subscriber.startIndex > index) continue;
+      subscriber.sentCount = changeCount;
+      due.push(subscriber);
+    }
+    this.toldCount += due.length;
+    if (due.length > 0) reader.told(due, encodeLiveMessage({ index, body: result }));
+  }
+
+  #unblock(): void {
+    const nowMs = this.#host.clock.nowMs();
+    if (nowMs < this.#unblockAtMs || this.#toSend.size > 0) return;
+    for (const [reader, audiences] of this.#blocked) {
+      if (!reader.takesMore) continue;
+      this.#blocked.delete(reader);
+      for (const audience of audiences) this.#toSend.add(audience);
+    }
+    this.#unblockAtMs = this.#host.clock.nowMs() + MACHINE_SLICE_MS;
+  }
+
+  #fail(query: SharedQuery, error: RaftError): void {
+    for (const audience of [...query.audiences.values()]) {
+      for (const subscriber of [...audience.subscribers]) {
+        this.#remove(audience, subscriber);
+        audience.reader.failed?.(subscriber, error);
+      }
+    }
+  }
+
+  #overloaded(): RaftError {
+    return new OverloadedError(
+      `Cannot serve the subscription: this node has ${this.count} subscriptions, whose queries ` +
+        `and results use ${this.#bytes} bytes`,
+      { fix: ["close some subscriptions, or use another node"] },
+    );
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * Sends the notifications of a watch as a response with Server-Sent Events.
+ *
+ * @module
+ */
+import type { QueryFreshness } from "../../../core/wire/messages/client_messages.ts";
+import { EVENTS_MEDIA } from "./event_source.ts";
+import type { Problem } from "./problems.ts";
+import type { Call } from "./route.ts";
+import { eventText } from "./watch_position.ts";
+
+/** Clients ignore this line. */
+const COMMENT = ":\n\n";
+
+/**
+ * Resolves after the stream has ended. Rejects if the watch fails before the response starts.
+ *
+ * @param eventsOf Returns the text for a notification, a problem that ends the stream, or null.
+ */
+export async function streamWatch(
+  { cluster, exchange, responseHeaders }: Call,
+  request: { readonly watch: Uint8Array; readonly freshness: QueryFreshness },
+  eventsOf: (notification: Uint8Array) => string | Problem | null,
+): Promise<null> {
+  exchange.isEndless = true;
+  // Reverse proxies such as nginx would otherwise delay the events.
+  responseHeaders["x-accel-buffering"] = "no";
+  let cancel = (): void => {};
+  return await new Promise<null>((resolve, reject) => {
+    const failed = (problem: Problem): void => {
+      if (exchange.state !== "goes on") return reject(problem);
+      exchange.write(eventText("problem", { data: problem.toJson() }));
+      resolve(null);
+    };
+    exchange.listen({ cancelled: () => resolve(null), drained: () => {}, filler: COMMENT });
+    const opened = cluster.watch(request, {
+      get takesMore(): boolean {
+        return exchange.takesMore;
+      },
+      notify(bytes) {
+        const events = eventsOf(bytes);
+        if (events === null) return;
+        if (typeof events !== "string") return failed(events);
+        exchange.begin(200, EVENTS_MEDIA);
+        exchange.write(events);
+        if (exchange.method === "HEAD") resolve(null);
+      },
+      keepAlive() {
+        if (exchange.takesMore) exchange.write(COMMENT);
+      },
+      failed,
+    });
+    cancel = opened.cancel;
+    opened.started.catch(reject);
+  }).finally(() => {
+    // This runs outside the node's callbacks, which must not open or cancel watches. Ending the
+    // response can start a pipelined request.
+    cancel();
+    exchange.end();
+  });
+}

@@ -1,0 +1,66 @@
+/**
+ * The route that streams the results of a live query as Server-Sent Events.
+ *
+ * The id of an event is the applied index of its result. The events have the default type, so the
+ * `onmessage` of an `EventSource` receives them.
+ *
+ * @module
+ */
+import { fromByteString } from "../../../core/state_machine/byte_string.ts";
+import {
+  decodeLiveMessage,
+  encodeLiveMessage,
+} from "../../../core/wire/messages/live_query_messages.ts";
+import { EVENTS_MEDIA } from "./event_source.ts";
+import { streamWatch } from "./event_stream.ts";
+import { invalidRequest } from "./problems.ts";
+import { freshnessOf, READ_PROBLEMS, type Route, route } from "./route.ts";
+import { headers, parameters } from "./schemas.ts";
+import { eventText } from "./watch_position.ts";
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+const strictDecoder = new TextDecoder("utf-8", { fatal: true });
+
+/** `input` is a byte string. */
+function queryOf(name: Uint8Array, input: string): Uint8Array {
+  try {
+    const json = strictDecoder.decode(fromByteString(input));
+    JSON.parse(json);
+    return encoder.encode(`{${JSON.stringify(decoder.decode(name))}:${json}}`);
+  } catch {
+    throw invalidRequest(
+      'Invalid parameter "input": expected JSON',
+      "put a string in double quotes, and percent-encode the JSON: input=%22text%22",
+    );
+  }
+}
+
+export const subscribeRoute: Route = route({
+  operationId: "subscribe",
+  method: "GET",
+  path: "/v1/subscribe/{query}",
+  summary: "Stream the results of a query of a typed state machine",
+  machine: "custom",
+  parameters: parameters.subscribe,
+  headers: headers.subscribe,
+  responses: {
+    200: {
+      description: "Server-Sent Events. A message event has the current response to the query, " +
+        "as POST /v1/query returns it. A problem event has a Problem, and ends the stream. With " +
+        "Last-Event-ID or Accept: text/event-stream, it replaces the statuses 429 and 503.",
+      media: EVENTS_MEDIA,
+    },
+  },
+  problems: [...READ_PROBLEMS, "too_large"],
+  handle(call) {
+    const watch = encodeLiveMessage({
+      index: Number(call.headers["Last-Event-ID"] ?? 0),
+      body: queryOf(call.key, call.parameters.input ?? "null"),
+    });
+    return streamWatch(call, { watch, freshness: freshnessOf(call.parameters) }, (bytes) => {
+      const { index, body } = decodeLiveMessage(bytes)!;
+      return eventText("message", { id: `${index}`, data: decoder.decode(body) });
+    });
+  },
+});

@@ -1,0 +1,72 @@
+/**
+ * Serves the live queries of a `TestReplica`. Results arrive without any virtual time, and a
+ * subscription continues after the replica has replaced its state machine.
+ *
+ * @module
+ */
+import { AbortedError } from "../../base/errors.ts";
+import type { Bytes, Index, LogTimeMs } from "../../base/types.ts";
+import type { OpenWatch, WatchReader } from "../../client/watch_opener.ts";
+import type { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
+import type {
+  MachineWatches,
+  WatchHandle,
+  WatchHost,
+} from "../../core/state_machine/machine_watches.ts";
+
+interface Replica {
+  readonly clock: WatchHost["clock"];
+  readonly index: Index;
+  readonly logTimeMs: LogTimeMs;
+}
+
+export class TestSubscriptions {
+  readonly #handles = new Map<WatchReader, WatchHandle | null>();
+  #watches!: MachineWatches;
+
+  /** Moves all subscriptions to the state machine of `gate`. */
+  attach(gate: CommandGate, replica: Replica): void {
+    this.#watches = gate.watches!;
+    this.#watches.serveQueries!({
+      clock: replica.clock,
+      appliedIndex: () => replica.index,
+      queryContext: () => gate.inForce.ofQuery({ logTimeMs: replica.logTimeMs }),
+      wake: () => this.deliver(),
+    });
+    for (const reader of this.#handles.keys()) this.#start(reader);
+  }
+
+  open(reader: WatchReader, signal: AbortSignal | undefined): OpenWatch {
+    const close = (): void => {
+      signal?.removeEventListener("abort", abort);
+      this.#handles.get(reader)?.end();
+      this.#handles.delete(reader);
+    };
+    const abort = (): void => {
+      close();
+      reader.failed(new AbortedError(signal!, "no"));
+    };
+    signal?.addEventListener("abort", abort);
+    this.#start(reader);
+    return { processHold: { enter: () => {}, leave: () => {} }, catchUp: () => {}, close };
+  }
+
+  deliver(): void {
+    while (this.#watches.isBehind) this.#watches.catchUp();
+  }
+
+  #start(reader: WatchReader): void {
+    this.#handles.get(reader)?.end();
+    const handle = this.#watches.open(reader.request(), {
+      takesMore: true,
+      told: (_, result) => reader.told(result as Bytes),
+      ended: () => {},
+      failed: (_, error) => {
+        this.#handles.delete(reader);
+        reader.failed(error);
+      },
+    }, 0);
+    this.#handles.set(reader, handle);
+    this.deliver();
+  }
+}
