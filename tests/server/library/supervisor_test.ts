@@ -2,11 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
+  defineStateMachine,
   type DiscoveryStartOptions,
   KeyValueClient,
   MemoryLog,
   planRecovery,
   Raft,
+  RaftClient,
   type RaftError,
   RaftMonitor,
   RaftPort,
@@ -33,6 +35,9 @@ const DISCOVERY = { find: ["n1", "n2", "n3"], voters: 3, replaceAfterMs: 5_000 }
 
 const FIXED = { find: DISCOVERY.find, expect: 3 };
 const COUNTER = { stateMachine: () => new CounterMachine() };
+const TYPED = defineStateMachine({ total: 0 })
+  .command("add", (state) => state.total += 1)
+  .query("total", (state) => state.total);
 
 type Options = Partial<DiscoveryStartOptions>;
 
@@ -159,6 +164,37 @@ describe("Raft.start with discovery", () => {
     assert.deepEqual([watched.restarts, third.nodeId, spare.nodeId], [[5], 5, 4]);
     await assertStillWorks(world, watched, 2);
     assert.deepEqual(await probe(monitor, "/livez", "/health"), [200, 200]);
+  });
+
+  it("continues a live query after its node restarts with an empty state", async () => {
+    const world = new AppWorld("live");
+    const [first, , third] = await world.three(() => ({ stateMachine: TYPED }));
+    await world.result(world.start(4, { stateMachine: TYPED }));
+    await world.result(TYPED.client(first).add());
+    await world.result(third.caughtUp());
+    const live = TYPED.client(third).total.subscribe({ consistency: "stale" });
+    assert.equal((await world.result(live.next())).value, 1);
+    const [next, { restarts }] = [live.next(), observe(third)];
+    world.world.network.cut({ from: ["n3"], to: ["n1", "n2", "n4"] });
+    await world.untilStable(() => !first.status().members.some(({ id }) => id === 3));
+    world.world.network.mendAll();
+    await world.until(() => restarts.length > 0);
+    await world.result(third.caughtUp());
+    await world.result(TYPED.client(first).add());
+    assert.equal((await world.result(next)).value, 2);
+    await world.result(third.stop());
+    assert.equal((await world.failure(live.next())).code, "shutdown");
+  });
+
+  it("ends a live query if a cluster with a new id takes over the addresses", async () => {
+    const world = new AppWorld("new id");
+    const old = await world.three(() => ({ stateMachine: TYPED }));
+    const client = new RaftClient({ runtime: world.runtime(9), endpoints: ["n1:7238"] });
+    const live = TYPED.client(client).total.subscribe();
+    await world.result(live.next());
+    await world.result(Promise.all(old.map((raft) => raft.stop())));
+    await world.three(() => ({ stateMachine: TYPED, dataPath: "new" }));
+    assert.equal((await world.failure(live.next())).code, "denied");
   });
 
   it("keeps its client, listeners and monitor across a self-repair", async () => {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { connect } from "node:tls";
-import { KeyValueClient, Raft, type StartOptions } from "../../../../mod.ts";
+import { defineStateMachine, KeyValueClient, Raft, type StartOptions } from "../../../../mod.ts";
 import { splitAtPort } from "../../../../src/base/address.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { systemMachine } from "../../../../src/base/runtime/shared/system_machine.ts";
@@ -190,6 +190,20 @@ describe("bearer tokens", () => {
       assert.equal((await send("GET /v1/kv/a", token)).status, 401);
     }));
     assert.equal((await send("GET /v1/kv/a", await issue("ci --role operator"))).status, 200);
+  });
+
+  it("streams a live query to a reader until its token is revoked", async () => {
+    const stateMachine = defineStateMachine({ total: 7 }).query("total", ({ total }) => total);
+    await using node = await start(9, { stateMachine });
+    const [line, token] = ["GET /v1/subscribe/total", await issue("page --role reader")];
+    assert.equal((await send(line, null, node)).status, 401);
+    const started = async () => {
+      await tls(`revoke ${token} --ca @tls`);
+      await node.renewCertificate();
+    };
+    const stream = await exchange(node, request(line, token), { started });
+    assert.match(Buffer.from(stream).toString(), /data: \{"result":7\}/);
+    assert.equal((await send(line, token, node)).status, 401);
   });
 
   it("accepts no token by default, and none without HTTPS", async () => {
