@@ -82,6 +82,9 @@ export const RELEASE_SEEDS: Runs = { whole: 126, slice: 3 };
 /** Generated typed state machines. Each takes about a second. */
 export const TYPED_SEEDS: Runs = { whole: 30, slice: 1 };
 
+/** Clusters with timers, effects and subscribers. Each takes one or two seconds. */
+export const AGENDA_SEEDS: Runs = { whole: 15, slice: 1 };
+
 /** Simulations that save and replay incidents. Each takes one or two seconds. */
 export const INCIDENT_SEEDS: Runs = { whole: 100, slice: 1 };
 

@@ -128,6 +128,7 @@ class MachineClients implements Workload {
   readonly #run: Run;
   readonly #options: WorkloadOptions;
   #working: number;
+  #probeCount = 0;
 
   constructor(run: Run, options: WorkloadOptions) {
     this.#run = run;
@@ -143,7 +144,8 @@ class MachineClients implements Workload {
   }
 
   probe(served: () => void): void {
-    const worker = spawn("client-probe", this.#options);
+    // A run with a witness probes several times, and each host needs its own name.
+    const worker = spawn(`client-probe${"+".repeat(this.#probeCount++)}`, this.#options);
     const write = async (): Promise<void> => {
       while (!await this.#propose(worker, this.#draw(worker)));
       served();
