@@ -131,24 +131,26 @@ export class EffectRunner {
   }
 
   /** Rejects at the timeout, even if the application's function ignores its signal. */
-  #attempt({ id, failureCount }: Job, { timeoutMs }: EffectPolicy): Promise<Uint8Array> {
+  async #attempt({ id, failureCount }: Job, { timeoutMs }: EffectPolicy): Promise<Uint8Array> {
     const { agenda, clock } = this.#host;
     const controller = new AbortController();
     const context = { id, attempt: failureCount + 1, signal: controller.signal };
     this.#attempts.add(controller);
-    let timer: TimerHandle;
-    return new Promise<Uint8Array>((resolve, reject) => {
-      timer = this.#after(timeoutMs, () => {
-        const error = new Error(`The attempt timed out after ${timeoutMs} ms`);
-        reject(Object.assign(error, { code: "timeout" }));
-        controller.abort(error);
+    let timer!: TimerHandle;
+    try {
+      return await new Promise<Uint8Array>((resolve, reject) => {
+        timer = this.#after(timeoutMs, () => {
+          const error = new Error(`The attempt timed out after ${timeoutMs} ms`);
+          reject(Object.assign(error, { code: "timeout" }));
+          controller.abort(error);
+        });
+        agenda.runEffect(context, this.#host.version()).then(resolve, reject);
       });
-      agenda.runEffect(context, this.#host.version()).then(resolve, reject);
-    }).finally(() => {
+    } finally {
       this.#attempts.delete(controller);
       this.#timers.delete(timer);
       clock.clearTimer(timer);
-    });
+    }
   }
 
   /** Records a failure. Returns true if it has planned another attempt. */
