@@ -3,7 +3,7 @@
  * processes: one on Node, one on Deno and one on Bun.
  */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { copyFileSync, readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -22,8 +22,16 @@ const project = await createProject();
 copyExamples(project.path);
 const limit = { timeout: TEST_TIMEOUT_MS };
 
-const services = ["counter.ts", "cron.ts", "groups.ts", "http_service.ts", "job_queue/worker.ts"];
+const services = [
+  "counter.ts",
+  "cron.ts",
+  "groups.ts",
+  "http_service.ts",
+  "reservations/server.ts",
+];
 const compiled = compileForNode(project.path, services);
+const PAGE = "reservations/page.html";
+copyFileSync(join(project.path, PAGE), join(compiled, PAGE));
 
 /** Returns the command for an example. The id selects the runtime. */
 function commandOf(id: number, example: string): readonly string[] {
@@ -37,14 +45,14 @@ class Program {
   readonly #process: OwnProcess;
   #seen = 0;
 
-  constructor(command: readonly string[]) {
+  constructor(command: readonly string[], variables = {}) {
     const logPath = this.#logPath;
-    const environment = { ...process.env, TIMEOUT_MS: String(WAIT_MAX_MS) };
+    const environment = { ...process.env, TIMEOUT_MS: String(WAIT_MAX_MS), ...variables };
     this.#process = new OwnProcess({ command, folder: project.path, logPath, environment });
   }
 
-  static start(id: number, [example = "", ...args]: readonly string[]): Program {
-    return new Program([...commandOf(id, example), ...args]);
+  static start(id: number, [example = "", ...args]: readonly string[], variables = {}): Program {
+    return new Program([...commandOf(id, example), ...args], variables);
   }
 
   get printed(): string {
@@ -93,20 +101,16 @@ async function chooseNodes(): Promise<string[]> {
   return (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
 }
 
-/** Starts a web site that never responds to the first request for `/first`. */
-async function startSite() {
-  const asked = new Set<string>();
-  const answered = new Set<string>();
-  const server = createServer(({ url = "" }, response) => {
-    const isSilent = url === "/first" && !asked.has(url);
-    asked.add(url);
-    if (isSilent) return;
-    answered.add(url);
-    response.end("done");
+/** Starts a mail service that records the key of each request, and fails until `isUp` is set. */
+async function startMailService() {
+  const server = createServer(({ headers }, response) => {
+    service.keys.add(headers["idempotency-key"]);
+    response.writeHead(service.isUp ? 200 : 503).end();
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const { port } = server.address() as AddressInfo;
-  return { url: `http://127.0.0.1:${port}`, answered, close: () => server.close() };
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const service = { url, keys: new Set(), isUp: false, close: (): void => void server.close() };
+  return service;
 }
 
 describe("the examples", () => {
@@ -149,40 +153,73 @@ describe("the examples", () => {
     assert.deepEqual(reports(), [...new Set(reports())]);
   });
 
-  it("job_queue completes every job, even if a worker is killed", limit, async () => {
-    const site = await startSite();
-    const nodes = `--nodes=${(await chooseNodes()).join()}`;
-    const start = (id: number): Program =>
-      Program.start(id, ["job_queue/worker.ts", `--id=${id}`, nodes, "--job-ms=2000"]);
-    const jobs = (...urls: string[]): Promise<string> =>
-      Program.start(3, ["job_queue/jobs.ts", nodes, ...urls]).ends();
-    const workers = [start(1), start(2), start(3)];
-    for (const worker of workers) await worker.prints(/ready for jobs/);
-    const urls = ["first", "second", "third"].map((name) => `${site.url}/${name}`);
-    await jobs(...urls);
-    const victim = await eventually({
-      what: "a worker to begin what is not answered",
-      look: () => workers.find(({ printed }) => printed.includes("/first")) ?? null,
-    });
-    await victim.kill();
-    await eventually({
-      what: "another one to begin it again",
-      look: () => site.answered.size === urls.length || null,
-    });
-    await eventually({
-      what: "all jobs to be done",
-      look: async () => {
-        const list = await jobs();
-        return urls.every((url) => list.includes(`${url} HTTP 200`)) || null;
-      },
-    });
-    const others = workers.filter((worker) => worker !== victim);
-    await Promise.all(others.map((worker) => worker.stop()));
-    site.close();
-  });
+  it(
+    "reservations/ applies a request once, even if it is retried after a kill",
+    limit,
+    async () => {
+      const mail = await startMailService();
+      const nodes = `--nodes=${(await chooseNodes()).join()}`;
+      const ports = await findFreePorts(3);
+      const start = (id: number): Program =>
+        Program.start(id, [
+          "reservations/server.ts",
+          `--id=${id}`,
+          nodes,
+          `--port=${ports[id - 1]}`,
+        ], { MAIL_URL: mail.url });
+      const urlOf = (id: number, path: string) => `http://127.0.0.1:${ports[id - 1]}/${path}`;
+      const post = (url: string, key: string, input: object) =>
+        eventually({
+          what: `a response from ${url}`,
+          look: async () => {
+            const headers = { "idempotency-key": key };
+            const response = await fetch(url, {
+              method: "POST",
+              headers,
+              body: JSON.stringify(input),
+            });
+            return response.status === 503
+              ? null
+              : { status: response.status, text: await response.text() };
+          },
+        });
+      const servers = [start(1), start(2), start(3)];
+      for (const server of servers) await server.prints(/^http:/m);
+      const hold = { seat: "A1", seconds: 600 };
+      const held = await post(urlOf(1, "hold"), "a", hold);
+      for (const id of [1, 2, 3]) {
+        assert.match(await (await fetch(urlOf(id, ""))).text(), /<h1>/);
+        assert.deepEqual(await post(urlOf(id, "hold"), "a", hold), held);
+        assert.equal((await post(urlOf(id, "hold"), "b", hold)).status, 409);
+        assert.equal((await post(urlOf(id, "hold"), "c", { seat: "Z9" })).status, 400);
+      }
+      const ticket = { ...JSON.parse(held.text), email: "ann@example.com" };
+      await post(urlOf(1, "confirm"), "d", ticket);
+      assert.equal((await post(urlOf(1, "hold"), "e", { seat: "A2", seconds: 1 })).status, 200);
+      await eventually({ what: "an attempt to mail", look: () => mail.keys.size || null });
+      await servers[0]!.kill();
+      mail.isUp = true;
+      assert.equal((await post(urlOf(2, "confirm"), "d", ticket)).status, 200);
+      servers[0] = start(1);
+      await servers[0].prints(/^http:/m);
+      for (const id of [1, 2, 3]) {
+        // The stream stays open, and must not prevent the server from stopping.
+        const reader = (await fetch(urlOf(id, "seats"))).body!.getReader();
+        reader.closed.catch(() => {});
+        for (let text = ""; !text.includes('"A1":"mailed","A2":"free"');) {
+          const { value, done } = await reader.read();
+          assert.ok(!done, text);
+          text += new TextDecoder().decode(value);
+        }
+      }
+      assert.match([...mail.keys].join(), /^[\da-f-]{36}$/);
+      await Promise.all(servers.map((server) => server.stop()));
+      mail.close();
+    },
+  );
 
-  it("job_queue passes the state machine contract tests", limit, async () => {
-    await new Program([...runners.Bun, "test", "./job_queue/queue_test.ts"]).ends();
+  it("reservations/ passes its own tests", limit, async () => {
+    await new Program([...runners.Bun, "test", "./reservations/machine_test.ts"]).ends();
   });
 
   it(
