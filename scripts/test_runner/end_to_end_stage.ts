@@ -27,6 +27,7 @@ const PROCESSES = 4;
 const slowest = [
   ...[
     "guides",
+    "agenda_kills",
     "examples",
     "strace_failure",
     "commands",

@@ -15,6 +15,9 @@ const given = process.env["TEST_SLICE"];
 /** The number of the slice, from 0; null if every case runs. */
 const SLICE: number | null = given === undefined ? null : Number(given);
 
+/** True in `npm run test:all`, and if a test file is run directly. */
+export const IS_FULL_RUN: boolean = SLICE === null;
+
 const ROUND = Number(process.env["TEST_ROUND"] ?? 0);
 
 const [SHARD = 0, SHARDS = 1] = process.env["TEST_SHARD"]?.split("/").map(Number) ?? [];

@@ -316,11 +316,15 @@ export function describeCluster(
 
 /** Defines a test with its own cluster. The test must start the nodes. */
 export function itWithCluster(
-  options: ClusterOptions & { readonly name: string; readonly skip?: string | false },
+  options: ClusterOptions & {
+    readonly name: string;
+    readonly skip?: string | false;
+    readonly timeoutMs?: number;
+  },
   body: (cluster: TestCluster) => Promise<void>,
 ): void {
-  const { name, skip = false } = options;
-  it(name, { timeout: TEST_TIMEOUT_MS, skip }, async () => {
+  const { name, skip = false, timeoutMs = TEST_TIMEOUT_MS } = options;
+  it(name, { timeout: timeoutMs, skip }, async () => {
     const cluster = await TestCluster.create({ variables: slowHeartbeat, ...options });
     try {
       await showingLogs(cluster, body);
