@@ -43,7 +43,7 @@ function cpuMs(): number {
 }
 
 function summaryOf(delaysMs: readonly number[]): Record<string, number> {
-  const sorted = Float64Array.from(delaysMs).sort();
+  const sorted = [...delaysMs].sort((a, b) => a - b);
   const at = (share: number): number =>
     Number(sorted[Math.ceil(share * sorted.length) - 1]!.toFixed(1));
   return { count: sorted.length, "p50 (ms)": at(0.5), "p99 (ms)": at(0.99), "max (ms)": at(1) };

@@ -2,7 +2,7 @@
  * The interfaces between a node, a state machine that supports watches, and the watch readers.
  *
  * Watches are not replicated. Their methods may be called at any time between two entries. The
- * state machine has no clock, so the node decides when to call them.
+ * node decides when to call them.
  *
  * @module
  */

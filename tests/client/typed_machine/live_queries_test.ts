@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { z } from "zod";
 import { LIVE_RESULT_BYTES_MAX } from "../../../src/base/limits.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
 import { defineStateMachine } from "../../../src/client/typed_machine/define_state_machine.ts";
 import { ReadTracker } from "../../../src/client/typed_machine/read_tracker.ts";
 import type { Draft } from "../../../src/client/typed_machine/draft.ts";
@@ -15,6 +16,7 @@ import {
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { testStateMachine } from "../../../src/tools/testing/test_state_machine.ts";
 import { ManualClock } from "../../kit/manual_clock.ts";
+import { ScriptedCluster } from "../scripted_node.ts";
 import { dump, generateHandler, sourcesOf } from "./generated_handlers.ts";
 
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
@@ -105,7 +107,7 @@ describe("live queries on a node", () => {
       }
       assert.deepEqual(runs.splice(0), Object.keys(reads));
       host.apply(definition.encode.write()).catchUp();
-      assert.equal(runs.sort().join(" "), expected, `${write}`);
+      assert.equal(runs.sort((a, b) => a < b ? -1 : 1).join(" "), expected, `${write}`);
     }
   });
 
@@ -231,6 +233,30 @@ describe("a LiveQuery", () => {
     const pending = [live.next(), live.next()];
     live.close();
     for (const result of pending) assert.equal((await result).done, true);
+  });
+
+  it("avoids the nodes of an older release, and fails if there are no others", async () => {
+    for (const [protocol, expected] of [[12, 7], [11, "refused"]] as const) {
+      const cluster = await ScriptedCluster.start(3);
+      const result = new TextEncoder().encode('live 1 {"result":7}');
+      for (const node of cluster.nodes) {
+        node.helloReply = { protocol: node.id === 3 ? protocol : 11 };
+        node.script = ({ request, reply, refuse }) => {
+          if (request.type !== "watch") return false;
+          if (node.id !== 3 || protocol === 11) refuse("invalidRequest");
+          else reply({ type: "watchAnswer", servedBy: 3, others: [], result });
+          return true;
+        };
+      }
+      using client = new RaftClient({ runtime: cluster.runtime, endpoints: cluster.endpoints });
+      for (const _ of cluster.nodes) {
+        const first = counter.client(client).total.subscribe().next();
+        assert.equal(
+          await cluster.settle(first.then(({ value }) => value, ({ code }) => code)),
+          expected,
+        );
+      }
+    }
   });
 
   it("follows every clock that a query or its schema reads", async () => {

@@ -140,6 +140,23 @@ describe("a live query in a cluster", () => {
     assert.deepEqual(results, [1, 10, 11]);
   });
 
+  it("skips the witness, and survives the crash of each server", async () => {
+    const world = new LiveWorld(6, { createMachine: counter, witness: true });
+    assert.equal(world.cluster.witness?.id, 3);
+    await world.add();
+    const client = counter.client(world.clientOf("reader"));
+    const lists: number[][] = [];
+    for (const _ of world.cluster.nodes) lists.push(await world.collect(client.total.subscribe()));
+    for (const id of [1, 2]) {
+      await world.pass(10_000);
+      world.cluster.crash(world.node(id), "kill");
+      await world.add();
+      await world.until(() => lists.every((results) => results.length > id), "the next result");
+      world.cluster.startAfter(world.node(id), 100);
+    }
+    for (const results of lists) assert.deepEqual(results, [1, 2, 3]);
+  });
+
   it("is refused by the key-value store, as a key watch is by a typed state machine", async () => {
     const [store, typed] = [new LiveWorld(5, {}), new LiveWorld(5)];
     const refusal = { code: "invalid_request" };

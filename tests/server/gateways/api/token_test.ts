@@ -193,8 +193,8 @@ describe("bearer tokens", () => {
   });
 
   it("streams a live query to a reader until its token is revoked", async () => {
-    const stateMachine = defineStateMachine({ total: 7 }).query("total", ({ total }) => total);
-    await using node = await start(9, { stateMachine });
+    const definition = defineStateMachine({ total: 7 }).query("total", ({ total }) => total);
+    await using node = await start(9, { stateMachine: definition() });
     const [line, token] = ["GET /v1/subscribe/total", await issue("page --role reader")];
     assert.equal((await send(line, null, node)).status, 401);
     const started = async () => {
