@@ -150,6 +150,8 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
             "reach the date",
         ),
       ];
+    case "timer_blocked":
+      return [action("check_node", "deploy a version whose schema also accepts the older input")];
     case "effect_failing":
       return [
         action("check_node", `look for the error in the log of node ${id} (event effect_failed)`),

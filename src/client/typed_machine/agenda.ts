@@ -49,12 +49,26 @@ function fieldsOf(item: Timer | Effect): Fields {
     : [item.id, name, input, timeMs, item.seed];
 }
 
+/** Adding this to a deadline moves it beyond every date, and keeps the order of timers. */
+const BLOCKED_MS = 9e15;
+
+/** Returns the timer in the form in which it waits for the next version. */
+export function blocked(timer: Timer): Timer {
+  return { ...timer, deadlineMs: Math.max(0, timer.deadlineMs) + BLOCKED_MS };
+}
+
 function newQueue(): DeadlineQueue<QueuedTimer> {
   return new DeadlineQueue((a, b) => a.sequence < b.sequence);
 }
 
 export class Agenda {
   onEffect: ((effect: PendingEffect) => void) | null = null;
+  /**
+   * The last version whose migration replaced or removed data, or 0. A handler that was replaced by
+   * then must not run, because it may misread the state.
+   */
+  reshapedIn = 0;
+  readonly #blocked = new Set<Timer>();
   readonly #timers = new Map<string, QueuedTimer>();
   readonly #effects = new Map<string, Effect>();
   #queue = newQueue();
@@ -69,7 +83,19 @@ export class Agenda {
   }
 
   get firstTimer(): Timer | undefined {
-    return this.#queue.first();
+    const timer = this.#queue.first();
+    return timer && this.#blocked.has(timer) ? undefined : timer;
+  }
+
+  /** The overdue timers whose input no usable definition accepts. */
+  get blockedTimers(): ReadonlySet<Timer> {
+    return this.#blocked;
+  }
+
+  unblockTimers(): void {
+    for (const timer of [...this.#blocked]) {
+      this.#setTimer(timer.key, { ...timer, deadlineMs: timer.deadlineMs - BLOCKED_MS });
+    }
   }
 
   dueCount(dateMs: number, max: number): number {
@@ -103,6 +129,7 @@ export class Agenda {
 
   restore(fields: readonly unknown[]): void {
     this.#timers.clear();
+    this.#blocked.clear();
     this.#effects.clear();
     this.#queue = newQueue();
     for (let at = 0; at < fields.length; at += FIELD_COUNT) {
@@ -117,7 +144,10 @@ export class Agenda {
 
   #setTimer(key: string, timer: Timer | null): void {
     const replaced = this.#timers.get(key);
-    if (replaced !== undefined) this.#queue.remove(replaced);
+    if (replaced !== undefined) {
+      this.#queue.remove(replaced);
+      this.#blocked.delete(replaced);
+    }
     this.#timers.delete(key);
     if (timer === null) return;
     const { name, input, timeMs, deadlineMs } = timer;
@@ -125,6 +155,7 @@ export class Agenda {
     const queued = { key, name, input, timeMs, deadlineMs, sequence, queuedMs, queuePlace: -1 };
     this.#timers.set(key, queued);
     this.#queue.add(queued);
+    if (deadlineMs >= BLOCKED_MS) this.#blocked.add(queued);
   }
 
   #setEffect(id: string, effect: Effect | null): void {

@@ -10,17 +10,20 @@
  *
  * @module
  */
+import { counted } from "../../base/counted.ts";
 import { EFFECT_RESULT_BYTES_MAX } from "../../base/limits.ts";
 import { orElse } from "../../base/or_else.ts";
 import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
-import type {
-  EffectContext,
-  EffectFunctions,
-  EffectPolicy,
-  MachineAgenda,
-  PendingEffect,
+import {
+  EFFECT_BLOCKED,
+  type EffectContext,
+  type EffectFunctions,
+  type EffectPolicy,
+  type MachineAgenda,
+  type PendingEffect,
 } from "../../core/state_machine/machine_agenda.ts";
-import type { Agenda, AgendaChanges, Effect, Timer } from "./agenda.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
+import { type Agenda, type AgendaChanges, blocked, type Effect, type Timer } from "./agenda.ts";
 import { inputOf } from "./agenda_requests.ts";
 import type { CommandStamps } from "./command_stamps.ts";
 import { type LoggedValues, refillPools } from "./logged_globals.ts";
@@ -31,14 +34,19 @@ import { fromJsonBytes } from "./values.ts";
 const ERROR_LENGTH_MAX = 1_000;
 const SHOWN_INPUT_MAX = 160;
 
+export const BLOCKED_REASON = "no definition for the current state accepts the input. Deploy a " +
+  "version whose schema also accepts the older input";
+
 /** The timer or effect that an internal command finishes. */
 interface Finished {
   /** Describes the handler, for an error message. */
   readonly subject: string;
   /** Applies even if the handler throws, because another attempt would throw again. */
   readonly removal: AgendaChanges;
-  /** Throws if no definition accepts the stored input. */
-  call(): Call;
+  /** Applies instead of `removal` if there is no call. */
+  readonly postponement: AgendaChanges;
+  /** Null if no usable definition accepts the stored input. */
+  readonly call: Call | null;
 }
 
 export class AgendaCommands implements MachineAgenda {
@@ -56,6 +64,15 @@ export class AgendaCommands implements MachineAgenda {
 
   get nextDueMs(): number {
     return this.#agenda.firstTimer?.deadlineMs ?? Infinity;
+  }
+
+  get notes(): Note[] {
+    const [first] = this.#agenda.blockedTimers;
+    if (first === undefined) return [];
+    const message =
+      `${counted(this.#agenda.blockedTimers.size, "timer")} cannot fire, because no ` +
+      `definition for the current state accepts the input. The first is for "${first.name}"`;
+    return [{ code: "timer_blocked", message }];
   }
 
   dateAt(logTimeMs: LogTimeMs): number | null {
@@ -85,7 +102,11 @@ export class AgendaCommands implements MachineAgenda {
   async runEffect(context: EffectContext, version: MachineVersion): Promise<Uint8Array> {
     const { id } = context;
     const effect = this.#agenda.effects.get(id)!;
-    const { operation, value } = this.#callOf(effect, version, effect.seed);
+    const call = this.#callOf(effect, version, effect.seed);
+    if (call === null) {
+      throw Object.assign(new Error(`Cannot start: ${BLOCKED_REASON}`), { code: EFFECT_BLOCKED });
+    }
+    const { operation, value } = call;
     const run = this.#replacements?.[effect.name] ?? operation.handler;
     const result = await run(value as never, context);
     if (operation.effect!.outcome === undefined) return encodeRequest(INTERNAL, { id, ok: true });
@@ -143,28 +164,37 @@ export class AgendaCommands implements MachineAgenda {
       return timer === undefined || timer.deadlineMs > timeMs ? null : {
         subject: `The command "${timer.name}" of the timer "${timer.key}"`,
         removal: { timers: new Map([[timer.key, null]]) },
-        call: () => this.#callOf(timer, version, `${seed}/schema`),
+        postponement: { timers: new Map([[timer.key, blocked(timer)]]) },
+        call: this.#callOf(timer, version, `${seed}/schema`),
       };
     }
     const effect = this.#agenda.effects.get(Object(input).id);
-    return effect === undefined ? null : {
+    if (effect === undefined) return null;
+    const call = this.#callOf(effect, version, effect.seed);
+    return {
       subject: `The outcome handler of the effect "${effect.name}" (id ${effect.id})`,
       removal: { effects: new Map([[effect.id, null]]) },
-      call: () => {
-        const { operation, value } = this.#callOf(effect, version, effect.seed);
-        const handler = operation.effect!.outcome ?? INTERNAL.handler;
-        return { operation: { ...operation, handler }, value: { ...Object(input), input: value } };
+      postponement: {},
+      call: call && {
+        operation: {
+          ...call.operation,
+          handler: call.operation.effect!.outcome ?? INTERNAL.handler,
+        },
+        value: { ...Object(input), input: call.value },
       },
     };
   }
 
-  /** Selects the newest active definition that accepts the stored input. */
-  #callOf(item: Timer | Effect, version: MachineVersion, seed: string): Call {
+  /** Selects the newest usable definition that accepts the stored input. */
+  #callOf(item: Timer | Effect, version: MachineVersion, seed: string): Call | null {
     const kind = "key" in item ? "command" : "effect";
     const values = { timeMs: item.timeMs, seed, clonesViews: false };
     const request = { name: item.name, input: inputOf(item) };
     try {
-      return this.#operations.revalidate(request, { kind, version, values });
+      const oldestVersion = this.#agenda.reshapedIn;
+      return this.#operations.revalidate(request, { kind, version, values, oldestVersion });
+    } catch {
+      return null;
     } finally {
       refillPools();
     }

@@ -25,6 +25,8 @@ export type TimerOptions =
 /** The requests of one handler. */
 export interface OpenRequests extends AgendaChanges {
   readonly version: MachineVersion;
+  /** The version for which the handler was written. */
+  readonly since: MachineVersion;
   /** Null if the entry has no stamp. */
   readonly timeMs: number | null;
 }
@@ -114,10 +116,16 @@ export class AgendaRequests {
 
   /** An invalid input fails the requesting command, whose caller can still see the error. */
   #validated({ kind, name }: Operation, input: unknown): StoredRequest {
-    const { version, timeMs } = this.open!;
+    const { version, since, timeMs } = this.open!;
     const request = { name, input: JSON.stringify(encodeValue(input, ["input"])), timeMs: timeMs! };
     // An unchanged handler of an older version passes the input of an older definition.
-    this.#operations.revalidate({ name, input: inputOf(request) }, { kind, version, values: null });
+    const oldestVersion = Math.max(since, this.#agenda.reshapedIn);
+    this.#operations.revalidate({ name, input: inputOf(request) }, {
+      kind,
+      version,
+      values: null,
+      oldestVersion,
+    });
     return request;
   }
 }

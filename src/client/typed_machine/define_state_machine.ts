@@ -23,6 +23,10 @@ import { type Container, kindOf, UnsupportedValueError } from "./values.ts";
 /** Runtimes cannot wait much longer with one timer. */
 const DELAY_RANGE = { min: 1, max: 14 * 24 * 3_600_000 };
 
+function isSynchronous(handler: unknown): boolean {
+  return Object.prototype.toString.call(handler) === "[object Function]";
+}
+
 function effectOptionsOf(name: string, options: object): NonNullable<Operation["effect"]> {
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
   const effect = { ...DEFAULT_POLICY, outcome: undefined, ...Object.fromEntries(given) };
@@ -34,8 +38,8 @@ function effectOptionsOf(name: string, options: object): NonNullable<Operation["
   if (typeof runsInDrill !== "boolean") {
     throw invalid(`"runsInDrill" of "${name}"`, runsInDrill, "true or false");
   }
-  if (outcome !== undefined && typeof outcome !== "function") {
-    throw invalid(`"outcome" of "${name}"`, outcome, "a function");
+  if (outcome !== undefined && !isSynchronous(outcome)) {
+    throw invalid(`"outcome" of "${name}"`, outcome, "a function that is not async");
   }
   return effect;
 }
@@ -43,7 +47,9 @@ function effectOptionsOf(name: string, options: object): NonNullable<Operation["
 function withVersion(parts: MachineParts, version: unknown, migrate: unknown): MachineParts {
   const { oldest, newest } = parts.versions ?? ONE_MACHINE_VERSION;
   if (version !== newest + 1) throw invalid("the next version", version, `${newest + 1}`);
-  if (typeof migrate !== "function") throw invalid("the migration", migrate, "a function");
+  if (!isSynchronous(migrate)) {
+    throw invalid("the migration", migrate, "a function that is not async");
+  }
   const migrations = new Map(parts.migrations).set(version, migrate as Operation["handler"]);
   return { ...parts, versions: { oldest, newest: version }, migrations };
 }

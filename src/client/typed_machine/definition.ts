@@ -212,8 +212,8 @@ export interface StateMachineDefinition<
       readonly "~run"?: (
         input: Output,
         context: EffectContext,
-      ) => Awaited<Result> | Promise<Awaited<Result>>;
-    }> & Effects
+      ) => [Awaited<Result>] extends [void] ? unknown : Awaited<Result> | Promise<Awaited<Result>>;
+    }> & (Name extends keyof Effects ? Omit<Effects, Name> : Effects)
   >;
 
   /**

@@ -66,6 +66,8 @@ interface Selection {
   readonly version: MachineVersion;
   /** The date and the seed for the schema. */
   readonly values: LoggedValues | null;
+  /** `revalidate` ignores the definitions that this version or an earlier one has replaced. */
+  readonly oldestVersion?: MachineVersion;
 }
 
 /** The schema of an operation that takes no input. */
@@ -137,6 +139,7 @@ export class Operations {
       // object, a restarted node would see a different default than the other nodes.
       if ("value" in result) return { operation, value: copyContainers(result.value) };
       problem ??= result.problem;
+      if (operation.since <= (selection.oldestVersion ?? 0)) break;
     }
     throw new Error(`the ${kind} "${name}" is invalid: ${problem}`);
   }

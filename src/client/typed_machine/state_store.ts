@@ -7,11 +7,11 @@ import { withCleanup } from "../../core/state_machine/snapshot_frames.ts";
 import { Agenda } from "./agenda.ts";
 import type { Draft, Entry } from "./draft.ts";
 import { FrozenState } from "./frozen_state.ts";
+import { runMigration } from "./migration.ts";
 import { decodeState, encodeState, foreignSnapshot, isContainer } from "./state_snapshot.ts";
 import { decodeSnapshot } from "./stream_decoder.ts";
 import { encodeStream } from "./stream_encoder.ts";
 import { runTransaction, type TransactionOptions } from "./transaction.ts";
-import { labels } from "./value_hash.ts";
 import type { Container } from "./values.ts";
 
 export class StateStore {
@@ -35,16 +35,11 @@ export class StateStore {
     return runTransaction(this, options, handler);
   }
 
-  /** Like `transact`, but `migrate` returns the new state, which may contain parts of the old one. */
-  replace(options: TransactionOptions, migrate: (state: unknown) => unknown): void {
-    const root = { migrated: this.#root };
-    labels.set(root, 0);
-    const target = { root, beforeCommit: this.beforeCommit.bind(this) };
-    runTransaction(target, options, (view) => {
-      const holder = view as { migrated: unknown };
-      holder.migrated = migrate(holder.migrated);
-    });
-    this.#root = root.migrated;
+  /** Returns true if the migration has replaced or removed data. */
+  migrate(options: TransactionOptions, migration: (state: unknown) => unknown): boolean {
+    const { root, isReshaped } = runMigration(this, options, migration);
+    this.#root = root;
+    return isReshaped;
   }
 
   beforeCommit(draft: Draft, written: readonly Entry[]): void {

@@ -37,7 +37,7 @@ export interface TransactionOptions {
   readonly onRead?: PartListener | undefined;
 }
 
-interface TransactionTarget {
+export interface TransactionTarget {
   readonly root: Container;
   /** Called before a draft modifies its container. */
   beforeCommit(draft: Draft, written: readonly Entry[]): void;

@@ -24,7 +24,7 @@ import type {
   StateHash,
   VersionContext,
 } from "../../core/state_machine/state_machine.ts";
-import { AgendaCommands } from "./agenda_commands.ts";
+import { AgendaCommands, BLOCKED_REASON } from "./agenda_commands.ts";
 import { AgendaRequests, type OpenRequests } from "./agenda_requests.ts";
 import { withoutAnnotation } from "./annotations.ts";
 import { CommandStamps, type DatePoint } from "./command_stamps.ts";
@@ -48,7 +48,7 @@ import {
   parseRequest,
 } from "./messages.ts";
 import { type Call, INTERNAL, type Operation, Operations } from "./operations.ts";
-import { decodeState, encodeState, encodeStateInChunks, isContainer } from "./state_snapshot.ts";
+import { decodeState, encodeState, encodeStateInChunks } from "./state_snapshot.ts";
 import { StateStore } from "./state_store.ts";
 import { ValueHasher } from "./value_hash.ts";
 import { copyContainers } from "./values.ts";
@@ -68,6 +68,8 @@ export interface MachineParts {
 interface Run {
   readonly mode: "query" | "command" | "migration";
   readonly version: MachineVersion;
+  /** The version for which the handler was written. */
+  readonly since: MachineVersion;
   readonly values: LoggedValues | null;
   readonly onRead?: PartListener | undefined;
 }
@@ -83,6 +85,7 @@ interface Writes {
 interface SnapshotMeta {
   readonly date: DatePoint | null;
   readonly writes: Writes | null;
+  readonly reshapedIn?: MachineVersion;
 }
 
 /** Nodes treat version 0 like the missing hash of an older release. */
@@ -227,13 +230,19 @@ export class TypedMachine implements HookedStateMachine {
     const { version } = context;
     this.watches.invalidateAll();
     const migrate = this.#parts.migrations.get(version);
-    this.#transact({ mode: migrate ? "migration" : "command", version, values }, (state) => {
+    const run: Run = {
+      mode: migrate ? "migration" : "command",
+      version,
+      since: version - 1,
+      values,
+    };
+    const isReshaped = this.#transact(run, (state) => {
       const result = (migrate ?? this.#parts.upgrade)?.(state as never, context as never);
       checkSynchronous("The upgrade function", result);
-      if (migrate === undefined || result === undefined) return state;
-      if (isContainer(result)) return result;
-      throw new Error(`The migration to version ${version} must return the new state, or nothing`);
+      return result;
     });
+    if (migrate !== undefined && isReshaped) this.#store.agenda.reshapedIn = version;
+    this.#store.agenda.unblockTimers();
   }
 
   stateHash(): StateHash {
@@ -252,9 +261,10 @@ export class TypedMachine implements HookedStateMachine {
 
   *takeSnapshot(): Generator<Uint8Array, void> {
     const [date, writes] = [this.stamping.applied, this.#currentWrites()];
+    const { reshapedIn } = this.#store.agenda;
     const meta: SnapshotMeta | undefined = (date ?? writes) === null
       ? undefined
-      : { date, writes: writes && { ...writes } };
+      : { date, writes: writes && { ...writes }, ...reshapedIn > 0 && { reshapedIn } };
     yield* this.#store.takeSnapshot(meta, { isStreamed: this.#hasTypedFormat });
   }
 
@@ -268,6 +278,7 @@ export class TypedMachine implements HookedStateMachine {
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const meta = await this.#store.restore(chunks) as SnapshotMeta | undefined;
     this.stamping.restore(meta?.date ?? null);
+    this.#store.agenda.reshapedIn = meta?.reshapedIn ?? 0;
     this.#writes = meta?.writes ?? null;
     this.#mayBeChanged = true;
     this.#lastIndexes.clear();
@@ -345,21 +356,18 @@ export class TypedMachine implements HookedStateMachine {
   ): Uint8Array {
     const finished = this.agenda.read(input, context.version, values);
     if (finished === null) return encodeResult(undefined);
-    this.#store.agenda.commit(finished.removal, this.#currentWrites());
-    let error: string | null;
-    try {
-      const call = finished.call();
-      this.#lastIndexes.set(call.operation.name, context.index);
-      error = this.agenda.errorIn(this.#run(call, context, values));
-    } catch {
-      error = "no active definition accepts its input";
-    }
+    const { subject, call, removal, postponement } = finished;
+    this.#store.agenda.commit(call === null ? postponement : removal, this.#currentWrites());
+    if (call === null) return encodeError(`${subject} must wait: ${BLOCKED_REASON}`, null);
+    this.#lastIndexes.set(call.operation.name, context.index);
+    const error = this.agenda.errorIn(this.#run({ ...call, dropsResult: true }, context, values));
     if (error === null) return encodeResult(undefined);
-    return encodeError(`${finished.subject} failed: ${error}`, null);
+    return encodeError(`${subject} failed: ${error}`, null);
   }
 
+  /** Returns the handler's result, or that of `StateStore.migrate` for a migration. */
   #transact<Result>(
-    { mode, version, values, onRead }: Run,
+    { mode, version, since, values, onRead }: Run,
     handler: (state: unknown) => Result,
   ): Result {
     const isReadOnly = mode === "query";
@@ -368,12 +376,16 @@ export class TypedMachine implements HookedStateMachine {
     this.#mayBeChanged ||= !isReadOnly;
     const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, writes, onRead };
     // Reading the date here would make every live query depend on the clock.
-    const requests: OpenRequests = { version, timeMs: isReadOnly ? null : values?.timeMs ?? null };
+    const requests: OpenRequests = {
+      version,
+      since,
+      timeMs: isReadOnly ? null : values?.timeMs ?? null,
+    };
     if (!isReadOnly) this.#requests.open = requests;
     try {
       const result = withLoggedGlobals(
         values,
-        () => store[mode === "migration" ? "replace" : "transact"](options, handler),
+        () => store[mode === "migration" ? "migrate" : "transact"](options, handler),
       );
       store.agenda.commit(requests, writes);
       return result as Result;
@@ -384,19 +396,20 @@ export class TypedMachine implements HookedStateMachine {
   }
 
   #run(
-    { operation, value, onRead }: Call & Pick<Run, "onRead">,
+    { operation, value, onRead, dropsResult }: Call & Pick<Run, "onRead"> & { dropsResult?: true },
     context: object,
     values: LoggedValues | null,
   ): Uint8Array {
-    const { kind, schema, handler } = operation;
+    const { kind, since, schema, handler } = operation;
     let failure: Uint8Array | undefined;
     const mode = kind === "query" ? kind : "command";
+    const run: Run = { mode, version: versionIn(context), since, values, onRead };
     try {
-      return this.#transact({ mode, version: versionIn(context), values, onRead }, (state) => {
+      return this.#transact(run, (state) => {
         try {
           const result = schema === null ? handler(state, context) : handler(state, value, context);
           checkSynchronous(`The handler of the ${kind} "${operation.name}"`, result);
-          return encodeResult(result);
+          return encodeResult(dropsResult ? undefined : result);
         } catch (thrown) {
           // The thrown value may be part of the state, which is readable only in the transaction.
           failure = encodeFailure(operation, thrown);

@@ -6,7 +6,11 @@
  * @module
  */
 import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
+import type { Note } from "../wire/messages/note_codes.ts";
 import { stampingOf } from "./machine_stamping.ts";
+
+/** The error code of an attempt that has no usable definition. It never ends the retries. */
+export const EFFECT_BLOCKED = "effect_blocked";
 
 /** The second argument of an effect's function. */
 export interface EffectContext {
@@ -37,6 +41,7 @@ export interface PendingEffect {
 }
 
 export interface MachineAgenda {
+  readonly notes: readonly Note[];
   /** The date at which the first timer is due, or Infinity. */
   readonly nextDueMs: number;
   /** Runs the first timer if it is due at the date of the entry. Otherwise it has no effect. */

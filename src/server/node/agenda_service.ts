@@ -30,16 +30,19 @@ export class AgendaService implements NodeService {
   readonly #agenda: MachineAgenda;
   readonly #ids: RequestIds;
   #runners: Runners | null = null;
+  readonly #detached: (() => void)[] = [];
+  #wake: () => void = () => {};
   #isClosed = false;
 
   constructor(node: AgendaNode, agenda: MachineAgenda) {
     this.#node = node;
     this.#agenda = agenda;
     this.#ids = new RequestIds(node.runtime.random);
+    void this.#runDetached();
   }
 
   get notes(): Note[] {
-    return this.#runners?.effects.notes ?? [];
+    return this.#runners === null ? [] : [...this.#agenda.notes, ...this.#runners.effects.notes];
   }
 
   /** Call this after entries were applied, and after the role or an alarm has changed. */
@@ -71,6 +74,17 @@ export class AgendaService implements NodeService {
     return driver.appliedTerm === driver.term ? driver.term : null;
   }
 
+  /**
+   * Code after an `await` keeps the async context in which the node started. The driver may run in
+   * the context of any local request, and an effect must not see that request's user or transaction.
+   */
+  async #runDetached(): Promise<void> {
+    while (!this.#isClosed) {
+      await new Promise<void>((resolve) => this.#wake = resolve);
+      for (const callback of this.#detached.splice(0)) callback();
+    }
+  }
+
   #hostOf(running: Running): AgendaHost {
     const { clock, identity, logger, runtime } = this.#node;
     return {
@@ -78,6 +92,11 @@ export class AgendaService implements NodeService {
       clock,
       isDrill: isDrillId(identity.clusterId),
       dateCheckMs: DATE_CHECK_MS,
+      detach: (callback) =>
+        clock.defer(() => {
+          this.#detached.push(callback);
+          this.#wake();
+        }),
       logTimeMs: () => running.driver.logTimeMs,
       version: () => running.gate.inForce.version,
       jitter: () => runtime.random.uint32() / 2 ** 32,

@@ -13,6 +13,7 @@ import { EffectRunner } from "../../core/state_machine/agenda/effect_runner.ts";
 import { TimerRunner } from "../../core/state_machine/agenda/timer_runner.ts";
 import {
   agendaOf,
+  EFFECT_BLOCKED,
   type EffectContext,
   type EffectFunctions,
 } from "../../core/state_machine/machine_agenda.ts";
@@ -59,7 +60,7 @@ export interface StateMachineTest<State, Client> {
   /** Restarts with the next release of the definition, and upgrades to its newest version. */
   deploy<NextState, NextClient, Encoders, Timers, Effects>(
     next: StateMachineDefinition<NextState, NextClient, Encoders, Timers, Effects>,
-    options?: Pick<StateMachineTestOptions<Effects>, "effects">,
+    options?: NoInfer<Pick<StateMachineTestOptions<Effects>, "effects">>,
   ): Promise<StateMachineTest<NextState, NextClient>>;
 }
 
@@ -76,7 +77,7 @@ class MachineTest {
   client: unknown;
   readonly #replica: TestReplica;
   readonly #attempts: Promise<unknown>[] = [];
-  readonly #errors: string[] = [];
+  readonly #errors: unknown[] = [];
   #definition: Definition;
   #machine: Machine;
   #effects: EffectFunctions;
@@ -107,7 +108,7 @@ class MachineTest {
     const endMs = clock.nowMs() + durationMs;
     for (let instantSteps = 0; instantSteps < INSTANT_STEPS_MAX; instantSteps += 1) {
       await this.#settle();
-      if (this.#errors.length > 0) throw new HandlerError(this.#errors.splice(0).join("\n"));
+      if (this.#errors.length > 0) throw this.#errors.splice(0)[0];
       const beforeMs = clock.nowMs();
       if (!clock.step(endMs)) return;
       if (clock.nowMs() > beforeMs) instantSteps = 0;
@@ -150,10 +151,14 @@ class MachineTest {
       jitter: () => 0,
       propose: async (command) => {
         const error = agenda.errorIn((await replica.propose(command)).result);
-        if (error !== null) this.#errors.push(error);
+        if (error !== null) this.#errors.push(new HandlerError(error));
         return true;
       },
-      effectFailed: () => {},
+      detach: (callback) => replica.clock.defer(callback),
+      effectFailed: (_message, _reason, thrown) => {
+        const { name, code } = Object(thrown);
+        if (name === "AssertionError" || code === EFFECT_BLOCKED) this.#errors.push(thrown);
+      },
     };
     const timers = new TimerRunner(host);
     this.#runners = [timers, new EffectRunner(host)];
@@ -195,7 +200,7 @@ class MachineTest {
  */
 export function testStateMachine<State, Client, Encoders, Timers, Effects>(
   definition: StateMachineDefinition<State, Client, Encoders, Timers, Effects>,
-  options: StateMachineTestOptions<Effects> = {},
+  options: NoInfer<StateMachineTestOptions<Effects>> = {},
 ): StateMachineTest<State, Client> {
   return new MachineTest(definition, options) as unknown as StateMachineTest<State, Client>;
 }

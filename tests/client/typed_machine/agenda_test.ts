@@ -168,7 +168,19 @@ describe("effects", () => {
     assert.deepEqual(test.state.outcomes, ["timeout", "timeout", 100]);
   });
 
+  it("ignore the value that an outcome handler returns", async () => {
+    const definition = alarms
+      .effect("send", z.null(), () => {}, { outcome: ({ rung }) => rung.push("sent") && Symbol() })
+      .command("send", (_, { effects }) => effects.send(null));
+    const test = testStateMachine(definition, { effects: { send: () => 1 } });
+    await test.client.send();
+    await test.advance(0);
+    assert.deepEqual(test.state.rung, ["sent"]);
+  });
+
   it("reject invalid options", () => {
+    const outcome = async () => await 1;
+    assert.throws(() => alarms.effect("a", z.null(), () => {}, { outcome }), InvalidRequestError);
     const wrong = [{ attempts: 0 }, { concurrency: Infinity }, { timeoutMs: 2 ** 31 }, {
       retry: 1,
     }];
@@ -184,7 +196,7 @@ describe("version", () => {
         return { old, rung: old.rung, count: 0 };
       })
       .command("ring", z.string().min(2), (state) => ++state.count)
-      .version(3, (state) => void (state.count += 10));
+      .version(3, (state) => ({ ...state, count: state.count + 10 }));
     const before = testStateMachine(alarms, { now: 0 });
     for (const key of ["a", "ab"]) await before.client.set([key, { at: 5 }]);
     const test = await before.deploy(second);
@@ -196,8 +208,41 @@ describe("version", () => {
     assert.deepEqual([test.state.rung, test.state.old], [["a@5"], { rung: ["a@5"] }]);
   });
 
+  it("keeps a timer instead of running a replaced handler on a reshaped state", async () => {
+    const migrations = [
+      () => ({ rung: ["x"] }),
+      (state: { rung: string[] }) => Object.assign(state, { rung: ["x"] }),
+    ];
+    for (const migrate of migrations) {
+      const second = alarms.version(2, migrate).command("ring", z.int(), () => {});
+      const test = testStateMachine(alarms, { now: 0 });
+      for (const at of [6, 5]) await test.client.set([`t${at}`, { at }]);
+      await test.deploy(second);
+      for (const _ of [5, 6]) {
+        await test.restart();
+        await assert.rejects(test.advance(10), HandlerError);
+      }
+      await test.advance(1e9);
+      await test.deploy(
+        second.version(3).command("ring", z.any(), ({ rung }, key) => rung.push(key)),
+      );
+      await test.advance(0);
+      assert.deepEqual(test.state.rung, ["x", "t5", "t6"]);
+    }
+  });
+
+  it("validates the request of a new handler with the new schema only", async () => {
+    const test = testStateMachine(
+      alarms.version(2).command("ring", z.string().min(2), () => {})
+        .command("short", (_, { schedule }) => schedule.ring("a", { at: 1 })),
+    );
+    await assert.rejects(test.client.short(), HandlerError);
+    await test.client.set(["a", { at: 1 }]);
+  });
+
   it("must follow the previous version, and return a state", () => {
     assert.throws(() => alarms.version(3), InvalidRequestError);
+    assert.throws(() => testStateMachine(alarms.version(2, ({ rung }) => rung.reverse())));
     // @ts-expect-error A number is not a state.
     assert.throws(() => testStateMachine(alarms.version(2, ({ rung }) => rung.push(""))));
   });

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { describe, it } from "node:test";
 import { z } from "zod";
-import { InvalidRequestError, RaftClient } from "../../../mod.ts";
+import { InvalidRequestError, Raft, RaftClient } from "../../../mod.ts";
+import { temporaryFolder } from "../../kit/temporary_folder.ts";
 import { AdviceWorld, TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
 
 const withTimer = (extraMs = 0) =>
@@ -31,6 +33,26 @@ describe("the agenda of a cluster", () => {
     world.host(1).clock.stepWall(3_600_000);
     await world.pass(1_100);
     assert.equal(await world.result(client.total()), 1);
+  });
+
+  it("runs an effect outside the async context of any request", async () => {
+    using folder = temporaryFolder();
+    const user = new AsyncLocalStorage<string>();
+    let report = (_: unknown) => {};
+    const stateMachine = typedMachine(() => report(user.getStore()));
+    await using raft = await Raft.start({
+      nodeId: 1,
+      dataPath: folder.path,
+      listen: "127.0.0.1:0",
+      formation: { kind: "bootstrap" },
+      stateMachine,
+    });
+    for (const name of "abcde") {
+      const seen = new Promise((resolve) => report = resolve);
+      await user.run(name, () => stateMachine.client(raft).request());
+      assert.equal(await seen, undefined);
+      await stateMachine.client(raft).count();
+    }
   });
 
   it("refuses an outcome from a client", async () => {

@@ -16,11 +16,13 @@ export interface AgendaHost {
   readonly isDrill: boolean;
   /** The longest wait before the date is read again, because the wall clock can jump. */
   readonly dateCheckMs: number;
+  /** Like `clock.defer`, but the callback does not inherit the caller's `AsyncLocalStorage`. */
+  detach(callback: () => void): void;
   logTimeMs(): LogTimeMs;
   version(): MachineVersion;
   /** Returns a random number from 0 to 1. */
   jitter(): number;
   /** Resolves with true after the command was applied, or with false if the proposal failed. */
   propose(command: Uint8Array): Promise<boolean>;
-  effectFailed(message: string, reason: string): void;
+  effectFailed(message: string, reason: string, thrown: unknown): void;
 }

@@ -12,7 +12,7 @@ import { EFFECT_BACKOFF_MS_MAX } from "../../../base/limits.ts";
 import { orElse } from "../../../base/or_else.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Note } from "../../wire/messages/note_codes.ts";
-import type { EffectPolicy, PendingEffect } from "../machine_agenda.ts";
+import { EFFECT_BLOCKED, type EffectPolicy, type PendingEffect } from "../machine_agenda.ts";
 import { type AgendaHost, PROPOSAL_RETRY_MS } from "./agenda_host.ts";
 
 /** Health reports an effect after this many failures in a row. */
@@ -93,7 +93,7 @@ export class EffectRunner {
   #startSoon(): void {
     if (this.#isStartDue || this.#isClosed) return;
     this.#isStartDue = true;
-    this.#host.clock.defer(() => {
+    this.#host.detach(() => {
       this.#isStartDue = false;
       for (const lane of this.#lanes.values()) this.#start(lane);
     });
@@ -162,13 +162,15 @@ export class EffectRunner {
     // A permanent failure, such as a declined card, shows that the receiver works.
     lane.failureCount = isPermanent ? 0 : lane.failureCount + 1;
     lane.failedAtMs = nowMs;
-    const isLast = isPermanent || count >= attempts;
+    const isBlocked = orElse(() => Object(thrown).code === EFFECT_BLOCKED, false);
+    const isLast = isPermanent || (count >= attempts && !isBlocked);
     if (isLast || nowMs - lane.warnedAtMs >= WARNING_INTERVAL_MS) {
       lane.warnedAtMs = nowMs;
       const next = isLast ? "giving up" : "retrying";
       this.#host.effectFailed(
         `Effect "${lane.name}" failed in attempt ${count}, ${next} (id ${id})`,
         orElse(() => String(thrown), "unknown error"),
+        thrown,
       );
     }
     if (isLast) return false;

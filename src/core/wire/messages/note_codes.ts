@@ -65,6 +65,8 @@ export const NOTE_CODES = [
   "date_ahead",
   /** An effect of a typed state machine has failed several times in a row. */
   "effect_failing",
+  /** An overdue timer waits for a version of the state machine that accepts its input. */
+  "timer_blocked",
   /** A note of an older or newer version that this version cannot classify. */
   "other",
 ] as const;

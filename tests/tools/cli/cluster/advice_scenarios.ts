@@ -643,6 +643,27 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
     follow: (world) => world.up(1, "--id 1"),
   },
+  "a release has deleted the command of a pending timer": {
+    findings: ["timer_blocked"],
+    advice: "check_node",
+    async cause(world) {
+      const first = typedMachine().command(
+        "ring",
+        (_, { schedule }) => schedule.ring({ afterMs: 3e6 }),
+      );
+      world.definitions.set(1, first as never);
+      await world.form(1, TYPED);
+      await world.run(["propose", '{"ring":null}']);
+      await world.exec("snapshot trigger");
+      world.definitions.clear();
+      world.host(1).clock.stepWall(3e6);
+      world.up(1, `--id 1 ${TYPED}`);
+    },
+    follow(world) {
+      world.definitions.set(1, typedMachine().version(2).command("ring", () => {}) as never);
+      world.up(1, `--id 1 ${TYPED}`);
+    },
+  },
   "an effect keeps failing": {
     findings: ["effect_failing"],
     advice: "check_node",
