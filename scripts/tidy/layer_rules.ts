@@ -54,7 +54,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   simulator: below(nodeParts, ["autopilot", "backup", "gateways", "library"]),
   // Observes a cluster from outside, like a client. Its temporary files are always on the real disk.
   rehearsal: below(foundation, parts, ["client", "detection", "adapters"]),
-  testing: below(foundation, parts, ["simulator", "rehearsal", "detection"], recorded),
+  testing: below(foundation, parts, ["client", "simulator", "rehearsal", "detection"], recorded),
   adapters: ["base", "runtime"],
   // Detects the current runtime if the application passes none.
   detection: ["base", "runtime", "adapters"],
