@@ -468,6 +468,8 @@ export class RaftClient {
   [openWatch](reader: WatchReader, options: QueryOptions): OpenWatch {
     checkOptions(options);
     checkFreshness(options);
+    const query = reader.isSubscription ? reader.request() : null;
+    if (query !== null && query.length > ENTRY_BYTES_MAX) throw tooLarge("query", query);
     const route = this.#watchRoute(options);
     const kind = `${options.endpoint} ${options.consistency === "stale"} ${!options.maxAgeMs}`;
     const limiter = this.#watchLimiters.get(kind) ?? new WatchLimiter(this.#runtime.clock);

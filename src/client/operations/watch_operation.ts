@@ -136,11 +136,11 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
 
   /** Does not try another node, because no node serves watches until all nodes are upgraded. */
   #refuse({ nodeId, address }: Endpoint): void {
-    const [verb, feature] = this.#reader.isSubscription
-      ? ["subscribe", "live queries"]
-      : ["watch", "watches"];
+    const [verb, feature, nodes] = this.#reader.isSubscription
+      ? ["subscribe", "live queries", "a server"]
+      : ["watch", "watches", "every node"];
     const why = `node ${nodeId} at ${address} runs a version that does not support ${feature}`;
-    const message = `Cannot ${verb} until every node is upgraded: ${why}`;
+    const message = `Cannot ${verb} until ${nodes} is upgraded: ${why}`;
     this.fail(
       new RefusedError(message, [why], {
         ...this.causedBy(),

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { z } from "zod";
-import { SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
+import { FRAME_BYTES_MAX, SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { defineStateMachine } from "../../../src/client/typed_machine/define_state_machine.ts";
@@ -155,6 +155,13 @@ describe("a live query in a cluster", () => {
       world.cluster.startAfter(world.node(id), 100);
     }
     for (const results of lists) assert.deepEqual(results, [1, 2, 3]);
+  });
+
+  it("rejects an input that is too large to send", async () => {
+    const world = new LiveWorld(7);
+    const { find } = counter.query("find", z.string(), () => null).client(world.writer);
+    const first = find.subscribe("x".repeat(FRAME_BYTES_MAX)).next();
+    await assert.rejects(world.result(first), { code: "too_large" });
   });
 
   it("is refused by the key-value store, as a key watch is by a typed state machine", async () => {
