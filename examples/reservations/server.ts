@@ -43,6 +43,7 @@ async function streamSeats(response: ServerResponse): Promise<void> {
   const closed = new AbortController();
   const { signal } = closed;
   response.once("close", () => closed.abort());
+  response.setHeader("X-Accel-Buffering", "no"); // nginx would otherwise delay the events
   response.writeHead(200, { "Content-Type": "text/event-stream", "Cache-Control": "no-store" });
   for await (const seats of client.seats.subscribe({ signal })) {
     // While this loop waits for a slow browser, the subscription keeps only the latest result.

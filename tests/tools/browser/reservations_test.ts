@@ -59,6 +59,7 @@ describeInBrowser("the reservations page", (test) => {
       await ann.page.getByText("You have booked seat B3").waitFor();
       await seat(bob.page, "B3 mailed").waitFor();
 
+      await bob.page.route("**/seats", (route) => route.fulfill({ status: 502 }), { times: 1 });
       await server.kill();
       await bob.page.getByText("Reconnecting").waitFor();
       server = start();
