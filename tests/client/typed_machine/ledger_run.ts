@@ -23,6 +23,7 @@ const SUBSCRIBERS = [
   { count: "requested", consistency: "stale", pauseMs: 0 },
   { count: "succeeded", consistency: "linearizable", pauseMs: 700 },
 ] as const;
+const MOVING_SUBSCRIBER = 2;
 
 class LedgerRun {
   readonly totals = { attempts: 0, results: 0 };
@@ -106,12 +107,24 @@ class LedgerRun {
     return token;
   }
 
+  /** Keeps moving a subscriber to a random server, so that it also meets servers that are behind. */
+  #move(host: string): void {
+    const { world: { network, scheduler }, cluster, isCalm } = this.#context;
+    const target = this.#prng.pick(cluster.servers).machine.name;
+    for (const { machine: { name } } of cluster.nodes) {
+      network.resolve(host, name, isCalm() ? name : target);
+    }
+    network.reset({ hosts: [host] });
+    if (!isCalm()) scheduler.schedule(() => this.#move(host), 300);
+  }
+
   async #subscribe(at: number): Promise<void> {
     const { count, consistency, pauseMs } = SUBSCRIBERS[at]!;
     const { world, cluster } = this.#context;
     const runtime = world.addMachine(`subscriber-${at}`).boot();
     const endpoints = this.#prng.shuffle(cluster.addresses);
     const client = ledger.client(new RaftClient({ runtime, endpoints, timeoutMs: 60_000 }));
+    if (at === MOVING_SUBSCRIBER) this.#move(`subscriber-${at}`);
     for await (const result of client.count.subscribe(count, { consistency })) {
       assert.ok(
         result > this.#latest[at]!,
