@@ -184,12 +184,12 @@ export class Findings {
       const expected = await MachineRun.of(this.#stage, {
         ...runs[0].plan,
         stops,
-        firesTimers: false,
+        timerErrorsMax: 0,
       });
       const found = await MachineRun.of(this.#stage, {
         ...runs[1].plan,
         stops,
-        firesTimers: false,
+        timerErrorsMax: 0,
       });
       return await this.#divergence([expected, found], position);
     });

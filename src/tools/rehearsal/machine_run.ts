@@ -51,8 +51,8 @@ export interface RunPlan {
    * log.
    */
   readonly checksRefusal?: boolean;
-  /** True to fire the pending timers after the last stop. */
-  readonly firesTimers?: boolean;
+  /** After the last stop, pending timers fire until this many have failed. Default: 0. */
+  readonly timerErrorsMax?: number;
   /**
    * At each stop in `at`, the run continues with a new instance of `code`, restored from a
    * snapshot.
@@ -114,8 +114,7 @@ export class MachineRun {
   failure: RunFailure | null = null;
   /** The first command that `plan.checksRefusal` found. */
   refused: { readonly position: number; readonly reason: string } | null = null;
-  /** The first error that `plan.firesTimers` found. */
-  timerError: string | null = null;
+  timerErrors: readonly string[] = [];
   readonly #context: RunContext;
   readonly #results: StepResult[] = [];
   #resultBytes = 0;
@@ -166,12 +165,14 @@ export class MachineRun {
         : before;
       replica = after && await this.#attempt("look", () => this.#capture(after));
     }
-    if (replica === null || replica.gate.inForce.isTooOld || !this.plan.firesTimers) return;
+    const { timerErrorsMax: errorsMax = 0 } = this.plan;
+    if (replica === null || replica.gate.inForce.isTooOld || errorsMax === 0) return;
     const { lastIncludedIndex: index = 0, lastIncludedTerm: term = 0, logTimeMs = 0 } =
       this.#context.snapshot?.meta ?? {};
-    this.timerError = firePendingTimers(
+    this.timerErrors = firePendingTimers(
       replica,
       this.plan.steps.at(-1) ?? { index, term, logTimeMs },
+      { errorsMax },
     );
   }
 

@@ -11,11 +11,16 @@ import type { Replica } from "./machine_code.ts";
 
 const HORIZON_MS = 2 * 366 * 86_400_000;
 
-/** Returns the error of the first timer that fails, or null. `last` is the last applied entry. */
-export function firePendingTimers({ machine, gate }: Replica, last: ApplyContext): string | null {
+/** Returns the errors of the timers that fail. `last` is the last applied entry. */
+export function firePendingTimers(
+  { machine, gate }: Replica,
+  last: ApplyContext,
+  { errorsMax }: { readonly errorsMax: number },
+): string[] {
   const { stamping, inForce: { version } } = gate;
   const agenda = agendaOf(machine);
-  if (agenda === null || stamping === null) return null;
+  if (agenda === null || stamping === null) return [];
+  const errors: string[] = [];
   const { lastTimeMs } = stamping;
   const count = agenda.dueCount(lastTimeMs + HORIZON_MS, REHEARSAL_TIMERS_MAX);
   // All timers fire at one date, as after an outage. Otherwise a recurring timer could use every turn.
@@ -26,7 +31,8 @@ export function firePendingTimers({ machine, gate }: Replica, last: ApplyContext
     const stamp = { wallMs: lastTimeMs + delayMs, isAgreed: true, seed: `${index}` };
     const entry = stamping.stamp(agenda.timerCommand, { ...context, ...stamp });
     const error = "reason" in entry ? entry.reason : agenda.errorIn(machine.apply(entry, context));
-    if (error !== null) return error;
+    if (error !== null) errors.push(error);
+    if (errors.length >= errorsMax) break;
   }
-  return null;
+  return errors;
 }

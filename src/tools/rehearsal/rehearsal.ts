@@ -64,10 +64,14 @@ const OLD_THROWS_FIX =
   "this change is safe only if no node has applied this entry; the alarm of a stuck node reports " +
   "whether any has";
 
+const TIMER_WARNINGS_MAX = 5;
+
 export class Rehearsal {
   readonly findings: Findings;
   readonly #context: RunContext;
   readonly #input: RehearsalInput;
+  /** The errors of pending timers that the old code has too, or that are already reported. */
+  readonly #knownTimerErrors = new Set<string>();
   /** The state machine version that is active at the last entry. */
   readonly version: MachineVersion;
   next: RehearsedVersion | null = null;
@@ -95,7 +99,13 @@ export class Rehearsal {
     const hasNext = code.versions.newest > this.version;
     const stops = this.#stops(0, steps.length);
     const saves = hasNext ? [stops[stops.length >> 1]!, steps.length] : [];
-    const run = await this.#run({ code, steps, saves, checksRefusal: true, firesTimers: true });
+    const run = await this.#run({
+      code,
+      steps,
+      saves,
+      checksRefusal: true,
+      timerErrorsMax: this.#timerErrorsMax,
+    });
     if (snapshot !== null && old === null) findings.checks.add("old_snapshot");
     if (!this.#checkThrows(run)) return;
     if (run.refused !== null) {
@@ -113,6 +123,10 @@ export class Rehearsal {
     const sum = ({ timesMs }: MachineRun): number => timesMs.reduce((all, ms) => all + ms, 0);
     this.applyMs = { old: old && sum(old), new: sum(run) };
     if (passed && hasNext) await this.#checkNextVersion(run);
+  }
+
+  get #timerErrorsMax(): number {
+    return this.#knownTimerErrors.size + TIMER_WARNINGS_MAX;
   }
 
   #run(plan: Pick<RunPlan, "code" | "steps"> & Partial<RunPlan>): Promise<MachineRun> {
@@ -140,7 +154,8 @@ export class Rehearsal {
         { fix },
       );
     }
-    const run = await this.#run({ code, steps: recording.steps });
+    const run = await this.#run({ code, steps: recording.steps, timerErrorsMax: Infinity });
+    for (const error of run.timerErrors) this.#knownTimerErrors.add(error);
     if (run.failure === null || ["step", "close"].includes(run.failure.during)) return run;
     const { message, found } = this.findings.thrown(run, { ...THROWS, who: "it" });
     throw new InvalidRequestError(`${cannot}: ${message}: ${found}`, {
@@ -154,12 +169,14 @@ export class Rehearsal {
     const { findings } = this;
     if (run.failure?.during !== "start") findings.checks.add("throws");
     // This is not a fault, because a handler may throw on purpose.
-    if (run.timerError !== null) {
+    const unknown = run.timerErrors.filter((error) => !this.#knownTimerErrors.has(error));
+    for (const error of unknown.slice(0, TIMER_WARNINGS_MAX)) {
+      this.#knownTimerErrors.add(error);
       findings.warnings.push({
         check: "throws",
         message: "A pending timer would fail with the new code",
         ...findings.after(run.plan.steps, run.position),
-        found: shown(run.timerError),
+        found: shown(error),
         fix: "keep a definition of its command that accepts the stored input, and that works on " +
           "the state of this version; a failed timer is not retried",
       });
@@ -285,8 +302,8 @@ export class Rehearsal {
       if (from?.position === 0) continue;
       const steps = await upgradedSteps(this.#input, position, this.#context);
       const { runs } = await this.#context.spool.scoped(async () => {
-        const firesTimers = position === present.position;
-        const run = await this.#run({ code, steps, from, firesTimers });
+        const timerErrorsMax = position === present.position ? this.#timerErrorsMax : 0;
+        const run = await this.#run({ code, steps, from, timerErrorsMax });
         this.next ??= this.#changes(present, run);
         this.#checkThrows(run);
         return await this.#checkRepeatable(run);

@@ -185,6 +185,17 @@ describe("rehearse with timers and effects", () => {
     }
   });
 
+  it("skips a pending timer that also fails with the old code", async () => {
+    const world = await worldOf([MONTH_MS, 2 * MONTH_MS]);
+    const failing = (count: number) =>
+      releasesOf({ inTimer: () => count-- > 0 ? assert.fail("broken") : 1 }).first;
+    const { warnings } = await world.rehearse({
+      createMachine: failing(2),
+      createOldMachine: failing(1),
+    });
+    assert.deepEqual(warnings.map(({ found }) => found!.match(/hold\/\d/)![0]), ["hold/2"]);
+  });
+
   it("warns about a pending timer that would fail after the upgrade", async () => {
     const world = await worldOf([MONTH_MS]);
     const { first } = releasesOf();
