@@ -111,7 +111,7 @@ const DELIVER: FrameVerdict = { kind: "deliver" };
  * ordinary requests tolerate lost, reordered and duplicated messages, but a watch does not.
  */
 function needsOrder(machine: string): boolean {
-  return /^(?:watcher|holder)-/.test(machine);
+  return /^(?:watcher|holder|subscriber)-/.test(machine);
 }
 
 /**
