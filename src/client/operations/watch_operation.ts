@@ -194,7 +194,11 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     const { round } = this.host.finder;
     this.#chosenRound ??= round;
     if (round < this.#chosenRound + CONNECT_ROUNDS) return null;
-    return this.chooseOpen();
+    const open = this.chooseOpen();
+    // The finder connects to the other nodes only while it knows no leader.
+    const { leader } = this.host.finder;
+    if (open === null && leader?.isOpen === false) this.host.finder.dismiss(leader);
+    return open;
   }
 
   protected giveUpError(): RaftError {

@@ -3,8 +3,11 @@ import { describe, it } from "node:test";
 import { AGENDA_SEEDS, seedsOf } from "../../kit/slice.ts";
 import { runLedger } from "./ledger_run.ts";
 
+/** A stale subscriber loses all of its connections, and its preferred node stays down. */
+const DEAD_NODE_SEED = 1128;
+
 describe("timers, effects and live queries in the simulator", () => {
-  for (const seed of seedsOf(AGENDA_SEEDS)) {
+  for (const seed of new Set([...seedsOf(AGENDA_SEEDS), DEAD_NODE_SEED])) {
     it(`keep their guarantees with seed ${seed}`, async () => void await runLedger(seed));
   }
 });
