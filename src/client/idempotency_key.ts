@@ -10,7 +10,7 @@
 import { isSameBytes } from "../base/bytes.ts";
 import { invalid } from "../base/checks.ts";
 import { InvalidRequestError } from "../base/errors.ts";
-import { sha256OfText } from "../base/runtime/sha256.ts";
+import { nodeCrypto } from "../base/runtime/lazy_builtins.ts";
 import {
   COMMAND_ID_BYTES,
   formatRequestId,
@@ -35,8 +35,9 @@ export function requestIdFromText(text: string, name = "request id"): Uint8Array
       `The ${name} must have 1 to ${TEXT_BYTES_MAX} bytes, but it has ${length}`,
     );
   }
+  const digest = nodeCrypto.createHash("sha256").update(text).digest("hex");
   return parseRequestId(text) ??
-    parseRequestId(USER_ID_PREFIX + sha256OfText(text).slice(0, DIGEST_DIGITS))!;
+    parseRequestId(USER_ID_PREFIX + digest.slice(0, DIGEST_DIGITS))!;
 }
 
 /** Returns the id that the options select, or null if the sender must generate one. */

@@ -28,6 +28,7 @@ export const childProcess = lazy<typeof import("node:child_process")>("node:chil
 export const dns = lazy<typeof import("node:dns")>("node:dns");
 export const fs = lazy<typeof import("node:fs")>("node:fs");
 export const net = lazy<typeof import("node:net")>("node:net");
+export const nodeCrypto = lazy<typeof import("node:crypto")>("node:crypto");
 export const os = lazy<typeof import("node:os")>("node:os");
 export const paths = lazy<typeof import("node:path")>("node:path");
 export const util = lazy<typeof import("node:util")>("node:util");
