@@ -128,6 +128,7 @@ export function routes(
     releaseLock: ["write", `DELETE /v1/locks/app/free?lease=${kept}&token=1`],
     propose: null,
     query: null,
+    subscribe: null,
     getOpenApi: ["nothing", "GET /v1/openapi.json"],
   };
 }
