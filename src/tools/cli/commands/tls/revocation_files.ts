@@ -5,7 +5,7 @@
  * @module
  */
 import { TLS_FILE_BYTES_MAX } from "../../../../base/limits.ts";
-import { sleep } from "../../../../base/runtime/next_turn.ts";
+import { nextTurn, sleep } from "../../../../base/runtime/next_turn.ts";
 import type { UserFiles } from "../../../../base/runtime/process.ts";
 import {
   FileError,
@@ -132,6 +132,8 @@ async function lockList(context: CommandContext, ca: string): Promise<FileLock> 
       context.waitsFor("the revocation list", "another raft tls revoke is writing it");
     }
     await sleep(clock, LOCK_RETRY_MS);
+    // Node handles no I/O while timers are due, so waiters could starve a holder in this process.
+    await nextTurn(clock);
   }
 }
 
