@@ -48,6 +48,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   // Writes and restores backups. A node gets the parts that it needs by injection.
   backup: below(foundation, parts, ["node"]),
   gateways: nodeParts,
+  // The SQL store is built on the library. A key-value node loads none of it.
+  sql: below(nodeParts, ["gateways", "library", "adapters"]),
   pages: below(nodeParts, ["gateways"]),
   // Combines a node with the optional parts that an application requests.
   library: below(nodeParts, ["autopilot", "backup", "gateways", "pages"]),

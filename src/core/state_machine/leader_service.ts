@@ -1,0 +1,49 @@
+/**
+ * The hooks of a state machine whose requests run on the leader before they become commands, as in
+ * the SQL store. Such a request is a _call_. Only the service proposes commands.
+ *
+ * @module
+ */
+import type { Clock, Random } from "../../base/runtime/runtime.ts";
+import type { Note } from "../wire/messages/note_codes.ts";
+
+/** The node, for one term in which it is the leader. */
+export interface LeaderHost {
+  readonly clock: Clock;
+  readonly random: Random;
+  /**
+   * Resolves with the command's result after this node has applied it. Rejects with a `RaftError`.
+   * The command is neither retried nor forwarded.
+   */
+  propose(command: Uint8Array): Promise<Uint8Array>;
+  /** Resolves after this node has applied every entry that was committed before the call. */
+  confirm(): Promise<void>;
+  /** Transfers leadership if that is possible, because the service cannot run on this node. */
+  resign(): void;
+  warn(message: string, event: string): void;
+}
+
+export interface ServiceCaller {
+  /** The authenticated name, which is the same through every node. Empty without TLS. */
+  readonly name: string;
+  readonly may: "read" | "write" | "operate";
+}
+
+export interface LeaderService {
+  readonly notes: readonly Note[];
+  /**
+   * Rejects with a retryable `RaftError` if the call had no effect and should be sent again,
+   * possibly to another leader. Calls are not deduplicated.
+   */
+  call(request: Uint8Array, caller: ServiceCaller): Promise<Uint8Array>;
+  /** Ends the service. Resolves after all pending calls have settled. */
+  close(): Promise<void>;
+}
+
+/** A symbol, so that no method of an application's state machine is mistaken for the hook. */
+export const START_SERVICE: unique symbol = Symbol.for("raft.startService");
+
+export interface ServedMachine {
+  /** Called after a leader has applied all entries of earlier terms. */
+  [START_SERVICE](host: LeaderHost): LeaderService;
+}

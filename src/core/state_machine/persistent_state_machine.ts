@@ -1,0 +1,56 @@
+/**
+ * The interface of a state machine that keeps its files across restarts.
+ *
+ * @module
+ */
+import type { Clock, FileSystem } from "../../base/runtime/runtime.ts";
+import type { StateMachine } from "./state_machine.ts";
+
+/** The argument of {@linkcode PersistentStateMachine.openFiles}. */
+export interface PersistentContext {
+  /** A directory that only this state machine uses. It is empty, or has the files of the last run. */
+  readonly dataPath: string;
+  /** The node's file system. In the simulator, it loses unsynced writes at a power cut. */
+  readonly files: FileSystem;
+  /** The node's clock, for background work. The state must not depend on it. */
+  readonly clock: Clock;
+  /**
+   * Requests a call of `saveState`. Resolves after the current state, or a later one, is saved.
+   * Rejects if `saveState` fails, or if no mark can be taken, as during a restore or a shutdown.
+   */
+  save(): Promise<void>;
+  /** Reports that the files are corrupt. The node stops using them, and rebuilds the state. */
+  reportDamage(error: Error): void;
+}
+
+/**
+ * A state machine that resumes from its own files after a restart, instead of from a snapshot.
+ *
+ * The node passes it a _mark_: opaque bytes that describe a position in the log. The state machine
+ * stores the mark atomically with its state. If the node cannot prove at the next start that the
+ * mark matches its log, it deletes the files and restores its snapshot.
+ */
+export interface PersistentStateMachine extends StateMachine {
+  /**
+   * Opens the files, and returns the last saved mark. The state must then be exactly the one that
+   * was saved with this mark. Returns null if there is no mark. In an empty directory, the state is
+   * the initial state.
+   *
+   * If this method fails or the node rejects the mark, the node calls `closeFiles`, empties the
+   * directory, and calls this method again. It does the same for files without a mark.
+   */
+  openFiles(context: PersistentContext): Promise<Uint8Array | null>;
+
+  /**
+   * Makes the state at the moment of the call durable, atomically with `mark`. The node may apply
+   * commands before the promise settles. It starts no other save, no restore and no `closeFiles`
+   * until then. After a failure, such as a full disk, the previous save must still be intact.
+   */
+  saveState(mark: Uint8Array): Promise<void>;
+
+  /** Checks the files in the background after a resumed start. Rejects if they are corrupt. */
+  verifyFiles?(): Promise<void>;
+
+  /** Releases the files. It is called once for each `openFiles`, also after a failure. */
+  closeFiles(): Promise<void>;
+}

@@ -1,0 +1,37 @@
+/**
+ * The limits of the SQL store.
+ *
+ * @module
+ */
+const MIB = 1024 * 1024;
+
+export const PAGE_BYTES = 4096;
+/** The JSON of a request or a response must fit into one frame between nodes. */
+export const SQL_REQUEST_BYTES_MAX: number = 15 * MIB;
+export const SQL_RESULT_BYTES_MAX: number = 15 * MIB;
+export const IMPORT_CHUNK_BYTES: number = MIB;
+/** Each open stream is a SQLite connection. A request that closes its own stream does not count. */
+export const STREAMS_MAX = 256;
+export const STREAM_IDLE_MS = 300_000;
+export const CALLS_PENDING_MAX = 10_000;
+export const CALLS_PENDING_BYTES_MAX: number = 64 * MIB;
+export const PROCESSES_MAX = 4;
+
+/** The adjustable limits of the SQL store. The values of the current leader apply. */
+export interface SqlLimits {
+  /**
+   * How long one request may run. A request may wait for its turn for twice as long, and a
+   * transaction may stay open for ten times as long. Default: 30,000.
+   */
+  readonly statementTimeoutMs: number;
+  /** A transaction that receives no request for this long is rolled back. Default: 10,000. */
+  readonly idleTimeoutMs: number;
+  /** The size of the pages that one transaction may change. Default: 1 GiB. */
+  readonly transactionBytes: number;
+}
+
+export const DEFAULT_SQL_LIMITS: SqlLimits = {
+  statementTimeoutMs: 30_000,
+  idleTimeoutMs: 10_000,
+  transactionBytes: 1024 * MIB,
+};
