@@ -29,6 +29,7 @@ export function fileWith(file: File, own: Partial<File>): File {
     write: (parts, position) => file.write(parts, position),
     sync: (done) => file.sync(done),
     read: (target, position) => file.read(target, position),
+    ...file.readNow && { readNow: file.readNow.bind(file) },
     size: () => file.size(),
     truncate: (bytes) => file.truncate(bytes),
     reserve: (bytes) => file.reserve(bytes),

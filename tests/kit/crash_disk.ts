@@ -164,6 +164,7 @@ export class CrashDisk {
         synced.then(() => done(null), done);
       },
       read: (target, position) => call("read", () => inode.read(target, position)),
+      readNow: (target, position) => inode.read(target, position),
       size: () => call("size", () => inode.sizeBytes),
       truncate: (bytes) => call("truncate", () => inode.truncate(bytes), true),
       reserve: (bytes) =>

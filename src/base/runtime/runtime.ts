@@ -546,6 +546,11 @@ export interface File {
    * read, which is less than requested only at the end of the file.
    */
   read(target: Uint8Array, position: number): Promise<number>;
+  /**
+   * Like `read`, but synchronous, so it blocks the event loop. It is for state machines that keep
+   * their state in files. The built-in runtimes and the simulator provide it.
+   */
+  readNow?(target: Uint8Array, position: number): number;
   /** Returns the file size in bytes. */
   size(): Promise<number>;
   /** Sets the file size to `bytes`, by truncating the file or extending it with zeros. */

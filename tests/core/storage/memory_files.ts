@@ -114,6 +114,10 @@ class MemoryFile implements File {
   }
 
   async read(target: Uint8Array, position: number): Promise<number> {
+    return this.readNow(target, position);
+  }
+
+  readNow(target: Uint8Array, position: number): number {
     const bytes = this.#bytes.subarray(position, position + target.length);
     target.set(bytes);
     return bytes.length;

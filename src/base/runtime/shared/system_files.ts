@@ -290,6 +290,22 @@ export class SystemFile implements File {
     return filled;
   }
 
+  readNow(target: Uint8Array, position: number): number {
+    const descriptor = this.#descriptor;
+    let filled = 0;
+    try {
+      while (filled < target.length) {
+        const left = target.length - filled;
+        const count = fs.readSync(descriptor, target, filled, left, position + filled);
+        if (count === 0) break;
+        filled += count;
+      }
+    } catch (error) {
+      throw this.#error("read", error);
+    }
+    return filled;
+  }
+
   async size(): Promise<number> {
     const what = { verb: "read the size of", path: this.path };
     return (await explain(what, () => readStatus(this.#descriptor))).size;

@@ -7,7 +7,7 @@
  *
  * A killed process loses no written data. Its pending calls are dropped, except for file syncs. A
  * power loss also discards some unsynced data (see power_loss.ts). A call that crashes its process
- * stays pending forever, except for the synchronous `write`, which throws.
+ * stays pending forever, except for the synchronous `write` and `readNow`, which throw.
  */
 import { assert } from "../../../base/assert.ts";
 import {
@@ -169,6 +169,7 @@ export class SimulatedDisk {
       },
       sync: (done) => this.#sync(file, done),
       read: (target, position) => this.#read(file, target, position),
+      readNow: (target, position) => this.#readNow(file, target, position),
       size: () => request("size", () => inode.sizeBytes),
       truncate: (bytes) =>
         request("truncate", () => {
@@ -265,15 +266,28 @@ export class SimulatedDisk {
     }, this.#waitMs(this.faults.syncLatency));
   }
 
-  #read({ owner, inode, path }: OpenFile, target: Uint8Array, position: number): Promise<number> {
+  #read(file: OpenFile, target: Uint8Array, position: number): Promise<number> {
+    const { owner, path } = file;
     const latency = this.faults.readLatency;
-    const effect = () => {
-      if (this.faults.readErrorChance > 0 && this.#prng.chance(this.faults.readErrorChance)) {
-        throw new FileError("EIO", path, `Cannot read "${path}": input or output error`);
-      }
-      return inode.read(target, position);
-    };
+    const effect = () => this.#readOrFail(file, target, position);
     return this.#request({ owner, kind: "read", path, latency, effect });
+  }
+
+  #readNow(file: OpenFile, target: Uint8Array, position: number): number {
+    const { owner, path } = file;
+    if (!owner.alive) throw new SimulatedCrashError(owner.name);
+    const verdict = this.#enter({ owner, kind: "read", path });
+    if (verdict instanceof Error) throw verdict;
+    if (verdict === "ok") return this.#readOrFail(file, target, position);
+    if (verdict === "crash-after") owner.crash("power_loss");
+    throw new SimulatedCrashError(owner.name);
+  }
+
+  #readOrFail({ inode, path }: OpenFile, target: Uint8Array, position: number): number {
+    if (this.faults.readErrorChance > 0 && this.#prng.chance(this.faults.readErrorChance)) {
+      throw new FileError("EIO", path, `Cannot read "${path}": input or output error`);
+    }
+    return inode.read(target, position);
   }
 
   #syncDirectory(owner: SimulatedProcess, path: string): Promise<void> {
