@@ -25,6 +25,7 @@ const CRITICAL: readonly FindingCode[] = [
   "disk_stalled",
   "data_directory_lost",
   "store_full",
+  "sql_unavailable",
   "witness_disk",
   "cloned_node",
   "forked_cluster",

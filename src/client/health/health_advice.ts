@@ -150,6 +150,8 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
             "reach the date",
         ),
       ];
+    case "sql_unavailable":
+      return [action("check_node", `check the log, the disk space and the memory of node ${id}`)];
     case "timer_blocked":
       return [action("check_node", "deploy a version whose schema also accepts the older input")];
     case "effect_failing":

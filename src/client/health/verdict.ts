@@ -50,7 +50,8 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
   const isDegraded = findings.some(({ severity }) => severity !== "info");
   return {
     status: isOutage ? "no_quorum" : isDegraded ? "degraded" : "healthy",
-    canWrite: blockers.length === 0 && !findings.some(({ code }) => code === "store_full"),
+    canWrite: blockers.length === 0 &&
+      !findings.some(({ code }) => code === "store_full" || code === "sql_unavailable"),
     failuresTolerated: blockers.length > 0 ? 0 : failuresTolerated(state),
     findings: usesTls ? findings.map(keepingTls) : findings,
   };

@@ -67,6 +67,8 @@ export const NOTE_CODES = [
   "effect_failing",
   /** An overdue timer waits for a version of the state machine that accepts its input. */
   "timer_blocked",
+  /** The leader cannot open the SQL database. */
+  "sql_unavailable",
   /** A note of an older or newer version that this version cannot classify. */
   "other",
 ] as const;

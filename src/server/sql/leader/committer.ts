@@ -1,0 +1,165 @@
+/**
+ * Replicates what SQLite has written, and holds every reply until the cluster has committed all
+ * that the reply may have seen.
+ *
+ * The committer works in rounds. A round merges all new transactions into one change, and proposes
+ * it. If there are none, the round uses ReadIndex instead. Either step proves that no other leader
+ * has changed the database, so the replies that were waiting before the round can leave.
+ *
+ * @module
+ */
+import { RaftError } from "../../../base/errors.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
+import { PART_PAGES_MAX, PartEncoder, type PartHeader } from "../pages/page_change.ts";
+import type { PageFiles } from "../pages/page_files.ts";
+import { wasApplied } from "../pages/page_machine.ts";
+import type { WalPosition } from "../protocol/sql_process.ts";
+import type { ServiceParts } from "./service_parts.ts";
+import { EMPTY_WAL, WalReader } from "./wal_reader.ts";
+
+const RETRY_MS = 10;
+const BUSY_RETRIES = 500;
+/** How long a former leader waits to see whether its last change was committed. */
+const OUTCOME_RETRIES = 100;
+
+/** The database is no longer the one that SQLite has open. Requests can start again. */
+export class SupersededError extends Error {}
+
+export interface HeldReply {
+  /** The request made the WAL's commits after `from`, up to `to`. Both are equal for a read. */
+  readonly from: number;
+  readonly to: number;
+  settle(outcome: "committed" | "discarded" | "unknown"): void;
+}
+
+export class Committer {
+  /** The end of the newest transaction that a process has reported. */
+  latest: WalPosition = EMPTY_WAL;
+  #committed = EMPTY_WAL;
+  /** No commit of the WAL after this one can ever take effect, unless it is proposed later. */
+  #proposedCommits = 0;
+  /** The version of the page machine that corresponds to `#committed`. */
+  #version: number;
+  readonly #parts: ServiceParts;
+  readonly #files: PageFiles;
+  readonly #failed: (error: unknown) => void;
+  readonly #wal: WalReader;
+  readonly #encoder = new PartEncoder();
+  readonly #held: HeldReply[] = [];
+  #rounds: Promise<void> | null = null;
+  #isStopped = false;
+
+  constructor(parts: ServiceParts, files: PageFiles, failed: (error: unknown) => void) {
+    this.#parts = parts;
+    this.#files = files;
+    this.#failed = failed;
+    this.#wal = new WalReader(files);
+    this.#version = files.state.version;
+  }
+
+  isCommitted({ commits }: WalPosition): boolean {
+    return commits <= this.#committed.commits && !this.#isStopped;
+  }
+
+  /** `position` covers everything that the reply has seen. */
+  hold(position: WalPosition, reply: HeldReply): void {
+    if (position.commits > this.latest.commits) this.latest = position;
+    this.#held.push(reply);
+    this.#rounds ??= this.#runRounds();
+  }
+
+  /** Proposes nothing more. A change that is already proposed can still release its replies. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Settles the remaining replies. Call it after `stop`, and after the last `hold`. */
+  async close(): Promise<void> {
+    await this.#rounds;
+    for (const { from, to, settle } of this.#held.splice(0)) {
+      if (from === to || from >= this.#proposedCommits) settle("discarded");
+      else settle(to <= this.#committed.commits ? "committed" : "unknown");
+    }
+    await this.#wal.close();
+  }
+
+  async #runRounds(): Promise<void> {
+    // Let the other reports that have arrived join the first round.
+    await Promise.resolve();
+    try {
+      while (this.#held.length > 0 && !this.#isStopped) {
+        const { length } = this.#held;
+        if (this.latest.commits > this.#committed.commits) await this.#replicate(this.latest);
+        else await this.#confirm();
+        for (const reply of this.#held.splice(0, length)) reply.settle("committed");
+      }
+    } catch (error) {
+      this.#isStopped = true;
+      this.#failed(error);
+    }
+    this.#rounds = null;
+  }
+
+  async #confirm(): Promise<void> {
+    await this.#parts.host.confirm();
+    if (this.#files.state.version !== this.#version) throw new SupersededError();
+  }
+
+  /** Proposes one part at a time, so that a large change does not delay heartbeats. */
+  async #replicate(target: WalPosition): Promise<void> {
+    const encoder = this.#encoder;
+    const change = { version: this.#version, changeId: this.#parts.host.random.uint32() };
+    let part = 0;
+    const pageCount = await this.#wal.read(this.#committed, target, (number, bytes) => {
+      encoder.add(number, this.#files.read(number), bytes);
+      if (encoder.pagesAdded < PART_PAGES_MAX) return undefined;
+      return this.#propose(encoder.finish({ ...change, part: part++, pageCount: 0 }));
+    });
+    await this.#proposeLast({ ...change, part, pageCount }, target);
+    this.#version += 1;
+    this.#committed = target;
+    this.#proposedCommits = target.commits;
+  }
+
+  /**
+   * The proposal's outcome is unknown after a loss of leadership. This node then usually receives
+   * the entry from the next leader, so a leadership transfer fails no commit.
+   */
+  async #proposeLast(header: PartHeader, target: WalPosition): Promise<void> {
+    const { machine, host } = this.#parts;
+    let nextChangeId: number | null = null;
+    const listener = ({ version, changeId }: PartHeader): void => {
+      if (version === header.version) nextChangeId = changeId;
+    };
+    machine.changeListeners.add(listener);
+    try {
+      await this.#propose(this.#encoder.finish(header));
+    } catch (error) {
+      const isRejected = error instanceof RaftError && error.applied === "no";
+      if (isRejected || error instanceof SupersededError) throw error;
+      for (let count = 0; count < OUTCOME_RETRIES && nextChangeId === null; count += 1) {
+        await sleep(host.clock, RETRY_MS);
+      }
+      if (nextChangeId === null) this.#proposedCommits = target.commits;
+      if (nextChangeId !== header.changeId) throw new SupersededError();
+    } finally {
+      machine.changeListeners.delete(listener);
+    }
+  }
+
+  async #propose(command: Uint8Array): Promise<void> {
+    const { host } = this.#parts;
+    for (let count = 0; !this.#isStopped; count += 1) {
+      try {
+        if (wasApplied(await host.propose(command))) return;
+        break;
+      } catch (error) {
+        const code = error instanceof RaftError ? error.code : "";
+        const isBusy = code === "overloaded" || code === "transfer_under_way";
+        if (!isBusy || count === BUSY_RETRIES) throw error;
+        await sleep(host.clock, RETRY_MS);
+      }
+    }
+    throw new SupersededError();
+  }
+}

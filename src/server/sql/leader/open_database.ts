@@ -1,0 +1,145 @@
+/**
+ * The database while SQLite has it open on the leader.
+ *
+ * SQLite starts on a database file that has all committed pages, and on an empty WAL. The WAL is
+ * only a workspace, because the page machine keeps its own copy of every committed page. Any
+ * failure is therefore handled in the same way: kill all processes, delete the WAL, and open the
+ * database again.
+ *
+ * @module
+ */
+import { RaftError, RefusedError } from "../../../base/errors.ts";
+import type { PageFiles } from "../pages/page_files.ts";
+import type { SqlFailure } from "../protocol/sql_call.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import type { WalPosition } from "../protocol/sql_process.ts";
+import { Committer, SupersededError } from "./committer.ts";
+import { DISK_FULL, reasonOf, unavailable } from "./service_advice.ts";
+import { Scheduler } from "./scheduler.ts";
+import type { ServiceParts } from "./service_parts.ts";
+import { EMPTY_WAL, framesBetween } from "./wal_reader.ts";
+import { Watchdog } from "./watchdog.ts";
+
+const CHECKPOINT_BYTES = 32 * 1024 * 1024;
+const START_TIMEOUT_MS = 30_000;
+
+/** After these errors, a discarded request can start again, possibly on another leader. */
+const LEADERSHIP_CODES = ["not_leader", "leadership_lost", "no_quorum", "shutdown"];
+
+export class OpenDatabase {
+  readonly scheduler: Scheduler;
+  isEnded = false;
+  readonly #parts: ServiceParts;
+  readonly #files: PageFiles;
+  readonly #committer: Committer;
+  #wake: () => void = () => {};
+  #flush: Promise<void> | null = null;
+  /** The end of the WAL at the last attempt of a checkpoint. */
+  #checkpointed = EMPTY_WAL;
+
+  constructor(parts: ServiceParts, files: PageFiles) {
+    this.#parts = parts;
+    this.#files = files;
+    this.#committer = new Committer(parts, files, (error) => this.end(writeFailureOf(error)));
+    this.scheduler = new Scheduler(parts, {
+      databasePath: files.databasePath,
+      committer: this.#committer,
+      wrote: (position) => this.#checkpointIfDue(position),
+      restart: () => this.end(),
+    });
+  }
+
+  /**
+   * Calls `opened` when the scheduler accepts calls, and resolves after `end`. Call it right after
+   * the constructor. Rejects if the database cannot be opened.
+   */
+  async run(opened: () => void): Promise<void> {
+    let watchdog: Watchdog | null = null;
+    try {
+      await this.#open();
+      if (this.isEnded) return;
+      watchdog = new Watchdog(this.#parts, this.#files, this.scheduler);
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+        opened();
+      });
+    } finally {
+      this.end();
+      watchdog?.close();
+      await Promise.allSettled([this.scheduler.close(), this.#flush]);
+      await this.#files.removeWal();
+    }
+  }
+
+  end(writeFailure: SqlFailure | null = null): void {
+    this.isEnded = true;
+    this.#committer.stop();
+    this.scheduler.stop(writeFailure);
+    this.#wake();
+  }
+
+  async #open(): Promise<void> {
+    await new Promise<void>((written, failed) => {
+      this.#startFlush(this.#files.flush({ written }).catch(failed));
+    });
+    const { clock } = this.#parts.host;
+    const { pool } = this.scheduler;
+    const timer = clock.setTimer(() => this.end(), START_TIMEOUT_MS);
+    // An empty checkpoint proves that SQLite runs, and creates the WAL before any reader starts.
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve;
+      void this.scheduler.checkpoint().then(() => resolve());
+    });
+    clock.clearTimer(timer);
+    if (!pool.writer.hasReported) throw new Error("the SQLite process did not start");
+  }
+
+  #startFlush(flush: Promise<void>): void {
+    this.#flush = flush.then(() => {
+      this.#flush = null;
+      this.#checkpointIfDue(this.scheduler.written);
+      this.scheduler.dispatch();
+    });
+  }
+
+  #checkpointIfDue(position: WalPosition): void {
+    if (this.#flush !== null || this.isEnded) return;
+    const dueBytes = Math.min(CHECKPOINT_BYTES, this.#parts.limits.transactionBytes);
+    if (framesBetween(this.#checkpointed, position) * PAGE_BYTES < dueBytes) return;
+    this.#startFlush(this.#checkpoint());
+  }
+
+  /**
+   * SQLite moves the pages itself, because only it knows which old pages its readers still need.
+   * Writes are paused, so that it moves nothing that is not committed and saved.
+   */
+  async #checkpoint(): Promise<void> {
+    const { scheduler } = this;
+    await scheduler.pauseWrites();
+    if (this.isEnded) return;
+    const position = this.#checkpointed = scheduler.written;
+    await new Promise((settle) => this.#committer.hold(position, { from: 0, to: 0, settle }));
+    if (this.isEnded) return;
+    const beforeWrite = async (): Promise<boolean> => {
+      const isComplete = await scheduler.checkpoint();
+      // Overlapping reads could otherwise prevent every checkpoint, and the WAL would fill the disk.
+      if (!isComplete && position.frames * PAGE_BYTES > 32 * CHECKPOINT_BYTES) this.end();
+      scheduler.resumeWrites();
+      return isComplete;
+    };
+    try {
+      await this.#files.flush({ beforeWrite });
+    } catch (error) {
+      const message = `Cannot checkpoint the SQL database: ${reasonOf(error)}`;
+      if (!this.isEnded) this.#parts.host.warn(message, "sql_checkpoint_failed");
+      scheduler.resumeWrites();
+    }
+  }
+}
+
+function writeFailureOf(error: unknown): SqlFailure | null {
+  if (error instanceof SupersededError) return null;
+  if (error instanceof RaftError && LEADERSHIP_CODES.includes(error.code)) return null;
+  if (error instanceof RefusedError && error.lacks === "room") return DISK_FULL;
+  return unavailable(reasonOf(error));
+}

@@ -1,0 +1,290 @@
+/**
+ * Assigns calls to SQLite processes, and passes their reports to the committer.
+ *
+ * The scheduler owns the write lock, and grants it in order of arrival. A call without the lock runs
+ * until its first write, and then joins the queue. Calls that close their own stream cannot keep
+ * the lock, so many of them are sent to one process at once.
+ *
+ * @module
+ */
+import { Fifo } from "../../../base/collections/fifo.ts";
+import { probablyWrites } from "../protocol/pipeline.ts";
+import type { SqlFailure } from "../protocol/sql_call.ts";
+import { PAGE_BYTES, STREAMS_MAX } from "../protocol/sql_limits.ts";
+import type { SqlReport, SqlTask, WalPosition } from "../protocol/sql_process.ts";
+import type { Committer } from "./committer.ts";
+import {
+  OUTCOME_UNKNOWN,
+  TOO_MANY_STREAMS,
+  transactionTooLarge,
+  unavailable,
+} from "./service_advice.ts";
+import { ProcessPool, TASKS_PER_PROCESS_MAX, type Worker } from "./process_pool.ts";
+import type { Call, ServiceParts } from "./service_parts.ts";
+import { type Stream, Streams, type Task } from "./streams.ts";
+import { EMPTY_WAL, framesBetween } from "./wal_reader.ts";
+
+interface Waiter {
+  readonly call: Call;
+  /** The stream of a suspended call. Null if the call has not started. */
+  readonly stream: Stream | null;
+}
+
+interface SchedulerOwner {
+  readonly databasePath: string;
+  readonly committer: Committer;
+  /** Called after each task that had the write lock. */
+  wrote(position: WalPosition): void;
+  /** Discards the WAL, and restarts all processes. It must call `stop`. */
+  restart(): void;
+}
+
+export class Scheduler {
+  readonly pool: ProcessPool<Task>;
+  readonly streams: Streams;
+  readonly writeQueue: Fifo<Waiter> = new Fifo();
+  readonly readQueue: Fifo<Waiter> = new Fifo();
+  /** The end of the WAL after the last reported task that had the write lock. */
+  written: WalPosition = EMPTY_WAL;
+  /** The stream that keeps the write lock between its requests, or may do so. */
+  #lockHolder: Stream | null = null;
+  /** The unreported tasks that may write. They are all in `#writingWorker`. */
+  #writingCount = 0;
+  #writingWorker: Worker<Task> | null = null;
+  /** While set, the lock is not granted. It is called when the lock is free. */
+  #paused: (() => void) | null = null;
+  #isStopped = false;
+  /** The reason why the cluster has rejected the last change, if a retry would not help. */
+  #writeFailure: SqlFailure | null = null;
+  readonly #parts: ServiceParts;
+  readonly #owner: SchedulerOwner;
+
+  constructor(parts: ServiceParts, owner: SchedulerOwner) {
+    this.#parts = parts;
+    this.#owner = owner;
+    this.streams = new Streams(parts.host.random);
+    this.pool = new ProcessPool(parts, owner.databasePath, {
+      reported: (task, report) => this.#reported(task, report),
+      exited: (worker, reason) => this.#exited(worker, reason),
+    });
+  }
+
+  add(call: Call): void {
+    const { pipeline, caller } = call;
+    if (pipeline.baton === null) {
+      const writes = caller.may !== "read" && probablyWrites(pipeline);
+      (writes ? this.writeQueue : this.readQueue).add({ call, stream: null });
+      return this.dispatch();
+    }
+    const stream = this.streams.take(pipeline.baton, caller);
+    if ("code" in stream) call.reply(stream);
+    else this.#run(call, stream, stream === this.#lockHolder);
+  }
+
+  /** Starts the waiting calls that can run now. */
+  dispatch(): void {
+    if (this.#isStopped) return;
+    if (this.#lockHolder === null && this.#writingCount === 0) this.#paused?.();
+    while (this.writeQueue.size > 0 && this.#lockHolder === null && this.#paused === null) {
+      const waiter = this.writeQueue.first!;
+      const worker = waiter.stream?.worker ?? this.pool.writer;
+      const isOther = this.#writingCount > 0 && worker !== this.#writingWorker;
+      if (isOther || worker.isKilled || worker.tasks.length >= TASKS_PER_PROCESS_MAX) break;
+      this.writeQueue.delete(waiter);
+      this.#grantLock(waiter);
+    }
+    while (this.readQueue.size > 0) {
+      const waiter = this.readQueue.first!;
+      const { call } = waiter;
+      const worker = this.pool.reader(call.pipeline.closes ? "reads" : "streams", call.wasMoved);
+      if (worker === null) break;
+      this.readQueue.delete(waiter);
+      const stream = this.#open(call, worker);
+      if (stream !== null) this.#run(call, stream, false);
+    }
+  }
+
+  /** Resolves after the running write transactions have ended, or the scheduler has stopped. */
+  async pauseWrites(): Promise<void> {
+    if (this.#isStopped) return;
+    await new Promise<void>((resolve) => this.#paused = resolve);
+  }
+
+  resumeWrites(): void {
+    this.#paused = null;
+    this.dispatch();
+  }
+
+  /** Has SQLite move the WAL into the database file. Resolves with true if it moved everything. */
+  checkpoint(): Promise<boolean> {
+    return new Promise((resolve) => {
+      if (this.#isStopped) return resolve(false);
+      const finished = (report: SqlReport | null): void => resolve(report?.status === "done");
+      const task = { call: null, stream: null, mayWrite: false, finished };
+      this.pool.send(this.pool.writer, task, { type: "checkpoint" });
+    });
+  }
+
+  /** Rolls the stream's transaction back, and closes the stream. */
+  drop(stream: Stream): void {
+    if (stream.state === "closed" || this.#isStopped) return;
+    this.streams.remove(stream);
+    const mayWrite = stream === this.#lockHolder;
+    if (mayWrite) this.#lockHolder = null;
+    this.#send({ call: null, stream, mayWrite }, { type: "drop", stream: stream.number });
+  }
+
+  /** Stops the running task of the process, which fails with `failure`. */
+  abort(worker: Worker<Task>, failure: SqlFailure): void {
+    worker.culprit ??= { task: worker.tasks[0]!, failure };
+    if (worker.hasWritten) this.#owner.restart();
+    else this.pool.kill(worker);
+  }
+
+  /** Starts no more tasks. Discarded writes fail with `writeFailure` instead of starting again. */
+  stop(writeFailure: SqlFailure | null): void {
+    this.#isStopped = true;
+    this.#writeFailure ??= writeFailure;
+    this.#paused?.();
+  }
+
+  /** Ends all processes, and settles every call. Call it after `stop`. */
+  async close(): Promise<void> {
+    await this.pool.close();
+    try {
+      await this.#owner.committer.close();
+    } finally {
+      for (const queue of [this.writeQueue, this.readQueue]) {
+        for (const { call } of queue.toArray()) call.restart();
+      }
+    }
+  }
+
+  #open(call: Call, worker: Worker<Task>): Stream | null {
+    const isAllowed = call.pipeline.closes || this.streams.open.size < STREAMS_MAX;
+    if (isAllowed) return this.streams.create(call, worker);
+    call.reply(TOO_MANY_STREAMS);
+    return null;
+  }
+
+  #grantLock({ call, stream: suspended }: Waiter): void {
+    const stream = suspended ?? this.#open(call, this.pool.writer);
+    if (stream === null) return;
+    if (!call.pipeline.closes) this.#lockHolder = stream;
+    if (suspended === null) this.#run(call, stream, true);
+    else this.#send({ call, stream, mayWrite: true }, { type: "resume", stream: stream.number });
+  }
+
+  #run(call: Call, stream: Stream, mayWrite: boolean): void {
+    const { body, caller, pipeline } = call;
+    const writes = mayWrite ? "allow" : caller.may === "read" ? "deny" : "ask";
+    this.#send({ call, stream, mayWrite }, { type: "run", stream: stream.number, body, writes });
+    if (!pipeline.closes || stream !== this.#lockHolder) return;
+    this.#lockHolder = null;
+    this.dispatch();
+  }
+
+  #send(task: Task & { readonly stream: Stream }, message: SqlTask): void {
+    const { worker } = task.stream;
+    if (task.mayWrite) {
+      worker.hasWritten = true;
+      this.#writingWorker = worker;
+      this.#writingCount += 1;
+    }
+    this.pool.send(worker, task, message);
+  }
+
+  #reported(task: Task, report: SqlReport): void {
+    const { call, stream, mayWrite } = task;
+    const before = mayWrite ? this.written : report.position;
+    if (mayWrite) {
+      this.#writingCount -= 1;
+      this.written = report.position;
+      if (stream === this.#lockHolder && report.stream !== "writing") this.#lockHolder = null;
+    }
+    if (call === null || stream === null) task.finished?.(report);
+    else if (report.status === "done") this.#finish({ call, stream }, report, before);
+    else if (report.status === "invalid") {
+      this.streams.remove(stream);
+      call.reply({ code: "BAD_REQUEST", message: new TextDecoder().decode(report.body) });
+    } else if (call.pipeline.baton === null) {
+      // The call starts again in the writer's process, so that it cannot delay reads.
+      this.drop(stream);
+      this.writeQueue.add({ call, stream: null });
+    } else this.writeQueue.add({ call, stream });
+    if (mayWrite) this.#owner.wrote(report.position);
+    this.dispatch();
+  }
+
+  /** The call has made the commits between `before` and the position of its report. */
+  #finish(
+    { call, stream }: { readonly call: Call; readonly stream: Stream },
+    report: SqlReport,
+    before: WalPosition,
+  ): void {
+    const { host: { clock }, limits } = this.#parts;
+    const { committer } = this.#owner;
+    const { position } = report;
+    const hasCommitted = position.commits > before.commits;
+    const isSameState = stream.state === report.stream && !hasCommitted;
+    if (report.stream === "closed") this.streams.remove(stream);
+    else if (!isSameState) stream.stateSinceMs = clock.nowMs();
+    stream.state = report.stream;
+    const respond = (): void => {
+      stream.repliedMs = clock.nowMs();
+      call.reply(this.streams.respond(stream, report));
+    };
+    // The first reply of a write transaction has confirmed its view, and its last reply will again.
+    const isInside = isSameState && report.stream === "writing";
+    if (isInside && committer.isCommitted(position)) return respond();
+    const isTooLarge = framesBetween(before, position) * PAGE_BYTES > limits.transactionBytes;
+    if (isTooLarge) this.#owner.restart();
+    committer.hold(position, {
+      from: before.commits,
+      to: position.commits,
+      settle: (outcome) => {
+        if (outcome === "committed") respond();
+        else if (outcome === "unknown") call.reply(OUTCOME_UNKNOWN);
+        else if (isTooLarge) call.reply(transactionTooLarge(limits));
+        else if (hasCommitted && this.#writeFailure !== null) call.reply(this.#writeFailure);
+        else call.restart();
+      },
+    });
+  }
+
+  #exited(worker: Worker<Task>, reason: string): void {
+    const [running] = worker.tasks;
+    if (!worker.isKilled) {
+      const message = `A SQLite process ended unexpectedly: ${reason}`;
+      this.#parts.host.warn(message, "sql_process_ended");
+      // The statement may have caused the crash, so it does not run again.
+      if (running !== undefined) {
+        worker.culprit ??= { task: running, failure: unavailable(message) };
+      }
+    }
+    // The process may have left a transaction in the WAL that the WAL's index does not show.
+    if (worker.hasWritten) this.#owner.restart();
+    for (const stream of this.streams.open.values()) {
+      if (stream.worker === worker) this.streams.remove(stream);
+    }
+    for (const waiter of this.writeQueue.toArray()) {
+      if (waiter.stream?.worker === worker && this.writeQueue.delete(waiter)) waiter.call.restart();
+    }
+    for (const task of worker.tasks) this.#abandon(task, worker);
+    this.dispatch();
+  }
+
+  #abandon(task: Task, { tasks: [running], culprit }: Worker<Task>): void {
+    const { call } = task;
+    if (call === null) return task.finished?.(null);
+    const discard = (): void =>
+      task === culprit?.task ? call.reply(culprit.failure) : call.restart();
+    if (task !== running || !task.mayWrite) return discard();
+    // A read may have seen a commit of this task, and caused it to be replicated.
+    this.#owner.committer.hold(this.written, {
+      from: this.written.commits,
+      to: Infinity,
+      settle: (outcome) => outcome === "discarded" ? discard() : call.reply(OUTCOME_UNKNOWN),
+    });
+  }
+}

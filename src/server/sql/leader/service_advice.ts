@@ -1,0 +1,87 @@
+/**
+ * The failures that the leader's SQL service reports to clients.
+ *
+ * @module
+ */
+import { formatDuration, formatSize } from "../../../core/config/units.ts";
+import type { SqlFailure } from "../protocol/sql_call.ts";
+import { SQL_REQUEST_BYTES_MAX, type SqlLimits, STREAMS_MAX } from "../protocol/sql_limits.ts";
+
+const ROLLED_BACK = "The request committed nothing, and its open transaction was rolled back.";
+
+export const NOT_A_PIPELINE: SqlFailure = {
+  code: "BAD_REQUEST",
+  message: 'The body is not a Hrana pipeline. Send a JSON object with a list named "requests".',
+};
+
+export const REQUEST_TOO_LARGE: SqlFailure = {
+  code: "REQUEST_TOO_LARGE",
+  message: `The request is larger than ${formatSize(SQL_REQUEST_BYTES_MAX)}. ` +
+    "Send the statements in several requests of one transaction.",
+};
+
+export const OVERLOADED: SqlFailure = {
+  code: "OVERLOADED",
+  message: "Too many SQL requests are waiting. This request did not run. Retry it later.",
+};
+
+export const TOO_MANY_STREAMS: SqlFailure = {
+  code: "TOO_MANY_STREAMS",
+  message: `The cluster has ${STREAMS_MAX} open streams, which is the limit. ` +
+    "Close the transactions and connections that are no longer needed.",
+};
+
+export const BATON_INVALID: SqlFailure = {
+  code: "BATON_INVALID",
+  message: "The baton was already used, or belongs to another client. " +
+    "Send one request at a time, with the baton of the last response.",
+};
+
+export const STREAM_EXPIRED: SqlFailure = {
+  code: "STREAM_EXPIRED",
+  message: "The stream has ended, because it was idle or open for too long, the leader changed, " +
+    `or SQLite was restarted. ${ROLLED_BACK} It is safe to retry the whole transaction.`,
+};
+
+export const OUTCOME_UNKNOWN: SqlFailure = {
+  code: "OUTCOME_UNKNOWN",
+  message: "The request was interrupted while its changes were being replicated, so they may or " +
+    "may not be committed. Check the data before you retry.",
+};
+
+export const DISK_FULL: SqlFailure = {
+  code: "SQLITE_FULL",
+  message: `The cluster has too little free disk space. ${ROLLED_BACK} Free some space, and retry.`,
+};
+
+export function unavailable(reason: string): SqlFailure {
+  return { code: "UNAVAILABLE", message: `${reason}. ${ROLLED_BACK} It is safe to retry.` };
+}
+
+export function statementTimeout({ statementTimeoutMs }: SqlLimits): SqlFailure {
+  return {
+    code: "STATEMENT_TIMEOUT",
+    message: `The request was stopped after ${formatDuration(statementTimeoutMs)}. ` +
+      `${ROLLED_BACK} Do less work per request, or raise --sql-timeout (statementTimeoutMs).`,
+  };
+}
+
+export function queueTimeout(waitedMs: number): SqlFailure {
+  return {
+    code: "QUEUE_TIMEOUT",
+    message: `The request waited ${formatDuration(waitedMs)} for other transactions or slow ` +
+      "statements. It committed nothing. Keep transactions short, and retry.",
+  };
+}
+
+export function transactionTooLarge({ transactionBytes }: SqlLimits): SqlFailure {
+  return {
+    code: "TRANSACTION_TOO_LARGE",
+    message: `The transaction changes more than ${formatSize(transactionBytes)}. ${ROLLED_BACK} ` +
+      "Split the transaction, or raise --sql-transaction-size (transactionBytes).",
+  };
+}
+
+export function reasonOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

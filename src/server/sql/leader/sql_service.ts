@@ -1,0 +1,165 @@
+/**
+ * The SQL service of one leader in one term. It admits calls, and keeps the database open.
+ *
+ * @module
+ */
+import { NoQuorumError } from "../../../base/errors.ts";
+import { pause } from "../../../base/runtime/pause.ts";
+import type { LeaderService, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { PageFiles } from "../pages/page_files.ts";
+import { readPipeline } from "../protocol/pipeline.ts";
+import { decodeImport, encodeFailure, type ImportChunk } from "../protocol/sql_call.ts";
+import {
+  CALLS_PENDING_BYTES_MAX,
+  CALLS_PENDING_MAX,
+  SQL_REQUEST_BYTES_MAX,
+} from "../protocol/sql_limits.ts";
+import { DatabaseImport } from "./database_import.ts";
+import {
+  NOT_A_PIPELINE,
+  OVERLOADED,
+  reasonOf,
+  REQUEST_TOO_LARGE,
+  STREAM_EXPIRED,
+  unavailable,
+} from "./service_advice.ts";
+import { OpenDatabase } from "./open_database.ts";
+import type { Call, ServiceParts } from "./service_parts.ts";
+
+const REOPEN_MS = 200;
+/** After this many failed attempts to open the database, the waiting calls fail. */
+const OPEN_ATTEMPTS = 3;
+
+const IMPORTED = new TextEncoder().encode('{"baton":null,"base_url":null,"results":[]}');
+
+export class SqlService implements LeaderService {
+  notes: readonly Note[] = [];
+  readonly #parts: ServiceParts;
+  readonly #import: DatabaseImport;
+  readonly #closing = new AbortController();
+  readonly #running: Promise<void>;
+  #database: OpenDatabase | null = null;
+  #isOpen = false;
+  #failedOpens = 0;
+  /** The calls that wait until the database is open. */
+  readonly #waiting: Call[] = [];
+  #pendingCount = 0;
+  #pendingBytes = 0;
+
+  constructor(parts: ServiceParts) {
+    this.#parts = parts;
+    this.#import = new DatabaseImport(parts);
+    this.#running = this.#run();
+  }
+
+  call(body: Uint8Array, caller: ServiceCaller): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      if (this.#isClosed) return reject(leadershipEnded());
+      if (body.length > SQL_REQUEST_BYTES_MAX) return resolve(encodeFailure(REQUEST_TOO_LARGE));
+      const chunk = decodeImport(body);
+      if (chunk !== null) return resolve(this.#importChunk(chunk, caller));
+      const pipeline = readPipeline(body);
+      if (pipeline === null) return resolve(encodeFailure(NOT_A_PIPELINE));
+      // An open transaction must be able to finish, because the other calls may be waiting for it.
+      const share = pipeline.baton === null ? 1 : 2;
+      const isFull = this.#pendingCount >= share * CALLS_PENDING_MAX ||
+        this.#pendingBytes + body.length > share * CALLS_PENDING_BYTES_MAX;
+      if (isFull) return resolve(encodeFailure(OVERLOADED));
+      this.#count(1, body);
+      const call: Call = {
+        body,
+        pipeline,
+        caller,
+        arrivedMs: this.#parts.host.clock.nowMs(),
+        wasMoved: false,
+        reply: (reply) => {
+          this.#count(-1, body);
+          resolve(reply instanceof Uint8Array ? reply : encodeFailure(reply));
+        },
+        restart: () => {
+          if (pipeline.baton !== null) call.reply(STREAM_EXPIRED);
+          else if (this.#isClosed) reject(leadershipEnded());
+          else this.#submit(call);
+        },
+      };
+      this.#submit(call);
+    });
+  }
+
+  close(): Promise<void> {
+    this.#closing.abort();
+    this.#database?.end();
+    for (const call of this.#waiting.splice(0)) call.restart();
+    return this.#running;
+  }
+
+  get #isClosed(): boolean {
+    return this.#closing.signal.aborted;
+  }
+
+  #count(change: 1 | -1, { length }: Uint8Array): void {
+    this.#pendingCount += change;
+    this.#pendingBytes += change * length;
+  }
+
+  #submit(call: Call): void {
+    if (this.#isOpen && !this.#database!.isEnded) this.#database!.scheduler.add(call);
+    else this.#waiting.push(call);
+  }
+
+  async #importChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<Uint8Array> {
+    const result = await this.#import.add(chunk, caller).catch((error) =>
+      unavailable(reasonOf(error))
+    );
+    if (result === true) this.#database?.end();
+    return typeof result === "boolean" ? IMPORTED : encodeFailure(result);
+  }
+
+  async #run(): Promise<void> {
+    const { host: { clock }, machine } = this.#parts;
+    while (!this.#isClosed) {
+      let isInterrupted = false;
+      const interrupt = (): void => {
+        isInterrupted = true;
+        this.#database?.end();
+      };
+      try {
+        await machine.withFiles(async (files) => {
+          await files.removeWal();
+          if (!isInterrupted && !this.#isClosed) await this.#serve(files);
+        }, interrupt);
+      } catch (error) {
+        if (this.#isClosed) return;
+        if (++this.#failedOpens >= OPEN_ATTEMPTS) this.#reportUnavailable(error);
+        await pause(REOPEN_MS, { clock, signal: this.#closing.signal });
+      }
+    }
+  }
+
+  #serve(files: PageFiles): Promise<void> {
+    this.#isOpen = false;
+    this.#database = new OpenDatabase(this.#parts, files);
+    return this.#database.run(() => {
+      this.#isOpen = true;
+      this.#failedOpens = 0;
+      this.notes = [];
+      const calls = this.#waiting.splice(0).sort((one, other) => one.arrivedMs - other.arrivedMs);
+      for (const call of calls) this.#submit(call);
+    });
+  }
+
+  #reportUnavailable(error: unknown): void {
+    const { host } = this.#parts;
+    const message = `The leader cannot open the SQL database: ${reasonOf(error)}`;
+    if (this.notes.length === 0) host.warn(message, "sql_unavailable");
+    this.notes = [{ code: "sql_unavailable", message }];
+    for (const call of this.#waiting.splice(0)) call.reply(unavailable(message));
+    // Wait before resigning, so that health shows the note even if no node can open the database.
+    if (this.#failedOpens % (5 * OPEN_ATTEMPTS) === 0) host.resign();
+  }
+}
+
+function leadershipEnded(): NoQuorumError {
+  return new NoQuorumError("Cannot run the request, because this node is no longer the leader");
+}

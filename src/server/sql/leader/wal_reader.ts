@@ -1,0 +1,69 @@
+/**
+ * Reads the pages of finished transactions from SQLite's write-ahead log (WAL).
+ *
+ * @module
+ */
+import { getUint32, getUint32BigEndian } from "../../../base/bytes.ts";
+import { nextTurn } from "../../../base/runtime/next_turn.ts";
+import type { File } from "../../../base/runtime/runtime.ts";
+import { type PageFiles, SLICE_PAGES } from "../pages/page_files.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import type { WalPosition } from "../protocol/sql_process.ts";
+
+const WAL_HEADER_BYTES = 32;
+const FRAME_HEADER_BYTES = 24;
+export const FRAME_BYTES: number = FRAME_HEADER_BYTES + PAGE_BYTES;
+
+export const EMPTY_WAL: WalPosition = { commits: 0, frames: 0, salt: 0 };
+
+/** The WAL restarts at most once in between, because a checkpoint waits for replication. */
+export function framesBetween(from: WalPosition, to: WalPosition): number {
+  return to.salt === from.salt ? to.frames - from.frames : to.frames;
+}
+
+/** `bytes` is valid until the visitor has returned, or its promise has settled. */
+type PageVisitor = (number: number, bytes: Uint8Array) => Promise<void> | undefined;
+
+export class WalReader {
+  readonly #files: PageFiles;
+  readonly #buffer = new Uint8Array(SLICE_PAGES * FRAME_BYTES);
+  #file: File | null = null;
+
+  constructor(files: PageFiles) {
+    this.#files = files;
+  }
+
+  /** Visits the newest version of each page, and returns the database's number of pages at `to`. */
+  async read(from: WalPosition, to: WalPosition, visit: PageVisitor): Promise<number> {
+    const { context: { files, clock }, databasePath } = this.#files;
+    const file = this.#file ??= await files.open(`${databasePath}-wal`, "read");
+    const first = to.frames - framesBetween(from, to);
+    const seen = new Set<number>();
+    let pageCount: number | null = null;
+    for (let end = to.frames; end > first; end -= SLICE_PAGES) {
+      if (end < to.frames) await nextTurn(clock);
+      const start = Math.max(first, end - SLICE_PAGES);
+      const frames = this.#buffer.subarray(0, (end - start) * FRAME_BYTES);
+      const readBytes = file.readNow!(frames, WAL_HEADER_BYTES + start * FRAME_BYTES);
+      for (let at = frames.length - FRAME_BYTES; at >= 0; at -= FRAME_BYTES) {
+        if (readBytes < frames.length || getUint32(frames, at + 12) !== to.salt) throw mismatch();
+        pageCount ??= getUint32BigEndian(frames, at + 4);
+        const number = getUint32BigEndian(frames, at);
+        if (number > pageCount || seen.has(number)) continue;
+        seen.add(number);
+        const pending = visit(number, frames.subarray(at + FRAME_HEADER_BYTES, at + FRAME_BYTES));
+        if (pending !== undefined) await pending;
+      }
+    }
+    if (pageCount === null || pageCount === 0) throw mismatch();
+    return pageCount;
+  }
+
+  async close(): Promise<void> {
+    await this.#file?.close();
+  }
+}
+
+function mismatch(): Error {
+  return new Error("SQLite's write-ahead log does not match its index");
+}

@@ -1,0 +1,116 @@
+/**
+ * The command of the page machine: one part of a change to the database file.
+ *
+ * A part lists the bytes that differ from the previous version of each page. A typical insert
+ * changes a few percent of a page, so this keeps the log and a witness's store small. The layout is
+ * in docs/internals/formats.md.
+ *
+ * @module
+ */
+import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.ts";
+import { crc32 } from "../../../base/runtime/checksum.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+
+/** "RSQL". Commands and snapshots start with it, followed by `SQL_FORMAT`. */
+export const SQL_MAGIC = 0x4c515352;
+export const SQL_FORMAT = 1;
+
+/** Limits the size of an entry, and the time to apply it. */
+export const PART_PAGES_MAX = 256;
+
+const HEADER_BYTES = 28;
+const PAGE_WORDS = PAGE_BYTES / 4;
+
+export interface PartHeader {
+  /** The change is void unless the database is at this version. */
+  readonly version: number;
+  /** A random number, so that the parts of two changes are never combined. */
+  readonly changeId: number;
+  /** The number of this part, from 0. */
+  readonly part: number;
+  /** The size of the database after the change. It is 0 in every part but the last. */
+  readonly pageCount: number;
+}
+
+/** The page number is the seed, so a page in the wrong place has a wrong checksum. */
+export function pageChecksum(number: number, bytes: Uint8Array): number {
+  return crc32(bytes, number);
+}
+
+export class PartEncoder {
+  pagesAdded = 0;
+  readonly #words = new Uint32Array(HEADER_BYTES / 4 + PART_PAGES_MAX * (PAGE_WORDS + 4));
+  #length = HEADER_BYTES / 4;
+
+  /** Both pages must start at a multiple of four bytes in their buffers. */
+  add(number: number, before: Uint8Array, after: Uint8Array): void {
+    const old = new Int32Array(before.buffer, before.byteOffset, PAGE_WORDS);
+    const next = new Int32Array(after.buffer, after.byteOffset, PAGE_WORDS);
+    const words = this.#words;
+    let length = this.#length;
+    words[length++] = number;
+    words[length++] = pageChecksum(number, after);
+    for (let at = 0; at < PAGE_WORDS; at += 1) {
+      if (old[at] === next[at]) continue;
+      const start = at;
+      const rangeAt = length++;
+      while (at < PAGE_WORDS && old[at] !== next[at]) words[length++] = next[at++]!;
+      words[rangeAt] = (4 * start) | (4 * (at - start)) << 16;
+    }
+    words[length++] = 0;
+    this.#length = length;
+    this.pagesAdded += 1;
+  }
+
+  /** Returns the command, and starts a new one. */
+  finish({ version, changeId, part, pageCount }: PartHeader): Uint8Array {
+    const command = new Uint8Array(this.#words.buffer.slice(0, 4 * this.#length));
+    putUint32(command, 0, SQL_MAGIC);
+    putUint32(command, 4, SQL_FORMAT);
+    putUint64(command, 8, version);
+    putUint32(command, 16, changeId);
+    putUint32(command, 20, part);
+    putUint32(command, 24, pageCount);
+    this.#length = HEADER_BYTES / 4;
+    this.pagesAdded = 0;
+    return command;
+  }
+}
+
+/** Returns null if the bytes are not a command in a known format. */
+export function decodePartHeader(command: Uint8Array): PartHeader | null {
+  if (command.length < HEADER_BYTES || getUint32(command, 0) !== SQL_MAGIC) return null;
+  if (getUint32(command, 4) !== SQL_FORMAT) return null;
+  return {
+    version: getUint64(command, 8),
+    changeId: getUint32(command, 16),
+    part: getUint32(command, 20),
+    pageCount: getUint32(command, 24),
+  };
+}
+
+/**
+ * Yields the new version of each page in the command.
+ *
+ * @throws {Error} If a result differs from the page that the leader has.
+ */
+export function* patchedPages(
+  command: Uint8Array,
+  readPage: (number: number) => Uint8Array,
+): Generator<{ number: number; checksum: number; bytes: Uint8Array }, void> {
+  for (let at = HEADER_BYTES; at < command.length; at += 4) {
+    const number = getUint32(command, at);
+    const checksum = getUint32(command, at + 4);
+    const bytes = readPage(number).slice();
+    at += 8;
+    for (let range = getUint32(command, at); range !== 0; range = getUint32(command, at)) {
+      const end = at + 4 + (range >>> 16);
+      bytes.set(command.subarray(at + 4, end), range & 0xffff);
+      at = end;
+    }
+    if (pageChecksum(number, bytes) !== checksum) {
+      throw new Error(`Page ${number} of the SQL database differs from the leader's page`);
+    }
+    yield { number, checksum, bytes };
+  }
+}

@@ -1,0 +1,259 @@
+/**
+ * The files of the page machine: the database, the journal, and the record of the last save.
+ *
+ * A changed page goes to the journal first. A _save_ syncs the journal, and then replaces the
+ * record, which lists the journal's pages. A _flush_ copies saved pages into the database file. The
+ * record therefore covers every page that a crash can tear, and the files always open at exactly
+ * the saved state. Every read is verified against the page's checksum.
+ *
+ * @module
+ */
+import { nextTurn } from "../../../base/runtime/next_turn.ts";
+import type { File, FileSystem } from "../../../base/runtime/runtime.ts";
+import type { PersistentContext } from "../../../core/state_machine/persistent_state_machine.ts";
+import { replaceFile } from "../../../core/storage/directory/replace_file.ts";
+import { isMissing, NoSpaceError } from "../../../core/storage/storage_errors.ts";
+import { syncFile } from "../../../core/storage/sync_file.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import { pageChecksum } from "./page_change.ts";
+import { type JournalPage, PageJournal } from "./page_journal.ts";
+import { copyState, decodeRecord, encodeRecord, newState, type PageState } from "./page_state.ts";
+
+const DATABASE = "database";
+const JOURNAL = "journal";
+const RECORD = "record";
+
+/** The number of pages that are read or written before yielding to the event loop. */
+export const SLICE_PAGES = 64;
+/** A larger sync would delay the syncs of the log. */
+const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
+
+const ZERO_PAGE = new Uint8Array(PAGE_BYTES);
+
+/** Hooks for a flush while SQLite has the database open, or is about to open it. */
+export interface FlushHooks {
+  /** Called when the database file may be written. False cancels the flush. */
+  beforeWrite?(): Promise<boolean>;
+  /** Called when the file has all pages, before they are durable. */
+  written?(): void;
+}
+
+export class PageFiles {
+  state: PageState = newState({ version: 0, pageCount: 0, stagedId: 0, stagedParts: 0 });
+  readonly context: PersistentContext;
+  readonly journal: PageJournal;
+  readonly #database: File;
+  /** The states of the snapshots in progress. */
+  readonly #views = new Set<PageState>();
+  /** The states that the record may describe after a crash. */
+  #saved: PageState[] = [];
+  #flushing: PageState | null = null;
+  #unsyncedBytes = 0;
+  #isClosed = false;
+
+  private constructor(context: PersistentContext, database: File, journal: PageJournal) {
+    this.context = context;
+    this.#database = database;
+    this.journal = journal;
+  }
+
+  static async open(context: PersistentContext): Promise<PageFiles> {
+    const { files, dataPath } = context;
+    const journalBytes = await files.size(`${dataPath}/${JOURNAL}`) ?? 0;
+    const database = await files.open(`${dataPath}/${DATABASE}`, "write");
+    try {
+      const journal = await files.open(`${dataPath}/${JOURNAL}`, "write");
+      return new PageFiles(context, database, new PageJournal(journal, journalBytes));
+    } catch (error) {
+      await database.close();
+      throw error;
+    }
+  }
+
+  get databasePath(): string {
+    return `${this.context.dataPath}/${DATABASE}`;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Loads the last save, and returns its mark. Returns null if there is none. */
+  async load(): Promise<Uint8Array | null> {
+    const { files, dataPath } = this.context;
+    await this.removeWal();
+    // After a crash of the process, the record may be visible but not durable.
+    await files.syncDirectory(dataPath);
+    const size = await files.size(`${dataPath}/${RECORD}`);
+    if (size === null) return null;
+    const record = new Uint8Array(size);
+    const file = await files.open(`${dataPath}/${RECORD}`, "read");
+    try {
+      await file.read(record, 0);
+    } finally {
+      await file.close();
+    }
+    const { state, mark } = decodeRecord(record);
+    this.state = state;
+    this.#saved = [copyState(state)];
+    await this.journal.keepOnly(this.#pagesInUse());
+    return mark;
+  }
+
+  /** SQLite's WAL is never needed after its processes have ended, and may have uncommitted pages. */
+  async removeWal(): Promise<void> {
+    for (const suffix of ["-wal", "-shm"]) {
+      await removeIfExists(this.context.files, this.databasePath + suffix);
+    }
+  }
+
+  /** A page after the end of the database consists of zeros. Do not modify the result. */
+  read(number: number, state: PageState = this.state): Uint8Array {
+    if (number > state.pageCount) return ZERO_PAGE;
+    const page = state.changed.get(number);
+    return page === undefined ? this.readRange(state, number, 1) : this.readJournal(number, page);
+  }
+
+  /** Reads at most `countMax` pages into a new buffer. */
+  readRange(state: PageState, first: number, countMax: number): Uint8Array {
+    const count = Math.min(countMax, state.pageCount + 1 - first);
+    const bytes = new Uint8Array(count * PAGE_BYTES);
+    this.#database.readNow!(bytes, (first - 1) * PAGE_BYTES);
+    for (let number = first; number < first + count; number += 1) {
+      const at = (number - first) * PAGE_BYTES;
+      const page = state.changed.get(number);
+      if (page !== undefined) bytes.set(this.readJournal(number, page), at);
+      else this.#verify(number, bytes.subarray(at, at + PAGE_BYTES), state.checksums[number]!);
+    }
+    return bytes;
+  }
+
+  readJournal(number: number, page: JournalPage): Uint8Array {
+    const bytes = this.journal.read(page);
+    if (bytes !== page.content) this.#verify(number, bytes, page.checksum);
+    return bytes;
+  }
+
+  /** Returns a copy of the state that stays readable until `closeView`. */
+  openView(): PageState {
+    const view = copyState(this.state);
+    this.#views.add(view);
+    return view;
+  }
+
+  closeView(view: PageState): void {
+    if (this.#views.delete(view) && this.#isClosed) this.#closeIfUnused().catch(() => {});
+  }
+
+  async save(mark: Uint8Array): Promise<void> {
+    const { files, dataPath } = this.context;
+    const state = copyState(this.state);
+    this.journal.write(state.changed.values());
+    this.journal.write(state.staged.values());
+    await syncFile(this.journal.file);
+    try {
+      await replaceFile(files, dataPath, { name: RECORD, bytes: encodeRecord(state, mark) });
+    } catch (error) {
+      if (!(error instanceof NoSpaceError)) this.#saved.push(state);
+      throw error;
+    }
+    this.#saved = [state];
+    await this.journal.keepOnly(this.#pagesInUse());
+  }
+
+  /** Writes the current state into the database file. Only one flush may run at a time. */
+  async flush(hooks: FlushHooks = {}): Promise<void> {
+    const state = this.#flushing = copyState(this.state);
+    try {
+      if (state.changed.size > 0) await this.context.save();
+      for (const view of [...this.#views]) await this.#preserve(view, state);
+      if (await hooks.beforeWrite?.() === false) return;
+      await this.#writeChanged(state);
+      hooks.written?.();
+      await this.sync();
+    } finally {
+      this.#flushing = null;
+    }
+    const { changed } = this.state;
+    state.changed.forEach((page, number) => changed.get(number) === page && changed.delete(number));
+    // Otherwise the journal of an idle node would stay large, and a restart would repeat the flush.
+    if (state.changed.size * PAGE_BYTES > 4 * UNSYNCED_BYTES_MAX) await this.context.save();
+  }
+
+  /** Writes consecutive pages into the database file. */
+  async write(first: number, pages: readonly Uint8Array[]): Promise<void> {
+    this.#database.write(pages, (first - 1) * PAGE_BYTES);
+    for (const { length } of pages) this.#unsyncedBytes += length;
+    if (this.#unsyncedBytes >= UNSYNCED_BYTES_MAX) await this.sync();
+  }
+
+  sync(): Promise<void> {
+    this.#unsyncedBytes = 0;
+    return syncFile(this.#database);
+  }
+
+  /** Deletes the files. Open views stay readable. */
+  async remove(): Promise<void> {
+    const { files, dataPath } = this.context;
+    await removeIfExists(files, `${dataPath}/${RECORD}`);
+    await files.syncDirectory(dataPath);
+    for (const name of [DATABASE, JOURNAL]) await removeIfExists(files, `${dataPath}/${name}`);
+  }
+
+  /** The descriptors stay open until the last view is closed. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    await this.#closeIfUnused();
+  }
+
+  async #closeIfUnused(): Promise<void> {
+    if (this.#views.size > 0) return;
+    await Promise.all([this.#database.close(), this.journal.file.close()]);
+  }
+
+  /** Copies the pages that `view` reads from the database file, and that the flush will destroy. */
+  async #preserve(view: PageState, flushed: PageState): Promise<void> {
+    const numbers = [...flushed.changed.keys()];
+    for (let number = view.pageCount; number > flushed.pageCount; number -= 1) numbers.push(number);
+    for (const number of numbers) {
+      if (!this.#views.has(view)) return;
+      if (number > view.pageCount || view.changed.has(number)) continue;
+      view.changed.set(number, this.journal.add(view.checksums[number]!, this.read(number, view)));
+      if (view.changed.size % SLICE_PAGES === 0) await nextTurn(this.context.clock);
+    }
+  }
+
+  async #writeChanged(state: PageState): Promise<void> {
+    let count = 0;
+    for (const number of [...state.changed.keys()].sort((a, b) => a - b)) {
+      await this.write(number, [this.read(number, state)]);
+      if (++count % SLICE_PAGES === 0) await nextTurn(this.context.clock);
+    }
+    await this.#database.truncate(state.pageCount * PAGE_BYTES);
+  }
+
+  *#pagesInUse(): Generator<JournalPage, void> {
+    for (const state of [this.state, this.#flushing, ...this.#saved, ...this.#views]) {
+      if (state === null) continue;
+      yield* state.changed.values();
+      yield* state.staged.values();
+    }
+  }
+
+  #verify(number: number, bytes: Uint8Array, checksum: number): void {
+    if (pageChecksum(number, bytes) === checksum) return;
+    const { dataPath } = this.context;
+    const error = new Error(`Page ${number} of the SQL database in "${dataPath}" is corrupt`);
+    if (!this.#isClosed) this.context.reportDamage(error);
+    throw error;
+  }
+}
+
+async function removeIfExists(files: FileSystem, path: string): Promise<void> {
+  try {
+    await files.remove(path);
+  } catch (error) {
+    if (!isMissing(error)) throw error;
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Stores the pages that are not in the database file: recent ones in memory, and the others in the
+ * slots of a journal file. A page never changes, so several views of the database can share it.
+ *
+ * @module
+ */
+import type { File } from "../../../base/runtime/runtime.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+
+const MEMORY_PAGES_MAX = 1024;
+/** The file keeps this many slots, because overwriting is faster than growing. */
+const SLOTS_KEPT = 8192;
+
+export interface JournalPage {
+  readonly checksum: number;
+  /** The bytes in memory, or the number of their slot in the file. */
+  content: Uint8Array | number;
+}
+
+export class PageJournal {
+  readonly file: File;
+  readonly #inMemory = new Set<JournalPage>();
+  #slotCount: number;
+  /** In descending order. The lowest slot is used first, so that the file can shrink. */
+  #freeSlots: number[] = [];
+  #isShrinking = false;
+
+  constructor(file: File, fileBytes: number) {
+    this.file = file;
+    this.#slotCount = Math.floor(fileBytes / PAGE_BYTES);
+  }
+
+  /** Takes ownership of `bytes`. Never fails, because a committed entry must be applied. */
+  add(checksum: number, bytes: Uint8Array): JournalPage {
+    const page = { checksum, content: bytes };
+    this.#inMemory.add(page);
+    if (this.#inMemory.size % MEMORY_PAGES_MAX !== 0 || this.#isShrinking) return page;
+    try {
+      this.write(this.#inMemory);
+    } catch {
+      // The pages stay in memory. Their number is bounded, because a full disk also stops the log.
+    }
+    return page;
+  }
+
+  /** Avoids writing a page that a newer version has replaced. The page stays readable. */
+  replaced(page: JournalPage): void {
+    this.#inMemory.delete(page);
+  }
+
+  /** The caller must verify the checksum, and must not modify the result. */
+  read({ content }: JournalPage): Uint8Array {
+    if (typeof content !== "number") return content;
+    const bytes = new Uint8Array(PAGE_BYTES);
+    this.file.readNow!(bytes, content * PAGE_BYTES);
+    return bytes;
+  }
+
+  /** Moves the pages from memory into the file, without a sync. */
+  write(pages: Iterable<JournalPage>): void {
+    for (const page of pages) {
+      if (typeof page.content === "number") continue;
+      const slot = this.#freeSlots.at(-1) ?? this.#slotCount;
+      this.file.write([page.content], slot * PAGE_BYTES);
+      if (this.#freeSlots.pop() === undefined) this.#slotCount += 1;
+      page.content = slot;
+      this.#inMemory.delete(page);
+    }
+  }
+
+  /** Frees the slots of all other pages. Do not call `write` until the promise has settled. */
+  async keepOnly(pages: Iterable<JournalPage>): Promise<void> {
+    const isUsed = new Uint8Array(this.#slotCount);
+    for (const { content } of pages) if (typeof content === "number") isUsed[content] = 1;
+    this.#slotCount = Math.min(isUsed.length, Math.max(SLOTS_KEPT, isUsed.lastIndexOf(1) + 1));
+    this.#freeSlots = [];
+    for (let slot = this.#slotCount - 1; slot >= 0; slot -= 1) {
+      if (isUsed[slot] === 0) this.#freeSlots.push(slot);
+    }
+    if (this.#slotCount === isUsed.length) return;
+    this.#isShrinking = true;
+    try {
+      await this.file.truncate(this.#slotCount * PAGE_BYTES);
+    } finally {
+      this.#isShrinking = false;
+    }
+  }
+}

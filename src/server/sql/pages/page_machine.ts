@@ -1,0 +1,207 @@
+/**
+ * The replicated state of the SQL store: the pages of one database file. It never runs SQLite, so
+ * no statement can make it diverge or fail.
+ *
+ * @module
+ */
+import { InvalidRequestError } from "../../../base/errors.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
+import type {
+  PersistentContext,
+  PersistentStateMachine,
+} from "../../../core/state_machine/persistent_state_machine.ts";
+import {
+  type ApplyContext,
+  newerCommandError,
+  type StateHash,
+} from "../../../core/state_machine/state_machine.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import { emptyDatabase } from "./database_header.ts";
+import { decodePartHeader, pageChecksum, type PartHeader, patchedPages } from "./page_change.ts";
+import { PageFiles, SLICE_PAGES } from "./page_files.ts";
+import type { JournalPage } from "./page_journal.ts";
+import { restoreInto, snapshotOf } from "./page_snapshot.ts";
+
+/** A new leader must flush its changed pages before it serves, so their number stays small. */
+const FLUSH_PAGES = 1024;
+const FLUSH_RETRY_MS = 1_000;
+
+const APPLIED = Uint8Array.of(1);
+const VOID = Uint8Array.of(0);
+
+/** False if the command had no effect, because the database had changed in the meantime. */
+export function wasApplied(result: Uint8Array): boolean {
+  return result[0] === APPLIED[0];
+}
+
+export class PageMachine implements PersistentStateMachine {
+  /** Each listener is called after a change has become visible. */
+  readonly changeListeners: Set<(change: PartHeader) => void> = new Set();
+  #files: PageFiles | null = null;
+  #checksumSum = 0;
+  /** One element for each caller of `withFiles` that has not finished. */
+  readonly #users = new Set<{ readonly interrupt: () => void }>();
+  #lastUse: Promise<unknown> = Promise.resolve();
+  #nextFlushMs = -Infinity;
+
+  get files(): PageFiles {
+    if (this.#files === null) throw new Error("The SQL database is not open");
+    return this.#files;
+  }
+
+  async openFiles(context: PersistentContext): Promise<Uint8Array | null> {
+    const files = this.#files = await PageFiles.open(context);
+    const mark = await files.load();
+    this.#sumChecksums();
+    if (mark === null) {
+      files.state.staged.set(1, this.#newPage(1, emptyDatabase()));
+      this.#publish(1);
+    }
+    return mark;
+  }
+
+  apply(command: Uint8Array, { index }: ApplyContext): Uint8Array {
+    const header = decodePartHeader(command);
+    if (header === null) throw newerCommandError(index, "a SQL change in an unknown format");
+    const { files } = this;
+    const { state, journal } = files;
+    if (header.version !== state.version) return VOID;
+    if (header.part === 0) state.staged.clear();
+    else if (header.changeId !== state.stagedId || header.part !== state.stagedParts) return VOID;
+    for (const { number, checksum, bytes } of patchedPages(command, (page) => files.read(page))) {
+      state.staged.set(number, journal.add(checksum, bytes));
+    }
+    state.stagedId = header.changeId;
+    state.stagedParts = header.part + 1;
+    if (header.pageCount === 0) return APPLIED;
+    this.#publish(header.pageCount);
+    state.version += 1;
+    for (const listener of this.changeListeners) listener(header);
+    this.#flushIfDue();
+    return APPLIED;
+  }
+
+  refusal(command: Uint8Array): string | null {
+    return decodePartHeader(command) === null ? "This cluster accepts only SQL" : null;
+  }
+
+  query(): never {
+    throw new InvalidRequestError("This cluster accepts only SQL");
+  }
+
+  stateHash(): StateHash {
+    const { version, stagedParts } = this.files.state;
+    return { version: 1, value: (this.#checksumSum + version + stagedParts) >>> 0 };
+  }
+
+  takeSnapshot(): Iterator<Uint8Array, void> {
+    return snapshotOf(this.files);
+  }
+
+  restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    this.#interruptUsers();
+    return this.withFiles(async (old) => {
+      await old.close();
+      await old.remove();
+      const files = this.#files = await PageFiles.open(old.context);
+      await files.load();
+      await restoreInto(files, chunks);
+      this.#sumChecksums();
+    });
+  }
+
+  saveState(mark: Uint8Array): Promise<void> {
+    return this.files.save(mark);
+  }
+
+  async verifyFiles(): Promise<void> {
+    const { files } = this;
+    for (let first = 1; first <= files.state.pageCount && !files.isClosed; first += SLICE_PAGES) {
+      files.readRange(files.state, first, SLICE_PAGES);
+      await sleep(files.context.clock, 1);
+    }
+  }
+
+  async closeFiles(): Promise<void> {
+    if (this.#files === null) return;
+    this.#interruptUsers();
+    await this.withFiles((files) => {
+      this.#files = null;
+      return files.close();
+    });
+  }
+
+  /**
+   * Runs `work` with the exclusive right to write the database file. Commands are still applied,
+   * because they write only the journal. `interrupt` must make `work` end soon.
+   */
+  async withFiles(
+    work: (files: PageFiles) => Promise<void>,
+    interrupt: () => void = () => {},
+  ): Promise<void> {
+    const user = { interrupt };
+    this.#users.add(user);
+    const use = this.#lastUse.then(() => work(this.files));
+    this.#lastUse = use.catch(() => {});
+    try {
+      await use;
+    } finally {
+      this.#users.delete(user);
+      this.#flushIfDue();
+    }
+  }
+
+  #interruptUsers(): void {
+    for (const { interrupt } of this.#users) interrupt();
+  }
+
+  /** Makes the staged pages visible, and sets the size of the database. */
+  #publish(pageCount: number): void {
+    const { state } = this.files;
+    if (pageCount >= state.checksums.length) {
+      const grown = new Uint32Array(2 * pageCount);
+      grown.set(state.checksums);
+      state.checksums = grown;
+    }
+    for (let number = state.pageCount + 1; number <= pageCount; number += 1) {
+      // SQLite never writes the page at 1 GiB, which it reserves for file locks.
+      if (state.staged.has(number)) continue;
+      this.#setPage(number, this.#newPage(number, new Uint8Array(PAGE_BYTES)));
+    }
+    for (let number = state.pageCount; number > pageCount; number -= 1) this.#setPage(number, null);
+    state.staged.forEach((page, number) => number <= pageCount && this.#setPage(number, page));
+    state.staged.clear();
+    state.stagedId = state.stagedParts = 0;
+    state.pageCount = pageCount;
+  }
+
+  #newPage(number: number, bytes: Uint8Array): JournalPage {
+    return this.files.journal.add(pageChecksum(number, bytes), bytes);
+  }
+
+  #setPage(number: number, page: JournalPage | null): void {
+    const { state: { changed, checksums }, journal } = this.files;
+    const old = changed.get(number);
+    if (old !== undefined) journal.replaced(old);
+    if (page === null) changed.delete(number);
+    else changed.set(number, page);
+    const checksum = page?.checksum ?? 0;
+    this.#checksumSum = (this.#checksumSum - checksums[number]! + checksum) >>> 0;
+    checksums[number] = checksum;
+  }
+
+  #sumChecksums(): void {
+    this.#checksumSum = this.files.state.checksums.reduce((sum, one) => (sum + one) >>> 0, 0);
+  }
+
+  /** On the leader, the SQL service holds the files and decides when to flush. */
+  #flushIfDue(): void {
+    const files = this.#files;
+    if (files === null || this.#users.size > 0 || files.state.changed.size < FLUSH_PAGES) return;
+    const { clock } = files.context;
+    if (files.isClosed || clock.nowMs() < this.#nextFlushMs) return;
+    // After a failure, such as a full disk, the pages stay in the journal.
+    const postpone = (): void => void (this.#nextFlushMs = clock.nowMs() + FLUSH_RETRY_MS);
+    void this.withFiles(() => files.flush().catch(postpone));
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * The snapshot of the page machine: a header, the database file, and the staged pages with their
+ * numbers.
+ *
+ * @module
+ */
+import { getUint32, putUint32 } from "../../../base/bytes.ts";
+import { BadDataError } from "../../../base/errors.ts";
+import { ByteSource } from "../../../core/state_machine/byte_source.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import { setJournalMode } from "./database_header.ts";
+import { pageChecksum } from "./page_change.ts";
+import { type PageFiles, SLICE_PAGES } from "./page_files.ts";
+import { decodeHeader, encodeHeader, newState, STATE_HEADER_BYTES } from "./page_state.ts";
+
+export function* snapshotOf(files: PageFiles): Generator<Uint8Array, void> {
+  const view = files.openView();
+  try {
+    yield encodeHeader(view);
+    for (let first = 1; first <= view.pageCount; first += SLICE_PAGES) {
+      yield files.readRange(view, first, SLICE_PAGES);
+    }
+    for (const [number, page] of view.staged) {
+      const chunk = new Uint8Array(4 + PAGE_BYTES);
+      putUint32(chunk, 0, number);
+      chunk.set(files.readJournal(number, page), 4);
+      yield chunk;
+    }
+  } finally {
+    files.closeView(view);
+  }
+}
+
+/** The files must be new. */
+export async function restoreInto(
+  files: PageFiles,
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  const source = new ByteSource(chunks);
+  const { header, stagedCount } = decodeHeader(await source.read(STATE_HEADER_BYTES));
+  const state = newState(header);
+  let number = 1;
+  for await (const pages of readPages(source, header.pageCount)) {
+    await files.write(number, [pages]);
+    for (let at = 0; at < pages.length; at += PAGE_BYTES, number += 1) {
+      state.checksums[number] = pageChecksum(number, pages.subarray(at, at + PAGE_BYTES));
+    }
+  }
+  for (let count = 0; count < stagedCount; count += 1) {
+    const chunk = await readExactly(source, 4 + PAGE_BYTES);
+    const number = getUint32(chunk, 0);
+    const bytes = chunk.slice(4);
+    state.staged.set(number, files.journal.add(pageChecksum(number, bytes), bytes));
+  }
+  if (!await source.isAtEnd()) throw wrongSize();
+  await files.sync();
+  files.state = state;
+}
+
+/** Yields the database in a snapshot as a plain SQLite file, which needs no WAL beside it. */
+export async function* databaseOfSnapshot(
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, void> {
+  const source = new ByteSource(chunks);
+  try {
+    const { header } = decodeHeader(await source.read(STATE_HEADER_BYTES));
+    const firstPage = (await readExactly(source, PAGE_BYTES)).slice();
+    setJournalMode(firstPage, "rollback");
+    yield firstPage;
+    yield* readPages(source, header.pageCount - 1);
+    await source.finish();
+  } finally {
+    await source.close();
+  }
+}
+
+async function* readPages(source: ByteSource, count: number): AsyncGenerator<Uint8Array, void> {
+  for (let left = count; left > 0; left -= SLICE_PAGES) {
+    yield await readExactly(source, Math.min(left, SLICE_PAGES) * PAGE_BYTES);
+  }
+}
+
+async function readExactly(source: ByteSource, length: number): Promise<Uint8Array> {
+  const bytes = await source.read(length);
+  if (bytes.length < length) throw wrongSize();
+  return bytes;
+}
+
+function wrongSize(): BadDataError {
+  return new BadDataError("The size of the SQL snapshot does not match its header", [
+    "use another snapshot or backup",
+  ]);
+}
