@@ -1,0 +1,101 @@
+/**
+ * The child's side of script_process.ts: blocking I/O, and a watchdog. The process always ends with
+ * SIGKILL, so no destructor of a native library runs.
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import fs from "node:fs";
+import { Worker } from "node:worker_threads";
+
+const { process } = globalThis;
+const parent = Number(process.env["SCRIPT_PARENT"]);
+export const scriptFile: string = process.env["SCRIPT_FILE"]!;
+
+/** Element 0 is 1 while the script works. Element 1 never changes, and is used to sleep. */
+const flags = new Int32Array(new SharedArrayBuffer(8));
+
+/** Runs on its own thread, because native code can block the main thread indefinitely. */
+const WATCHDOG = `
+  const { flags, parent, bytesMax, message } = require("node:worker_threads").workerData;
+  try {
+    while (process.ppid === parent && process.memoryUsage.rss() <= bytesMax) {
+      Atomics.wait(flags, 0, 0);
+      Atomics.wait(flags, 1, 0, 20);
+    }
+    require("node:fs").writeSync(2, message);
+  } finally {
+    process.kill(process.pid, "SIGKILL");
+  }`;
+
+/** The parent receives `reason`. */
+export function abort(reason: unknown): never {
+  try {
+    fs.writeSync(2, String(reason));
+  } finally {
+    process.kill(process.pid, "SIGKILL");
+  }
+  for (;;) sleep(1_000);
+}
+
+export function abortIfOrphaned(): void {
+  if (process.ppid !== parent) abort("The parent process has ended");
+}
+
+/** Ends the process if its parent ends, or with `message` if its RSS exceeds `bytesMax`. */
+export function guardProcess(bytesMax: number, message: string): void {
+  for (const event of ["exit", "uncaughtException", "unhandledRejection"]) process.on(event, abort);
+  // A terminal or a service manager signals all processes, but the parent needs time to shut down.
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
+  const workerData = { flags, parent, bytesMax, message };
+  new Worker(WATCHDOG, { eval: true, workerData }).on("error", abort);
+}
+
+export function sleep(durationMs: number): void {
+  Atomics.wait(flags, 1, 0, durationMs);
+}
+
+function retrying(systemCall: () => number): number {
+  for (;;) {
+    try {
+      return systemCall();
+    } catch (error) {
+      const { code } = error as { readonly code?: string };
+      if (code !== "EINTR" && code !== "EAGAIN") throw error;
+      sleep(1);
+    }
+  }
+}
+
+/** Waits for bytes from the parent, and returns the part of `buffer` that holds them. */
+export function readInput(buffer: Uint8Array): Uint8Array {
+  Atomics.store(flags, 0, 0);
+  const count = retrying(() => fs.readSync(0, buffer, 0, buffer.length, null));
+  if (count === 0) abort("The parent process has closed the pipe");
+  Atomics.store(flags, 0, 1);
+  Atomics.notify(flags, 0);
+  return buffer.subarray(0, count);
+}
+
+export function writeOutput(bytes: Uint8Array): void {
+  for (let at = 0; at < bytes.length;) {
+    at += retrying(() => fs.writeSync(1, bytes, at, bytes.length - at));
+  }
+}
+
+/**
+ * Returns a function that reads the start of a file. The file is never closed, because that would
+ * release all POSIX locks that this process holds on it.
+ */
+export function openHeader(path: string): (into: Uint8Array) => number {
+  const file = fs.openSync(path, "r");
+  return (into) => fs.readSync(file, into, 0, into.length, 0);
+}
+
+export function utf8Length(text: string): number {
+  return Buffer.byteLength(text);
+}
+
+export function collectGarbage(): void {
+  (globalThis as { gc?(): void }).gc?.();
+}

@@ -1,0 +1,110 @@
+/**
+ * Runs JavaScript text in a child process of the current runtime. The script needs no file, so this
+ * also works in an application that was bundled or compiled. script_host.ts is the child's side.
+ *
+ * @module
+ */
+import { joinBytes, plainBytes } from "../../bytes.ts";
+import { childProcess, paths } from "../lazy_builtins.ts";
+
+export interface ScriptOptions {
+  /** Identifies the process in the output of `ps`. */
+  readonly name: string;
+  /** The file that the script works on. Its folder is the working and the temporary directory. */
+  readonly file: string;
+  received(chunk: Uint8Array): void;
+  /** Called once, after the last chunk. */
+  exited(reason: string): void;
+}
+
+export interface ScriptProcess {
+  /** The writes of one event-loop turn share a system call. */
+  write(bytes: Uint8Array): void;
+  kill(): void;
+}
+
+/** Other variables, such as `NODE_OPTIONS`, could make the child load the application's code. */
+const INHERITED = ["PATH", "HOME", "TZ", "LD_LIBRARY_PATH", "DENO_DIR"];
+const REASON_LENGTH_MAX = 1_000;
+
+const { process, Deno: deno } = globalThis as unknown as {
+  readonly process: typeof import("node:process");
+  readonly Deno?: { readonly build: { readonly standalone?: boolean } };
+};
+
+/** An executable built with Deno or Node can only run its application, and needs this program. */
+function externalRuntime(): "deno" | "node" | null {
+  if ("Bun" in globalThis) return null;
+  if (deno !== undefined) return deno.build.standalone === true ? "deno" : null;
+  const sea = process.getBuiltinModule("node:sea") as { isSea(): boolean } | undefined;
+  return "pkg" in process || sea?.isSea() ? "node" : null;
+}
+
+/** Returns the name of a program that scripts need, if it is not in `PATH`. */
+export function missingRuntime(): string | null {
+  const name = externalRuntime();
+  return name !== null && childProcess.spawnSync(name, ["--version"]).status !== 0 ? name : null;
+}
+
+function evalCommand(): [program: string, ...args: string[]] {
+  const program = externalRuntime() ?? process.execPath;
+  if ("Bun" in globalThis) {
+    // /proc/self/exe still works after an upgrade has replaced the binary.
+    return [process.platform === "linux" ? "/proc/self/exe" : program, "--expose-gc", "-e"];
+  }
+  if (deno !== undefined) return [program, "eval", "--no-config", "--v8-flags=--expose-gc"];
+  return [program, "--no-warnings", "--expose-gc", "-e"];
+}
+
+/** Never throws. A failure to start is reported to `exited`. */
+export function startScript(script: string, options: ScriptOptions): ScriptProcess {
+  try {
+    return spawnScript(script, options);
+  } catch (error) {
+    setTimeout(() => options.exited(String(error)), 0);
+    return { write: () => {}, kill: () => {} };
+  }
+}
+
+function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
+  const [program, ...args] = evalCommand();
+  const file = paths.resolve(options.file);
+  const inherited = INHERITED.map((name) => [name, process.env[name]]).filter(([, value]) => value);
+  const child = childProcess.spawn(program, [...args, "eval(process.env.SCRIPT)", options.name], {
+    cwd: paths.dirname(file),
+    env: {
+      ...Object.fromEntries(inherited),
+      SCRIPT: script,
+      SCRIPT_FILE: file,
+      SCRIPT_PARENT: String(process.pid),
+      TMPDIR: paths.dirname(file),
+      // These make a compiled executable act as the plain runtime.
+      BUN_BE_BUN: "1",
+      ELECTRON_RUN_AS_NODE: "1",
+      DENO_NO_UPDATE_CHECK: "1",
+    },
+  });
+  let errors = "";
+  let hasExited = false;
+  const exit = (reason: string): void => {
+    if (hasExited) return;
+    hasExited = true;
+    options.exited(reason);
+  };
+  child.on("error", (error) => child.pid === undefined && exit(error.message));
+  child.on("close", (code, signal) => exit(errors.trim() || (signal ?? `Exit code ${code}`)));
+  // The streams are missing if the process could not be started.
+  for (const stream of [child.stdin, child.stdout, child.stderr]) stream?.on("error", () => {});
+  child.stdout?.on("data", (chunk) => options.received(plainBytes(chunk)));
+  child.stderr?.on("data", (chunk) => errors = (errors + chunk).slice(0, REASON_LENGTH_MAX));
+  const queue: Uint8Array[] = [];
+  const flush = (): void => void child.stdin?.write(joinBytes(queue.splice(0)));
+  return {
+    write(bytes): void {
+      if (!hasExited && queue.push(bytes) === 1) setImmediate(flush);
+    },
+    kill(): void {
+      if (child.pid !== undefined) child.kill("SIGKILL");
+    },
+  };
+}

@@ -1,0 +1,38 @@
+/**
+ * Matches the arguments of a request to the parameters of its statement.
+ *
+ * @module
+ */
+import type { Bindings, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import type { Arguments } from "./requests.ts";
+import { SqlError } from "./sql_error.ts";
+import type { Statement } from "./statement.ts";
+
+function fail(message: string): never {
+  throw new SqlError("ARGS_INVALID", message);
+}
+
+/** A named argument may omit the prefix, and takes precedence over a positional one. */
+export function bindArguments({ parameters }: Statement, { args, namedArgs }: Arguments): Bindings {
+  if (args.length > parameters.length) {
+    fail(`Too many arguments: received ${args.length}, expected ${parameters.length}`);
+  }
+  const isPositional = args.length === parameters.length && namedArgs.length === 0;
+  if (isPositional && parameters.every((name) => name === "?")) return args;
+  const given = new Map(namedArgs);
+  const unused = new Set(given.keys());
+  const named: Record<string, SqlValue> = {};
+  const positional: SqlValue[] = [];
+  parameters.forEach((name, index) => {
+    if (name === undefined) return void positional.push(null);
+    const key = name === "?" ? undefined : [name, name.slice(1)].find((key) => given.has(key));
+    if (key !== undefined) unused.delete(key);
+    const value = key === undefined ? args[index] : given.get(key);
+    if (value === undefined) fail(`No argument for parameter ${index + 1} (${name})`);
+    if (name !== "?") named[name] = value;
+    // The positional arguments of node:sqlite skip `:name`, but not `?1`.
+    if (name[0] === "?") positional.push(value);
+  });
+  for (const name of unused) fail(`The statement has no parameter named "${name}"`);
+  return parameters.includes("?") ? [named, ...positional] : [named];
+}

@@ -1,0 +1,192 @@
+/**
+ * A SQLite connection that streams use one after another. It caches prepared statements, and removes
+ * the state that a stream leaves behind.
+ *
+ * @module
+ */
+import {
+  loadSqlite,
+  type NativeDatabase,
+  type NativeStatement,
+  prepareNative,
+  type SqlValue,
+} from "../../../base/runtime/shared/node_sqlite.ts";
+import { abortIfOrphaned, collectGarbage } from "../../../base/runtime/shared/script_host.ts";
+import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
+import { refusal } from "./sql_error.ts";
+import { CACHED_LENGTH_MAX, type Statement } from "./statement.ts";
+
+/** Only an insert can reset `last_insert_rowid()`. This temporary table receives it. */
+const RESET_TABLE = "temp._raft_reset";
+const MAY_SEE_RESET_TABLE = /_raft_reset|sqlite_temp_|table_list|\btemp\W+sqlite_/i;
+/** Another process holds a lock while it rebuilds the `-shm` file. */
+const BUSY_TIMEOUT_MS = 5_000;
+const CACHE_BYTES_MAX = 2 * MIB;
+const GARBAGE_BYTES_MAX = 32 * MIB;
+
+/** The memory of discarded statements, which the garbage collector does not know about. */
+let garbageBytes = 0;
+
+const estimateBytes = (sql: string): number => 4_096 + 32 * sql.length;
+
+export class Connection {
+  readonly #native: NativeDatabase;
+  readonly #internal = new Map<string, NativeStatement>();
+  readonly #cache = new Map<string, NativeStatement>();
+  #cacheBytes = 0;
+  #isWritable = true;
+  #hasWritten = false;
+  /** True if the connection may have settings or temporary objects. It is then never reused. */
+  #isPrivate = false;
+  #hasResetTable = false;
+  /** The value of `total_changes()` when the current stream received the connection. */
+  earlierChanges = 0n;
+
+  constructor(path: string) {
+    // After the parent has ended, the path may belong to a new node.
+    abortIfOrphaned();
+    // SQLite accepts such literals by default, so existing schemas and queries contain them.
+    this.#native = new (loadSqlite()!.DatabaseSync)(path, {
+      enableDoubleQuotedStringLiterals: true,
+    });
+    abortIfOrphaned();
+  }
+
+  configure(): void {
+    const native = this.#native;
+    native.exec(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}; PRAGMA wal_autocheckpoint = 0;
+      PRAGMA synchronous = OFF; PRAGMA journal_size_limit = ${WAL_FILE_BYTES_MAX};
+      PRAGMA foreign_keys = ON`);
+    if (native.limits !== undefined) native.limits.length = VALUE_BYTES_MAX;
+    const refuse = (): never => {
+      throw refusal("fts3_tokenizer()", "it uses memory addresses");
+    };
+    native.function("fts3_tokenizer", (_name) => refuse());
+    native.function("fts3_tokenizer", (_name, _address) => refuse());
+    this.#refreshSchema();
+  }
+
+  get isInTransaction(): boolean {
+    return this.#native.isTransaction;
+  }
+
+  /** False if any other connection could continue the stream. */
+  get hasState(): boolean {
+    return this.#hasWritten || this.#isPrivate || this.isInTransaction;
+  }
+
+  get isWritable(): boolean {
+    return this.#isWritable;
+  }
+
+  /** Must be called before each statement of a client. */
+  enter({ sql, kind, pragma }: Statement, isWritable: boolean): void {
+    if (kind === "schema" || pragma?.changesConnection || MAY_SEE_RESET_TABLE.test(sql)) {
+      this.#isPrivate = true;
+      if (this.#hasResetTable) {
+        this.#setWritable(true);
+        this.#native.exec(`DROP TABLE ${RESET_TABLE}`);
+        this.#hasResetTable = false;
+      }
+    }
+    this.#setWritable(isWritable);
+    this.#hasWritten ||= isWritable;
+  }
+
+  #setWritable(isWritable: boolean): void {
+    if (isWritable !== this.#isWritable) this.#native.exec(`PRAGMA query_only = ${!isWritable}`);
+    this.#isWritable = isWritable;
+  }
+
+  /** Runs a fixed statement of the store, and returns its first row. */
+  row(sql: string): SqlValue[] {
+    let prepared = this.#internal.get(sql);
+    if (prepared === undefined) {
+      this.#internal.set(sql, prepared = prepareNative(this.#native, sql));
+    }
+    return prepared.all()[0] ?? [];
+  }
+
+  /** SQLite prepares with its cached schema, which another connection may have made outdated. */
+  #refreshSchema(): void {
+    this.row("SELECT 1 FROM main.sqlite_master LIMIT 0");
+  }
+
+  /**
+   * @param options.boundBytes The size of the arguments, which a prepared statement retains.
+   * @param options.isFresh Bypasses the cache. SQLite updates a cached statement only when it runs.
+   */
+  withPrepared<Result>(
+    { sql, kind }: Statement,
+    use: (prepared: NativeStatement) => Result,
+    { boundBytes = 0, isFresh = false }: { boundBytes?: number; isFresh?: boolean },
+  ): Result {
+    const isControl = kind === "begin" || kind === "end";
+    const isCached = !isFresh && (isControl || kind === "query" || kind === "change") &&
+      sql.length + boundBytes <= CACHED_LENGTH_MAX;
+    let prepared = isCached ? this.#cache.get(sql) : undefined;
+    if (prepared !== undefined) return use(prepared);
+    if (!isControl) this.#refreshSchema();
+    prepared = prepareNative(this.#native, sql);
+    try {
+      return use(prepared);
+    } finally {
+      if (isCached) {
+        this.#evict(CACHE_BYTES_MAX);
+        this.#cache.set(sql, prepared);
+        this.#cacheBytes += estimateBytes(sql);
+      } else discard(prepared, estimateBytes(sql) + boundBytes);
+    }
+  }
+
+  #evict(bytesMax: number): void {
+    for (const [sql, prepared] of this.#cache) {
+      if (this.#cacheBytes <= bytesMax) return;
+      this.#cache.delete(sql);
+      this.#cacheBytes -= estimateBytes(sql);
+      discard(prepared, estimateBytes(sql));
+    }
+  }
+
+  /** Frees the cached pages and most cached statements. */
+  shrink(): void {
+    this.#evict(CACHE_BYTES_MAX / 16);
+    this.#native.exec("PRAGMA shrink_memory");
+  }
+
+  /** Returns false if the connection must be closed instead. */
+  reset(): boolean {
+    try {
+      if (this.isInTransaction) this.row("ROLLBACK");
+      if (this.#isPrivate) return false;
+      if (!this.#hasWritten) return true;
+      this.#setWritable(true);
+      if (!this.#hasResetTable) this.#native.exec(`CREATE TABLE ${RESET_TABLE} (unused)`);
+      this.#hasResetTable = true;
+      this.row(`REPLACE INTO ${RESET_TABLE} (rowid) VALUES (0)`);
+      // This resets `changes()`.
+      this.row(`DELETE FROM ${RESET_TABLE} WHERE 0`);
+      this.earlierChanges = this.row("SELECT total_changes()")[0] as bigint;
+      this.#hasWritten = false;
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  close(): void {
+    // Bun keeps the connection open until all its statements are closed.
+    for (const prepared of [...this.#cache.values(), ...this.#internal.values()]) {
+      prepared.close?.();
+    }
+    this.#native.close();
+  }
+}
+
+function discard(prepared: NativeStatement, bytes: number): void {
+  if (prepared.close !== undefined) return prepared.close();
+  garbageBytes += bytes;
+  if (garbageBytes < GARBAGE_BYTES_MAX) return;
+  garbageBytes = 0;
+  collectGarbage();
+}

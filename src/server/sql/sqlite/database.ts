@@ -1,0 +1,89 @@
+/**
+ * The database file, as one child process sees it: a pool of connections, the position of the WAL,
+ * and checkpoints.
+ *
+ * @module
+ */
+import { getUint32 } from "../../../base/bytes.ts";
+import { abort, openHeader, sleep } from "../../../base/runtime/shared/script_host.ts";
+import type { WalPosition } from "../protocol/sql_process.ts";
+import { HEAP_BYTES_MAX } from "./child_limits.ts";
+import { Connection } from "./connection.ts";
+
+const CHECKPOINT_WAIT_MS = 50;
+const HEADER_WAIT_MS = 10_000;
+/** The `-shm` file starts with two copies of its header. They differ during a commit. */
+const HEADER_BYTES = 48;
+const POOLED_MAX = 4;
+
+export class Database {
+  readonly #path: string;
+  /** SQLite checkpoints when the last connection closes. This one holds a lock and never closes. */
+  readonly #anchor: Connection;
+  readonly #readHeaders: (into: Uint8Array) => number;
+  readonly #headers = new Uint8Array(2 * HEADER_BYTES);
+  /** There are two pools, because changing `query_only` invalidates all prepared statements. */
+  readonly #readers: Connection[] = [];
+  readonly #writers: Connection[] = [];
+
+  constructor(path: string) {
+    this.#path = path;
+    this.#anchor = new Connection(path);
+    this.#anchor.configure();
+    if (this.#anchor.row("PRAGMA journal_mode")[0] !== "wal") abort(`${path} is not in WAL mode`);
+    this.#anchor.row(`PRAGMA busy_timeout = ${CHECKPOINT_WAIT_MS}`);
+    this.#anchor.row(`PRAGMA hard_heap_limit = ${HEAP_BYTES_MAX}`);
+    this.#readHeaders = openHeader(`${path}-shm`);
+  }
+
+  acquire(isWritable: boolean): Connection {
+    const pooled = (isWritable ? this.#writers : this.#readers).pop();
+    if (pooled !== undefined) return pooled;
+    const connection = new Connection(this.#path);
+    try {
+      connection.configure();
+      return connection;
+    } catch (error) {
+      connection.close();
+      throw error;
+    }
+  }
+
+  /** Rolls back an open transaction. */
+  release(connection: Connection): void {
+    const isReusable = connection.reset();
+    const pool = connection.isWritable ? this.#writers : this.#readers;
+    if (isReusable && pool.length < POOLED_MAX) pool.push(connection);
+    else connection.close();
+  }
+
+  /** Returns false if the checkpoint is incomplete. */
+  checkpoint(): boolean {
+    try {
+      const [busy, frames, moved] = this.#anchor.row("PRAGMA wal_checkpoint(RESTART)");
+      return busy === 0n && frames === moved;
+    } catch {
+      return false;
+    }
+  }
+
+  position(): WalPosition {
+    const bytes = this.#headers;
+    for (let waitedMs = 0; waitedMs < HEADER_WAIT_MS; waitedMs += 1) {
+      // Byte 12 is `isInit`.
+      let isValid = this.#readHeaders(bytes) === bytes.length && bytes[12] === 1;
+      for (let at = 0; at < HEADER_BYTES; at += 1) {
+        isValid &&= bytes[at] === bytes[HEADER_BYTES + at];
+      }
+      if (isValid) {
+        return {
+          commits: getUint32(bytes, 8),
+          frames: getUint32(bytes, 16),
+          salt: getUint32(bytes, 36),
+        };
+      }
+      sleep(1);
+    }
+    return abort(`The header of ${this.#path}-shm is inconsistent`);
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Decides which pragmas are allowed. Many take effect when SQLite prepares them, so SQLite only
+ * receives text that is built here.
+ *
+ * Table-valued functions such as `pragma_table_info` need no check. They accept no value for a
+ * setting, and there is none for checkpoints.
+ *
+ * @module
+ */
+import { refusal, SqlError } from "./sql_error.ts";
+import { unquote } from "./tokenizer.ts";
+
+const setOf = (names: string): ReadonlySet<string> => new Set(names.split(/\s+/));
+
+/** An argument only selects what they report. */
+const REPORTS = setOf(`collation_list compile_options data_version database_list foreign_key_check
+  foreign_key_list freelist_count function_list index_info index_list index_xinfo integrity_check
+  module_list page_count pragma_list quick_check table_info table_list table_xinfo`);
+const STREAM_SETTINGS = setOf(`analysis_limit automatic_index case_sensitive_like cell_size_check
+  defer_foreign_keys foreign_keys ignore_check_constraints legacy_alter_table query_only
+  recursive_triggers reverse_unordered_selects secure_delete trusted_schema`);
+const STORED_SETTINGS = setOf("application_id auto_vacuum user_version");
+const MAINTENANCE = setOf("incremental_vacuum optimize");
+/** Applications routinely set these. The value is ignored, and the result is the actual value. */
+const IGNORED = setOf(`busy_timeout cache_size cache_spill checkpoint_fullfsync encoding fullfsync
+  journal_mode journal_size_limit locking_mode mmap_size page_size read_uncommitted shrink_memory
+  soft_heap_limit synchronous temp_store threads wal_autocheckpoint`);
+const READ_ONLY = setOf("hard_heap_limit max_page_count schema_version writable_schema");
+const ALLOWED = [REPORTS, STREAM_SETTINGS, STORED_SETTINGS, MAINTENANCE, IGNORED];
+
+export interface Pragma {
+  readonly name: string;
+  readonly value: string | null;
+  readonly sql: string;
+  readonly writes: boolean;
+  readonly changesConnection: boolean;
+}
+
+const quote = (text: string): string => `'${text.replaceAll("'", "''")}'`;
+
+/** @param tokens The tokens after `PRAGMA`. */
+export function checkPragma(tokens: readonly string[]): Pragma {
+  const schema = tokens[1] === "." ? `${quote(unquote(tokens[0]!))}.` : "";
+  const [first = "", operator, ...rest] = tokens.slice(schema === "" ? 0 : 2);
+  const name = unquote(first).toLowerCase();
+  let value: string | null = null;
+  if (operator !== undefined) {
+    const isComplete = operator === "=" || (operator === "(" && rest.pop() === ")");
+    if (!isComplete || rest.length !== (rest[0] === "-" || rest[0] === "+" ? 2 : 1)) {
+      throw new SqlError("SQLITE_ERROR", "Syntax error: expected PRAGMA name = value");
+    }
+    if (/^[?:@$]/.test(rest[0]!)) throw new SqlError("SQLITE_ERROR", "A pragma has no parameters");
+    if (!IGNORED.has(name)) value = unquote(rest.join("").replace(/^\+/, ""));
+  }
+  if (!ALLOWED.some((names) => names.has(name)) && !(value === null && READ_ONLY.has(name))) {
+    throw refusal(`PRAGMA ${name}`, "it is unknown, or unsafe in a replicated database");
+  }
+  return {
+    name,
+    value,
+    sql: `PRAGMA ${schema}${name}${value === null ? "" : `(${quote(value)})`}`,
+    writes: MAINTENANCE.has(name) || (value !== null && STORED_SETTINGS.has(name)),
+    changesConnection: value !== null && !REPORTS.has(name),
+  };
+}

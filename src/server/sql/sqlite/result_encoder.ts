@@ -1,0 +1,93 @@
+/**
+ * Encodes the rows and errors of one pipeline as JSON, within the size limit of a response.
+ *
+ * @module
+ */
+import { toBase64 } from "../../../base/runtime/base64.ts";
+import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
+import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
+import { MIB } from "./child_limits.ts";
+import type { StreamRequest } from "./requests.ts";
+import { codeOf, SqlError } from "./sql_error.ts";
+
+/** Reserved for each result, so that a write that has committed can always be reported. */
+const REQUEST_BYTES = 192;
+const STEP_BYTES = 112;
+/** For the fields that the leader adds. */
+const ENVELOPE_BYTES = 1_024;
+const MESSAGE_LENGTH_MAX = 1_000;
+
+export class ResultEncoder {
+  /** The caller restores this value if it discards JSON. */
+  freeBytes: number = SQL_RESULT_BYTES_MAX - ENVELOPE_BYTES;
+
+  constructor(requests: readonly StreamRequest[]) {
+    for (const request of requests) {
+      const steps = request.type === "batch" ? request.steps.length : 0;
+      this.freeBytes -= REQUEST_BYTES + steps * STEP_BYTES;
+    }
+    if (this.freeBytes < 0) throw new RangeError("Too many statements. Send them in several parts");
+  }
+
+  /** Stops reading at the first row that does not fit. */
+  rows(rows: Iterable<SqlValue[]>): string {
+    const parts: string[] = [];
+    for (const row of rows) {
+      this.#spend(2);
+      parts.push(`[${row.map((value) => this.#value(value)).join()}]`);
+    }
+    return `[${parts.join()}]`;
+  }
+
+  json(value: unknown): string {
+    const json = JSON.stringify(value);
+    this.#spend(utf8Length(json));
+    return json;
+  }
+
+  /** Never throws. */
+  error(error: unknown): string {
+    const code = codeOf(error);
+    try {
+      return this.json({ message: (error as Error).message.slice(0, MESSAGE_LENGTH_MAX), code });
+    } catch {
+      return JSON.stringify({ message: "The response has no space for this message", code });
+    }
+  }
+
+  #value(value: SqlValue): string {
+    // Check before encoding, which copies the value.
+    if (typeof value === "string" || value instanceof Uint8Array) this.#require(value.length);
+    const json = encodeValue(value);
+    this.#spend(1 + (typeof value === "string" ? utf8Length(json) : json.length));
+    return json;
+  }
+
+  #spend(bytes: number): void {
+    this.#require(bytes);
+    this.freeBytes -= bytes;
+  }
+
+  #require(bytes: number): void {
+    if (bytes <= this.freeBytes) return;
+    throw new SqlError(
+      "RESPONSE_TOO_LARGE",
+      `The response exceeds ${SQL_RESULT_BYTES_MAX / MIB} MiB. Request fewer rows or columns`,
+    );
+  }
+}
+
+function encodeValue(value: SqlValue): string {
+  if (value === null) return '{"type":"null"}';
+  if (typeof value === "bigint") return `{"type":"integer","value":"${value}"}`;
+  if (typeof value === "string") return `{"type":"text","value":${JSON.stringify(value)}}`;
+  if (typeof value === "number") {
+    // JSON has no infinity, but parsers round 1e999 to it. SQLite has no NaN.
+    const text = Object.is(value, -0) ? "-0.0" : String(value).replace("Infinity", "1e999");
+    return `{"type":"float","value":${text}}`;
+  }
+  // libSQL's server sends no padding, so clients may not accept it.
+  const base64 = toBase64(value).slice(0, Math.ceil(value.length * 4 / 3));
+  return `{"type":"blob","base64":"${base64}"}`;
+}

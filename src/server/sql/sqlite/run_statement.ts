@@ -1,0 +1,128 @@
+/**
+ * Runs or describes one statement on a connection, and returns the JSON of its result.
+ *
+ * @module
+ */
+import {
+  ITERATE_HIDES_ERRORS,
+  type NativeStatement,
+} from "../../../base/runtime/shared/node_sqlite.ts";
+import { bindArguments } from "./bind_arguments.ts";
+import type { Connection } from "./connection.ts";
+import type { Arguments } from "./requests.ts";
+import type { ResultEncoder } from "./result_encoder.ts";
+import { SqlError } from "./sql_error.ts";
+import type { Statement } from "./statement.ts";
+import { Tokenizer, unquote } from "./tokenizer.ts";
+
+const NO_ROWS = '"cols":[],"rows":[]';
+
+function resultOf(table: string, [changes, rowid]: readonly unknown[] = [0]): string {
+  const id = rowid === undefined ? null : `"${rowid}"`;
+  return `{${table},"affected_row_count":${changes},"last_insert_rowid":${id}}`;
+}
+
+export function runStatement(
+  connection: Connection,
+  statement: Statement,
+  { input, encoder }: { readonly input: Arguments; readonly encoder: ResultEncoder },
+): string {
+  const { kind } = statement;
+  const args = bindArguments(statement, input);
+  const readTable = (prepared: NativeStatement): string => {
+    if (ITERATE_HIDES_ERRORS && kind === "query" && input.wantsRows) {
+      // `all` reports errors but cannot stop early, so check the size first.
+      const { freeBytes } = encoder;
+      encoder.rows(prepared.iterate(...args));
+      encoder.freeBytes = freeBytes;
+    }
+    const source = ITERATE_HIDES_ERRORS ? prepared.all(...args) : prepared.iterate(...args);
+    let rows = "[]";
+    if (input.wantsRows) rows = encoder.rows(source);
+    else for (const _ of source);
+    // The columns are read last, because SQLite notices a new schema when the statement runs.
+    return `"cols":${encoder.json(columnsOf(prepared))},"rows":${rows}`;
+  };
+  const run = (prepared: NativeStatement): string => {
+    if (kind === "change" && statement.hasReturning) {
+      const table = undoIfTooLarge(connection, () => readTable(prepared));
+      return resultOf(table, connection.row("SELECT changes(), last_insert_rowid()"));
+    }
+    if (kind === "change") {
+      const { changes, lastInsertRowid } = prepared.run(...args);
+      return resultOf(NO_ROWS, [changes, lastInsertRowid]);
+    }
+    if (!statement.writes && kind !== "begin" && kind !== "end") {
+      return resultOf(readTable(prepared));
+    }
+    // `run` would stop at the first of the empty rows that `PRAGMA incremental_vacuum` returns.
+    prepared.all(...args);
+    return resultOf(NO_ROWS);
+  };
+  let boundBytes = 0;
+  for (const value of input.args) boundBytes += lengthOf(value);
+  for (const [, value] of input.namedArgs) boundBytes += lengthOf(value);
+  return connection.withPrepared(withOwnTotal(statement, connection), run, { boundBytes });
+}
+
+function lengthOf(value: unknown): number {
+  return typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
+}
+
+export function describeStatement(connection: Connection, statement: Statement): object {
+  const { parameters, kind, pragma, writes } = statement;
+  // Preparing such a pragma would run it.
+  const hasEffect = pragma !== null && (pragma.changesConnection || writes);
+  return {
+    params: parameters.map((name = "?") => ({ name: name === "?" ? null : name })),
+    cols: hasEffect ? [] : connection.withPrepared(statement, columnsOf, { isFresh: true }),
+    "is_explain": kind === "explain",
+    "is_readonly": !writes,
+  };
+}
+
+/** SQLite makes all changes before it returns the first row, and stopping early commits them. */
+function undoIfTooLarge(connection: Connection, read: () => string): string {
+  const isOutermost = !connection.isInTransaction;
+  connection.row("SAVEPOINT _raft_returning");
+  try {
+    return read();
+  } catch (error) {
+    // After an error of SQLite, the statement's conflict clause has decided what remains.
+    const isOwn = error instanceof SqlError || !("errcode" in (error as object));
+    if (isOwn && connection.isInTransaction) connection.row("ROLLBACK TO _raft_returning");
+    throw error;
+  } finally {
+    try {
+      if (connection.isInTransaction) connection.row("RELEASE _raft_returning");
+    } finally {
+      // A deferred foreign key fails the commit, and leaves the transaction open.
+      if (isOutermost && connection.isInTransaction) connection.row("ROLLBACK");
+    }
+  }
+}
+
+/** `total_changes()` cannot be reset, so each call subtracts the changes of earlier streams. */
+function withOwnTotal(statement: Statement, { earlierChanges }: Connection): Statement {
+  const { sql, kind } = statement;
+  if ((kind !== "query" && kind !== "change") || !/total_changes/i.test(sql)) return statement;
+  const tokens = new Tokenizer(sql);
+  let [result, copied] = ["", 0];
+  for (let token = tokens.next(); token !== ""; token = tokens.next()) {
+    const { start } = tokens;
+    if (unquote(token).toLowerCase() !== "total_changes") continue;
+    if (tokens.next() !== "(" || tokens.next() !== ")") continue;
+    const call = sql.slice(start, tokens.end);
+    result += `${sql.slice(copied, start)}(/*raft*/${call}/*raft*/-${earlierChanges})`;
+    copied = tokens.end;
+  }
+  return { ...statement, sql: result + sql.slice(copied) };
+}
+
+/** The text that `withOwnTotal` adds, which must not appear in column names. */
+const ADDED_TEXT = /\(\/\*raft\*\/|\/\*raft\*\/-\d+\)/g;
+
+function columnsOf(prepared: NativeStatement): object[] {
+  return prepared.columns()
+    .map(({ name, type }) => ({ name: name.replace(ADDED_TEXT, ""), decltype: type }));
+}

@@ -1,0 +1,29 @@
+/**
+ * The error of one statement or stream request. The codes are those that libSQL clients expect.
+ *
+ * @module
+ */
+
+/** SQLite's primary result codes, by number. */
+const RESULT_CODES = ("OK ERROR INTERNAL PERM ABORT BUSY LOCKED NOMEM READONLY INTERRUPT IOERR " +
+  "CORRUPT NOTFOUND FULL CANTOPEN PROTOCOL EMPTY SCHEMA TOOBIG CONSTRAINT MISMATCH MISUSE NOLFS " +
+  "AUTH FORMAT RANGE NOTADB").split(" ");
+
+export class SqlError extends Error {
+  readonly code: string;
+
+  constructor(code: string, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+export function refusal(what: string, why: string): SqlError {
+  return new SqlError("SQLITE_AUTH", `${what} is not allowed, because ${why}`);
+}
+
+export function codeOf(error: unknown): string {
+  if (error instanceof SqlError) return error.code;
+  const { errcode } = error as { readonly errcode?: number };
+  return `SQLITE_${RESULT_CODES[(errcode || 1) & 0xff] ?? "ERROR"}`;
+}

@@ -1,0 +1,133 @@
+/**
+ * Splits SQL text into statements, classifies them, and refuses the unsafe ones.
+ *
+ * Safety does not depend on finding the end of a statement correctly. SQLite prepares only the first
+ * statement of a text, and that text starts with the keywords that were checked here.
+ *
+ * @module
+ */
+import { MIB, PARAMETERS_MAX, STATEMENT_BYTES_MAX } from "./child_limits.ts";
+import { checkPragma, type Pragma } from "./pragmas.ts";
+import { refusal, SqlError } from "./sql_error.ts";
+import { findStatement, Tokenizer, unquote } from "./tokenizer.ts";
+
+const KINDS = {
+  query: ["select", "values", "with"],
+  change: ["insert", "replace", "update", "delete"],
+  schema: ["create", "drop", "alter", "analyze", "reindex", "vacuum"],
+  begin: ["begin", "savepoint"],
+  end: ["commit", "end", "rollback", "release"],
+  pragma: ["pragma"],
+  explain: [],
+};
+type Kind = keyof typeof KINDS;
+
+const KIND_OF_VERB = new Map(
+  Object.entries(KINDS).flatMap(([kind, verbs]) => verbs.map((verb) => [verb, kind as Kind])),
+);
+/** More than any valid pragma has. */
+const HEAD_TOKENS = 10;
+const CACHED_TEXTS_MAX = 500;
+export const CACHED_LENGTH_MAX = 8_192;
+
+export interface Statement {
+  readonly sql: string;
+  readonly kind: Kind;
+  /** The first tokens, in lower case and separated by spaces. */
+  readonly head: string;
+  /** A prediction. SQLite enforces the access mode. */
+  readonly writes: boolean;
+  readonly hasReturning: boolean;
+  /** Names by position: "?" if the parameter has no name, and undefined if it is unused. */
+  readonly parameters: readonly (string | undefined)[];
+  readonly pragma: Pragma | null;
+}
+
+const cache = new Map<string, Statement>();
+const encoder = new TextEncoder();
+
+/** Throws unless the text has exactly one statement. */
+export function parseStatement(sql: string): Statement {
+  const cached = cache.get(sql);
+  if (cached !== undefined) return cached;
+  const [first, second] = splitStatements(sql);
+  if (first === undefined) throw new SqlError("SQL_NO_STATEMENT", "The SQL text has no statement");
+  if (second !== undefined) {
+    const message = "The SQL text has more than one statement. Send a batch or a sequence";
+    throw new SqlError("SQL_MANY_STATEMENTS", message);
+  }
+  const statement = classify(first);
+  if (cache.size === CACHED_TEXTS_MAX) cache.clear();
+  if (sql.length <= CACHED_LENGTH_MAX) cache.set(sql, statement);
+  return statement;
+}
+
+/** Each statement starts with its first token, and ends with its last token before the semicolon. */
+export function* splitStatements(sql: string): Generator<string, void> {
+  if (sql.includes("\0")) {
+    throw new SqlError("SQLITE_ERROR", "The SQL text has a NUL character. Use a parameter instead");
+  }
+  for (let span = findStatement(sql, 0); span !== null; span = findStatement(sql, span.next)) {
+    yield sql.slice(span.start, span.end);
+  }
+}
+
+/** @param sql One result of `splitStatements`. */
+export function classify(sql: string): Statement {
+  if (sql.length * 3 > STATEMENT_BYTES_MAX && encoder.encode(sql).length > STATEMENT_BYTES_MAX) {
+    const limit = `${STATEMENT_BYTES_MAX / MIB} MiB`;
+    throw new SqlError("SQLITE_TOOBIG", `The statement exceeds ${limit}. Pass data as parameters`);
+  }
+  const tokens = new Tokenizer(sql);
+  const first: string[] = [];
+  const variables: string[] = [];
+  let [verb, previous, depth, hasReturning] = ["", "", 0, false];
+  for (let token = tokens.next(); token !== ""; previous = token, token = tokens.next()) {
+    const word = token.slice(0, 40).toLowerCase();
+    if (first.length < HEAD_TOKENS) first.push(token);
+    if (verb === "" && word !== ["explain", "query", "plan"][first.length - 1]) verb = word;
+    if (verb === "with" && depth === 0 && previous === ")" && KIND_OF_VERB.has(word)) verb = word;
+    if (token === "(") depth += 1;
+    else if (token === ")") depth -= 1;
+    else if (word === "returning") hasReturning = true;
+    else if ("?:@$#".includes(token[0]!)) variables.push(token);
+    else if (verb === "vacuum" && word === "into") {
+      throw refusal("VACUUM INTO", "it writes another file. Use `raft sql export`");
+    } else if (word.includes("dbpage") && unquote(word) === "sqlite_dbpage") {
+      throw refusal("sqlite_dbpage", "it can corrupt the database");
+    }
+  }
+  const head = first.map((token) => token.slice(0, 40).toLowerCase()).join(" ");
+  const kind = kindOf(verb, head.startsWith("explain "));
+  const pragma = kind === "pragma" ? checkPragma(first.slice(1)) : null;
+  const writes = pragma?.writes ?? (kind === "change" || kind === "schema");
+  const parameters = numberParameters(variables);
+  return { sql: pragma?.sql ?? sql, kind, head, writes, hasReturning, parameters, pragma };
+}
+
+function kindOf(verb: string, isExplain: boolean): Kind {
+  if (verb === "attach" || verb === "detach") {
+    throw refusal(verb.toUpperCase(), "the cluster replicates only one database");
+  }
+  const kind = KIND_OF_VERB.get(verb);
+  if (kind === undefined) throw new SqlError("SQLITE_ERROR", `near "${verb}": syntax error`);
+  if (isExplain && kind === "pragma") throw refusal("EXPLAIN PRAGMA", "it can run the pragma");
+  return isExplain ? "explain" : kind;
+}
+
+/** Assigns positions as SQLite does. */
+function numberParameters(variables: readonly string[]): (string | undefined)[] {
+  const names: (string | undefined)[] = [];
+  const seen = new Set<string>();
+  for (const name of variables) {
+    if (seen.has(name)) continue;
+    if (name !== "?") seen.add(name);
+    const index = /^\?\d/.test(name) ? Number(name.slice(1)) - 1 : names.length;
+    if (index < 0 || index >= PARAMETERS_MAX) {
+      const message = `too many SQL variables: their numbers must be from 1 to ${PARAMETERS_MAX}`;
+      throw new SqlError("SQLITE_ERROR", message);
+    }
+    if ((names[index] ?? "?") === "?") names[index] = name;
+  }
+  return Array.from(names);
+}

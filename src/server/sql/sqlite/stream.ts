@@ -1,0 +1,265 @@
+/**
+ * A Hrana stream. It runs pipelines, and decides which statements need the write lock.
+ *
+ * @module
+ */
+import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
+import type { SqlReport } from "../protocol/sql_process.ts";
+import { MIB, STORED_SQL_BYTES_MAX, STORED_SQL_MAX } from "./child_limits.ts";
+import type { Connection } from "./connection.ts";
+import type { Database } from "./database.ts";
+import type { Arguments, Condition, SqlSource, Step, StreamRequest } from "./requests.ts";
+import { ResultEncoder } from "./result_encoder.ts";
+import { describeStatement, runStatement } from "./run_statement.ts";
+import { codeOf, SqlError } from "./sql_error.ts";
+import { classify, parseStatement, splitStatements, type Statement } from "./statement.ts";
+
+/** Yields to wait for the write lock, and returns JSON. */
+type Work = Generator<void, string>;
+type Writes = "allow" | "ask" | "deny";
+type Outcome = "ok" | "error" | "skipped";
+
+const NO_ARGUMENTS: Arguments = { args: [], namedArgs: [], wantsRows: false };
+const BEGIN_READ_ONLY = /^begin( deferred)?( transaction)? read ?only$/;
+const BEGIN_DEFERRED = /^begin( deferred)?( transaction)?$/;
+const BEGIN_LOCKING = /^begin (immediate|exclusive)( transaction)?$/;
+const ENDS_TRANSACTION = /^(commit|end|rollback)( transaction)?$/;
+
+export class Stream {
+  readonly #database: Database;
+  #connection: Connection | null = null;
+  #state: SqlReport["stream"] = "idle";
+  readonly #stored = new Map<number, string>();
+  #storedBytes = 0;
+  /** The client's `PRAGMA query_only`. The real setting belongs to the store. */
+  #isQueryOnly = false;
+  #writes: Writes = "deny";
+  #encoder!: ResultEncoder;
+  #work: Work | null = null;
+
+  constructor(database: Database) {
+    this.#database = database;
+  }
+
+  get state(): SqlReport["stream"] {
+    return this.#state;
+  }
+
+  get hasPipeline(): boolean {
+    return this.#work !== null;
+  }
+
+  /** Runs nothing yet. Throws if the results could not fit into a response. */
+  load(requests: readonly StreamRequest[]): void {
+    this.#encoder = new ResultEncoder(requests);
+    this.#work = this.#pipeline(requests);
+  }
+
+  /** Returns the results, or null if the pipeline is suspended. */
+  proceed(writes: Writes): string | null {
+    this.#writes = writes;
+    const { done, value } = this.#work!.next();
+    // Thousands of streams can wait for the write lock, so they must not each hold a connection.
+    if (this.#connection?.hasState === false) this.#release();
+    if (done) this.#work = null;
+    return done ? value : null;
+  }
+
+  shrink(): void {
+    this.#connection?.shrink();
+  }
+
+  close(): void {
+    this.#release();
+    this.#state = "closed";
+  }
+
+  #release(): void {
+    if (this.#connection !== null) this.#database.release(this.#connection);
+    this.#connection = null;
+  }
+
+  *#pipeline(requests: readonly StreamRequest[]): Work {
+    const results: string[] = [];
+    for (const request of requests) {
+      try {
+        const fields = yield* this.#request(request);
+        results.push(`{"type":"ok","response":{"type":"${request.type}"${fields}}}`);
+      } catch (error) {
+        results.push(`{"type":"error","error":${this.#encoder.error(error)}}`);
+      }
+    }
+    return `[${results.join()}]`;
+  }
+
+  /** Returns the fields of the response after its type. */
+  *#request(request: StreamRequest): Work {
+    if (this.#state === "closed") throw new SqlError("STREAM_CLOSED", "The stream is closed");
+    switch (request.type) {
+      case "execute":
+        return `,"result":${yield* this.#execute(this.#parse(request.step), request.step)}`;
+      case "batch":
+        return `,"result":${yield* this.#batch(request.steps)}`;
+      case "describe": {
+        const statement = this.#parse(request);
+        this.#connection ??= this.#database.acquire(false);
+        return `,"result":${this.#encoder.json(describeStatement(this.#connection, statement))}`;
+      }
+      case "get_autocommit":
+        return `,"is_autocommit":${this.#state === "idle"}`;
+      case "sequence":
+        for (const sql of splitStatements(this.#textOf(request.source))) {
+          const { freeBytes } = this.#encoder;
+          yield* this.#execute(classify(sql), NO_ARGUMENTS);
+          this.#encoder.freeBytes = freeBytes;
+        }
+        return "";
+      case "store_sql":
+        this.#store(request.id, request.sql);
+        return "";
+      case "close_sql":
+        this.#storedBytes -= utf8Length(this.#stored.get(request.id) ?? "");
+        this.#stored.delete(request.id);
+        return "";
+      case "close":
+        this.close();
+        return "";
+    }
+  }
+
+  #store(id: number, sql: string): void {
+    if (this.#stored.has(id)) throw new SqlError("SQL_ID_IN_USE", `SQL id ${id} is already in use`);
+    const bytes = this.#storedBytes + utf8Length(sql);
+    if (this.#stored.size === STORED_SQL_MAX || bytes > STORED_SQL_BYTES_MAX) {
+      const limit = `${STORED_SQL_MAX} SQL texts of ${STORED_SQL_BYTES_MAX / MIB} MiB in total`;
+      throw new SqlError("SQL_STORE_TOO_MANY", `A stream can store ${limit}. Close unused texts`);
+    }
+    this.#stored.set(id, sql);
+    this.#storedBytes = bytes;
+  }
+
+  #textOf(source: SqlSource): string {
+    const sql = typeof source === "string" ? source : this.#stored.get(source);
+    if (sql === undefined) {
+      throw new SqlError("SQL_NOT_FOUND", `No stored SQL has the id ${source}`);
+    }
+    return sql;
+  }
+
+  #parse({ source }: { readonly source: SqlSource }): Statement {
+    return parseStatement(this.#textOf(source));
+  }
+
+  *#batch(steps: readonly Step[]): Work {
+    const outcomes: Outcome[] = [];
+    const results = steps.map(() => "null");
+    const errors = [...results];
+    for (const [index, step] of steps.entries()) {
+      outcomes[index] = "skipped";
+      if (step.condition !== null && !this.#holds(step.condition, outcomes)) continue;
+      try {
+        let statement = this.#parse(step);
+        const wouldWait = this.#writes === "ask" && BEGIN_DEFERRED.test(statement.head);
+        if (wouldWait && this.#onlyReads(steps, index + 1)) {
+          statement = parseStatement("BEGIN READONLY");
+        }
+        results[index] = yield* this.#execute(statement, step);
+        outcomes[index] = "ok";
+      } catch (error) {
+        errors[index] = this.#encoder.error(error);
+        outcomes[index] = "error";
+      }
+    }
+    return `{"step_results":[${results.join()}],"step_errors":[${errors.join()}]}`;
+  }
+
+  #holds(condition: Condition, outcomes: readonly Outcome[]): boolean {
+    switch (condition.type) {
+      case "ok":
+      case "error":
+        return outcomes[condition.step] === condition.type;
+      case "not":
+        return !this.#holds(condition.cond, outcomes);
+      case "and":
+        return condition.conds.every((inner) => this.#holds(inner, outcomes));
+      case "or":
+        return condition.conds.some((inner) => this.#holds(inner, outcomes));
+      case "is_autocommit":
+        return this.#state === "idle";
+    }
+  }
+
+  /** Whether the steps from `start` are certain to end the transaction before any write. */
+  #onlyReads(steps: readonly Step[], start: number): boolean {
+    let lastEnd = -1;
+    try {
+      for (let index = start; index < steps.length; index += 1) {
+        const { writes, head, kind } = this.#parse(steps[index]!);
+        if (writes || kind === "begin") return false;
+        if (!ENDS_TRANSACTION.test(head)) continue;
+        const { condition } = steps[index]!;
+        // Clients end a batch with a ROLLBACK that runs unless the COMMIT has succeeded.
+        const unless = condition?.type === "not" ? condition.cond : null;
+        if (condition === null || (unless?.type === "ok" && unless.step === lastEnd)) return true;
+        lastEnd = index;
+      }
+    } catch {
+      // The step reports its error when it runs.
+    }
+    return false;
+  }
+
+  *#execute(statement: Statement, input: Arguments): Work {
+    const { kind, head, pragma } = statement;
+    if (pragma?.name === "query_only") {
+      if (pragma.value !== null) this.#isQueryOnly = /^(on|yes|true|[1-9]\d*)$/i.test(pragma.value);
+      statement = parseStatement(`SELECT ${Number(this.#isQueryOnly)} AS query_only`);
+    }
+    let mayWrite = this.#writes !== "deny" && this.#state !== "reading" && !this.#isQueryOnly;
+    // SQLite would take READONLY for the name of the transaction.
+    if (
+      kind === "begin" && (BEGIN_READ_ONLY.test(head) || (!mayWrite && BEGIN_LOCKING.test(head)))
+    ) {
+      statement = parseStatement("BEGIN");
+      mayWrite = false;
+    }
+    if (this.#state === "writing") {
+      // `query_only` stops neither a COMMIT, nor a query that spills changed pages to the WAL.
+      if (this.#writes === "deny") throw this.#readOnlyError();
+    } else if (!mayWrite || !(statement.writes || kind === "begin")) {
+      try {
+        return this.#run(statement, { input, isWritable: false });
+      } catch (error) {
+        // A query can write too, for example through `pragma_optimize`.
+        if (codeOf(error) !== "SQLITE_READONLY") throw error;
+        if (!mayWrite) throw this.#readOnlyError();
+      }
+    }
+    if (this.#writes === "ask") yield;
+    return this.#run(statement, { input, isWritable: mayWrite });
+  }
+
+  #readOnlyError(): SqlError {
+    let why = this.#isQueryOnly ? "PRAGMA query_only is on" : "the transaction is read-only";
+    if (this.#writes === "deny") why = "this client has only read access";
+    return new SqlError("SQLITE_READONLY", `Cannot write, because ${why}`);
+  }
+
+  #run(statement: Statement, options: { input: Arguments; isWritable: boolean }): string {
+    const { input, isWritable } = options;
+    if (this.#connection?.isWritable === !isWritable && !this.#connection.hasState) this.#release();
+    const connection = this.#connection ??= this.#database.acquire(isWritable);
+    const encoder = this.#encoder;
+    const { freeBytes } = encoder;
+    try {
+      connection.enter(statement, isWritable);
+      return runStatement(connection, statement, { input, encoder });
+    } catch (error) {
+      encoder.freeBytes = freeBytes;
+      throw error;
+    } finally {
+      if (!connection.isInTransaction) this.#state = "idle";
+      else if (this.#state === "idle") this.#state = isWritable ? "writing" : "reading";
+    }
+  }
+}
