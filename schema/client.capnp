@@ -105,6 +105,9 @@ struct ClientMessage {
     # A request and its response, since protocol version 10:
     retire @33 :Retire;
     retireAnswer @34 :RetireAnswer;
+
+    # Client to node, since protocol version 12:
+    call @35 :Call;
   }
 }
 
@@ -443,6 +446,13 @@ struct LastWrite {
   isReplayed @2 :Bool;
   # True if the write came from a snapshot or from replaying the log at startup. The original write
   # may then be much older than timeMs.
+}
+
+struct Call {
+  # A request for the SQL store, which only the leader accepts. It can run for minutes, and is not
+  # deduplicated. The reply is the `result` of a QueryAnswer, whose other fields are 0.
+
+  request @0 :Data;
 }
 
 struct Retire {

@@ -95,6 +95,9 @@ export const clusterClient: unique symbol = Symbol.for("raft.clusterClient");
  */
 export const handOver: unique symbol = Symbol.for("raft.handOver");
 
+/** The method of `RaftClient` that sends a call to the leader's service. */
+export const sendCall: unique symbol = Symbol.for("raft.sendCall");
+
 export type ZeroCopyProposer = Proposer & {
   readonly [handOver]?: { handOver(bytes: Uint8Array): void };
 };

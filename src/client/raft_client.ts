@@ -55,6 +55,7 @@ import { securedRuntime } from "./connections/secured_runtime.ts";
 import { givenIdOf } from "./idempotency_key.ts";
 import { OPTIONS, warnOfTls } from "./known_options.ts";
 import type { Leader } from "./operations/leader_operation.ts";
+import { CallOperation } from "./operations/call_operation.ts";
 import {
   EventsOperation,
   StatusOperation,
@@ -73,6 +74,7 @@ import {
   type ProposeOutcome,
   type QueryOptions,
   type RequestOptions,
+  sendCall,
 } from "./proposer.ts";
 import { type AttemptOptions, reportsAttemptOnly } from "./retry_error.ts";
 import { Session, type SessionCommandOptions } from "./session.ts";
@@ -458,6 +460,15 @@ export class RaftClient {
       });
       this.#scheduler.start(operation);
     });
+  }
+
+  /**
+   * Sends a call to the leader's service. Used by the SQL store.
+   *
+   * @ignore
+   */
+  [sendCall](request: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
+    return perform(this.#callContext(options), (within) => new CallOperation(within, request));
   }
 
   /**

@@ -99,7 +99,7 @@ function helloOfThird(world: ClusterWorld): Uint8Array {
 /** Membership changes are excluded, because they could leave the cluster without a quorum. */
 const requestTypes = [
   ...["propose", "query", "status", "triggerSnapshot", "openSnapshot", "readSnapshot"],
-  ...["watch", "cancelWatch", "events", "readBlackBox", "transferLeadership"],
+  ...["watch", "cancelWatch", "events", "readBlackBox", "transferLeadership", "call"],
 ];
 const requests = clientMessages.filter(({ type }) => requestTypes.includes(type));
 const commandId = new Uint8Array(16).fill(1);

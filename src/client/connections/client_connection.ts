@@ -302,7 +302,7 @@ export class ClientConnection {
 
   /**
    * If this connection is overdue, fails its commands and queries so that they are retried on the
-   * new leader. Requests that are unsafe to retry keep waiting, because the node may only be slow.
+   * new leader. Calls fail too. Administrative requests keep waiting, because the node may be slow.
    */
   failOver(): void {
     if (!this.isOverdue) return;
@@ -813,15 +813,15 @@ export class ClientConnection {
   }
 }
 
-/** True for a command or query that should complete quickly and can be retried on another node. */
+/** True for a request that should stop waiting for an overdue node after a leader change. */
 function isMovable(request: ConnectionRequest | null): boolean {
   const type = request?.message.type;
-  return type === "propose" || (type === "query" && !request?.connectByMs);
+  return type === "propose" || type === "call" || (type === "query" && !request?.connectByMs);
 }
 
 function isRetryable(request: ConnectionRequest): boolean {
   const { type } = request.message;
-  return isMovable(request) || INFO_TYPES.has(type) || type === "events";
+  return (isMovable(request) && type !== "call") || INFO_TYPES.has(type) || type === "events";
 }
 
 function isNotAccepted(answer: ClientResponse): boolean {

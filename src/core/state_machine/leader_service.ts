@@ -1,6 +1,7 @@
 /**
  * The hooks of a state machine whose requests run on the leader before they become commands, as in
- * the SQL store. Such a request is a _call_. Only the service proposes commands.
+ * the SQL store. Such a request is a _call_. Only the service proposes commands. They bypass the
+ * deduplication cache, so they must be idempotent.
  *
  * @module
  */
@@ -36,6 +37,8 @@ export interface LeaderService {
    * possibly to another leader. Calls are not deduplicated.
    */
   call(request: Uint8Array, caller: ServiceCaller): Promise<Uint8Array>;
+  /** True if the call continues earlier ones. A leadership transfer briefly waits for such calls. */
+  continues?(request: Uint8Array): boolean;
   /** Ends the service. Resolves after all pending calls have settled. */
   close(): Promise<void>;
 }
@@ -46,4 +49,8 @@ export const START_SERVICE: unique symbol = Symbol.for("raft.startService");
 export interface ServedMachine {
   /** Called after a leader has applied all entries of earlier terms. */
   [START_SERVICE](host: LeaderHost): LeaderService;
+}
+
+export function isServed(machine: object | undefined): machine is ServedMachine {
+  return machine !== undefined && START_SERVICE in machine;
 }

@@ -1,6 +1,7 @@
 /** Advice for state machine errors: snapshots, versions, stuck nodes and the quota. */
 import type { Words } from "../../base/advice.ts";
 import { counted, isOrAre, namedNodes } from "../../base/counted.ts";
+import { InvalidRequestError } from "../../base/errors.ts";
 import { MachineKind, type NodeId } from "../../base/types.ts";
 
 export const BAD_SNAPSHOT_FIX: Words = {
@@ -36,6 +37,23 @@ export function otherKindFix(needed: MachineKind): Words {
     program: "pass the cluster's state machine as stateMachine, and check that it is not undefined",
     command: "start the node with the cluster's state machine: --state-machine FILE",
   };
+}
+
+export function noSqlStoreError(): InvalidRequestError {
+  return new InvalidRequestError("Cannot run SQL: this cluster does not run the SQL store", {
+    fix: [{
+      program: "check the endpoints, or start a new cluster with sqlStore() as its stateMachine",
+      command: "check the address, or start a new cluster with raft start --store sql",
+    }],
+    reasonCode: "machine_kind_differs",
+  });
+}
+
+export function onlySqlError(): InvalidRequestError {
+  return new InvalidRequestError("This cluster runs the SQL store, which accepts only SQL", {
+    fix: [{ program: "use a libSQL client", command: "use raft sql, or a libSQL client" }],
+    reasonCode: "machine_kind_differs",
+  });
 }
 
 /** Advice for a release that is too old for the active version. */

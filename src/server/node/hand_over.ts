@@ -44,7 +44,7 @@ export function handOverAndDrain(
  * they can find the new leader.
  */
 async function drain(
-  { node, clients, etcd, api, acceptance }: NodeParts,
+  { node, clients, etcd, api, acceptance, calls }: NodeParts,
   running: Running,
   client: RaftClient | null,
 ): Promise<void> {
@@ -52,9 +52,11 @@ async function drain(
   const gatewaysLeft = Promise.all([etcd?.leave(), api?.leave()]);
   await client?.settled();
   if (consensus.isLeader) {
-    await driver.transferLeadership(acceptance.preferredTarget(running)).catch(() => {});
+    const transfer = () => driver.transferLeadership(acceptance.preferredTarget(running));
+    await (calls?.whilePaused(transfer) ?? transfer()).catch(() => {});
   }
   const clientsLeft = clients.leave().then((streams) => node.port.linger(streams));
   await gatewaysLeft;
+  if (calls !== null) await calls.whilePaused(() => calls.close());
   await Promise.all([driver.drain(), clientsLeft]);
 }

@@ -11,11 +11,13 @@ import type { AppliedPosition } from "../../core/driver/inbox.ts";
 import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { DEDUPLICATION_LIMITS } from "../../core/state_machine/exactly_once/deduplication.ts";
 import { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
+import { isServed } from "../../core/state_machine/leader_service.ts";
 import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { InboundConnection } from "../../core/transport/transport.ts";
 import { AgendaService } from "./agenda_service.ts";
 import { BackupService } from "./backup_service.ts";
+import { CallService } from "./call_service.ts";
 import { AccessControl } from "./clients/access_control.ts";
 import { ClientService, type ServedNode } from "./clients/client_service.ts";
 import { RulesInForce } from "./clients/rules_in_force.ts";
@@ -71,6 +73,8 @@ export class NodeParts {
   readonly backups: BackupService;
   readonly usage: UsageMeter;
   readonly acceptance: AcceptanceWatch;
+  /** Null unless the state machine has a service on the leader. */
+  readonly calls: CallService | null;
   /** The node calls the hooks and lists the status notes in this order. */
   readonly services: readonly NodeService[];
   /** The position up to which the state machine was restored at startup. */
@@ -163,6 +167,7 @@ export class NodeParts {
     this.acceptance = new AcceptanceWatch(node);
     const agenda = agendaOf(this.stateMachine);
     this.#agenda = agenda && new AgendaService(node, agenda);
+    this.calls = isServed(this.stateMachine) ? new CallService(node, this.stateMachine) : null;
     this.services = [
       this.forks,
       this.peers.cloneAlarm,
@@ -183,6 +188,7 @@ export class NodeParts {
       { onDriverStarted: () => this.#notifyApplication("members") },
       this.backups,
       this.#agenda ?? {},
+      this.calls ?? {},
     ];
   }
 
@@ -223,6 +229,7 @@ export class NodeParts {
         roleChanged: () => {
           this.rules.roleChanged();
           this.#agenda?.update();
+          this.calls?.update();
           this.ownAddress.check();
           this.#notifyApplication("leader");
         },
@@ -239,6 +246,7 @@ export class NodeParts {
         applied: () => {
           this.rules.applied();
           this.#agenda?.update();
+          this.calls?.update();
           for (const listener of node.afterApplied) listener();
           this.#membershipEvents.logIfCommitted();
         },
@@ -247,6 +255,7 @@ export class NodeParts {
         alarmed: () => {
           // A node that has diverged starts to refuse requests only after this callback.
           if (this.#agenda !== null) node.clock.defer(() => this.#agenda!.update());
+          if (this.calls !== null) node.clock.defer(() => this.calls!.update());
           this.#owner.emitter?.changed("alarm");
         },
         failed: (error) => node.owner.fail(error),

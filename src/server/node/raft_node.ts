@@ -46,6 +46,7 @@ import {
   REQUEST_ID_RANDOM_BYTES,
 } from "../../core/state_machine/exactly_once/command_id.ts";
 import { acquireMachine } from "../../core/state_machine/machine_reuse.ts";
+import { noSqlStoreError, onlySqlError } from "../../core/state_machine/state_machine_advice.ts";
 import type {
   SnapshotReader,
   StoredSnapshot,
@@ -56,7 +57,7 @@ import type {
   QueryFreshness,
   WireEvent,
 } from "../../core/wire/messages/client_messages.ts";
-import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
+import type { Caller, Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import type { NodeActivity, NodeUsage } from "../../core/wire/messages/node_activity.ts";
 import { awaitQuery } from "./awaited_requests.ts";
 import type { AuditedClient, AuditLog } from "./clients/audit_log.ts";
@@ -304,18 +305,30 @@ export class RaftNode implements ServedNode {
     requestId: number,
   ): void {
     if (this.#running === null) sink.proposalFailed(requestId, this.#parts.init.notFormed());
+    else if (this.#parts.calls !== null) sink.proposalFailed(requestId, onlySqlError());
     else this.#running.driver.propose({ commandId, command, sink, requestId });
   }
 
   queryTo(query: Uint8Array, freshness: QueryFreshness, sink: QuerySink, requestId: number): void {
     if (this.#running === null) return sink.queryFailed(requestId, this.#parts.init.notFormed());
+    if (this.#parts.calls !== null && query !== READ_POINT) {
+      return sink.queryFailed(requestId, onlySqlError());
+    }
     const askedAtMs = this.#node.clock.nowMs();
     this.#running.driver.query({ query, sink, requestId, askedAtMs }, freshness);
   }
 
   watchTo(watch: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
     if (this.#running === null) sink.watchFailed(requestId, this.#parts.init.notFormed());
+    else if (this.#parts.calls !== null) sink.watchFailed(requestId, onlySqlError());
     else this.#running.driver.watch(watch, freshness, sink, requestId);
+  }
+
+  call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
+    if (this.#running === null) return Promise.reject(this.#parts.init.notFormed());
+    const { consensus, driver } = this.#running;
+    return this.#parts.calls?.call(request, caller) ??
+      Promise.reject(consensus.isWitness ? driver.contact.notLeader() : noSqlStoreError());
   }
 
   /** Cancels all watches of `sink` if `requestId` is null. */
@@ -447,7 +460,9 @@ export class RaftNode implements ServedNode {
     checkTarget(target);
     if (this.#running === null) throw this.#parts.init.notFormed();
     const chosen = this.#parts.acceptance.targetFor(this.#running, target);
-    return await this.#running.driver.transferLeadership(chosen);
+    const { driver } = this.#running;
+    const transfer = () => driver.transferLeadership(chosen);
+    return await (this.#parts.calls?.whilePaused(transfer) ?? transfer());
   }
 
   get holdsUpgrade(): boolean {
@@ -522,6 +537,7 @@ export class RaftNode implements ServedNode {
     transport.close();
     if (this.#running === null) await this.#parts.init.settled();
     if (this.#parts.blackBox !== null) await this.#parts.blackBox.close(error);
+    if (this.#parts.calls !== null) await this.#parts.calls.close();
     const machineFailure = this.#machine === null ? null : await this.#machine.close();
     const failure = await closeStorage(storage, port) ?? machineFailure;
     this.#endService();

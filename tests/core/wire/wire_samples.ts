@@ -349,6 +349,7 @@ export const clientMessages: readonly ClientMessage[] = [
   { type: "entriesData", requestId: 10, data: new Uint8Array([1, 2, 3]) },
   { type: "retire", requestId: 12, clusterId: "c".repeat(32) },
   { type: "retireAnswer", requestId: 12, backupFailure: "not mounted" },
+  { type: "call", requestId: 13, request: new Uint8Array([1, 2, 3]) },
   { type: "readBlackBox", requestId: 11, fromStretch: 7 },
   { type: "blackBoxData", requestId: 11, nextStretch: 9, bytes: new Uint8Array([1, 2, 3]) },
   {

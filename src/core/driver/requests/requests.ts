@@ -31,6 +31,7 @@ import type {
   StatusResponse,
   WireEvent,
 } from "../../wire/messages/client_messages.ts";
+import type { Caller } from "../../wire/messages/hello.ts";
 import type { NodeActivity, NodeUsage } from "../../wire/messages/node_activity.ts";
 import type { WatchConnection } from "./unread_events.ts";
 
@@ -205,6 +206,8 @@ export interface Requests {
   cancelWatch(sink: WatchSink, requestId: number | null): void;
   /** Requests a progress notification for each watch of `sink`, without the usual delay. */
   askProgress(sink: WatchSink): void;
+  /** Passes a call to the leader's service. `caller` is null for an anonymous client. */
+  call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array>;
   /** Changes the membership atomically. Resolves after the change is committed. */
   changeMembership(
     request: MembershipRequest,

@@ -33,6 +33,7 @@ import { toByteString } from "../byte_string.ts";
 import { type DigestKind, digestOfBytes } from "../command_digest.ts";
 import { finishHash, hashInteger } from "../content_hash.ts";
 import type { HookedStateMachine, WriteHistory } from "../hooked_state_machine.ts";
+import { isServed } from "../leader_service.ts";
 import type { LongWork } from "../long_work.ts";
 import { hasLifecycle, UnfinishedCalls } from "../machine_lifecycle.ts";
 import { beginSnapshot } from "../machine_snapshot.ts";
@@ -193,6 +194,7 @@ export class CommandGate {
   readonly #frameMemory = new SnapshotFrameMemory();
   #format: Format = FORMAT_MIN;
   readonly #appliesInParts: boolean;
+  readonly #skipsDeduplication: boolean;
   /** True while a long command is partially applied (see `applyPart`). */
   #isPartial = false;
   /** Null if the state machine is never closed. */
@@ -208,6 +210,7 @@ export class CommandGate {
     this.#unfinished = hasLifecycle(machine) ? new UnfinishedCalls() : null;
     this.inForce = new ActiveVersion(machine);
     this.#appliesInParts = this.#machine.appliesInParts === true;
+    this.#skipsDeduplication = isServed(machine);
     this.#table = new Deduplication(options.limits);
     this.#sessions = new SessionTable(options.sessionLimits);
   }
@@ -319,7 +322,9 @@ export class CommandGate {
     if (isSessionCommand(bytes, start)) {
       return this.#applySession(bytes.subarray(start, end), context);
     }
-    const admission = this.#isPartial ? "new" : this.#table.admit(bytes, context.logTimeMs, start);
+    const admission = this.#isPartial || this.#skipsDeduplication
+      ? "new"
+      : this.#table.admit(bytes, context.logTimeMs, start);
     if (admission === "new") {
       const machine = this.#machine;
       const from = start + COMMAND_ID_BYTES;
@@ -330,6 +335,7 @@ export class CommandGate {
         : machine.applyAt(bytes, from, end, context);
       this.#isPartial = result === null;
       if (result === null) return null;
+      if (this.#skipsDeduplication) return { type: "applied", result };
       const kind = this.#format < FULL_HASH_FORMAT ? "legacy" : digestKindOf(bytes, start);
       const digest = this.#format < DIGEST_FORMAT
         ? 0

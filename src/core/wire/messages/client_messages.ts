@@ -92,6 +92,11 @@ export interface QueryRequest extends Envelope<"query">, QueryFreshness {
   readonly query: Uint8Array;
 }
 
+/** A request for the leader's service. The reply is the `result` of a `QueryResponse`. */
+export interface CallRequest extends Envelope<"call"> {
+  readonly request: Uint8Array;
+}
+
 export type StatusRequest = Envelope<"status">;
 
 /** Requests the node's status including its recent activity. Requires protocol version 6. */
@@ -336,6 +341,7 @@ export type AdminResponse = MembershipResponse | TransferResponse | SnapshotResp
 export type ClientRequest =
   | ProposeRequest
   | QueryRequest
+  | CallRequest
   | WatchRequest
   | CancelWatchRequest
   | EventsRequest
@@ -350,6 +356,7 @@ export type ClientRequest =
 export const REQUEST_TYPES: Readonly<Record<ClientRequest["type"], true>> = {
   propose: true,
   query: true,
+  call: true,
   watch: true,
   cancelWatch: true,
   events: true,

@@ -436,6 +436,7 @@ export const MESSAGES = unionOf<Message, { requestId: number }>(layouts.clientCl
   transferLeadership: struct({
     target: integer,
   }),
+  call: struct({ request: data }),
   retire: struct({ clusterId: id }),
   retireAnswer: struct({
     backupFailure: text,

@@ -88,6 +88,8 @@ export const WALL_CLOCK_PROTOCOL = 12;
 
 export const LIVE_QUERY_PROTOCOL = 12;
 
+export const CALL_PROTOCOL = 12;
+
 /** The handshake fields that describe a node's state machine. */
 export interface MachineFields {
   /** Omitted by witnesses and by older releases. */

@@ -59,6 +59,9 @@ export function decideAccess(
     case "readBlackBox":
     case "cancelWatch":
       return null;
+    case "call":
+      // Only the leader's service can tell what a call does. It receives the caller's role.
+      return null;
     case "changeMembership":
     case "retire":
       return { may: "operate", what: "the membership" };

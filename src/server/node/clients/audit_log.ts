@@ -58,6 +58,7 @@ export class AuditLog {
           : machine.administrativeCommand(bytes);
         leader.proposeTo(id, bytes, command === null ? sink : this.#sink(command, sink), requestId);
       },
+      call: (request, caller) => leader.call(request, caller),
       changeMembership: (request) =>
         this.record("change_membership", leader.changeMembership(request), {
           changes: request.changes.map(({ action, id, address }) =>

@@ -129,7 +129,7 @@ export class ClientService {
       limitReports: this.#limitReports,
       node,
       leaderRequests: served.node,
-      callerName: caller?.name ?? null,
+      caller,
       judge: access?.authorizerOf(origin, certificate) ?? null,
       audit: node.auditLogOf?.(origin),
       retire: this.#options.retire,

@@ -65,7 +65,7 @@ import type {
   TimerHandle,
 } from "../../../base/runtime/runtime.ts";
 import type { NamedWatch } from "../../../core/state_machine/machine_watches.ts";
-import type { Hello } from "../../../core/wire/messages/hello.ts";
+import type { Caller, Hello } from "../../../core/wire/messages/hello.ts";
 import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
 import { FrameDecoder } from "../../../core/wire/format/frame.ts";
 import {
@@ -76,6 +76,7 @@ import {
   type AdminRequest,
   type AdminResponse,
   type BackupResponse,
+  type CallRequest,
   type ClientMessage,
   type ErrorResponse,
   type EventsRequest,
@@ -132,6 +133,7 @@ const LARGE_REQUEST_BYTES = 64 * 1024;
 const KEEPALIVE_MS = 250;
 
 const DISMISSED_CHECK_MS = 10;
+const REPLY_CHECK_MS = 10;
 
 export interface ClientServiceConnectionOptions {
   readonly stream: ByteStream;
@@ -140,8 +142,8 @@ export interface ClientServiceConnectionOptions {
   /** The node itself, or its forwarder if the client asked for forwarding. */
   readonly leaderRequests: LeaderRequests;
   readonly limitReports: LimitReports;
-  /** The common name in the client's certificate. */
-  readonly callerName: string | null;
+  /** Null for an anonymous client. */
+  readonly caller: Caller | null;
   /** Null if the client may do everything. */
   readonly judge: ClientAuthorizer | null;
   /** Default: administrative actions are not logged. */
@@ -221,7 +223,7 @@ export class ClientServiceConnection
     this.#node = options.node;
     this.#leader = options.audit?.watch(options.leaderRequests) ?? options.leaderRequests;
     // An embedded client has no `HOST:PORT` address, so its name is undefined.
-    this.clientName = options.callerName || splitAtPort(options.stream.remoteAddress)?.host;
+    this.clientName = options.caller?.name || splitAtPort(options.stream.remoteAddress)?.host;
     this.#backup = new BackupSession(options.node);
   }
 
@@ -471,6 +473,8 @@ export class ClientServiceConnection
     if (denied) return this.#writeError(message.requestId, denied);
     const { requestId } = message;
     switch (message.type) {
+      case "call":
+        return this.#call(message);
       case "cancelWatch":
         return this.#node.cancelWatch(this, requestId);
       case "events":
@@ -510,6 +514,33 @@ export class ClientServiceConnection
     if (!this.#admit(requestId)) return;
     if (command.length >= HEAVY_COMMAND_BYTES && !this.#admitHeavy(requestId, command)) return;
     this.#leader.proposeTo(this.judge?.ownId(commandId) ?? commandId, command, this, requestId);
+  }
+
+  #call({ requestId, request }: CallRequest): void {
+    if (!this.#admit(requestId)) return;
+    if (request.length >= HEAVY_COMMAND_BYTES && !this.#admitHeavy(requestId, request)) return;
+    this.#leader.call(request, this.#options.caller).then(
+      (reply) => this.#sendReply(requestId, reply),
+      (error) =>
+        this.proposalFailed(
+          requestId,
+          error instanceof RaftError ? error : new InternalError(String(error), "unknown"),
+        ),
+    );
+  }
+
+  /** A call cannot be repeated like a query, so its reply waits for space in the write buffer. */
+  #sendReply(requestId: number, result: Uint8Array): void {
+    this.#forgetHeavy(requestId);
+    if (this.unreadBytes > PAUSE_BYTES) {
+      this.#heavy.set(requestId, result.length);
+      this.#heavyBytes += result.length;
+      this.#options.clock.setTimer(() => this.#sendReply(requestId, result), REPLY_CHECK_MS);
+      return;
+    }
+    this.#pendingCount--;
+    if (this.#isClosed) return;
+    this.#send({ type: "queryAnswer", requestId, servedBy: 0, index: 0, ageMs: 0, result });
   }
 
   #admitHeavy(requestId: number, { length }: Uint8Array): boolean {

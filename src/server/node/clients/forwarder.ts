@@ -19,6 +19,7 @@ import {
   type SendFailure,
 } from "../../../client/connections/client_connection.ts";
 import { EarliestTimer } from "../../../client/pending/earliest_timer.ts";
+import { isTemporary } from "../../../client/retry_rule.ts";
 import type {
   MembershipOutcome,
   MembershipRequest,
@@ -40,6 +41,7 @@ import type { Address, NodeId } from "../../../base/types.ts";
 import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import type { ConnectionLimits } from "../port/connection_limits.ts";
+import { errorCodeOf } from "./error_code.ts";
 
 /** Delay before reconnecting to a leader that rejected a forwarding connection. */
 const REFUSED_MS = 10_000;
@@ -62,6 +64,11 @@ export class ForwardedError extends RaftError {
   }
 }
 
+/** True if the same request may succeed later, or on another node. */
+export function isTemporaryError(error: RaftError): boolean {
+  return isTemporary(error instanceof ForwardedError ? error.answer.code : errorCodeOf(error));
+}
+
 interface Link {
   readonly leader: { readonly id: NodeId; readonly address: Address };
   readonly connection: ClientConnection;
@@ -72,7 +79,7 @@ interface Link {
 /** The requests that only the leader can serve. */
 export type LeaderRequests = Pick<
   Requests,
-  "proposeTo" | "changeMembership" | "transferLeadership"
+  "proposeTo" | "call" | "changeMembership" | "transferLeadership"
 >;
 
 export type OutboundLimit = Pick<ConnectionLimits, "beganOutbound" | "endedOutbound">;
@@ -115,6 +122,18 @@ class Forwarder implements LeaderRequests {
       if (answer instanceof RaftError) sink.proposalFailed(requestId, answer);
       else if (answer.type === "proposeAnswer") sink.proposalApplied(requestId, answer);
       else sink.proposalFailed(requestId, unexpected(answer));
+    });
+  }
+
+  call(request: Uint8Array): Promise<Uint8Array> {
+    const link = this.#linkToLeader();
+    if (link === null) return this.#node.call(request, this.#caller);
+    return new Promise((resolve, reject) => {
+      this.#send(link, { type: "call", requestId: 0, request }, request.length, (answer) => {
+        if (answer instanceof RaftError) reject(answer);
+        else if (answer.type === "queryAnswer") resolve(answer.result);
+        else reject(unexpected(answer));
+      });
     });
   }
 

@@ -37,7 +37,8 @@ export enum ClientMessage_Which {
     READ_BLACK_BOX = 29,
     BLACK_BOX_DATA = 30,
     RETIRE = 31,
-    RETIRE_ANSWER = 32
+    RETIRE_ANSWER = 32,
+    CALL = 33
 }
 export class ClientMessage extends __S {
     static readonly HELLO = ClientMessage_Which.HELLO;
@@ -73,6 +74,7 @@ export class ClientMessage extends __S {
     static readonly BLACK_BOX_DATA = ClientMessage_Which.BLACK_BOX_DATA;
     static readonly RETIRE = ClientMessage_Which.RETIRE;
     static readonly RETIRE_ANSWER = ClientMessage_Which.RETIRE_ANSWER;
+    static readonly CALL = ClientMessage_Which.CALL;
     static override readonly _capnp = { displayName: "ClientMessage", id: "d7b8dbd934361d16", size: new __O(16, 1) };
     getChecksum(): number { return __S.getUint32(0, this); }
     setChecksum(value: number): void { __S.setUint32(0, value, this); }
@@ -637,6 +639,25 @@ export class ClientMessage extends __S {
         __S.setUint16(4, 32, this);
         __S.copyFrom(value, __S.getPointer(0, this));
     }
+    adoptCall(value: capnp.Orphan<Call>): void {
+        __S.setUint16(4, 33, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownCall(): capnp.Orphan<Call> { return __S.disown(this.getCall()); }
+    getCall(): Call {
+        __S.testWhich("call", __S.getUint16(4, this), 33, this);
+        return __S.getStruct(0, Call, this);
+    }
+    hasCall(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initCall(): Call {
+        __S.setUint16(4, 33, this);
+        return __S.initStructAt(0, Call, this);
+    }
+    isCall(): boolean { return __S.getUint16(4, this) === 33; }
+    setCall(value: Call): void {
+        __S.setUint16(4, 33, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
     override toString(): string { return "ClientMessage_" + super.toString(); }
     which(): ClientMessage_Which { return __S.getUint16(4, this); }
 }
@@ -989,6 +1010,16 @@ export class LastWrite extends __S {
     getIsReplayed(): boolean { return __S.getBit(128, this); }
     setIsReplayed(value: boolean): void { __S.setBit(128, value, this); }
     override toString(): string { return "LastWrite_" + super.toString(); }
+}
+export class Call extends __S {
+    static override readonly _capnp = { displayName: "Call", id: "d2e7e08b18644755", size: new __O(0, 1) };
+    adoptRequest(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownRequest(): capnp.Orphan<capnp.Data> { return __S.disown(this.getRequest()); }
+    getRequest(): capnp.Data { return __S.getData(0, this); }
+    hasRequest(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initRequest(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setRequest(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    override toString(): string { return "Call_" + super.toString(); }
 }
 export class Retire extends __S {
     static override readonly _capnp = { displayName: "Retire", id: "93f09b6620858d68", size: new __O(0, 1) };

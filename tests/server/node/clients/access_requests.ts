@@ -51,6 +51,8 @@ export const NATIVE: Omit<ByType<ClientRequest>, "propose" | "query"> = {
       withoutDeletes: false,
     }),
   }],
+  // The SQL service checks the role itself, and a key-value node runs no call.
+  call: ["nothing", { requestId: 0, request: NONE }],
   cancelWatch: ["nothing", { requestId: 0 }],
   events: ["nothing", { requestId: 0, after: 0, waitMs: 0 }],
   readBlackBox: ["nothing", { requestId: 0, fromStretch: 0 }],

@@ -119,6 +119,10 @@ export class ManualBackend implements Requests {
     return Promise.resolve([{ ...event, number: after + 1 }]);
   }
 
+  call(request: Uint8Array): Promise<Uint8Array> {
+    return Promise.resolve(request);
+  }
+
   readBlackBox(fromStretch: number): { bytes: Uint8Array; nextStretch: number } {
     return { bytes: new Uint8Array(256 * 1024), nextStretch: fromStretch + 1 };
   }

@@ -1,0 +1,75 @@
+/**
+ * Sends one call to the leader's service. The cluster does not deduplicate calls, so a call is sent
+ * again only if it had no effect.
+ *
+ * The timeout limits only the wait for a leader. The service limits how long a call runs, and the
+ * connection detects a leader that has stopped responding.
+ *
+ * @module
+ */
+import { type RaftError, UnknownOutcomeError } from "../../base/errors.ts";
+import { noSqlStoreError } from "../../core/state_machine/state_machine_advice.ts";
+import type { ClientResponse } from "../../core/wire/messages/client_messages.ts";
+import { CALL_PROTOCOL } from "../../core/wire/messages/hello.ts";
+import type { SendFailure } from "../connections/client_connection.ts";
+import type { Endpoint } from "../connections/endpoint.ts";
+import { responseError } from "../connections/response_error.ts";
+import { LeaderOperation } from "./leader_operation.ts";
+import type { OperationOptions } from "./operation.ts";
+
+export class CallOperation extends LeaderOperation<Uint8Array> {
+  readonly message: { readonly type: "call"; requestId: number; readonly request: Uint8Array };
+  readonly #timeoutMs: number;
+  #retryUntilMs: number | null = null;
+
+  constructor(options: OperationOptions<Uint8Array>, request: Uint8Array) {
+    super({ ...options, bytes: request.length });
+    this.#timeoutMs = options.timeoutMs;
+    this.message = { type: "call", requestId: 0, request: options.host.slab.copy(request) };
+  }
+
+  protected override sendTo(endpoint: Endpoint): boolean {
+    // An older node would close the connection, which looks like a lost reply.
+    if ((endpoint.direct ?? endpoint).protocol < CALL_PROTOCOL) this.fail(noSqlStoreError());
+    else if (super.sendTo(endpoint)) this.deadlineMs = Infinity;
+    else return false;
+    return true;
+  }
+
+  responded(answer: ClientResponse, atMs: number): void {
+    if (answer.type === "queryAnswer") {
+      this.host.finder.confirmed(atMs);
+      return this.succeed(this.host.slab.detach(answer.result));
+    }
+    if (answer.type !== "errorAnswer") return this.failUnexpected(answer, "unknown");
+    this.endpoint?.noteResponse();
+    if (answer.applied !== "no") return this.#lost(answer.message);
+    const error = responseError(answer, () => this.causedBy());
+    if (error !== null) return this.fail(error);
+    this.#limitRetries();
+    this.retryAfter(answer);
+  }
+
+  override failed(failure: SendFailure): void {
+    if (failure.sent) return this.#lost(failure.reason);
+    this.#limitRetries();
+    super.failed(failure);
+  }
+
+  protected override isInDoubt(isSent: boolean): boolean {
+    return isSent;
+  }
+
+  protected giveUpError(): RaftError {
+    return this.notAppliedError("the request was not run");
+  }
+
+  /** The timeout restarts once, because the first attempt may have been queued for a long time. */
+  #limitRetries(): void {
+    this.deadlineMs = this.#retryUntilMs ??= this.host.clock.nowMs() + this.#timeoutMs;
+  }
+
+  #lost(reason: string): void {
+    this.fail(new UnknownOutcomeError(reason, this.causedBy()));
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * Runs a state machine's `LeaderService` while this node is the leader, and passes calls to it.
+ *
+ * @module
+ */
+import { NotLeaderError, OverloadedError, ShutdownError } from "../../base/errors.ts";
+import type { Term } from "../../base/types.ts";
+import { LINEARIZABLE, READ_POINT } from "../../core/driver/requests/reads.ts";
+import type { ProposalSink, QuerySink } from "../../core/driver/requests/requests.ts";
+import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
+import {
+  type LeaderHost,
+  type LeaderService,
+  type ServedMachine,
+  START_SERVICE,
+} from "../../core/state_machine/leader_service.ts";
+import type { Caller } from "../../core/wire/messages/hello.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { NodeService } from "./node_service.ts";
+import type { Running, ThisNode } from "./this_node.ts";
+
+const CHECK_MS = 10;
+/** How long a call waits here for the service. A client suspects the leader after twice as long. */
+const HOLD_MS = 100;
+/** Before a leadership transfer, how long clients may continue their open transactions. */
+const CONTINUE_MS = 500;
+/** How long the transfer then waits for the pending calls. */
+const SETTLE_MS = 1_000;
+
+const PERMISSIONS = { reader: "read", writer: "write", operator: "operate" } as const;
+
+export class CallService implements NodeService {
+  readonly #node: ThisNode;
+  readonly #machine: ServedMachine;
+  readonly #ids: RequestIds;
+  #active: { readonly term: Term; readonly service: LeaderService } | null = null;
+  /** Two services must never use the state machine's files at the same time. */
+  #closing: Promise<void> | null = null;
+  #startedCount = 0;
+  #settledCount = 0;
+  #pauseCount = 0;
+  #mayContinue = false;
+  #isClosed = false;
+
+  constructor(node: ThisNode, machine: ServedMachine) {
+    this.#node = node;
+    this.#machine = machine;
+    this.#ids = new RequestIds(node.runtime.random);
+  }
+
+  get notes(): readonly Note[] {
+    return this.#active?.service.notes ?? [];
+  }
+
+  /** The node must be running. As for all requests, a client without a role is not restricted. */
+  async call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
+    for (let heldMs = 0; !this.#admits(request); heldMs += CHECK_MS) {
+      const { driver } = this.#node.running!;
+      if (this.#isClosed) throw new ShutdownError("The node is stopping");
+      if (!driver.isLeader) throw driver.contact.notLeader();
+      if (heldMs >= HOLD_MS) {
+        const reason = "The leader is applying its log, or is transferring leadership";
+        throw new OverloadedError(driver.reads.refusal?.message ?? reason);
+      }
+      await this.#sleep(CHECK_MS);
+    }
+    this.#startedCount += 1;
+    try {
+      const may = PERMISSIONS[caller?.role ?? "operator"];
+      return await this.#active!.service.call(request, { name: caller?.name ?? "", may });
+    } finally {
+      this.#settledCount += 1;
+    }
+  }
+
+  /**
+   * Holds new calls back, lets the pending ones settle, and then runs `action`. A call that is
+   * pending when leadership ends can have an unknown outcome.
+   */
+  async whilePaused<Result>(action: () => Promise<Result>): Promise<Result> {
+    this.#pauseCount += 1;
+    try {
+      this.#mayContinue = this.#pauseCount === 1;
+      await this.#awaitIdle(CONTINUE_MS);
+      this.#mayContinue = false;
+      await this.#awaitIdle(SETTLE_MS);
+      return await action();
+    } finally {
+      this.#pauseCount -= 1;
+    }
+  }
+
+  /** Call this after entries were applied, and after the role or an alarm has changed. */
+  update(): void {
+    const term = this.#activeTerm;
+    const active = this.#active;
+    if (active !== null && active.term !== term) {
+      this.#active = null;
+      this.#closing = active.service.close().then(() => {
+        this.#closing = null;
+        this.update();
+      }).catch((error) => this.#node.owner.fail(error));
+    } else if (active === null && term !== null && this.#closing === null) {
+      const service = this.#machine[START_SERVICE](this.#hostOf(this.#node.running!, term));
+      this.#active = { term, service };
+    }
+  }
+
+  /** May be called repeatedly. Resolves after the service has ended, and never rejects. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.update();
+    await this.#closing;
+  }
+
+  #admits(request: Uint8Array): boolean {
+    if (this.#active === null) return false;
+    return this.#pauseCount === 0 ||
+      (this.#mayContinue && this.#active.service.continues?.(request) === true);
+  }
+
+  /** Waits for an interval without any call, because a transaction is idle between its calls. */
+  async #awaitIdle(timeoutMs: number): Promise<void> {
+    const { clock } = this.#node;
+    const endMs = clock.nowMs() + timeoutMs;
+    while (this.#active !== null && clock.nowMs() < endMs) {
+      const settledCount = this.#settledCount;
+      await this.#sleep(2 * CHECK_MS);
+      if (this.#startedCount === settledCount) return;
+    }
+  }
+
+  #sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.#node.clock.setTimer(resolve, delayMs));
+  }
+
+  /** Null on a leader that is still applying its log, is stuck or has diverged. */
+  get #activeTerm(): Term | null {
+    const driver = this.#node.running?.driver;
+    if (this.#isClosed || !driver?.isLeader || driver.reads.refusal !== null) return null;
+    return driver.appliedTerm === driver.term ? driver.term : null;
+  }
+
+  #hostOf({ driver }: Running, term: Term): LeaderHost {
+    const { clock, logger, runtime } = this.#node;
+    const isOver = (): boolean => this.#activeTerm !== term;
+    return {
+      clock,
+      random: runtime.random,
+      propose: (command) =>
+        new Promise((resolve, reject) => {
+          if (isOver()) throw new NotLeaderError(null, null);
+          const sink: ProposalSink = {
+            proposalApplied: (_, { result }) => resolve(result.slice()),
+            proposalFailed: (_, error) => reject(error),
+          };
+          const commandId = this.#ids.next(driver.logTimeMs);
+          driver.propose({ commandId, command, sink, requestId: 0 });
+        }),
+      confirm: () =>
+        new Promise((resolve, reject) => {
+          if (isOver()) throw new NotLeaderError(null, null);
+          const sink: QuerySink = {
+            // A later leader may have confirmed the read, and the service has not seen its writes.
+            queryAnswered: () => isOver() ? reject(new NotLeaderError(null, null)) : resolve(),
+            queryFailed: (_, error) => reject(error),
+          };
+          const query = { query: READ_POINT, sink, requestId: 0, askedAtMs: clock.nowMs() };
+          driver.query(query, LINEARIZABLE);
+        }),
+      resign: () => {
+        if (!isOver()) driver.transferLeadership(null).catch(() => {});
+      },
+      warn: (message, event) => logger.warn(message, { event }),
+    };
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Sends a call to the leader's SQL service, and decides what a lost reply means for the caller.
+ *
+ * @module
+ */
+import { AbortedError, RaftError, UnreachableError } from "../../base/errors.ts";
+import { type RequestOptions, sendCall } from "../../client/proposer.ts";
+import type { RaftClient } from "../../client/raft_client.ts";
+import type { Raft } from "../library/raft.ts";
+import { isTemporaryError } from "../node/clients/forwarder.ts";
+import { hasBaton, mayCommit } from "./protocol/pipeline.ts";
+import { encodeFailure, type SqlFailure } from "./protocol/sql_call.ts";
+import { SQL_REQUEST_BYTES_MAX } from "./protocol/sql_limits.ts";
+
+/** How often a read is sent if its replies are lost. */
+const ATTEMPTS_MAX = 4;
+
+/** Waits for a leader that accepts the call, and resolves with its reply. */
+export interface CallSender {
+  call(request: Uint8Array): Promise<Uint8Array>;
+}
+
+/**
+ * Resolves with the reply, which may be a `SqlFailure`. `timeoutMs` limits only the wait for a
+ * leader. Rejects with a `RaftError` if the signal is aborted, if the cluster refuses the client's
+ * certificate, or if it does not run the SQL store.
+ */
+export function sendSqlCall(
+  target: Raft | RaftClient,
+  call: Uint8Array,
+  options: RequestOptions = {},
+): Promise<Uint8Array> {
+  return deliverCall(senderOf(target, options), call);
+}
+
+export function senderOf(target: Raft | RaftClient, options: RequestOptions): CallSender {
+  const client = sendCall in target ? target : target.client;
+  return { call: (request) => client[sendCall](request, options) };
+}
+
+export async function deliverCall(sender: CallSender, call: Uint8Array): Promise<Uint8Array> {
+  if (call.length > SQL_REQUEST_BYTES_MAX) {
+    const message = `The request has ${call.length} bytes, and the limit is ` +
+      `${SQL_REQUEST_BYTES_MAX}: split it into several requests of one transaction`;
+    return encodeFailure({ code: "REQUEST_TOO_LARGE", message });
+  }
+  for (let attempt = 1;; attempt += 1) {
+    try {
+      return await sender.call(call);
+    } catch (error) {
+      if (!(error instanceof RaftError) || error instanceof AbortedError) throw error;
+      if (error.applied !== "no") {
+        const failure = lostReplyFailure(call, error);
+        if (failure !== null) return encodeFailure(failure);
+        if (attempt < ATTEMPTS_MAX) continue;
+      } else if (!isTemporaryError(error) && !(error instanceof UnreachableError)) throw error;
+      const message = `No leader completed the request (${error.message}). Nothing was ` +
+        "committed: retry the transaction, and check the cluster with raft status";
+      return encodeFailure({ code: "UNAVAILABLE", message });
+    }
+  }
+}
+
+/** Returns null if the call can safely be sent again. */
+function lostReplyFailure(call: Uint8Array, error: RaftError): SqlFailure | null {
+  const lost = `The leader's response was lost (${error.message})`;
+  if (mayCommit(call)) {
+    const message = `${lost}. The request may have been committed: check the data before you retry`;
+    return { code: "OUTCOME_UNKNOWN", message };
+  }
+  const message = `${lost}. Nothing was committed: retry the transaction from its start`;
+  return hasBaton(call) ? { code: "STREAM_EXPIRED", message } : null;
+}
