@@ -68,6 +68,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "rehearsal",
     "incident",
     "adapters",
+    "sql",
   ]),
   entry: below(nodeParts, ["backup", "library", "adapters", "cli"]),
 };

@@ -737,3 +737,7 @@ export const INCIDENT_FINDINGS_MAX = 100;
 export const HTTP_IDLE_FRAMES_MAX: number = 2 * CLIENT_REQUESTS_MAX;
 /** The rate at which the allowance of `HTTP_IDLE_FRAMES_MAX` refills. */
 export const HTTP_IDLE_FRAMES_PER_MS = 1;
+
+/** The range of the SQL store's settings. Ten times the timeout must fit into a timer. */
+export const SQL_TIMEOUT_MS_MAX = 24 * 60 * 60 * 1000;
+export const SQL_TRANSACTION_BYTES_MIN = 64 * KIB;

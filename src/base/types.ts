@@ -305,7 +305,7 @@ export const INTEGER_MAX = Number.MAX_SAFE_INTEGER;
 export type Code = string;
 
 /** The kinds of state machine. `custom` includes typed ones. The numbers are stored and sent. */
-export const MachineKind = { keyValue: 1, custom: 2 } as const;
+export const MachineKind = { keyValue: 1, custom: 2, sql: 3 } as const;
 
 /** A kind of state machine. A newer release may use a number that this release does not know. */
 export type MachineKind = number;

@@ -27,6 +27,8 @@ import {
   SNAPSHOT_BYTES_DEFAULT,
   SNAPSHOT_BYTES_MIN,
   SNAPSHOT_EVERY_DEFAULT,
+  SQL_TIMEOUT_MS_MAX,
+  SQL_TRANSACTION_BYTES_MIN,
   TRAILING_BYTES_DEFAULT,
   TRAILING_ENTRIES_DEFAULT,
   WITNESS_STORE_BYTES_DEFAULT,
@@ -279,6 +281,32 @@ const configurableSettings = configurable({
     summary: "Allow the first start to create an empty cluster, even if --backup already has " +
       "backups. With --restore, the cluster starts empty only if there is no backup",
   }),
+  store: choice(["keys", "sql"], {
+    summary: "The built-in store: keys and values, or a SQLite database. Use the same one on " +
+      "every server, at every start",
+    defaultText: "keys",
+  }),
+  sqlTimeoutMs: optional(duration({
+    flag: "sql-timeout",
+    summary: "With --store sql: how long one request may run. It may wait for its turn twice " +
+      "as long, and a transaction may stay open ten times as long",
+    min: 1,
+    max: SQL_TIMEOUT_MS_MAX,
+    defaultNote: "30s",
+  })),
+  sqlIdleTimeoutMs: optional(duration({
+    flag: "sql-idle-timeout",
+    summary: "With --store sql: roll back a transaction that receives no request for this long",
+    min: 1,
+    max: SQL_TIMEOUT_MS_MAX,
+    defaultNote: "10s",
+  })),
+  sqlTransactionBytes: optional(size({
+    flag: "sql-transaction-size",
+    summary: "With --store sql: maximum size of the pages that one transaction changes",
+    min: SQL_TRANSACTION_BYTES_MIN,
+    defaultNote: "1GiB",
+  })),
   stateMachine: text({
     placeholder: "FILE",
     summary: "The .ts or .js file that exports your state machine, or kv for the built-in " +
@@ -291,7 +319,8 @@ const configurableSettings = configurable({
     defaultNote: "disabled",
   })),
   api: optional(address({
-    summary: "Serve the HTTP API on this address: /v1/kv/KEY, watches and transactions",
+    summary: "Serve the HTTP API on this address: /v1/kv/KEY, watches and transactions. With " +
+      "--store sql, serve libSQL clients",
     defaultNote: "disabled",
   })),
   apiAllowHost: optional(nameList({

@@ -45,6 +45,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "blackBoxBytes",
     "trace",
   ],
+  "SQL store": ["store", "sqlTimeoutMs", "sqlIdleTimeoutMs", "sqlTransactionBytes"],
   "HTTP API": ["api", "apiAllowHost", "apiTokens"],
   "etcd API": ["etcd", "etcdWatchProgressMs", "etcdMaxRequestBytes"],
   "State machine and upgrades": ["stateMachine", "holdFormat", "holdVersion", "rehearsalBytes"],

@@ -8,16 +8,21 @@ import { MachineKind } from "../../base/types.ts";
 import { decodeKvCommand } from "../wire/messages/kv_request_decoder.ts";
 import { KEY_VALUE_FORMAT } from "./key_value/key_value_snapshot.ts";
 import { KeyValueStore } from "./key_value/key_value_store.ts";
+import { isServed } from "./leader_service.ts";
 import { initialStateOf } from "./machine_reuse.ts";
 import { startsWithFrame } from "./snapshot_frames.ts";
 import type { StateMachine } from "./state_machine.ts";
 import { encodeKvQuery } from "../wire/messages/kv_codec.ts";
+
+/** The SQL store's snapshots and commands start with these bytes. */
+const SQL_MAGIC = new TextEncoder().encode("RSQL");
 
 const kinds = new WeakMap<StateMachine, MachineKind>();
 
 /** A wrapper of the key-value store is recognized by the snapshot of its initial state. */
 export function kindOfMachine(machine: StateMachine | undefined): MachineKind {
   if (machine === undefined || machine instanceof KeyValueStore) return MachineKind.keyValue;
+  if (isServed(machine)) return MachineKind.sql;
   // The kind is needed before `openState`, and no snapshot may be taken that early.
   if (machine.openState !== undefined) return MachineKind.custom;
   const kind = kinds.get(machine) ?? kindOfSnapshot(joinBytes(initialStateOf(machine) ?? []));
@@ -27,7 +32,17 @@ export function kindOfMachine(machine: StateMachine | undefined): MachineKind {
 
 /** `head` is the start of the state machine's own bytes, and includes the first frame if any. */
 export function kindOfSnapshot(head: Uint8Array): MachineKind {
+  if (hasSqlMagic(head)) return MachineKind.sql;
   return startsWithFrame(head, KEY_VALUE_FORMAT) ? MachineKind.keyValue : MachineKind.custom;
+}
+
+export function kindOfCommand(bytes: Uint8Array): MachineKind {
+  if (hasSqlMagic(bytes)) return MachineKind.sql;
+  return isKeyValueCommand(bytes) ? MachineKind.keyValue : MachineKind.custom;
+}
+
+function hasSqlMagic(bytes: Uint8Array): boolean {
+  return isSameBytes(bytes.subarray(0, SQL_MAGIC.length), SQL_MAGIC);
 }
 
 export function isKeyValueCommand(bytes: Uint8Array): boolean {
@@ -47,7 +62,7 @@ export function isKeyValueCommand(bytes: Uint8Array): boolean {
  * This may send a key-value query to a custom state machine, so call it only before a refusal.
  */
 export function extendsStore(machine: StateMachine | undefined): boolean {
-  if (machine === undefined) return false;
+  if (machine === undefined || isServed(machine)) return false;
   if (machine instanceof KeyValueStore) {
     return !machine.appliesInParts ||
       machine.restoreSnapshot !== KeyValueStore.prototype.restoreSnapshot;

@@ -27,6 +27,7 @@ import { EVENTS_MEDIA, rejectionStream } from "./event_source.ts";
 import { PROBES, serveProbe, statusOnly } from "./probes.ts";
 import { Problem, PROBLEM_TYPE, protocolProblem, unauthenticated } from "./problems.ts";
 import { handleRequest, type RouterContext } from "./router.ts";
+import { sqlErrorResponse } from "./sql_requests.ts";
 import type { TokenVerifier } from "./token_verifier.ts";
 
 const BEARER = /^Bearer(?: +|$)/i;
@@ -85,6 +86,7 @@ export class ApiConnection implements Holder, WatchConnection {
     this.#context = {
       clock,
       machine: served?.machine ?? "keyValue",
+      sqlRoutes: served?.sqlRoutes ?? null,
       knownHosts: served?.knownHosts ?? (() => []),
       cluster: () => this.#clients.get(keyOf(null))?.cluster ?? this.#admit(null),
     };
@@ -93,7 +95,7 @@ export class ApiConnection implements Holder, WatchConnection {
       limitReports: port.limitReports,
       handler: { grpc: () => {}, http: (exchange) => this.#handle(exchange) },
       takesCalls: () => false,
-      errorPage,
+      errorPage: served?.sqlRoutes ? sqlErrorPage : errorPage,
       received: () => {
         port.memory.begin();
         if (this.#clients.size > 0 || this.#refusal() === null) return;
@@ -218,6 +220,7 @@ export class ApiConnection implements Holder, WatchConnection {
       clock: node.clock,
       requests,
       forwarder: access.auditLogOf(origin).watch(forwarder.node),
+      call: (request) => forwarder.node.call(request, caller),
       commandIds,
       judge: access.authorizerOf(origin, certificate),
       clientName: token?.name ?? this.clientName,
@@ -240,6 +243,11 @@ export class ApiConnection implements Holder, WatchConnection {
 /** Tokens with the same name and role have the same permissions. Null stands for the certificate. */
 function keyOf(token: TokenClaims | null): string {
   return token === null ? "" : `${token.role} ${token.name}`;
+}
+
+function sqlErrorPage(status: number, reason: string): HttpResponse {
+  const fix = status === 413 ? ["split it into several requests of one transaction"] : [];
+  return sqlErrorResponse(protocolProblem(status, reason).with({ fix }));
 }
 
 function errorPage(status: number, reason: string, request: HttpExchange): HttpResponse {

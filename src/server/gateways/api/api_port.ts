@@ -18,6 +18,7 @@ import type { ApiOptions } from "../../node/options/node_options.ts";
 import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
 import { ApiConnection, type ServedApi } from "./api_connection.ts";
+import { sqlRoutesOf } from "./sql_requests.ts";
 import { TokenVerifier } from "./token_verifier.ts";
 
 export class ApiPort implements Gateway {
@@ -58,9 +59,11 @@ export class ApiPort implements Gateway {
   serve(host: ServingNode): void {
     const { node, requests, store } = host;
     this.#listener?.onExposed((address) => this.#port.warnOfNoTls(address));
+    const sqlRoutes = sqlRoutesOf(node.options.stateMachine);
     this.#served = {
       host,
-      machine: store === null ? "custom" : "keyValue",
+      machine: sqlRoutes !== null ? "sql" : store === null ? "custom" : "keyValue",
+      sqlRoutes,
       forwarders: new Forwarders(node.runtime, requests, node.port.connections),
       commandIds: new RequestIds(node.runtime.random),
       tokens: this.#options.tokens === true ? this.#tokenVerifier(node) : null,

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { RaftError, ShutdownError } from "../../../base/errors.ts";
 import { API_REQUEST_MS_MAX, WATCH_PROGRESS_MS } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import type { Requests, WatchSink } from "../../../core/driver/requests/requests.ts";
@@ -15,6 +16,7 @@ import type {
   QueryFreshness,
   QueryOutcome,
 } from "../../../core/wire/messages/client_messages.ts";
+import { isTemporaryError } from "../../node/clients/forwarder.ts";
 import {
   type ClusterAccess,
   type Failure,
@@ -23,9 +25,14 @@ import {
 } from "../retry_loop.ts";
 import { Problem, problemOf } from "./problems.ts";
 
+/** The first delay between the attempts of a call. It grows by a tenth of the time waited. */
+const CALL_RETRY_MS = 10;
+
 export interface ClusterCallsOptions extends ClusterAccess {
   readonly requests: Pick<Requests, "queryTo" | "watchTo" | "cancelWatch" | "logTimeMs">;
   readonly line: WatchConnection;
+  /** Makes one attempt of a call. Only a node with the SQL store needs it. */
+  readonly call?: (request: Uint8Array) => Promise<Uint8Array>;
   /** Returns the index of the last entry that the local node has applied. Default: 0. */
   readonly appliedIndex?: () => Index;
 }
@@ -94,6 +101,28 @@ export class ClusterCalls {
       if (this.#isClosed) throw closedProblem();
       this.#loop.query(query, freshness, { resolve, reject });
     });
+  }
+
+  /**
+   * Repeats only the attempts that had no effect, and rejects with the last attempt's error. The
+   * time limit starts at the first failure, because an accepted call may take minutes.
+   */
+  async call(request: Uint8Array): Promise<Uint8Array> {
+    const { call, clock } = this.#options;
+    let failedAtMs: number | null = null;
+    while (!this.#isClosed) {
+      try {
+        return await call!(request);
+      } catch (error) {
+        const waitedMs = clock.nowMs() - (failedAtMs ??= clock.nowMs());
+        const mayRetry = error instanceof RaftError && error.applied === "no" &&
+          isTemporaryError(error) && !(error instanceof ShutdownError);
+        if (!mayRetry || waitedMs >= API_REQUEST_MS_MAX) throw error;
+        const delayMs = CALL_RETRY_MS + waitedMs / 10;
+        await new Promise<void>((resolve) => clock.setTimer(resolve, delayMs));
+      }
+    }
+    throw closedProblem();
   }
 
   /** `started` resolves after the first notification. The caller must call `cancel` in any case. */

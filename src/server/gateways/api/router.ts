@@ -5,6 +5,7 @@
  */
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
+import { noSqlStoreError } from "../../../core/state_machine/state_machine_advice.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
 import { pageProblem, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
@@ -19,13 +20,16 @@ import { invalidRequest, Problem, PROBLEM_TYPE, problemOf } from "./problems.ts"
 import { percentDecode } from "./request_text.ts";
 import { JSON_MEDIA, jsonReply, type Reply, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
+import { isSqlRequest, sqlErrorResponse, type SqlRoutes, VERSION_PATHS } from "./sql_requests.ts";
 import { subscribeRoute } from "./subscribe_route.ts";
 import { readHeaders, readParameters } from "./validation.ts";
 import { watchRoutes } from "./watch_routes.ts";
 
 export interface RouterContext {
   readonly clock: Clock;
-  readonly machine: NonNullable<Route["machine"]>;
+  readonly machine: NonNullable<Route["machine"]> | "sql";
+  /** Null unless the node runs the SQL store. */
+  readonly sqlRoutes: SqlRoutes | null;
   /** Null if the request has a valid token, which a web page cannot have obtained. */
   readonly knownHosts: (() => readonly string[]) | null;
   /** @throws {Problem} If the node does not serve this client. */
@@ -70,12 +74,20 @@ export async function handleRequest(
 ): Promise<void> {
   const responseHeaders: Record<string, string> = {};
   exchange.addHeaders(responseHeaders, PASSIVE_HEADER_LINES);
+  const { method, path } = exchange;
+  const isSql = isSqlRequest(exchange, context.sqlRoutes);
   let isAdmitted = false;
   try {
     const cluster = context.cluster();
     const fromPage = pageProblem(exchange, context.knownHosts);
     if (fromPage !== null) throw fromPage;
     isAdmitted = true;
+    if (isSql) {
+      if (context.sqlRoutes === null) throw problemOf(noSqlStoreError()).with({ status: 501 });
+      checkBodyIsPlain(exchange);
+      const reply = await context.sqlRoutes({ method, path, body: await exchange.body() }, cluster);
+      return exchange.respond(reply.status, reply.contentType, reply.body);
+    }
     const { found, key } = findRoute(exchange, responseHeaders);
     if ((found.machine ?? context.machine) !== context.machine) throw wrongMachine(context.machine);
     if (found.body !== undefined) checkBodyIsPlain(exchange);
@@ -93,7 +105,7 @@ export async function handleRequest(
   } catch (error) {
     let problem = problemOf(error);
     // This node refused the client, but another node may have applied an earlier attempt.
-    if (!isAdmitted && exchange.method !== "GET" && exchange.header("idempotency-key") !== null) {
+    if (!isAdmitted && method !== "GET" && exchange.header("idempotency-key") !== null) {
       problem = problem.with({ applied: "unknown" });
     }
     const events = rejectionStream(exchange, problem);
@@ -102,9 +114,12 @@ export async function handleRequest(
       exchange.write(events);
       return exchange.endAfter(REJECTION_MS);
     }
+    const isVersionCheck = context.sqlRoutes && method === "GET" && VERSION_PATHS.includes(path);
+    if (problem.status === 401 && isVersionCheck) return exchange.respond(200, JSON_MEDIA, "{}");
     if (problem.status === 401) responseHeaders["www-authenticate"] = "Bearer";
     if (problem.status === 415) responseHeaders["accept-encoding"] = "identity";
     if (problem.status === 429 || problem.status === 503) responseHeaders["retry-after"] = "1";
+    if (isSql) return exchange.respond(problem.status, JSON_MEDIA, sqlErrorResponse(problem).body);
     exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
   }
 }
@@ -159,8 +174,10 @@ function checkBody(bytes: Uint8Array, { body, method, path }: Route): Uint8Array
 }
 
 function wrongMachine(machine: RouterContext["machine"]): Problem {
-  const [runs, fix] = machine === "custom"
-    ? ["a custom state machine", "use POST /v1/propose and POST /v1/query"]
-    : ["the key-value store", NO_CUSTOM_MACHINE_FIX];
+  const [runs, fix] = ({
+    custom: ["a custom state machine", "use POST /v1/propose and POST /v1/query"],
+    keyValue: ["the key-value store", NO_CUSTOM_MACHINE_FIX],
+    sql: ["the SQL store", "use a libSQL client, or POST /v2/pipeline"],
+  } as const)[machine];
   return new Problem("wrong_state_machine", `This cluster runs ${runs}`, { fix: [fix] });
 }

@@ -11,6 +11,7 @@ import { namedNodes } from "../../../base/counted.ts";
 import { CODE_NAME_LENGTH_MAX, CODE_RUNS_KEPT } from "../../../base/limits.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import { isServed } from "../../../core/state_machine/leader_service.ts";
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
 import { firstForMachine } from "../../../core/storage/needed_versions.ts";
 import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
@@ -25,7 +26,7 @@ import type { ThisNode } from "../this_node.ts";
 
 /** Returns the fingerprint of custom state machine code, if the options give one. */
 export function codeOf({ stateMachine, code, version, witness }: NodeOptions): Code | undefined {
-  if (witness === true) return undefined;
+  if (witness === true || isServed(stateMachine)) return undefined;
   if (stateMachine === undefined || stateMachine.constructor === KeyValueStore) return undefined;
   return code ?? codeOfVersion(version);
 }

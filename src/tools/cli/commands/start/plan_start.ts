@@ -27,7 +27,7 @@ import {
   planWithFind,
   type StartValues,
 } from "./node_plan.ts";
-import { openMachine } from "./user_machine.ts";
+import { openStore } from "./store_flags.ts";
 
 export interface NodeRun {
   readonly values: StartValues;
@@ -68,7 +68,7 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
     const tracing = planned.trace && { tracer: planned.trace.tracer };
     return { ...plan, listen: parseAddress(plan.listen), ...tracing };
   };
-  const loadMachine = () => openMachine(context, { dataPath, path: values.stateMachine });
+  const loadMachine = () => openStore(context, values);
   const common = commonOptions(context, run);
   if (!isPiloted(values)) {
     const plan = await beforeNode({});

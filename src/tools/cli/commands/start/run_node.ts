@@ -27,7 +27,7 @@ export function isTextLog(context: CommandContext, { logFormat }: StartValues): 
 function nextSteps(
   formation: Formation,
   node: Raft,
-  { stateMachine, ...globals }: Pick<StartValues, "stateMachine"> & GlobalValues,
+  { stateMachine, store, ...globals }: Pick<StartValues, "stateMachine" | "store"> & GlobalValues,
 ): string[] {
   const { witness, members } = node.status();
   const isWitness = witness?.id === node.nodeId;
@@ -50,6 +50,8 @@ function nextSteps(
       : ["  export RAFT_TLS_DIR=DIR    # create it with: raft tls client NAME"]),
     ...(isWitness
       ? ["  raft health", "  raft doctor"]
+      : store === "sql"
+      ? ['  raft sql "CREATE TABLE notes (id INTEGER PRIMARY KEY, body TEXT)"']
       : stateMachine === BUILT_IN
       ? ["  raft put greeting hello", "  raft get greeting"]
       : ["  raft propose COMMAND", "  raft query QUERY"]),

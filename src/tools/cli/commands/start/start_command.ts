@@ -187,6 +187,8 @@ export const start = declareCommand({
     "raft start --id 1 --bootstrap --cluster drill --backup /mnt/backups --restore-from prod":
       "a restore drill with the latest backup of the cluster prod, which can keep running",
     "raft start --id 1": "restart after a stop or a crash",
+    "raft start --id 1 --bootstrap --store sql --api 127.0.0.1:8238":
+      "a SQLite database, for raft sql and libSQL clients",
     "raft start --id 1 --bootstrap --state-machine counter.ts":
       "a custom state machine, for raft propose and raft query",
   },

@@ -1,0 +1,71 @@
+/**
+ * The gateway's part of Hrana, libSQL's protocol over HTTP: its paths and its form of errors. The
+ * SQL store supplies the routes, so that other nodes do not load them.
+ *
+ * @module
+ */
+import { withoutTokens } from "../../../base/without_tokens.ts";
+import type { HttpExchange, HttpResponse } from "../http/calls.ts";
+import type { ClusterCalls } from "./cluster_calls.ts";
+import type { Problem } from "./problems.ts";
+
+export interface SqlRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly body: Uint8Array;
+}
+
+export interface SqlResponse {
+  readonly status: number;
+  readonly contentType: string;
+  readonly body: string | Uint8Array;
+}
+
+export type SqlRoutes = (
+  request: SqlRequest,
+  cluster: Pick<ClusterCalls, "call">,
+) => Promise<SqlResponse>;
+
+/** The property of a state machine that holds its `SqlRoutes`. */
+export const SQL_ROUTES: unique symbol = Symbol.for("raft.sqlRoutes");
+
+/** Clients request these paths to find the protocol version. They send no token with them. */
+export const VERSION_PATHS: readonly string[] = ["/v2", "/v3"];
+
+/** libSQL clients read an error only if the content type has no parameters. */
+const JSON_TYPE = "application/json";
+
+const SQL_PATH = /^\/v[23](?:-protobuf)?(?:\/pipeline|\/cursor)?$/;
+
+const CODES: Readonly<Record<number, string>> = {
+  401: "DENIED",
+  403: "DENIED",
+  408: "UNAVAILABLE",
+  413: "REQUEST_TOO_LARGE",
+  429: "OVERLOADED",
+  500: "OUTCOME_UNKNOWN",
+  503: "UNAVAILABLE",
+};
+
+export function sqlRoutesOf(machine: object | undefined): SqlRoutes | null {
+  return (machine as { [SQL_ROUTES]?: SqlRoutes } | undefined)?.[SQL_ROUTES] ?? null;
+}
+
+/** On a SQL node, this includes unknown paths, so that libSQL clients can read the error. */
+export function isSqlRequest({ path }: HttpExchange, routes: SqlRoutes | null): boolean {
+  return !path.startsWith("/v1/") && (routes !== null || SQL_PATH.test(path));
+}
+
+export function sqlResponse(status: number, body: string | Uint8Array): SqlResponse {
+  return { status, contentType: JSON_TYPE, body };
+}
+
+/** The advice is part of the message, because the clients show no other field. */
+export function sqlErrorResponse({ status, message, options }: Problem): HttpResponse {
+  const { fix = [] } = options;
+  const error = {
+    code: CODES[status] ?? "BAD_REQUEST",
+    message: fix.length === 0 ? message : `${message}: ${fix.join("; ")}`,
+  };
+  return { status, contentType: JSON_TYPE, body: withoutTokens(JSON.stringify(error)) };
+}

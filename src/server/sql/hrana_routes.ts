@@ -1,0 +1,44 @@
+/**
+ * The routes of Hrana over HTTP, versions 2 and 3 with JSON. A pipeline and its response pass
+ * through without being parsed.
+ *
+ * @module
+ */
+import { invalidRequest, Problem } from "../gateways/api/problems.ts";
+import {
+  type SqlRequest,
+  type SqlResponse,
+  sqlResponse,
+  VERSION_PATHS,
+} from "../gateways/api/sql_requests.ts";
+import { cursorLines, pipelineOfCursor } from "./protocol/cursor.ts";
+import { decodeImport, FAILURE_STATUS, failureOf } from "./protocol/sql_call.ts";
+import { type CallSender, deliverCall } from "./send_call.ts";
+
+/** @throws {Problem} If there is no such route, or the body is not valid for it. */
+export async function serveHrana(
+  { method, path, body }: SqlRequest,
+  sender: CallSender,
+): Promise<SqlResponse> {
+  const isCursor = path === "/v3/cursor";
+  if (method !== "POST" || !(isCursor || path === "/v2/pipeline" || path === "/v3/pipeline")) {
+    const isRead = method === "GET" || method === "HEAD";
+    if (isRead && VERSION_PATHS.includes(path)) return sqlResponse(200, "{}");
+    throw new Problem("not_found", `There is no route for ${method} ${path.slice(0, 100)}`, {
+      fix: [
+        "POST JSON to /v2/pipeline, /v3/pipeline or /v3/cursor",
+        "WebSocket and protobuf are not supported, so give a libSQL client an http:// or " +
+        "https:// URL without a path",
+      ],
+    });
+  }
+  const call = isCursor ? pipelineOfCursor(body) : body;
+  if (call === null || decodeImport(call) !== null) {
+    throw invalidRequest("The body is not a JSON object", "send a Hrana request as JSON");
+  }
+  const reply = await deliverCall(sender, call);
+  const failure = failureOf(reply);
+  if (failure !== null) return sqlResponse(FAILURE_STATUS[failure.code] ?? 500, reply);
+  if (!isCursor) return sqlResponse(200, reply);
+  return { status: 200, contentType: "application/x-ndjson", body: cursorLines(reply) };
+}

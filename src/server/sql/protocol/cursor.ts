@@ -1,0 +1,46 @@
+/**
+ * Translates a Hrana cursor into a pipeline with one batch, and the batch's result into cursor
+ * entries. Rows are not streamed, because no result may leave before its transaction is committed.
+ *
+ * @module
+ */
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { fatal: true });
+
+/** JSON text can express infinity and negative zero, but `JSON.stringify` loses them. */
+const MARKED_NUMBER = /\{"\\u0000":"(-?1e999|-0\.0)"\}/g;
+
+/** Returns null unless the body is a JSON object. The leader validates the batch. */
+export function pipelineOfCursor(body: Uint8Array): Uint8Array | null {
+  try {
+    const { baton = null, batch } = JSON.parse(decoder.decode(body));
+    return encoder.encode(stringify({ baton, requests: [{ type: "batch", batch }] }));
+  } catch {
+    return null;
+  }
+}
+
+export function cursorLines(reply: Uint8Array): string {
+  const { results: [{ response, error }], ...head } = JSON.parse(decoder.decode(reply));
+  const lines = [stringify(head)];
+  if (response === undefined) lines.push(stringify({ type: "error", error }));
+  const { "step_results": results = [], "step_errors": errors } = response?.result ?? {};
+  for (const [step, result] of results.entries()) {
+    if (errors[step]) lines.push(stringify({ type: "step_error", step, error: errors[step] }));
+    if (result === null) continue;
+    const { cols, rows, ...counts } = result;
+    lines.push(stringify({ type: "step_begin", step, cols }));
+    for (const row of rows) lines.push(stringify({ type: "row", row }));
+    lines.push(stringify({ type: "step_end", ...counts }));
+  }
+  return `${lines.join("\n")}\n`;
+}
+
+function stringify(document: unknown): string {
+  const text = JSON.stringify(document);
+  if (!/"value":(?:null|0)[,}]/.test(text)) return text;
+  return JSON.stringify(document, (_, value) => {
+    if (Object.is(value, -0)) return { "\0": "-0.0" };
+    return value === Infinity || value === -Infinity ? { "\0": `${Math.sign(value)}e999` } : value;
+  }).replace(MARKED_NUMBER, "$1");
+}

@@ -1,0 +1,49 @@
+/**
+ * Connects a libSQL client to the cluster without an HTTP port.
+ *
+ * @module
+ */
+import { invalid } from "../../base/checks.ts";
+import type { Bytes } from "../../base/types.ts";
+import { clusterClient, sendCall } from "../../client/proposer.ts";
+import type { RaftClient } from "../../client/raft_client.ts";
+import { problemOf } from "../gateways/api/problems.ts";
+import { sqlErrorResponse } from "../gateways/api/sql_requests.ts";
+import type { Raft } from "../library/raft.ts";
+import { serveHrana } from "./hrana_routes.ts";
+import { senderOf } from "./send_call.ts";
+
+/**
+ * Returns a `fetch` function for a libSQL client, as in
+ * `createClient({ url: "http://raft", fetch: sqlFetch(raft) })`. It ignores the host in the URL, and
+ * sends each request to the cluster's leader with the permissions of `target`.
+ *
+ * @param target A node in this process, or a client of the cluster.
+ * @returns The function for the client's `fetch` option.
+ */
+export function sqlFetch(
+  target: Raft | RaftClient,
+): (input: Request | URL | string, init?: RequestInit) => Promise<Response> {
+  if (![sendCall, clusterClient].some((key) => key in Object(target))) {
+    throw invalid("the target", target, "a Raft or a RaftClient");
+  }
+  return async (input, init) => {
+    // Some libSQL clients use their own `Request` class, which the global one cannot copy.
+    const isRequest = typeof input === "object" && "url" in input && init === undefined;
+    const request = isRequest ? input : new Request(input as Request, init);
+    const { method, url } = request;
+    const signal = request.signal ?? undefined;
+    const bytes = new Uint8Array(await request.arrayBuffer());
+    const { status, contentType, body } = await serveHrana(
+      { method, path: new URL(url).pathname, body: bytes },
+      senderOf(target, { signal }),
+    ).catch((error) => {
+      signal?.throwIfAborted();
+      return sqlErrorResponse(problemOf(error));
+    });
+    return new Response(body as string | Bytes, {
+      status,
+      headers: { "content-type": contentType },
+    });
+  };
+}

@@ -1,0 +1,37 @@
+/**
+ * Assembles the SQL store from its state machine, SQLite and its HTTP routes.
+ *
+ * @module
+ */
+import { checkNumber, checkObject, invalid } from "../../base/checks.ts";
+import { SQL_TIMEOUT_MS_MAX, SQL_TRANSACTION_BYTES_MIN } from "../../base/limits.ts";
+import type { StateMachine } from "../../core/state_machine/state_machine.ts";
+import { SQL_ROUTES } from "../gateways/api/sql_requests.ts";
+import { serveHrana } from "./hrana_routes.ts";
+import { DEFAULT_SQL_LIMITS, type SqlLimits } from "./protocol/sql_limits.ts";
+import { SqlMachine } from "./sql_machine.ts";
+import { requireSqlite, startSqliteProcess } from "./sqlite/start_process.ts";
+
+/**
+ * Creates the SQL store for one node. Pass it as `stateMachine` to `Raft.start`. The `api` option
+ * then serves libSQL clients. With `discovery` or `selfRepair`, pass `() => sqlStore()`.
+ *
+ * @param limits The limits that differ from their defaults.
+ * @returns The state machine.
+ * @throws {InvalidRequestError} If a limit is invalid.
+ */
+export function sqlStore(limits: Partial<SqlLimits> = {}): StateMachine {
+  checkObject("the limits", limits, "an object");
+  const names = Object.keys(DEFAULT_SQL_LIMITS);
+  const given = Object.entries(limits).filter(([, value]) => value !== undefined);
+  for (const [name, value] of given) {
+    if (!names.includes(name)) throw invalid("the limit", name, `one of ${names.join(", ")}`);
+    const range = name === "transactionBytes"
+      ? { min: SQL_TRANSACTION_BYTES_MIN }
+      : { min: 1, max: SQL_TIMEOUT_MS_MAX };
+    checkNumber(name, value, range);
+  }
+  requireSqlite();
+  const all = { ...DEFAULT_SQL_LIMITS, ...Object.fromEntries(given) };
+  return Object.assign(new SqlMachine(startSqliteProcess, all), { [SQL_ROUTES]: serveHrana });
+}
