@@ -562,6 +562,13 @@ export const SNAPSHOT_BYTES_DEFAULT = 256 * MIB;
 /** A snapshot is due if the entries since the last one took this long to apply. */
 export const SNAPSHOT_REPLAY_MS = 5_000;
 
+/** A persistent state machine is saved this long after the first unsaved entry. */
+export const STATE_SAVE_INTERVAL_MS = 3_000;
+
+/** A node stops if its state machine's files are damaged more often than this within the window. */
+export const STATE_REBUILDS_MAX = 3;
+export const STATE_REBUILD_WINDOW_MS = 600_000;
+
 /** How long the state machine may run before the node yields to the event loop. */
 export const MACHINE_SLICE_MS = 4;
 

@@ -36,6 +36,7 @@ import { ApplyLag } from "./apply/apply_lag.ts";
 import { type ApplyListener, ApplyLoop } from "./apply/apply_loop.ts";
 import { positionOf } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
+import { rebuildingError, StateKeeper } from "./apply/state_keeper.ts";
 import { StuckNodes } from "./apply/stuck_nodes.ts";
 import { ClusterClock } from "./cluster_clock.ts";
 import type { DriverOptions } from "./driver_options.ts";
@@ -102,6 +103,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   readonly #backlog: Backlog;
   /** Null unless the state machine takes its date and randomness from the log. */
   readonly #stamper: Stamper | null;
+  /** Null unless the state machine keeps its files across restarts. */
+  readonly #keeper: StateKeeper | null;
+  /** The index of the last snapshot from a leader that replaced the log. */
+  #installedIndex: Index = 0;
   #membershipVersion: number;
   /** The term in which this node leads, according to the latest soft state. */
   #leadingTerm: Term | null = null;
@@ -169,6 +174,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       hold,
     });
     this.admission = new Admission(options, this, { contact, shares });
+    this.#keeper = options.persistent ? new StateKeeper(options, this) : null;
   }
 
   get isLeader(): boolean {
@@ -213,6 +219,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   start(): void {
+    this.#keeper?.start();
     this.states.start();
     this.clusterClock.start();
     this.#options.log.watchShortage?.(() => this.#spaceChanged());
@@ -386,6 +393,11 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (this.witness !== null) {
       return proposal.sink.proposalFailed(proposal.requestId, this.contact.notLeader());
     }
+    if (this.#keeper !== null && this.isRestoring && !this.#isClosed) {
+      // Admission would call the state machine, whose files may be closed.
+      const error = this.isLeader ? rebuildingError() : this.contact.notLeader();
+      return proposal.sink.proposalFailed(proposal.requestId, error);
+    }
     const admitted = this.#isClosed ? this.#shutdown() : this.admission.check(proposal);
     if (admitted instanceof RaftError) {
       return proposal.sink.proposalFailed(proposal.requestId, admitted);
@@ -478,6 +490,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const shutdown = this.#shutdown;
     const { proposals, leaderRequests, reads } = this;
     this.applyLoop.stop();
+    this.#keeper?.stop(failure);
     this.taker.stop();
     this.states.close();
     this.clusterClock.close();
@@ -518,6 +531,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (reads.hasQueries) reads.applied();
     if (watches.hasReaders) watches.applied();
     taker.applied(position);
+    this.#keeper?.applied();
     if (states.awaitsEntries) states.applied(position.index);
     this.applyLag?.applied();
     this.#options.node.applied();
@@ -527,6 +541,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   restored(position: AppliedPosition): void {
+    if (this.#keeper?.repairIfDamaged()) return;
+    this.#keeper?.restored(position);
     const { ticks, reads, taker, states } = this;
     ticks.update();
     reads.applied();
@@ -536,13 +552,15 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
-    this.push({ type: "snapshotRestored", index: position.index });
+    this.push({ type: "snapshotRestored", index: this.#installedIndex });
   }
 
   /**
    * Unless it is the only member, the node keeps running to preserve the quorum (stuck_nodes.ts).
    */
   stuck(error: StateMachineError): void {
+    // The files may be the cause, and corrected code may need to apply earlier entries again.
+    this.#options.persistent?.distrust();
     if (allMembers(this.#options.consensus.configuration).length === 1) return this.fail(error);
     this.ticks.close();
     this.proposals.failLogged(this.appliedIndex, `The command is in the log: ${error.message}`);
@@ -629,13 +647,15 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       // Do not touch a stuck state machine. The node restores the snapshot at its next start.
       return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });
     }
+    this.#installedIndex = meta.lastIncludedIndex;
     applyLoop.restore({ position: positionOf(meta), run: () => this.#restore(received) });
   }
 
-  async #restore({ stored, from, startMs }: ReceivedSnapshot): Promise<void> {
+  async #restore({ stored, from, startMs }: ReceivedSnapshot): Promise<AppliedPosition | void> {
     const { clock, logger, snapshots, gate } = this.#options;
     const restoreStartMs = clock.nowMs();
-    await gate.restoreSnapshot(snapshots.state(stored), stored.meta.configuration);
+    const reached = await (this.#keeper?.rebuild() ??
+      gate.restoreSnapshot(snapshots.state(stored), stored.meta.configuration));
     if (this.#stopped) return;
     logger.info("Installed a snapshot", {
       event: "snapshot_installed",
@@ -645,6 +665,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       durationMs: Math.round(clock.nowMs() - startMs),
       restoreMs: Math.round(clock.nowMs() - restoreStartMs),
     });
+    return reached;
   }
 
   #send(send: Send): void {

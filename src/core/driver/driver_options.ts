@@ -13,6 +13,7 @@ import type { Log, RecordBatch } from "../storage/log/log.ts";
 import type { SnapshotStore } from "../storage/snapshots/snapshot_store.ts";
 import type { Transport } from "../transport/transport.ts";
 import type { ClusterId, Format, Index, LogTimeMs } from "../../base/types.ts";
+import type { PersistentState } from "./apply/persistent_state.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { RaftObserver } from "./observer.ts";
 
@@ -105,6 +106,8 @@ export interface DriverOptions extends NodeSettings {
   readonly logger: Logger;
   readonly consensus: Consensus;
   readonly gate: CommandGate;
+  /** Undefined unless the state machine keeps its files across restarts. */
+  readonly persistent?: PersistentState | undefined;
   readonly transport: Transport;
   readonly log: Log;
   readonly hardState: HardStateStore;
@@ -134,7 +137,7 @@ export interface DriverNode {
   appended?(batch: RecordBatch): void;
   /** Called after entries were removed from the end of the log, or a snapshot replaced it. */
   truncated?(lastIndexKept: Index): void;
-  /** Called after a batch of entries was applied or a snapshot was restored. */
+  /** Called after a batch of entries was applied, a snapshot was restored, or a rebuild began. */
   applied(): void;
   /** Called at the end of a driver loop iteration in which the membership changed. */
   membersChanged(): void;

@@ -44,7 +44,7 @@ export interface AppliedPosition {
   readonly logTimeMs: LogTimeMs;
   /** The latest configuration at or before `index`. */
   readonly configuration: IndexedConfiguration | null;
-  /** The total size of the log records that this process has applied. */
+  /** The total size of the log records applied since the snapshot that existed at startup. */
   readonly appliedBytes: number;
   /** The total time that this process has spent applying entries. */
   readonly applyMs: number;

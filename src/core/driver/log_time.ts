@@ -163,6 +163,7 @@ export class TickTimer {
   }
 
   #nextDeadlineMs(): LogTimeMs | null {
+    if (this.#driver.isRestoring) return null;
     try {
       return this.#options.gate.nextDeadlineMs();
     } catch (error) {

@@ -21,6 +21,8 @@ export interface NodeStart {
   readonly log: Log;
   /** If null, the state machine starts at index 0. */
   readonly snapshot: SnapshotMeta | null;
+  /** Set if the state machine resumed from its own files, and starts at this index instead. */
+  readonly resumedIndex?: Index | undefined;
   readonly hardState: HardState;
   /** The id of the data directory. */
   readonly instanceId: InstanceId;
@@ -53,6 +55,8 @@ export interface RaftObserver {
    */
   committed(index: Index, term: Term): void;
   applying(header: EntryHeader, payload: Uint8Array): void;
+  /** Called after a persistent state machine got new files. It continues after `index`. */
+  rebuilt?(index: Index): void;
   roleChanged(state: SoftState): void;
   alarmed?(alarm: WireAlarm, kind: AlarmKind): void;
   /** Called when the node sends a message. Log entries are not included in `message`. */

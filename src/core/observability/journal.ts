@@ -57,6 +57,7 @@ const RECORDED_EVENTS = new Set([
   "snapshot_failed",
   "snapshot_installed",
   "spare_promoted",
+  "state_damaged",
   "voter_replaced",
   "voters_wait",
   "witness_at_rest",

@@ -118,6 +118,12 @@ export class ActiveVersion {
     this.#version = version;
   }
 
+  /** Returns to the start of the log. */
+  reset(first: MachineVersion = MACHINE_VERSION_MIN): void {
+    this.#version = MACHINE_VERSION_MIN;
+    this.#first = first;
+  }
+
   #check(what: string, version: MachineVersion): void {
     checkVersions(what, { needed: { oldest: version, newest: version }, own: this.versions });
   }

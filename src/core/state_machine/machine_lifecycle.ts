@@ -67,11 +67,13 @@ export class UnfinishedCalls {
   snapshot(begin: () => Iterator<Uint8Array, void>): Iterator<Uint8Array, void> {
     if (this.#isEnded) throw closedError();
     const chunks = begin();
+    if (this.#isEnded) chunks.return?.();
     this.#snapshots.add(chunks);
     return {
       next: () => {
         if (this.#isEnded) throw closedError();
         const next = chunks.next();
+        if (this.#isEnded) throw closedError();
         if (next.done === true) this.#snapshots.delete(chunks);
         return next;
       },

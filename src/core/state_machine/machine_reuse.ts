@@ -11,6 +11,7 @@ import { FIRST_STATE_BYTES_MAX } from "../../base/limits.ts";
 import { FORMAT_MIN } from "../../base/types.ts";
 import type { HookedStateMachine } from "./hooked_state_machine.ts";
 import { beginSnapshot, type VersionArgs } from "./machine_snapshot.ts";
+import { isPersistent } from "./persistent_state_machine.ts";
 import { versionsOf } from "./versioned_state_machine.ts";
 
 interface Usage {
@@ -25,6 +26,8 @@ const initialStates = new WeakMap<HookedStateMachine, Uint8Array[] | null>();
 
 /** The first call takes the snapshot. Returns null if it is too large or has failed. */
 export function initialStateOf(machine: HookedStateMachine): readonly Uint8Array[] | null {
+  // `openFiles` sets the state of a persistent state machine, so it needs no reset.
+  if (isPersistent(machine)) return null;
   const known = usages.get(machine)?.initialState;
   if (known !== undefined) return known;
   if (!initialStates.has(machine)) initialStates.set(machine, stateOf(machine));

@@ -29,6 +29,9 @@ export interface PersistentContext {
  * The node passes it a _mark_: opaque bytes that describe a position in the log. The state machine
  * stores the mark atomically with its state. If the node cannot prove at the next start that the
  * mark matches its log, it deletes the files and restores its snapshot.
+ *
+ * If `apply` throws a `FileError`, the node rebuilds the state, and applies the command again.
+ * `openState` and `closeState` are not called.
  */
 export interface PersistentStateMachine extends StateMachine {
   /**
@@ -37,7 +40,8 @@ export interface PersistentStateMachine extends StateMachine {
    * the initial state.
    *
    * If this method fails or the node rejects the mark, the node calls `closeFiles`, empties the
-   * directory, and calls this method again. It does the same for files without a mark.
+   * directory, and calls this method again. It does the same for files without a mark, after
+   * damage, and before it restores a snapshot from the leader.
    */
   openFiles(context: PersistentContext): Promise<Uint8Array | null>;
 
@@ -48,9 +52,18 @@ export interface PersistentStateMachine extends StateMachine {
    */
   saveState(mark: Uint8Array): Promise<void>;
 
-  /** Checks the files in the background after a resumed start. Rejects if they are corrupt. */
+  /**
+   * Checks the files in the background after a resumed start. Rejects if they are corrupt. Commands
+   * and saves continue meanwhile, but snapshots wait. The check should end early after
+   * `closeFiles`, and its result is then ignored.
+   */
   verifyFiles?(): Promise<void>;
 
   /** Releases the files. It is called once for each `openFiles`, also after a failure. */
   closeFiles(): Promise<void>;
+}
+
+export function isPersistent(machine: object): machine is PersistentStateMachine {
+  const { openFiles, saveState } = machine as Partial<PersistentStateMachine>;
+  return typeof openFiles === "function" && typeof saveState === "function";
 }

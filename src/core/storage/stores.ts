@@ -62,13 +62,18 @@ export function checkNoGap(log: Log, snapshot: SnapshotMeta | null): void {
  * @returns True if the log was emptied.
  */
 export async function discardStaleLog(log: Log, snapshot: SnapshotMeta): Promise<boolean> {
-  const { lastIncludedIndex, lastIncludedTerm } = snapshot;
-  assert(log.firstIndex <= lastIncludedIndex + 1, () => `the log starts at ${log.firstIndex}`);
-  if (log.firstIndex === lastIncludedIndex + 1) return false;
-  const term = log.lastIndex < lastIncludedIndex ? null : termAt(log, lastIncludedIndex);
-  if (term === lastIncludedTerm) return false;
+  if (continuesFrom(log, snapshot)) return false;
   await restartLogAfter(log, snapshot);
   return true;
+}
+
+/** True if the log contains the snapshot's last entry, or starts directly after it. */
+export function continuesFrom(log: Log, snapshot: SnapshotMeta): boolean {
+  const { lastIncludedIndex, lastIncludedTerm } = snapshot;
+  assert(log.firstIndex <= lastIncludedIndex + 1, () => `the log starts at ${log.firstIndex}`);
+  if (log.firstIndex === lastIncludedIndex + 1) return true;
+  const term = log.lastIndex < lastIncludedIndex ? null : termAt(log, lastIncludedIndex);
+  return term === lastIncludedTerm;
 }
 
 /**

@@ -134,11 +134,11 @@ export class CallService implements NodeService {
     return new Promise((resolve) => this.#node.clock.setTimer(resolve, delayMs));
   }
 
-  /** Null on a leader that is still applying its log, is stuck or has diverged. */
+  /** Null on a leader that is applying its log, is rebuilding its state, is stuck or has diverged. */
   get #activeTerm(): Term | null {
     const driver = this.#node.running?.driver;
     if (this.#isClosed || !driver?.isLeader || driver.reads.refusal !== null) return null;
-    return driver.appliedTerm === driver.term ? driver.term : null;
+    return driver.appliedTerm === driver.term && !driver.isRestoring ? driver.term : null;
   }
 
   #hostOf({ driver }: Running, term: Term): LeaderHost {

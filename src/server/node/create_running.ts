@@ -7,6 +7,7 @@ import { TYPED_FORMAT } from "../../base/types.ts";
 import type { BlackBox } from "../../core/black_box/black_box.ts";
 import { Consensus } from "../../core/consensus/consensus.ts";
 import type { ConsensusOptions } from "../../core/consensus/state.ts";
+import type { PersistentState } from "../../core/driver/apply/persistent_state.ts";
 import { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { DriverNode } from "../../core/driver/driver_options.ts";
 import type { AppliedPosition } from "../../core/driver/inbox.ts";
@@ -19,6 +20,7 @@ import type { Running, ThisNode } from "./this_node.ts";
 interface RunningParts {
   readonly init: Initialization;
   readonly gate: CommandGate;
+  readonly persistent: PersistentState | undefined;
   readonly blackBox: BlackBox | null;
   readonly appliedPosition: AppliedPosition;
   readonly callbacks: DriverNode;
@@ -27,7 +29,7 @@ interface RunningParts {
 /** The caller starts the driver. */
 export function createRunning(
   node: ThisNode,
-  { init, gate, blackBox, appliedPosition, callbacks }: RunningParts,
+  { init, gate, persistent, blackBox, appliedPosition, callbacks }: RunningParts,
 ): Running {
   const { clock, identity, logger, options, runtime, storage, timing, transport } = node;
   const { nodeId, version = "" } = options;
@@ -44,6 +46,8 @@ export function createRunning(
     joinIndex: identity.joinIndex,
     ...storage.hardState.state,
     ...contents,
+    // A resumed state is ahead of the snapshot, and contains only committed entries.
+    commitIndex: Math.max(contents.commitIndex, appliedPosition.index),
     ...(options.tracer === undefined ? {} : { tracer: options.tracer }),
     promiseMs: promiseMsOf(timing),
     mayHavePromised: owedMs > 0,
@@ -66,6 +70,7 @@ export function createRunning(
     transport,
     owedMs,
     gate,
+    persistent,
     clusterId,
     usesTls: node.port.certificate !== null,
     lastTimestampMs: contents.lastTimestampMs,

@@ -7,12 +7,14 @@ import type { Address } from "../../base/types.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { BlackBox } from "../../core/black_box/black_box.ts";
 import { NOTHING_APPLIED } from "../../core/driver/apply/apply_loop.ts";
+import { PersistentState } from "../../core/driver/apply/persistent_state.ts";
 import type { AppliedPosition } from "../../core/driver/inbox.ts";
 import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { DEDUPLICATION_LIMITS } from "../../core/state_machine/exactly_once/deduplication.ts";
 import { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
 import { isServed } from "../../core/state_machine/leader_service.ts";
 import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
+import { isPersistent } from "../../core/state_machine/persistent_state_machine.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { InboundConnection } from "../../core/transport/transport.ts";
 import { AgendaService } from "./agenda_service.ts";
@@ -58,6 +60,8 @@ export class NodeParts {
   /** The state machine if it is the key-value store, otherwise null. */
   readonly store: KeyValueStore | null;
   readonly gate: CommandGate;
+  /** Undefined unless the state machine keeps its files across restarts. */
+  readonly persistent: PersistentState | undefined;
   readonly rules: RulesInForce;
   readonly access: AccessControl;
   readonly clients: ClientService;
@@ -98,6 +102,10 @@ export class NodeParts {
     this.store = this.stateMachine instanceof KeyValueStore ? this.stateMachine : null;
     const idsMax = options.requestIdsMax ?? DEDUPLICATION_LIMITS.idsMax;
     this.gate = new CommandGate(this.stateMachine, { limits: { ...DEDUPLICATION_LIMITS, idsMax } });
+    const kept = { gate: this.gate, storage: node.storage, clock, logger };
+    this.persistent = isPersistent(this.stateMachine)
+      ? new PersistentState(this.stateMachine, kept)
+      : undefined;
     const storeQuota = this.store && new QuotaWatch(node, this.store);
     this.usage = new UsageMeter(node, this.store);
     const members = new Members(node);
@@ -223,6 +231,7 @@ export class NodeParts {
     const running = createRunning(node, {
       init: this.init,
       gate: this.gate,
+      persistent: this.persistent,
       blackBox: this.blackBox,
       appliedPosition: this.startPosition,
       callbacks: {
@@ -253,6 +262,7 @@ export class NodeParts {
         saveFormat: (format) => members.saveFormat(format),
         diverged: (index) => members.markDiverged(index),
         alarmed: () => {
+          if (node.running?.driver.states.isInDoubt) this.persistent?.distrust();
           // A node that has diverged starts to refuse requests only after this callback.
           if (this.#agenda !== null) node.clock.defer(() => this.#agenda!.update());
           if (this.calls !== null) node.clock.defer(() => this.calls!.update());

@@ -129,7 +129,7 @@ export class RaftNode implements ServedNode {
   /** Releases the state machine, so that another node can use it. */
   #endService: () => void = () => {};
   /** Null if the state machine has no resources to open and close. */
-  readonly #machine: NodeMachine | null;
+  readonly #machine: Pick<NodeMachine, "open" | "close"> | null;
 
   private constructor(port: Port, options: NodeOptions, storage: RaftStorage) {
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
@@ -149,7 +149,7 @@ export class RaftNode implements ServedNode {
       },
     });
     this.#parts = new NodeParts(this.#node, this);
-    this.#machine = NodeMachine.of(this.#parts, storage.directory);
+    this.#machine = this.#parts.persistent ?? NodeMachine.of(this.#parts, storage.directory);
     this.limiter = new WaitLimiter(this.#node.clock);
     port.offer(this.#parts.peers);
   }
@@ -189,11 +189,13 @@ export class RaftNode implements ServedNode {
       const openMachine = raft.#machine?.open.bind(raft.#machine);
       raft.#endService = await acquireMachine(parts.stateMachine, openMachine);
       const { logger } = node;
-      parts.startPosition = await restoreState(runtime, storage, { gate: parts.gate, logger });
+      const { gate, persistent } = parts;
+      parts.startPosition = await restoreState(runtime, storage, { gate, persistent, logger });
       await parts.rules.load(parts.startPosition.index);
       await parts.peers.code.begin();
       parts.blackBox = await openBlackBox(node);
-      await options.observer?.opened(nodeStart(storage));
+      const resumedIndex = persistent?.resumed?.meta.lastIncludedIndex;
+      await options.observer?.opened({ ...nodeStart(storage), resumedIndex });
       await port.listen((hello) => raft.helloReply(hello));
       await chooseAddress(node);
       await parts.peers.ownProcess.checkRecordedAddress();

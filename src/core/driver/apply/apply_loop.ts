@@ -31,13 +31,14 @@ import {
   STATE_HASH_ENTRIES,
   STATE_HASH_INTERVAL_MS,
 } from "../../../base/limits.ts";
+import { FileError } from "../../../base/runtime/runtime.ts";
 import type { ApplyOutcome, CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import {
   COMMAND_ID_BYTES,
   describeCommandId,
 } from "../../state_machine/exactly_once/command_id.ts";
 import { COMMANDS_AHEAD_MAX } from "../../state_machine/hooked_state_machine.ts";
-import type { RecordBatch } from "../../storage/log/log.ts";
+import type { Log, RecordBatch } from "../../storage/log/log.ts";
 import {
   RECORD_HEADER_BYTES,
   recordEnd,
@@ -93,15 +94,18 @@ export interface ApplyListener extends Pick<Inbox, "fail"> {
   stuck(error: StateMachineError): void;
 }
 
-type ApplyLoopOptions = Pick<
-  DriverOptions,
-  "clock" | "log" | "gate" | "observer" | "appliedPosition"
->;
+type ApplyLoopOptions =
+  & Pick<
+    DriverOptions,
+    "clock" | "gate" | "observer" | "appliedPosition" | "persistent"
+  >
+  & { readonly log: Pick<Log, "lastIndex" | "read"> };
 
 interface Restore {
   /** The applied position after the restore. */
   readonly position: AppliedPosition;
-  readonly run: () => Promise<void>;
+  /** May resolve to a later position, which then replaces `position`. */
+  readonly run: () => Promise<AppliedPosition | void>;
 }
 
 export class ApplyLoop {
@@ -191,6 +195,10 @@ export class ApplyLoop {
     if (!this.#running) this.#run();
   }
 
+  get appliableIndex(): Index {
+    return this.#appliableIndex;
+  }
+
   get isRestoring(): boolean {
     return this.#isRestoring;
   }
@@ -205,6 +213,18 @@ export class ApplyLoop {
     const { index } = restore.position;
     assert(index > this.#appliedIndex, () => `${index} is applied already`);
     this.#appliableIndex = Math.max(this.#appliableIndex, index);
+    this.#beginRestore(restore);
+  }
+
+  /**
+   * Like `restore`, but `run` recreates the current state. If the state machine is applying an
+   * entry, that entry is applied again afterwards. Does nothing during a restore.
+   */
+  rebuild(run: Restore["run"]): void {
+    if (!this.#isRestoring && !this.#stopped) this.#beginRestore({ position: this.position, run });
+  }
+
+  #beginRestore(restore: Restore): void {
     this.#nextRestore = restore;
     if (this.#isRestoring) return;
     this.#isRestoring = true;
@@ -225,7 +245,7 @@ export class ApplyLoop {
     this.#stopped = true;
   }
 
-  get #position(): AppliedPosition {
+  get position(): AppliedPosition {
     return {
       index: this.#appliedIndex,
       term: this.#appliedTerm,
@@ -270,8 +290,9 @@ export class ApplyLoop {
       // Stop measuring before the callback. It serves queries and watches, which are not part of
       // the time needed to replay the log.
       this.#applyMs += clock.nowMs() - nowMs;
+      if (this.#isRestoring) break;
       if (!mayContinue) return;
-      this.#listener.applied(this.#position);
+      this.#listener.applied(this.position);
       if (this.#appliedIndex >= this.#appliableIndex) break;
       nowMs = clock.nowMs();
       budget = nowMs < endMs ? budget - (this.#appliedIndex - before) : 0;
@@ -329,12 +350,12 @@ export class ApplyLoop {
   async #runRestores(): Promise<void> {
     for (let next = this.#nextRestore; next !== null; next = this.#nextRestore) {
       this.#nextRestore = null;
-      await next.run();
+      const reached = await next.run();
       if (this.#stopped) return;
-      this.#setPosition(next.position);
+      this.#setPosition(reached ?? next.position);
     }
     this.#isRestoring = false;
-    this.#listener.restored(this.#position);
+    this.#listener.restored(this.position);
     if (!this.#running) this.#run();
   }
 
@@ -369,7 +390,9 @@ export class ApplyLoop {
       }
       this.#appliedBytes += offset;
     } catch (error) {
-      this.#failAt(batch.bytes, offset, error);
+      this.#appliedBytes += offset;
+      if (error instanceof FileError) this.#options.persistent?.reportDamage(error);
+      if (!this.#isRestoring) this.#failAt(batch.bytes, offset, error);
       return false;
     }
     return true;
@@ -409,6 +432,8 @@ export class ApplyLoop {
     const end = offset + getUint32(bytes, offset);
     const outcome = this.#options.gate.applyPart(bytes, context, start, end);
     if (outcome === null) return false;
+    // A result from damaged files must not reach the client.
+    if (this.#options.persistent?.damage) throw this.#options.persistent.damage;
     this.#lastWriteIndex = context.index;
     this.#lastWriteAtMs = this.#runAtMs;
     const proposal = this.#proposals.takeLogged(context.index);
@@ -422,13 +447,13 @@ export class ApplyLoop {
    */
   #failAt(bytes: Uint8Array, offset: number, error: unknown): void {
     const isOwn = error instanceof AssertionError || error instanceof BadDataError;
+    // The failed entry may be partially applied, so the state must not be read or saved.
+    this.#isPartial = true;
     if (isOwn || this.#stopped) return this.#fail(error);
     const { index } = recordHeader(bytes, offset);
     const thrown = error instanceof Error ? error.message || error.name : String(error);
     const client = this.#proposals.loggedAt(index)?.sink.clientName;
     const entry = describeEntry(bytes, offset) + (client === undefined ? "" : `, from ${client}`);
-    // The failed entry may be partially applied, so the state must not be read.
-    this.#isPartial = true;
     this.#stopped = true;
     this.#listener.stuck(new StateMachineError(index, `${thrown} (${entry})`, { cause: error }));
   }

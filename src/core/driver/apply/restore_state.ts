@@ -28,14 +28,19 @@ import type { CommandGate } from "../../state_machine/exactly_once/command_gate.
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
 import { discardStaleLog, type RaftStorage, restartLog } from "../../storage/stores.ts";
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
+import type { Index } from "../../../base/types.ts";
+import type { Log } from "../../storage/log/log.ts";
+import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition } from "../inbox.ts";
 import { Proposals } from "../requests/proposals.ts";
 import { TailCache } from "../tail_cache.ts";
 import { ApplyLoop, NOTHING_APPLIED } from "./apply_loop.ts";
+import type { MarkSource, PersistentState } from "./persistent_state.ts";
 
 interface RestoreParts {
   readonly gate: CommandGate;
   readonly logger: Logger;
+  readonly persistent?: PersistentState | undefined;
 }
 
 /**
@@ -49,6 +54,14 @@ export async function restoreState(
   storage: RaftStorage,
   parts: RestoreParts,
 ): Promise<AppliedPosition> {
+  const mark = parts.persistent?.resumed;
+  if (mark) {
+    const fields = { event: "state_resumed", index: mark.meta.lastIncludedIndex };
+    parts.logger.info("Resumed from the state machine's files", fields);
+    const wasStored = (storage.snapshots.latest?.meta.lastIncludedIndex ?? 0) >= mark.begunIndex;
+    const appliedBytes = wasStored ? mark.sinceBegunBytes : mark.sinceStoredBytes;
+    return { ...positionOf(mark.meta), appliedBytes };
+  }
   const { directory } = storage;
   const { renumberTo } = directory.identity;
   let position = await readSnapshot(storage, parts);
@@ -121,7 +134,11 @@ async function renumber(
   options: RestoreParts & { readonly position: AppliedPosition },
 ): Promise<AppliedPosition> {
   const { log, snapshots, directory: { identity } } = storage;
-  const { index: from, term, logTimeMs, configuration } = await applyAll(runtime, storage, options);
+  // This node is the only voter, so all its entries count as committed.
+  const { index: from, term, logTimeMs, configuration } = await replayLog(
+    { ...options, clock: runtime.clock, log },
+    { position: options.position, lastIndex: log.lastIndex },
+  );
   const index = identity.renumberTo;
   assert(index > from, () => `entry ${from} is to become ${index}`);
   assert(configuration !== null, () => `no configuration was applied up to ${from}`);
@@ -145,24 +162,57 @@ async function renumber(
   return positionOf(meta);
 }
 
-/** Applies the whole log. This node is the only voter, so all its entries count as committed. */
-function applyAll(
-  { clock }: Runtime,
-  { log }: RaftStorage,
-  { gate, position }: { readonly gate: CommandGate; readonly position: AppliedPosition },
+interface Replay {
+  /** The current position of the state machine. */
+  readonly position: AppliedPosition;
+  readonly lastIndex: Index;
+  readonly signal?: AbortSignal;
+}
+
+/** Applies the entries up to `lastIndex` outside the driver. They must be committed. */
+export async function replayLog(
+  { clock, log, gate, persistent }: Pick<DriverOptions, "clock" | "log" | "gate" | "persistent">,
+  { position, lastIndex, signal }: Replay,
 ): Promise<AppliedPosition> {
-  return new Promise((resolve, reject) => {
-    if (position.index === log.lastIndex) return resolve(position);
-    const listener = {
-      hashDue: () => {},
-      ticked: () => {},
-      applied: (reached: AppliedPosition) => reached.index === log.lastIndex && resolve(reached),
-      restored: () => {},
-      stuck: reject,
-      fail: reject,
-    };
-    const parts = { cache: new TailCache(TAIL_CACHE_BYTES_MAX), proposals: new Proposals() };
-    const loop = new ApplyLoop({ clock, log, gate, appliedPosition: position }, listener, parts);
-    loop.advance(log.lastIndex);
-  });
+  signal?.throwIfAborted();
+  if (position.index >= lastIndex) return position;
+  let end = (): void => {};
+  try {
+    return await new Promise((resolve, reject) => {
+      const listener = {
+        hashDue: () => {},
+        ticked: () => {},
+        applied: (reached: AppliedPosition) => reached.index === lastIndex && resolve(reached),
+        restored: () => {},
+        stuck: reject,
+        fail: reject,
+      };
+      // A running node may compact the log meanwhile. The read must then reject, and not throw.
+      const read: Log["read"] = async (range) => await log.read(range);
+      const loop = new ApplyLoop(
+        { clock, log: { lastIndex, read }, gate, persistent, appliedPosition: position },
+        listener,
+        { cache: new TailCache(TAIL_CACHE_BYTES_MAX), proposals: new Proposals() },
+      );
+      const abort = (): void => reject(signal!.reason);
+      signal?.addEventListener("abort", abort);
+      end = () => {
+        loop.stop();
+        signal?.removeEventListener("abort", abort);
+        if (persistent) persistent.replaySource = null;
+      };
+      // The state machine may need saves to limit its memory during a long replay.
+      if (persistent) persistent.replaySource = () => markPositionOf(loop);
+      loop.advance(lastIndex);
+    });
+  } finally {
+    end();
+  }
+}
+
+/** A replay starts at the newest snapshot, so all its bytes count towards the next one. */
+function markPositionOf({ isReadable, position }: ApplyLoop): ReturnType<MarkSource> {
+  const { appliedBytes: bytes } = position;
+  if (!isReadable) return null;
+  return { ...position, sinceStoredBytes: bytes, begunIndex: 0, sinceBegunBytes: bytes };
 }

@@ -126,6 +126,11 @@ export class StateComparison {
     return alarms.map(({ nodeId, index, message }) => ({ nodeId, index, message }));
   }
 
+  /** True if this node has diverged, or if no majority shows which state is correct. */
+  get isInDoubt(): boolean {
+    return this.#alarms.has(this.#nodeId) || this.#alarms.has(UNDECIDED);
+  }
+
   /** The index at which this node's divergence was detected, or 0. */
   get deviatesSince(): Index {
     return this.#divergedSince;

@@ -34,6 +34,8 @@ import type { DriverView, Inbox } from "../inbox.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
 import type { QuerySink } from "./requests.ts";
 
+const REBUILDING = "this node is rebuilding its state";
+
 export interface Query {
   readonly query: Uint8Array;
   readonly sink: QuerySink;
@@ -342,6 +344,7 @@ export class Reads {
   /** `ageMs` is the age of the state for a stale read. */
   #serve(query: Query, ageMs = 0): void {
     if (this.#refusal !== null) return reject(query, this.#refusal);
+    if (this.#driver.isRestoring) return fail([query], REBUILDING);
     let result: Uint8Array = READ_POINT;
     if (query.query !== READ_POINT) {
       if (this.#options.gate.isTooEarly(query.query)) return reject(query, this.#parts.tooEarly());
@@ -359,8 +362,10 @@ export class Reads {
       } catch (error) {
         // An invalid query fails only its caller, not the node.
         if (!(error instanceof InvalidRequestError)) throw error;
-        return reject(query, error);
+        if (!this.#driver.isRestoring) return reject(query, error);
       }
+      // This query has found damage in the state machine's files.
+      if (this.#driver.isRestoring) return fail([query], REBUILDING);
     }
     this.#respond({ query, ageMs, index: this.#driver.appliedIndex }, result);
   }

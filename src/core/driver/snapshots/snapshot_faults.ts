@@ -130,6 +130,18 @@ export class SnapshotFaults {
     await this.#verified(snapshot).catch(() => {});
   }
 
+  /** Replaces the newest snapshot if it is corrupt. Never rejects. */
+  async verifyNewest(signal: AbortSignal): Promise<void> {
+    const { snapshots } = this.#options;
+    const { latest } = snapshots;
+    if (latest === null) return;
+    try {
+      for await (const _ of snapshots.state(latest)) if (signal.aborted) return;
+    } catch (error) {
+      while (!signal.aborted && this.#isLatest(latest)) await this.unusable(latest, error);
+    }
+  }
+
   /**
    * Resolves to the snapshot if it is intact, or else to its replacement. Rejects with the read
    * error if it cannot be replaced.

@@ -44,6 +44,7 @@ import type {
   StoredSnapshot,
 } from "../../storage/snapshots/snapshot_store.ts";
 import type { Index } from "../../../base/types.ts";
+import type { LogGrowth } from "../apply/state_mark.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition, DriverView, Inbox } from "../inbox.ts";
 import { lastUnsentIndex } from "../log_contents.ts";
@@ -62,7 +63,7 @@ type SnapshotTakerOptions = Pick<
   DriverOptions,
   | ("clock" | "random" | "logger" | "log" | "gate" | "snapshots" | "clusterId")
   | ("appliedPosition" | "snapshotEvery" | "snapshotBytes" | "trailingEntries" | "trailingBytes")
-  | ("rehearsalBytes" | "usesTls")
+  | ("rehearsalBytes" | "usesTls" | "persistent")
 >;
 
 /**
@@ -102,6 +103,8 @@ export class SnapshotTaker {
   readonly #trailingBytes: number;
   #position: AppliedPosition;
   #since: Baseline;
+  /** The value of `appliedBytes` at the newest snapshot that is complete. */
+  #storedAtBytes = 0;
   /** The random fraction by which the next snapshot is delayed. */
   #jitter = 0;
   /** The duration of the last snapshot, excluding the time spent applying entries meanwhile. */
@@ -135,7 +138,10 @@ export class SnapshotTaker {
     assert(this.#everyEntries >= 1, () => `a snapshot every ${this.#everyEntries} entries`);
     assert(this.#trailingEntries >= 0, () => `${this.#trailingEntries} trailing entries`);
     this.#position = options.appliedPosition;
-    this.#since = this.#baseline(this.#position);
+    // A resumed state is ahead of the snapshot, from which the interval counts.
+    const index = options.snapshots.latest?.meta.lastIncludedIndex ?? 0;
+    const atSnapshot = options.persistent && { index, appliedBytes: 0 };
+    this.#since = this.#baseline({ ...this.#position, ...atSnapshot });
     this.#checkedAtBytes = this.#position.appliedBytes;
   }
 
@@ -143,11 +149,26 @@ export class SnapshotTaker {
     return { ...this.#counts };
   }
 
+  get growth(): LogGrowth {
+    const { appliedBytes } = this.#position;
+    return {
+      sinceStoredBytes: appliedBytes - this.#storedAtBytes,
+      begunIndex: this.#since.index,
+      sinceBegunBytes: appliedBytes - this.#since.appliedBytes,
+    };
+  }
+
+  /** Starts no snapshot until `ready` resolves. Call it before any entry is applied. */
+  postpone(ready: Promise<void>): void {
+    this.#isTaking = true;
+    void ready.then(() => this.#finished());
+  }
+
   /** Starts a snapshot if one is due. Called between two batches of applied entries. */
   applied(position: AppliedPosition): void {
     this.#position = position;
     this.#beginForWaiters();
-    if (this.#isTaking || this.#isStopped) return;
+    if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
     if (this.#isDue(position)) this.#begin();
     else if (position.appliedBytes - this.#checkedAtBytes >= SPACE_CHECK_BYTES) this.reclaim();
   }
@@ -161,8 +182,13 @@ export class SnapshotTaker {
   }
 
   restored(position: AppliedPosition): void {
+    const { persistent, snapshots: { latest } } = this.#options;
     this.#position = position;
-    this.#since = this.#baseline(position);
+    // A rebuilt state is ahead of the snapshot, so the interval continues.
+    if (persistent === undefined || position.index === latest?.meta.lastIncludedIndex) {
+      this.#since = this.#baseline(position);
+      this.#storedAtBytes = position.appliedBytes;
+    }
     this.#beginForWaiters();
   }
 
@@ -391,11 +417,13 @@ export class SnapshotTaker {
       const { message: reason } = error;
       const fields = { event: "snapshot_failed", reason };
       logger.error("Could not take a snapshot, so the log was not compacted", fields);
-    }).then(() => {
-      this.#isTaking = false;
-      this.#beginForWaiters();
-      this.reclaim();
-    });
+    }).then(() => this.#finished());
+  }
+
+  #finished(): void {
+    this.#isTaking = false;
+    this.#beginForWaiters();
+    this.reclaim();
   }
 
   /** Resolves to a snapshot that starts after this call. */
@@ -425,6 +453,8 @@ export class SnapshotTaker {
     let snapshot: StoredSnapshot;
     try {
       const chunks = this.#reserving(gate.takeSnapshot(), stateBytes);
+      // The next start rejects a mark that is older than this snapshot.
+      void this.#options.persistent?.save();
       snapshot = await store.write(meta, chunks, past?.snapshots);
     } catch (error) {
       // The failure does not matter if a newer snapshot has arrived from the leader meanwhile.
@@ -435,6 +465,7 @@ export class SnapshotTaker {
       throw error;
     }
     begun.stateBytes = snapshot.totalBytes;
+    this.#storedAtBytes = appliedBytes;
     const wasReplaySlow = applyMs - since.applyMs >= this.#everyReplayMs;
     if (snapshot.totalBytes >= SNAPSHOT_BYTES_LARGE || wasReplaySlow) {
       this.#jitter = JITTER_SHARE * random.uint32() / 2 ** 32;

@@ -14,7 +14,12 @@
 import { assert, AssertionError } from "../../../base/assert.ts";
 import { plainBytes } from "../../../base/bytes.ts";
 import { describeValue, isBytes } from "../../../base/checks.ts";
-import { BadDataError, InvalidRequestError, type RefusedError } from "../../../base/errors.ts";
+import {
+  BadDataError,
+  InvalidRequestError,
+  type RefusedError,
+  StorageError,
+} from "../../../base/errors.ts";
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from "../../../base/limits.ts";
 import {
   type Configuration,
@@ -28,6 +33,7 @@ import {
   type MachineVersion,
   type Term,
 } from "../../../base/types.ts";
+import { FileError } from "../../../base/runtime/runtime.ts";
 import { ByteSource } from "../byte_source.ts";
 import { toByteString } from "../byte_string.ts";
 import { type DigestKind, digestOfBytes } from "../command_digest.ts";
@@ -40,6 +46,7 @@ import { beginSnapshot } from "../machine_snapshot.ts";
 import type { MachineAccess } from "../machine_access.ts";
 import { type MachineStamping, stampingOf } from "../machine_stamping.ts";
 import type { MachineWatches } from "../machine_watches.ts";
+import { isPersistent } from "../persistent_state_machine.ts";
 import { SnapshotFrameMemory } from "../snapshot_frames.ts";
 import {
   type ApplyContext,
@@ -198,7 +205,7 @@ export class CommandGate {
   /** True while a long command is partially applied (see `applyPart`). */
   #isPartial = false;
   /** Null if the state machine is never closed. */
-  readonly #unfinished: UnfinishedCalls | null;
+  #unfinished: UnfinishedCalls | null;
   /** Reused for every command, to avoid allocations. */
   readonly #applied: { type: "applied"; result: Uint8Array } = {
     type: "applied",
@@ -207,7 +214,9 @@ export class CommandGate {
 
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
     this.#machine = machine;
-    this.#unfinished = hasLifecycle(machine) ? new UnfinishedCalls() : null;
+    this.#unfinished = hasLifecycle(machine) || isPersistent(machine)
+      ? new UnfinishedCalls()
+      : null;
     this.inForce = new ActiveVersion(machine);
     this.#appliesInParts = this.#machine.appliesInParts === true;
     this.#skipsDeduplication = isServed(machine);
@@ -567,6 +576,39 @@ export class CommandGate {
     await this.#unfinished?.end();
   }
 
+  /** Allows snapshots and restores again after `endCalls`. */
+  reopen(): void {
+    this.#unfinished = new UnfinishedCalls();
+  }
+
+  /** Returns both tables as they are stored at the start of a snapshot. */
+  encodeTables(): Uint8Array[] {
+    return [...encodeSessions(this.#sessions.view()), ...encodeDeduplication(this.#table.view())];
+  }
+
+  /** Restores the result of `encodeTables`, for a state machine that has kept its own state. */
+  async resume(
+    tables: readonly Uint8Array[],
+    taken: Configuration & { readonly firstVersion: MachineVersion },
+  ): Promise<void> {
+    const source = new ByteSource(concatChunks([], [...tables]));
+    const sessions = await restoreSessions(source, this.#sessions.limits);
+    const table = await restoreDeduplication(source, this.#table.limits);
+    this.inForce.reset(taken.firstVersion);
+    this.inForce.restore(taken.machineVersion ?? MACHINE_VERSION_MIN);
+    this.useFormat(taken.format);
+    this.#sessions = sessions;
+    this.#table = table;
+  }
+
+  /** Returns to the start of the log. The state machine must have its initial state. */
+  clear(): void {
+    this.inForce.reset();
+    this.useFormat(FORMAT_MIN);
+    this.#sessions = new SessionTable(this.#sessions.limits);
+    this.#table = new Deduplication(this.#table.limits);
+  }
+
   /** The estimated size of a snapshot, or null if the state machine provides no estimate. */
   get snapshotBytes(): number | null {
     const { snapshotBytes } = this.#machine;
@@ -629,6 +671,8 @@ export class CommandGate {
       await source.finish();
       if (error instanceof BadDataError || error instanceof AssertionError) throw error;
       const message = `The state machine cannot restore the snapshot: ${messageOf(error)}`;
+      // A failed write says nothing about the snapshot.
+      if (error instanceof FileError) throw new StorageError(message, { cause: error });
       throw new BadDataError(message, OTHER_MACHINE_FIX, { cause: error });
     }
   }
@@ -687,7 +731,7 @@ export class CommandGate {
 
 /** Removes each chunk from the array as it is yielded, so that its memory can be freed. */
 async function* concatChunks(
-  source: ByteSource,
+  source: ByteSource | readonly Uint8Array[],
   extra: Uint8Array[],
 ): AsyncGenerator<Uint8Array, void> {
   yield* source;

@@ -178,6 +178,15 @@ export class DataDirectory {
   }
 
   /**
+   * A file system whose calls fail if the directory is no longer at its path.
+   *
+   * @ignore
+   */
+  get files(): FileSystem {
+    return this.#runtime.files;
+  }
+
+  /**
    * Calls `changed` with a description if the directory disappears from its path, and with null
    * after it is back. The check runs before writes and on each call to `look`.
    *

@@ -1,6 +1,7 @@
 /**
  * The subdirectory for the files of an application's state machine. Its contents are derived from
- * the snapshot and the log, so they are never synced and never survive a restart.
+ * the snapshot and the log, and survive a restart only for a persistent state machine
+ * (machine_files.ts).
  *
  * @module
  */

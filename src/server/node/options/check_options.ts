@@ -34,6 +34,7 @@ import {
 import { FORMAT_MIN } from "../../../base/types.ts";
 import { knownOptions, warnOfTls } from "../../../client/known_options.ts";
 import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import { isPersistent } from "../../../core/state_machine/persistent_state_machine.ts";
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
 import { checkTlsSource } from "../../../core/transport/credentials.ts";
 import { timingOf } from "./derived_options.ts";
@@ -201,6 +202,9 @@ export function checkNodeOptions(options: NodeOptions): void {
   }
   const { stateMachine, logger } = options;
   if (stateMachine !== undefined) checkMethods("stateMachine", stateMachine, MACHINE_METHODS);
+  if (stateMachine !== undefined && isPersistent(stateMachine)) {
+    checkMethods("stateMachine", stateMachine, ["closeFiles"]);
+  }
   versionsOf(stateMachine);
   if (logger !== undefined) checkMethods("logger", logger, LOGGER_METHODS);
   const given = OPENERS.filter((name) => options[name] !== undefined);

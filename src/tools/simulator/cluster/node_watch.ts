@@ -148,7 +148,7 @@ export class NodeWatch implements RaftObserver {
   }
 
   /** Reloads the copy of the log from disk when the node starts. */
-  async opened({ log, snapshot }: NodeStart): Promise<void> {
+  async opened({ log, snapshot, resumedIndex }: NodeStart): Promise<void> {
     this.leadingTerm = 0;
     const baseIndex = log.firstIndex - 1;
     const isBase = snapshot?.lastIncludedIndex === baseIndex;
@@ -161,6 +161,12 @@ export class NodeWatch implements RaftObserver {
       this.appended(batch);
       index = batch.lastIndex + 1;
     }
+    if (resumedIndex !== undefined) this.rebuilt(resumedIndex);
+  }
+
+  rebuilt(lastApplied: Index): void {
+    this.#lastApplied = lastApplied;
+    this.#observations.onRestored({ nodeId: this.#nodeId, lastApplied });
   }
 
   appended(batch: RecordBatch): void {

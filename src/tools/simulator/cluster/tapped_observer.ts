@@ -97,6 +97,10 @@ export class TappedObserver implements RaftObserver {
     this.#guard(() => this.#watch.applying(header, payload));
   }
 
+  rebuilt(index: Index): void {
+    this.#guard(() => this.#watch.rebuilt(index));
+  }
+
   roleChanged(state: SoftState): void {
     this.#guard(() => this.#watch.roleChanged(state));
     this.#guard(() => this.#taps.roleChanged(state));

@@ -1,0 +1,256 @@
+/**
+ * Opens, saves, empties and closes a state machine that keeps its files across restarts.
+ *
+ * The files never justify log compaction. Only a durable snapshot does, so the node can discard the
+ * files whenever it doubts them. state_keeper.ts decides when a running node saves or rebuilds.
+ *
+ * @module
+ */
+import { ShutdownError, StorageError } from "../../../base/errors.ts";
+import { type Clock, FileError } from "../../../base/runtime/runtime.ts";
+import type { Logger } from "../../observability/logger.ts";
+import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
+import type { PersistentStateMachine } from "../../state_machine/persistent_state_machine.ts";
+import { MachineFiles } from "../../storage/directory/machine_files.ts";
+import { isShortage, storageError } from "../../storage/storage_errors.ts";
+import type { RaftStorage } from "../../storage/stores.ts";
+import type { AppliedPosition } from "../inbox.ts";
+import { decodeMark, encodeMark, type LogGrowth, markFault, type StateMark } from "./state_mark.ts";
+
+interface PersistentParts {
+  readonly gate: CommandGate;
+  readonly storage: RaftStorage;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Returns the position to save, or null if the state is inconsistent. */
+export type MarkSource = () => (AppliedPosition & LogGrowth) | null;
+
+export class PersistentState {
+  /** The mark from which the node resumed at startup, or null. */
+  resumed: Omit<StateMark, "tables"> | null = null;
+  source: MarkSource = () => null;
+  /** Replaces `source` while the log is replayed outside the driver. */
+  replaySource: MarkSource | null = null;
+  /** Called once for each set of files, possibly from within a call of the state machine. */
+  onDamage: () => void = () => {};
+  readonly #machine: PersistentStateMachine;
+  readonly #parts: PersistentParts;
+  readonly #files: MachineFiles;
+  /** Identifies the current `openFiles` call, so that late reports about old files are ignored. */
+  #opening: object | null = null;
+  #damage: Error | null = null;
+  #savedIndex = 0;
+  #isComplete = false;
+  /** False if the next start must not resume from the current files. */
+  #isTrusted = true;
+  #isClosed = false;
+  #hasSaveFailed = false;
+  /** Serializes the operations on the files. It never rejects. */
+  #queue: Promise<unknown> = Promise.resolve();
+  /** A save that has not taken its mark yet. */
+  #nextSave: Promise<void> | null = null;
+
+  constructor(machine: PersistentStateMachine, parts: PersistentParts) {
+    this.#machine = machine;
+    this.#parts = parts;
+    const { files, path } = parts.storage.directory;
+    this.#files = new MachineFiles(files, path);
+  }
+
+  /** Null unless the current files are known to be corrupt. */
+  get damage(): Error | null {
+    return this.#damage;
+  }
+
+  get #position(): ReturnType<MarkSource> {
+    return (this.replaySource ?? this.source)();
+  }
+
+  get hasUnsaved(): boolean {
+    return (this.#position?.index ?? 0) > this.#savedIndex;
+  }
+
+  /** Resumes from the files if that is safe. Otherwise the state machine has its initial state. */
+  async open(): Promise<void> {
+    const { logger, storage: { snapshots } } = this.#parts;
+    if (await this.#files.isComplete()) {
+      const reason = await this.#resume().catch((error) => String(error?.message ?? error));
+      if (reason === null) return;
+      logger.warn("Cannot resume from the state machine's files: rebuilding the state", {
+        event: "state_discarded",
+        reason,
+      });
+    }
+    // If the snapshot is damaged, the files may be the last copy of the data.
+    if (snapshots.latest !== null && await this.#files.exist()) {
+      for await (const _ of snapshots.state(snapshots.latest));
+    }
+    await this.reset();
+  }
+
+  /** Returns why the files cannot be used, or null. */
+  async #resume(): Promise<string | null> {
+    const { gate, storage } = this.#parts;
+    const bytes = await this.#openFiles();
+    if (bytes === null) return "they have no mark";
+    const mark = decodeMark(bytes);
+    const fault = this.#damage?.message ?? markFault(mark, storage);
+    if (fault !== null) return fault;
+    const { tables, ...resumed } = mark;
+    await gate.resume(tables, { ...mark.meta.configuration, firstVersion: mark.firstVersion });
+    this.resumed = resumed;
+    this.#savedIndex = mark.meta.lastIncludedIndex;
+    this.#isComplete = true;
+    return null;
+  }
+
+  /** Deletes the files, and opens the state machine in its initial state. */
+  reset(): Promise<void> {
+    return this.#enqueue(async () => {
+      // The files are deleted next, so a failure to close them loses nothing.
+      await this.#closeFiles().catch(() => {});
+      if (this.#isClosed) throw new ShutdownError("The state machine was closed");
+      await this.#files.reset();
+      this.#damage = null;
+      this.#savedIndex = 0;
+      this.#isComplete = false;
+      this.#isTrusted = true;
+      await this.#openFiles();
+      if (!this.#isClosed) this.#parts.gate.reopen();
+    });
+  }
+
+  /** See `PersistentContext.save`. The caller may ignore the result. */
+  save(): Promise<void> {
+    // Do not queue this request, because `openFiles` or `closeFiles` may be waiting for it.
+    if (this.#isClosed || this.#position === null) return handled(Promise.reject(noMarkError()));
+    return this.#nextSave ??= this.#enqueue(() => {
+      this.#nextSave = null;
+      return this.#save();
+    });
+  }
+
+  async #save(): Promise<void> {
+    const { gate, logger, storage: { directory: { identity } } } = this.#parts;
+    const position = this.#damage === null && !gate.inForce.isTooOld ? this.#position : null;
+    if (!position?.configuration || this.#opening === null) throw noMarkError();
+    const meta = {
+      snapshotId: identity.instanceId,
+      clusterId: identity.clusterId,
+      lastIncludedIndex: position.index,
+      lastIncludedTerm: position.term,
+      logTimeMs: position.logTimeMs,
+      configurationIndex: position.configuration.index,
+      configuration: position.configuration.configuration,
+    };
+    const tables = gate.encodeTables();
+    try {
+      await this.#machine.saveState(
+        encodeMark({ ...position, meta, tables, firstVersion: gate.inForce.first }),
+      );
+      if (this.#isTrusted && !this.#isComplete) await this.#files.setComplete();
+    } catch (error) {
+      // After a failed write or sync, the content of the files is unknown.
+      if (error instanceof FileError && !isShortage(error)) this.reportDamage(error);
+      else if (!this.#hasSaveFailed) {
+        logger.warn("Could not save the state machine's files: the node will retry", {
+          event: "state_save_failed",
+          reason: String(error),
+        });
+      }
+      this.#hasSaveFailed = true;
+      throw error;
+    }
+    this.#isComplete = true;
+    this.#hasSaveFailed = false;
+    this.#savedIndex = position.index;
+  }
+
+  /** Reports a failure as damage, and never rejects. */
+  async verify(): Promise<void> {
+    const opening = this.#opening;
+    try {
+      await this.#machine.verifyFiles?.();
+    } catch (error) {
+      if (this.#opening === opening) this.reportDamage(error);
+    }
+  }
+
+  reportDamage(cause: unknown): void {
+    if (this.#damage !== null) return;
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    this.#damage = new StorageError(`Cannot use the files in "${this.#files.path}": ${reason}`, {
+      cause,
+      fix: ["check the disk, and start the node again: it rebuilds the files from its snapshot"],
+    });
+    // A snapshot of damaged files must never replace an intact one.
+    void this.#parts.gate.endCalls();
+    this.distrust();
+    this.onDamage();
+  }
+
+  /** Makes the next start rebuild the state. */
+  distrust(): void {
+    if (!this.#isTrusted) return;
+    this.#isTrusted = false;
+    void this.#enqueue(() => this.#files.invalidate());
+  }
+
+  /** Saves the state if it is consistent. Returns the error from `closeFiles`, or null. */
+  async close(): Promise<Error | null> {
+    // A failed save only makes the next start slower.
+    if (this.hasUnsaved) void this.save();
+    this.#isClosed = true;
+    void this.#parts.gate.endCalls();
+    const failure = await this.#enqueue(() => this.#closeFiles()).then(
+      () => null,
+      (error) => storageError("The state machine's closeFiles method failed", error),
+    );
+    // The last save may have found damage.
+    await this.#queue;
+    return failure;
+  }
+
+  async #openFiles(): Promise<Uint8Array | null> {
+    const opening = this.#opening = {};
+    try {
+      return await this.#machine.openFiles({
+        dataPath: this.#files.path,
+        files: this.#files.files,
+        clock: this.#parts.clock,
+        save: () => this.save(),
+        reportDamage: (error) => {
+          if (this.#opening === opening) this.reportDamage(error);
+        },
+      }) ?? null;
+    } catch (error) {
+      throw storageError("The state machine's openFiles method failed", error);
+    }
+  }
+
+  async #closeFiles(): Promise<void> {
+    if (this.#opening === null) return;
+    this.#opening = null;
+    await this.#parts.gate.endCalls();
+    await this.#machine.closeFiles();
+  }
+
+  #enqueue<Result>(operation: () => Promise<Result>): Promise<Result> {
+    const result = this.#queue.then(operation);
+    this.#queue = result.catch(() => {});
+    return result;
+  }
+}
+
+function handled(promise: Promise<void>): Promise<void> {
+  promise.catch(() => {});
+  return promise;
+}
+
+function noMarkError(): StorageError {
+  return new StorageError(
+    "Cannot save the state while the node is starting, restoring, stuck or stopping",
+  );
+}

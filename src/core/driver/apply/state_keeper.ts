@@ -1,0 +1,194 @@
+/**
+ * Maintains the files of a persistent state machine while the node runs. It saves them
+ * periodically, verifies them after a resumed start, and rebuilds them if they are damaged.
+ *
+ * To the rest of the driver, a rebuild is a restore. It ends at the index at which it began, or at
+ * a newer snapshot, so the applied index never decreases. The node votes and stores entries
+ * meanwhile.
+ *
+ * @module
+ */
+import { OverloadedError } from "../../../base/errors.ts";
+import {
+  SPACE_RETRY_MS,
+  SPACE_RETRY_MS_MAX,
+  STATE_REBUILD_WINDOW_MS,
+  STATE_REBUILDS_MAX,
+  STATE_SAVE_INTERVAL_MS,
+} from "../../../base/limits.ts";
+import { pause } from "../../../base/runtime/pause.ts";
+import type { TimerHandle } from "../../../base/runtime/runtime.ts";
+import type { StoredSnapshot } from "../../storage/snapshots/snapshot_store.ts";
+import { isShortage } from "../../storage/storage_errors.ts";
+import type { DriverOptions } from "../driver_options.ts";
+import type { AppliedPosition } from "../inbox.ts";
+import type { Proposals } from "../requests/proposals.ts";
+import type { SnapshotFaults } from "../snapshots/snapshot_faults.ts";
+import type { SnapshotTaker } from "../snapshots/snapshot_taker.ts";
+import { type ApplyLoop, NOTHING_APPLIED } from "./apply_loop.ts";
+import type { PersistentState } from "./persistent_state.ts";
+import { positionOf, replayLog } from "./restore_state.ts";
+
+interface KeptDriver {
+  readonly applyLoop: ApplyLoop;
+  readonly taker: SnapshotTaker;
+  readonly faults: SnapshotFaults;
+  readonly proposals: Proposals;
+  readonly isLeader: boolean;
+  transferLeadership(target: null): Promise<unknown>;
+}
+
+export function rebuildingError(): OverloadedError {
+  return new OverloadedError("Cannot accept the command because the node is rebuilding its state");
+}
+
+export class StateKeeper {
+  readonly #options: DriverOptions;
+  readonly #driver: KeptDriver;
+  readonly #state: PersistentState;
+  readonly #stopping = new AbortController();
+  #timer: TimerHandle | null = null;
+  /** The times of the recent rebuilds that damage caused. */
+  #damagedAtMs: number[] = [];
+  #releaseSnapshots: () => void = () => {};
+
+  constructor(options: DriverOptions, driver: KeptDriver) {
+    this.#options = options;
+    this.#driver = driver;
+    this.#state = options.persistent!;
+  }
+
+  start(): void {
+    const { applyLoop, taker } = this.#driver;
+    this.#state.source = () =>
+      applyLoop.isReadable ? { ...applyLoop.position, ...taker.growth } : null;
+    this.#state.onDamage = () => this.repairIfDamaged();
+    if (this.repairIfDamaged()) return;
+    if (this.#state.resumed === null) this.#save();
+    else void this.#verify();
+  }
+
+  /** Schedules a save. Call it after entries were applied. */
+  applied(): void {
+    if (this.#timer !== null || this.#stopping.signal.aborted) return;
+    this.#timer = this.#options.clock.setTimer(() => {
+      this.#timer = null;
+      this.#save();
+    }, STATE_SAVE_INTERVAL_MS);
+  }
+
+  restored({ index }: AppliedPosition): void {
+    this.#options.observer?.rebuilt?.(index);
+    this.#save();
+  }
+
+  #save(): void {
+    if (this.#state.hasUnsaved) this.#state.save().catch(() => this.applied());
+  }
+
+  /** After a failure, an entry may be partly applied, so no further mark is taken. */
+  stop(failure: Error | null): void {
+    this.#stopping.abort();
+    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
+    if (failure !== null) this.#state.source = () => null;
+  }
+
+  /** A resumed start has read neither the files nor the snapshot. */
+  async #verify(): Promise<void> {
+    const { faults, taker } = this.#driver;
+    // A snapshot of unverified files could replace the only intact copy.
+    taker.postpone(new Promise((resolve) => this.#releaseSnapshots = resolve));
+    await this.#state.verify();
+    this.#releaseSnapshots();
+    const { signal } = this.#stopping;
+    if (!signal.aborted && this.#state.damage === null) await faults.verifyNewest(signal);
+  }
+
+  /** If the files are damaged, makes the state unreadable immediately, and returns true. */
+  repairIfDamaged(): boolean {
+    if (this.#state.damage === null) return false;
+    this.#driver.applyLoop.rebuild(async () => {
+      // Leave the state machine's call first.
+      await Promise.resolve();
+      const { applyLoop, proposals, isLeader } = this.#driver;
+      proposals.failWaiting(rebuildingError);
+      proposals.failLogged(
+        applyLoop.appliedIndex,
+        "The node began to rebuild its state while the command was in its log: the command may " +
+          "or may not be applied",
+      );
+      if (isLeader) this.#driver.transferLeadership(null).catch(() => {});
+      this.#options.node.applied();
+      return await this.rebuild();
+    });
+    return true;
+  }
+
+  /** Creates new files from the newest snapshot and the log. Waits if the disk is full. */
+  async rebuild(): Promise<AppliedPosition> {
+    const { clock, heartbeatMs, logger, snapshots } = this.#options;
+    const { signal } = this.#stopping;
+    this.#releaseSnapshots();
+    let failure: unknown = this.#state.damage;
+    for (let waitMs = SPACE_RETRY_MS;; waitMs = Math.min(2 * waitMs, SPACE_RETRY_MS_MAX)) {
+      if (lacksSpace(failure)) {
+        const fields = { event: "state_save_failed", reason: String(failure) };
+        logger.warn("Could not write the state machine's files: the node will retry", fields);
+        await pause(waitMs, { clock, signal });
+      } else if (failure !== null && failure === this.#state.damage) this.#countDamage();
+      // The core may not have accepted a snapshot that has just arrived.
+      while (this.#isSnapshotAhead && !signal.aborted) await pause(heartbeatMs, { clock, signal });
+      const snapshot = snapshots.latest;
+      const earlier = this.#state.damage;
+      try {
+        return await this.#rebuildFrom(snapshot);
+      } catch (error) {
+        const { damage } = this.#state;
+        failure = damage !== null && damage !== earlier ? damage : error;
+        // A newer snapshot deletes the one that was being read, and the entries after it.
+        const mayRetry = failure === damage || lacksSpace(failure) || snapshots.latest !== snapshot;
+        if (signal.aborted || !mayRetry) throw failure;
+      }
+    }
+  }
+
+  get #isSnapshotAhead(): boolean {
+    const index = this.#options.snapshots.latest?.meta.lastIncludedIndex ?? 0;
+    return index > this.#driver.applyLoop.appliableIndex;
+  }
+
+  /** Throws if rebuilding does not help. */
+  #countDamage(): void {
+    const damage = this.#state.damage!;
+    const { clock, logger } = this.#options;
+    const nowMs = clock.nowMs();
+    this.#damagedAtMs = this.#damagedAtMs.filter((atMs) => nowMs - atMs < STATE_REBUILD_WINDOW_MS);
+    if (this.#damagedAtMs.push(nowMs) > STATE_REBUILDS_MAX) throw damage;
+    logger.error("The state machine's files are damaged: rebuilding them; check the disk", {
+      event: "state_damaged",
+      reason: damage.message,
+    });
+  }
+
+  async #rebuildFrom(snapshot: StoredSnapshot | null): Promise<AppliedPosition> {
+    const { gate, snapshots } = this.#options;
+    const { signal } = this.#stopping;
+    if (snapshot !== null && this.#state.damage !== null) {
+      // If the snapshot is damaged too, keep the files, which may be the last copy of the data.
+      for await (const _ of snapshots.state(snapshot)) signal.throwIfAborted();
+    }
+    signal.throwIfAborted();
+    await this.#state.reset();
+    if (snapshot === null) gate.clear();
+    else await gate.restoreSnapshot(snapshots.state(snapshot), snapshot.meta.configuration);
+    return await replayLog(this.#options, {
+      position: snapshot === null ? NOTHING_APPLIED : positionOf(snapshot.meta),
+      lastIndex: this.#driver.applyLoop.appliedIndex,
+      signal,
+    });
+  }
+}
+
+function lacksSpace(error: unknown): boolean {
+  return isShortage(error) || (error instanceof Error && lacksSpace(error.cause));
+}

@@ -1,0 +1,63 @@
+/**
+ * The directory of a state machine that keeps its files across restarts.
+ *
+ * ```
+ * machine_state/
+ *   complete    an empty marker file; without it, the files are never opened again
+ *   files/      the state machine's own directory
+ * ```
+ *
+ * The marker is created after the first save, and durably removed before the files are replaced. A
+ * crash during a deletion or a restore therefore never leaves files that look usable.
+ *
+ * @module
+ */
+import type { FileSystem } from "../../../base/runtime/runtime.ts";
+import { setMark } from "./directory_steps.ts";
+import { MACHINE_DIRECTORY, removeTree } from "./machine_directory.ts";
+
+const MARKER = "complete";
+
+/** Calls must not overlap. */
+export class MachineFiles {
+  readonly files: FileSystem;
+  /** The state machine's own directory. */
+  readonly path: string;
+  readonly #dataPath: string;
+  readonly #parent: string;
+
+  constructor(files: FileSystem, dataPath: string) {
+    this.files = files;
+    this.#dataPath = dataPath;
+    this.#parent = `${dataPath}/${MACHINE_DIRECTORY}`;
+    this.path = `${this.#parent}/files`;
+  }
+
+  exist(): Promise<boolean> {
+    return this.files.readDirectory(this.path).then((names) => names.length > 0, () => false);
+  }
+
+  async isComplete(): Promise<boolean> {
+    return await this.files.size(`${this.#parent}/${MARKER}`) !== null;
+  }
+
+  setComplete(): Promise<void> {
+    return setMark(this.files, this.#parent, MARKER);
+  }
+
+  /** Durably removes the marker. Returns the names that remain. */
+  async invalidate(): Promise<string[]> {
+    await this.files.makeDirectory(this.#parent);
+    await removeTree(this.files, `${this.#parent}/${MARKER}`);
+    await this.files.syncDirectory(this.#parent);
+    return await this.files.readDirectory(this.#parent);
+  }
+
+  /** Leaves an empty directory at `path`, in which no old file can reappear after a crash. */
+  async reset(): Promise<void> {
+    const { files } = this;
+    for (const name of await this.invalidate()) await removeTree(files, `${this.#parent}/${name}`);
+    await files.makeDirectory(this.path);
+    for (const path of [this.path, this.#parent, this.#dataPath]) await files.syncDirectory(path);
+  }
+}

@@ -1,0 +1,221 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { BadDataError, StorageError } from "../../../../src/base/errors.ts";
+import { STATE_REBUILDS_MAX, STATE_SAVE_INTERVAL_MS } from "../../../../src/base/limits.ts";
+import { FileError } from "../../../../src/base/runtime/runtime.ts";
+import { FileLedger } from "../../../kit/file_ledger.ts";
+import { FILES, LedgerWorld } from "./ledger_world.ts";
+
+/** A single node with a snapshot of three commands, and two more in its saved files. */
+async function savedWorld(create = () => new FileLedger()): Promise<LedgerWorld> {
+  const world = new LedgerWorld({ create });
+  await world.write(3);
+  await world.snapshot();
+  await world.write(2);
+  await world.save();
+  return world;
+}
+
+function work({ counts: { restored, applied } }: FileLedger): object {
+  return { restored, applied };
+}
+
+function snapshotPath(world: LedgerWorld): string {
+  return `data/snapshots/${world.node(1).machine.disk.list("data/snapshots")[0]}`;
+}
+
+function corruptSnapshot(world: LedgerWorld): string {
+  const path = snapshotPath(world);
+  world.corrupt(path, world.node(1), world.node(1).machine.disk.content(path)!.length - 49);
+  return path;
+}
+
+describe("A node with a persistent state machine", () => {
+  it("applies only the entries after the last save", async () => {
+    const world = await savedWorld();
+    await world.write(1);
+    await world.restart();
+    await world.check();
+    assert.deepEqual(work(world.ledger()), { restored: 0, applied: 1 });
+  });
+
+  const occasions: Record<string, (world: LedgerWorld) => Promise<unknown>> = {
+    "after a few seconds": (world) => world.pass(STATE_SAVE_INTERVAL_MS + 100),
+    "with a snapshot": (world) => world.snapshot().then(() => world.pass(100)),
+    "at a shutdown": (world) => world.result(world.node(1).running!.raft.stop()),
+  };
+  for (const [name, occasion] of Object.entries(occasions)) {
+    it(`saves ${name}`, async () => {
+      const world = new LedgerWorld();
+      await world.write(3);
+      await occasion(world);
+      await world.restart();
+      await world.check();
+      assert.deepEqual(work(world.ledger()), { restored: 0, applied: 0 });
+    });
+  }
+
+  it("saves on a request from within apply, and still recognizes a retry", async () => {
+    const world = await savedWorld();
+    const ledger = world.ledger();
+    let saved!: Promise<void>;
+    ledger.apply = (command) => {
+      saved = ledger.context.save();
+      return FileLedger.prototype.apply.call(ledger, command);
+    };
+    const send = () =>
+      world.node(1).running!.raft.client.propose(Uint8Array.of(9), { idempotencyKey: "once" });
+    await world.result(send());
+    await world.result(saved);
+    await world.restart();
+    assert.equal((await world.result(send())).duplicate, true);
+    assert.deepEqual(work(world.ledger()), { restored: 0, applied: 0 });
+  });
+
+  it("resumes with the same object", async () => {
+    const ledger = new FileLedger();
+    const world = await savedWorld(() => ledger);
+    await world.result(world.node(1).running!.raft.stop());
+    await world.check();
+    assert.deepEqual(work(ledger), { restored: 0, applied: 5 });
+    assert.deepEqual([ledger.counts.opened, ledger.counts.closed], [2, 1]);
+  });
+
+  it("counts the snapshot interval across restarts", async () => {
+    const world = new LedgerWorld({ snapshotEvery: 12 });
+    for (let round = 0; round < 3; round += 1) {
+      await world.write(4);
+      await world.save();
+      await world.restart();
+    }
+    await world.until(() => world.node(1).running!.status().snapshotIndex > 0, "a snapshot");
+  });
+
+  it("takes no mark after apply has thrown", async () => {
+    const world = await savedWorld();
+    const ledger = world.ledger();
+    const { saved } = ledger.counts;
+    ledger.apply = (command) => {
+      void ledger.context.save();
+      FileLedger.prototype.apply.call(ledger, command);
+      throw new Error("a bug");
+    };
+    await world.settle(world.node(1).running!.raft.propose(Uint8Array.of(9)));
+    world.written.push(9);
+    await world.until(() => world.ledger() !== ledger, "a restart");
+    await world.check();
+    assert.equal(ledger.counts.saved, saved);
+    assert.deepEqual(work(world.ledger()), { restored: 1, applied: 3 });
+  });
+
+  const finders: Record<string, (world: LedgerWorld) => Promise<unknown>> = {
+    "a query": (world) => world.check(),
+    "a snapshot": (world) => world.snapshot().catch(() => {}),
+    "verifyFiles": (world) => world.restart(),
+    "apply": async (world) => {
+      const ledger = world.ledger();
+      ledger.apply = (command) => {
+        ledger.query();
+        return FileLedger.prototype.apply.call(ledger, command);
+      };
+      await world.result(world.node(1).running!.raft.client.propose(Uint8Array.of(9)));
+      world.written.push(9);
+    },
+  };
+  for (const [name, find] of Object.entries(finders)) {
+    for (const hasSnapshot of [true, false]) {
+      it(`rebuilds after ${name} finds damage (snapshot: ${hasSnapshot})`, async () => {
+        const world = hasSnapshot ? await savedWorld() : new LedgerWorld();
+        await world.write(2);
+        await world.save();
+        world.corrupt(`${FILES}/entries`);
+        await find(world);
+        await world.until(() => world.ledger().counts.opened === 2, "new files");
+        await world.check();
+        await world.write(1);
+        await world.save();
+        await world.restart();
+        await world.check();
+        assert.deepEqual(work(world.ledger()), { restored: 0, applied: 0 });
+      });
+    }
+  }
+
+  it("stops if the files are damaged again and again", async () => {
+    const world = await savedWorld();
+    for (let round = 0; round <= STATE_REBUILDS_MAX; round += 1) {
+      await world.check();
+      world.ledger().context.reportDamage(new Error("a bad disk"));
+    }
+    await world.until(() => world.node(1).lastError instanceof StorageError, "a stop");
+    await world.check();
+    assert.equal(world.ledger().counts.restored, 1);
+  });
+
+  it("takes no snapshot until the files are verified", async () => {
+    let pass = (): void => {};
+    const verifyFiles = () => new Promise<void>((resolve) => pass = resolve);
+    const world = await savedWorld(() => Object.assign(new FileLedger(), { verifyFiles }));
+    const before = snapshotPath(world);
+    await world.restart();
+    await world.write(1);
+    const taken = world.node(1).running!.raft.triggerSnapshot();
+    await world.pass(500);
+    assert.equal(snapshotPath(world), before);
+    pass();
+    await world.result(taken);
+  });
+
+  it("replaces a damaged snapshot after a resumed start", async () => {
+    const world = await savedWorld();
+    const path = corruptSnapshot(world);
+    await world.restart();
+    await world.until(() => snapshotPath(world) !== path, "a new snapshot");
+    await world.check();
+  });
+
+  it("keeps damaged files if the snapshot is damaged too", async () => {
+    const world = await savedWorld();
+    const node = world.node(1);
+    node.rot = { path: corruptSnapshot(world), offset: 0, mask: 0, mayHide: false };
+    world.ledger().context.reportDamage(new Error("a bad disk"));
+    await world.until(() => node.lastError instanceof BadDataError, "a stop");
+    world.cluster.start(node);
+    await world.until(() => node.lastError instanceof BadDataError, "a refusal");
+    assert.equal(node.machine.disk.content(`${FILES}/entries`)?.length, 5);
+  });
+
+  for (const name of ["entries", "saved.new"]) {
+    it(`waits while the disk is too full for the file ${name}`, async () => {
+      const world = await savedWorld();
+      const { running, machine: { disk: { faults } } } = world.node(1);
+      faults.onCall = ({ kind, path }) =>
+        kind === "write" && path.endsWith(name) ? new FileError("ENOSPC", path, "full") : "ok";
+      await world.settle(running!.raft.propose(Uint8Array.of(9)));
+      world.written.push(9);
+      await world.pass(20_000);
+      const { saved } = world.ledger().counts;
+      faults.onCall = null;
+      await world.until(() => world.ledger().counts.saved > saved, "a save");
+      await world.check();
+      assert.ok(world.node(1).running === running, "the node has restarted");
+    });
+  }
+
+  it("resumes from a snapshot that the leader has sent", async () => {
+    const world = new LedgerWorld({ nodeCount: 3, trailingEntries: 0, snapshotEvery: 2 });
+    await world.write(1);
+    const follower = world.others(world.cluster.leader)[0]!;
+    await world.check(follower);
+    await world.save(follower);
+    world.cluster.crash(follower, "kill");
+    await world.write(40, 4_000);
+    await world.restart(follower);
+    await world.check(follower);
+    assert.equal(follower.watch.installations, 1);
+    await world.pass(200);
+    await world.restart(follower);
+    await world.check(follower);
+    assert.equal(world.ledger(follower).counts.restored, 0);
+  });
+});
