@@ -123,7 +123,10 @@ export interface LineCompletion {
 }
 
 export interface LineEditorOptions {
+  /** Read again for each line. */
   readonly prompt: string;
+  /** The name of the history file in the home directory. Default: that of `raft shell`. */
+  readonly historyName?: string;
   /** The message for Ctrl-C on an empty line, which explains how to exit. */
   readonly hint: string;
   /** Called on Tab with the text before the cursor. */

@@ -20,7 +20,7 @@ import type { Catalogue, Command } from "./command.ts";
 /** By default, the help overview lists only these commands. */
 const COMMON: ReadonlySet<string> = new Set([
   ...["start", "demo", "shell", "get", "put", "del", "undelete", "ls", "incr", "txn", "watch"],
-  ...["export", "import", "lock", "once", "elect", "wait healthy", "status", "health"],
+  ...["export", "import", "sql", "lock", "once", "elect", "wait healthy", "status", "health"],
   ...["member ls", "member add", "member remove", "snapshot save", "snapshot restore", "doctor"],
 ]);
 
@@ -47,6 +47,11 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> 
     "access ls, access allow, access forbid": () => import("./commands/access_command.ts"),
     "export": () => import("./commands/import/export_command.ts"),
     "import": () => import("./commands/import/import_command.ts"),
+  },
+  "SQL": {
+    "sql": () => import("./commands/sql/sql_command.ts"),
+    "sql import": () => import("./commands/sql/sql_import_command.ts"),
+    "sql export": () => import("./commands/sql/sql_export_command.ts"),
   },
   "ANY STATE MACHINE": {
     "propose, query": () => import("./commands/machine_command.ts"),

@@ -5,7 +5,7 @@
  * @module
  */
 import { KeyValueClient } from "../../client/key_value/key_value_client.ts";
-import type { ProposeOptions, ProposeOutcome } from "../../client/proposer.ts";
+import type { ProposeOptions, ProposeOutcome, sendCall } from "../../client/proposer.ts";
 import { RaftClient } from "../../client/raft_client.ts";
 import { reportsAttemptOnly } from "../../client/retry_error.ts";
 import type { DialingRuntime, Runtime } from "../../base/runtime/runtime.ts";
@@ -17,6 +17,7 @@ export type KeyValueAccess = Omit<KeyValueClient, "getText" | "getJson">;
 type ClientOperation =
   | "propose"
   | "query"
+  | typeof sendCall
   | "events"
   | "status"
   | "statusOfAll"

@@ -125,6 +125,8 @@ export interface CommandContext {
    * wait shows a notice. `why` defaults to the observed state of the nodes.
    */
   waitsFor(what: string, why?: string): void;
+  /** Disables the notice of a long wait, for requests that may outlast the timeout. */
+  endsWaiting(): void;
   /** Prints a line only with `--verbose`. */
   detail(line: string): void;
   /** Prints a progress line to stdout, or to stderr with `-o json`. */

@@ -445,6 +445,7 @@ export class LineSession {
       info,
       warn: (text) => this.#log(text),
       waitsFor: (what, why) => line.notice?.waitsFor(what, why),
+      endsWaiting: () => line.notice?.end(),
       detail: (text) => globals.verbose ? info(text) : undefined,
       show: (text) => {
         if (isJson || line.isAbandoned) info(text);

@@ -31,8 +31,8 @@ const FOLDER = join(TESTS, "testdata", "json");
 const REWRITE = process.env.JSON_SHAPES === "rewrite";
 const TOKEN = "0123456789abcdef";
 const encoder = new TextEncoder();
-/** `raft demo` starts real processes, which a unit test cannot do. */
-const UNCOVERED = ["demo"];
+/** These commands need real processes. sql_command_test.ts pins the JSON of the SQL commands. */
+const UNCOVERED = ["sql import", "sql export", "demo", "sql"];
 
 function parseLines(text: string): Record<string, unknown>[] {
   return text.split("\n").filter((line) => line.startsWith("{")).map((line) => JSON.parse(line));

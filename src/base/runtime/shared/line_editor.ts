@@ -18,7 +18,7 @@ const HISTORY_NAME = ".raft_history";
 /** Standard input and standard output must be a terminal. */
 export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
   let isClosed = false;
-  const history = new HistoryFile(join(homedir(), HISTORY_NAME));
+  const history = new HistoryFile(join(homedir(), options.historyName ?? HISTORY_NAME));
   const editor = readline.createInterface({
     input: inputStream(),
     output: process.stdout,
@@ -34,6 +34,10 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
       );
     },
   });
+  const prompt = (): void => {
+    editor.setPrompt(options.prompt);
+    editor.prompt();
+  };
   editor.on("line", (line) => {
     history.add(line);
     options.onLine(line);
@@ -50,7 +54,7 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
     process.stdout.write(editor.line === "" ? `^C\n${options.hint}\n` : "^C\n");
     editor.write(null, { ctrl: true, name: "e" });
     editor.write(null, { ctrl: true, name: "u" });
-    editor.prompt();
+    prompt();
   });
   const end = (): void => {
     if (isClosed) return;
@@ -60,7 +64,7 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
   editor.on("close", end);
   return {
     // Deno and Bun throw if `prompt` is called after the end of input.
-    prompt: () => isClosed ? undefined : editor.prompt(),
+    prompt: () => isClosed ? undefined : prompt(),
     close(): void {
       try {
         if (!isClosed) editor.close();

@@ -1,6 +1,6 @@
 /**
- * Opens the destination for `raft snapshot save` and `raft incident save`: a file, a directory, a
- * pipe, a device, or `-` for standard output.
+ * Opens the destination of a command that saves data: a file, a directory, a pipe, a device, or `-`
+ * for standard output.
  *
  * @module
  */
@@ -17,8 +17,8 @@ export interface Target {
 }
 
 interface SaveOptions {
-  /** The command group, which is also the extension of a generated file name. */
-  readonly what: "snapshot" | "incident";
+  /** The kind of data, which is also the extension of a generated file name. */
+  readonly what: "snapshot" | "incident" | "database";
   /** The destination as the user typed it. */
   readonly named: string;
   readonly overwrite: boolean;
@@ -53,7 +53,7 @@ function standardOutput({ host: { standardOutput } }: CommandContext, what: stri
       exit: ExitCode.failed,
       fix: [
         "check why the program that reads the pipe exited, then try again",
-        `or save it to a file: raft ${what} save FILE`,
+        `or save it to a file: raft ${what === "database" ? "sql export" : `${what} save`} FILE`,
       ],
       isRetryable: true,
     });

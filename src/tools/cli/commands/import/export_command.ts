@@ -3,7 +3,6 @@
  *
  * @module
  */
-import type { SnapshotSource } from "../../../../client/administration/snapshot_download.ts";
 import { data, optional, settings, text } from "../../../../core/config/settings.ts";
 import { counted } from "../../../../base/counted.ts";
 import {
@@ -12,14 +11,13 @@ import {
 } from "../../../../core/state_machine/key_value/export_key_values.ts";
 import { readBackup, verifyBackup } from "../../../../core/storage/snapshots/snapshot_file.ts";
 import { keyDocument } from "./key_line.ts";
-import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
 import { startsWithBytes, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
-import { openDownload } from "../snapshot/open_download.ts";
+import { openDownload, stateOf } from "../snapshot/open_download.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
 import type { JsonObject } from "../../format/json.ts";
-import { type Progress, withProgress } from "../../output/progress_bar.ts";
+import { withProgress } from "../../output/progress_bar.ts";
 import { interruptible } from "../../terminal.ts";
 import { refuseBase } from "../../../../core/storage/directory/witness_files.ts";
 
@@ -52,25 +50,11 @@ async function print(
   return sink.isAbandoned ? null : keys;
 }
 
-/** Verifies a snapshot while it is downloaded, and yields the state machine data in it. */
-async function* stateOf(
-  bytes: AsyncIterable<Uint8Array>,
-  { address, totalBytes }: SnapshotSource,
-  progress: Progress,
-): AsyncGenerator<Uint8Array, void> {
-  let done = 0;
-  for await (const chunk of verifySnapshot(bytes, address)) {
-    done += chunk.bytes.length;
-    progress(done, totalBytes);
-    yield* chunk.state;
-  }
-}
-
 async function exportCluster(context: CommandContext, prefix: Uint8Array): Promise<Exported> {
   const download = await openDownload(context);
   const { source } = download;
   const keys = await withProgress(context, `exporting from ${source.address}`, (progress) => {
-    const batches = exportKeyValues(stateOf(download.chunks(), source, progress));
+    const batches = exportKeyValues(stateOf(download, progress));
     return interruptible(context, () => print(context, batches, prefix), () => download.close());
   }).finally(() => download.close());
   return { keys, index: source.index, origin: `node ${source.nodeId}` };

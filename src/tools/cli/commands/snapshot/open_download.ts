@@ -1,5 +1,5 @@
 /**
- * Opens the snapshot download for `raft export`, `raft snapshot save` and `raft backup`.
+ * Opens the snapshot download for the export commands, `raft snapshot save` and `raft backup`.
  *
  * @module
  */
@@ -7,7 +7,9 @@ import { cliText } from "../../../../base/advice.ts";
 import { TLS_PLACEHOLDER } from "../../../../base/tls_advice.ts";
 import { saveWholeLogFix } from "../../../../client/administration/snapshot_advice.ts";
 import type { SnapshotDownload } from "../../../../client/administration/snapshot_download.ts";
+import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
 import type { CommandContext } from "../../command.ts";
+import type { Progress } from "../../output/progress_bar.ts";
 
 /** Warns if the snapshot lacks log entries of its node that may have been acknowledged. */
 export async function openDownload(
@@ -31,4 +33,18 @@ export async function openDownload(
     for (const step of steps) context.warn(`fix: ${cliText(step)}`);
   }
   return download;
+}
+
+/** Verifies a snapshot while it is downloaded, and yields the state machine data in it. */
+export async function* stateOf(
+  download: SnapshotDownload,
+  progress: Progress,
+): AsyncGenerator<Uint8Array, void> {
+  const { address, totalBytes } = download.source;
+  let done = 0;
+  for await (const chunk of verifySnapshot(download.chunks(), address)) {
+    done += chunk.bytes.length;
+    progress(done, totalBytes);
+    yield* chunk.state;
+  }
 }

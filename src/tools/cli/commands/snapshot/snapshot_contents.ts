@@ -4,7 +4,6 @@
  *
  * @module
  */
-import type { SignalName } from "../../../../base/runtime/process.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 import { refuseEtcdDirectory } from "../../../../core/storage/directory/etcd_directory.ts";
@@ -13,7 +12,8 @@ import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { MAGIC_BYTES, refuseForeignBackup } from "./wrong_format.ts";
 import type { JsonObject } from "../../format/json.ts";
-import { onStopSignals, signalExitCode, standardInputOf } from "../../terminal.ts";
+import { copyTo, withTemporaryDirectory } from "../../temporary_copy.ts";
+import { standardInputOf } from "../../terminal.ts";
 import { machineVersionOf } from "../../../../base/types.ts";
 import { configurationFields } from "../log/command_decoding.ts";
 
@@ -39,19 +39,9 @@ export async function readSnapshotFile<Result>(
   const chunks = isInput
     ? standardInputOf(host, ["pass a file name, or redirect standard input: < FILE"])
     : host.files.chunks(path);
-  const directory = await host.files.makeTemporaryDirectory("raft-snapshot-");
-  const end = (signal: SignalName): void => {
-    host.files.removeDirectory(directory);
-    host.exitNow(signalExitCode(signal));
-  };
-  const release = onStopSignals(context, end);
-  try {
-    const copy = await copyTo(await context.runtime(), `${directory}/snapshot`, chunks);
-    return await read(copy);
-  } finally {
-    host.files.removeDirectory(directory);
-    release();
-  }
+  return await withTemporaryDirectory(context, "raft-snapshot-", async (directory) => {
+    return await read(await copyTo(await context.runtime(), `${directory}/snapshot`, chunks));
+  });
 }
 
 async function headOf(runtime: Runtime, path: string): Promise<string> {
@@ -62,24 +52,6 @@ async function headOf(runtime: Runtime, path: string): Promise<string> {
   } finally {
     await file.close();
   }
-}
-
-async function copyTo(
-  runtime: Runtime,
-  path: string,
-  chunks: AsyncIterable<Uint8Array>,
-): Promise<string> {
-  const file = await runtime.files.open(path, "create");
-  try {
-    let position = 0;
-    for await (const chunk of chunks) {
-      file.write([chunk], position);
-      position += chunk.length;
-    }
-  } finally {
-    await file.close();
-  }
-  return path;
 }
 
 async function requireFile(runtime: Runtime, path: string): Promise<void> {

@@ -1,0 +1,86 @@
+/**
+ * Turns a user's SQLite database into one verified file with the store's page size. SQLite opens
+ * only a copy, because even a read-only connection can write beside the original.
+ *
+ * @module
+ */
+import { BadDataError, RefusedError } from "../../../../base/errors.ts";
+import { fileVersions } from "../../../../base/runtime/shared/file_versions.ts";
+import { loadSqlite, prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
+import { PAGE_BYTES } from "../../../../server/sql/protocol/sql_limits.ts";
+import { codeOf } from "../../../../server/sql/sqlite/sql_error.ts";
+import type { CommandContext } from "../../command.ts";
+import { copyTo } from "../../temporary_copy.ts";
+import { standardInputOf } from "../../terminal.ts";
+
+/** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
+const SUFFIXES = ["", "-wal", "-journal"];
+
+const FIXES: Readonly<Record<string, string[]>> = {
+  SQLITE_NOTADB: [
+    "to run a script or a dump: raft sql --file FILE",
+    "decompress or decrypt the file first",
+  ],
+  SQLITE_FULL: ["set TMPDIR to a directory with free space for twice the size of the file"],
+};
+
+async function copyDatabase(context: CommandContext, file: string, copy: string): Promise<void> {
+  const { host } = context;
+  const runtime = await context.runtime();
+  if (file === "-" || await host.files.isStream(file)) {
+    const chunks = file === "-"
+      ? standardInputOf(host, ["pass a file name"])
+      : host.files.chunks(file);
+    await copyTo(runtime, copy, chunks);
+    return;
+  }
+  const before = await fileVersions(file, SUFFIXES);
+  for (const { path, suffix } of before) {
+    await copyTo(runtime, copy + suffix, host.files.chunks(path));
+  }
+  if (JSON.stringify(await fileVersions(file, SUFFIXES)) === JSON.stringify(before)) return;
+  throw new RefusedError(`"${file}" changed while it was read: nothing was imported`, [], {
+    fix: ["stop the programs that write to it, and try again"],
+  });
+}
+
+/** Returns the path of the result, which is in `directory`, and its number of pages. */
+export async function prepareImport(
+  context: CommandContext,
+  { file, directory }: { readonly file: string; readonly directory: string },
+): Promise<{ readonly path: string; readonly pageCount: number }> {
+  const { files } = await context.runtime();
+  const [copy, converted] = [`${directory}/copy`, `${directory}/converted`];
+  await copyDatabase(context, file, copy);
+  const database = new (loadSqlite()!.DatabaseSync)(copy, {
+    // Old schemas can have such literals, and VACUUM runs their statements again.
+    enableDoubleQuotedStringLiterals: true,
+  });
+  const pragma = (text: string) => prepareNative(database, `PRAGMA ${text}`).all()[0]?.[0];
+  try {
+    const pageCount = Number(pragma("page_count"));
+    if (pageCount === 0) throw new Error("the file is empty");
+    // Leaving WAL mode moves the WAL into the file.
+    pragma("journal_mode = DELETE");
+    const pageBytes = Number(pragma("page_size"));
+    // SQLite reads the missing part of a page as zeros, which the check below may not notice.
+    if ((await files.size(copy))! < pageCount * pageBytes) throw new Error("the file is truncated");
+    const verdict = String(pragma("integrity_check(1)"));
+    if (verdict !== "ok") {
+      throw new Error(`the integrity check failed: ${verdict.split("\n").at(-1)}`);
+    }
+    if (pageBytes === PAGE_BYTES) return { path: copy, pageCount };
+    pragma(`page_size = ${PAGE_BYTES}`);
+    // Unlike a plain VACUUM, VACUUM INTO keeps the rowids of all tables.
+    prepareNative(database, "VACUUM INTO ?").run(converted);
+    return { path: converted, pageCount: (await files.size(converted))! / PAGE_BYTES };
+  } catch (cause) {
+    const fix = FIXES[codeOf(cause)] ?? [
+      "if the file is damaged, use a backup, or salvage its rows: sqlite3 FILE .recover",
+      "if its schema uses an application's own functions or collations, remove those uses first",
+    ];
+    throw new BadDataError(`Cannot import "${file}": ${(cause as Error).message}`, fix, { cause });
+  } finally {
+    database.close();
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * `raft sql`: runs SQL from an argument, a file, standard input or a prompt.
+ *
+ * @module
+ */
+import { data, optional, settings, text } from "../../../../core/config/settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { declareCommand } from "../../command.ts";
+import { standardInputOf } from "../../terminal.ts";
+import { runPrompt } from "./run_prompt.ts";
+import { runScript } from "./run_script.ts";
+import { connectSql, SqlStream } from "./sql_stream.ts";
+import { DOT_COMMANDS, readStatements, StatementReader } from "./statement_reader.ts";
+
+export const sql = declareCommand({
+  name: "sql",
+  isWrite: true,
+  summary: "Run SQL on a cluster that was started with --store sql",
+  description: "Runs the statements in the argument, in a file or on standard input. Without " +
+    "any of these, it opens a prompt. All statements share one SQLite connection. These " +
+    `commands also work: ${DOT_COMMANDS}.\n\n` +
+    "A script stops at its first error, and an open transaction is rolled back. Input that ends " +
+    "inside a transaction is an error. The exit code is 2 for invalid SQL, 4 for a violated " +
+    "constraint, and 5 or 6 if it is safe to run the command again. It is 7 if the outcome is " +
+    "unknown, or if the connection was lost after a part of the script was committed.\n\n" +
+    "Piped text output has one line per row, with | between the values and no header. -o json " +
+    "prints one line per statement, with the fields columns, rows and changes. Each row is an " +
+    "array. Integers beyond 2^53 - 1 are strings, and a blob is an object with a base64 value.\n\n" +
+    "The default timeout limits only the time to find the leader. If you set --timeout, it " +
+    "limits the whole script, or each statement at the prompt.",
+  examples: {
+    'raft sql "SELECT * FROM notes"': "run one statement",
+    "raft sql --file migration.sql": "run a script",
+    "sqlite3 app.db .dump | raft sql": "load a dump",
+    "raft sql": "open a prompt",
+  },
+  arguments: settings({
+    sql: optional(data({ placeholder: "SQL", summary: "Statements, separated by semicolons" })),
+  }),
+  options: settings({
+    file: optional(text({
+      placeholder: "FILE",
+      short: "f",
+      summary: "Read the statements from this file; - is standard input",
+    })),
+  }),
+  async run(context, { arguments: { sql }, options: { file } }) {
+    const { host, signal, globals: { timeoutMs } } = context;
+    const source = sql ?? file ?? "-";
+    const fix = ["pass the statements as one argument, or use --file FILE"];
+    if (sql !== undefined && file !== undefined) {
+      throw new UsageError("Cannot use both an argument and --file", { fix });
+    }
+    if (
+      source.trim() === "" || (source === "-" && context.isInShell) || /^\S+\.sql$/.test(sql ?? "")
+    ) {
+      throw new UsageError("Missing SQL statement", { fix });
+    }
+    const hasTimeout = context.resolved
+      .some(({ field, source }) => field.key === "timeoutMs" && source !== "default");
+    const send = await connectSql(context);
+    if (source === "-" && host.standardInput.isTerminal) {
+      await runPrompt(context, { send, callOptions: hasTimeout ? { timeoutMs } : {} });
+    } else {
+      const input = source === "-"
+        ? readStatements(standardInputOf(host, fix))
+        : sql === undefined
+        ? readStatements(host.files.chunks(source))
+        : [new StatementReader().push(sql, { isEnd: true })];
+      await runScript(context, {
+        input,
+        stream: new SqlStream(send),
+        callOptions: () => ({ signal, ...(hasTimeout && { timeoutMs: context.remainingMs() }) }),
+      });
+    }
+    return { document: {}, isPrinted: true };
+  },
+});

@@ -1,0 +1,66 @@
+/**
+ * Maps the failures of the SQL store to exit codes and advice.
+ *
+ * @module
+ */
+import type { SqlFailure } from "../../../../server/sql/protocol/sql_call.ts";
+import { reportError } from "../../errors/error_report.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+
+/** The error of one statement, or the failure of a whole request. */
+export interface SqlError {
+  readonly code: string;
+  readonly message: string;
+}
+
+const EXITS: Readonly<Record<string, ExitCode>> = {
+  BAD_REQUEST: ExitCode.usage,
+  BATON_INVALID: ExitCode.noQuorum,
+  STREAM_EXPIRED: ExitCode.noQuorum,
+  STATEMENT_TIMEOUT: ExitCode.refused,
+  DENIED: ExitCode.denied,
+  DATABASE_NOT_EMPTY: ExitCode.refused,
+  REQUEST_TOO_LARGE: ExitCode.refused,
+  TRANSACTION_TOO_LARGE: ExitCode.refused,
+  TOO_MANY_STREAMS: ExitCode.noQuorum,
+  OVERLOADED: ExitCode.noQuorum,
+  OUTCOME_UNKNOWN: ExitCode.unknownOutcome,
+  QUEUE_TIMEOUT: ExitCode.noQuorum,
+  UNAVAILABLE: ExitCode.noQuorum,
+  SQLITE_FULL: ExitCode.refused,
+} satisfies Record<SqlFailure["code"], ExitCode>;
+
+/** Any other error of a statement means that its SQL is invalid. */
+const STATEMENT_EXITS: readonly (readonly [RegExp, ExitCode])[] = [
+  [/^SQLITE_CONSTRAINT/, ExitCode.condition],
+  [/^SQLITE_(AUTH|READONLY|PERM)/, ExitCode.denied],
+  [/^SQLITE_(CORRUPT|NOTADB|IOERR)/, ExitCode.badData],
+  [/^SQLITE_(TOOBIG|NOMEM)|TOO_LARGE$/, ExitCode.refused],
+];
+
+const CHECK_FIRST = "read the data to check whether the change was committed, before you repeat it";
+const IMPORT_INSTEAD = "load a dump with virtual tables through a file: " +
+  "sqlite3 new.db < DUMP && raft sql import new.db";
+
+const FIXES: Readonly<Record<string, string[]>> = {
+  DATABASE_NOT_EMPTY: ["save the current data with raft sql export FILE, then add --force"],
+  OUTCOME_UNKNOWN: [CHECK_FIRST],
+};
+
+export function sqlFailure({ code, message }: SqlError): CommandFailure {
+  const exit = EXITS[code] ?? STATEMENT_EXITS.find(([codes]) => codes.test(code))?.[1];
+  return new CommandFailure(`${code}: ${message}`, {
+    exit: exit ?? ExitCode.usage,
+    applied: exit === ExitCode.unknownOutcome ? "unknown" : "no",
+    fix: FIXES[code] ?? (message.includes("writable_schema") ? [IMPORT_INSTEAD] : []),
+    isRetryable: exit === ExitCode.noQuorum,
+  });
+}
+
+/** Converts any error. The general advice for an unknown outcome applies only to keys. */
+export function asFailure(cause: unknown): CommandFailure {
+  if (cause instanceof CommandFailure) return cause;
+  const report = reportError(cause, { isWrite: true, name: "sql" });
+  const fix = report.exit === ExitCode.unknownOutcome ? [CHECK_FIRST] : report.fix;
+  return new CommandFailure(report.message, { ...report, fix, isRetryable: report.retryable });
+}

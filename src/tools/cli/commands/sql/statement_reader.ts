@@ -1,0 +1,119 @@
+/**
+ * Splits input that arrives in chunks into SQL statements and dot commands, such as `.tables`.
+ *
+ * @module
+ */
+import { joinBytes } from "../../../../base/bytes.ts";
+import { escapeBytes } from "../../../../base/runtime/escaped_text.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { SQL_REQUEST_BYTES_MAX } from "../../../../server/sql/protocol/sql_limits.ts";
+import { findStatement, unquote } from "../../../../server/sql/sqlite/tokenizer.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+
+export const DOT_COMMANDS = ".tables [PATTERN], .schema [PATTERN], .quit";
+
+/** Limits the number of statements in one chunk, and thus the size of a batch. */
+const CHUNK_BYTES_MAX = 64 * 1024;
+
+export interface Statement {
+  readonly text: string;
+  /** The first word in upper case, or the name of a dot command with its dot. */
+  readonly keyword: string;
+  readonly line: number;
+  /** True if it is already known that no statement follows. */
+  readonly isLast: boolean;
+}
+
+export class StatementReader {
+  #rest = "";
+  #line = 1;
+  #isInStatement = false;
+
+  get isInStatement(): boolean {
+    return this.#isInStatement;
+  }
+
+  /** Returns the statements that `chunk` completes. The last one of the input needs no semicolon. */
+  push(chunk: string, { isEnd = false } = {}): Statement[] {
+    if (this.#rest.length > SQL_REQUEST_BYTES_MAX) {
+      throw new CommandFailure(`line ${this.#line}: The statement is too long`, {
+        exit: ExitCode.refused,
+        fix: ["check for a missing quote or semicolon, or load the data with raft sql import"],
+      });
+    }
+    this.#rest += chunk;
+    if (this.#isInStatement && !isEnd && !chunk.includes(";")) return [];
+    const statements: Statement[] = [];
+    for (let span; (span = findStatement(this.#rest, 0)) !== null;) {
+      this.#take(span.start);
+      const line = this.#line;
+      const dotCommand = /^\.[^\n]*\n?/.exec(this.#rest)?.[0];
+      const isComplete = isEnd || (dotCommand?.endsWith("\n") ?? span.hasSemicolon);
+      this.#isInStatement = !isComplete && dotCommand === undefined;
+      if (!isComplete) break;
+      const text = this.#take(dotCommand?.length ?? span.end - span.start);
+      const word = /^\.?\w*/.exec(text)![0];
+      const isLast = isEnd && findStatement(this.#rest, 0) === null;
+      statements.push({ text, keyword: dotCommand ? word : word.toUpperCase(), line, isLast });
+    }
+    return statements;
+  }
+
+  #take(length: number): string {
+    const text = this.#rest.slice(0, length);
+    this.#rest = this.#rest.slice(length);
+    this.#line += text.split("\n").length - 1;
+    return text;
+  }
+}
+
+/** Yields the statements of each chunk without waiting for more input. */
+export async function* readStatements(
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Statement[], void> {
+  const reader = new StatementReader();
+  let held: Uint8Array = new Uint8Array();
+  for await (const chunk of chunks) {
+    for (let at = 0; at < chunk.length; at += CHUNK_BYTES_MAX) {
+      const bytes = joinBytes([held, chunk.subarray(at, at + CHUNK_BYTES_MAX)]);
+      // Hold back the last UTF-8 sequence, because the next chunk may continue it.
+      const start = bytes.findLastIndex((byte) => byte >> 6 !== 0b10);
+      const end = start >= bytes.length - 3 && bytes[start]! >= 0x80 ? start : bytes.length;
+      held = bytes.slice(end);
+      yield reader.push(escapeBytes(bytes.subarray(0, end)));
+    }
+  }
+  yield reader.push(escapeBytes(held), { isEnd: true });
+}
+
+export function isQuit({ keyword }: Statement): boolean {
+  return keyword === ".quit" || keyword === ".exit";
+}
+
+export function isText({ text }: Statement): boolean {
+  return text.isWellFormed() && !text.includes("\0");
+}
+
+/** Validates a statement, and translates a dot command. */
+export function sqlOf(statement: Statement): string {
+  const { text, keyword } = statement;
+  if (!isText(statement)) {
+    throw new UsageError("The input is not UTF-8 text", {
+      fix: ["save the script in UTF-8", "to load a database file: raft sql import FILE"],
+    });
+  }
+  if (!keyword.startsWith(".")) return text;
+  const pattern = unquote(text.slice(keyword.length).trim().replace(/\s*;$/, "")) || "%";
+  const matching = "FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND " +
+    `tbl_name LIKE '${pattern.replaceAll("'", "''")}'`;
+  if (keyword === ".schema") return `SELECT sql || ';' AS sql ${matching} ORDER BY rowid`;
+  if (keyword === ".tables") {
+    return `SELECT name ${matching} AND type IN ('table', 'view') ORDER BY 1`;
+  }
+  throw new UsageError(`Unknown command "${keyword}"`, {
+    fix: [
+      `expected SQL, or one of: ${DOT_COMMANDS}`,
+      "for sqlite3's other commands: raft sql export FILE",
+    ],
+  });
+}

@@ -1,0 +1,254 @@
+/** `raft sql` and its subcommands, against a node with real SQLite processes. */
+import assert from "node:assert/strict";
+import * as fs from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { detectRuntime, Raft, silentLogger, UnknownOutcomeError } from "../../../../../mod.ts";
+import type { LineEditorOptions } from "../../../../../src/base/runtime/process.ts";
+import { loadSqlite, prepareNative } from "../../../../../src/base/runtime/shared/node_sqlite.ts";
+import { SystemUserFiles } from "../../../../../src/base/runtime/shared/system_user_files.ts";
+import { sendCall } from "../../../../../src/client/proposer.ts";
+import { sqlStore } from "../../../../../src/server/sql/mod.ts";
+import { connectCluster } from "../../../../../src/tools/cli/cluster_client.ts";
+import type { FakeCluster } from "../../fake_cluster.ts";
+import { FakeHost } from "../../fake_host.ts";
+import { runLine } from "../../run_line.ts";
+
+const sqlite = loadSqlite();
+const open = (path: string) => new sqlite!.DatabaseSync(path, {});
+const newHost = () => Object.assign(new FakeHost(), { files: new SystemUserFiles() });
+
+class Bench {
+  readonly folder = fs.mkdtempSync(join(tmpdir(), "raft-sql-"));
+  address = "";
+  callCount = 0;
+
+  /** The reply to a call that contains the word LOST is lost. */
+  async run(words: string[], host = newHost()) {
+    const cluster = await connectCluster({
+      runtime: await detectRuntime(),
+      endpoints: [this.address],
+    });
+    const send = cluster[sendCall].bind(cluster);
+    cluster[sendCall] = async (call, options) => {
+      this.callCount += 1;
+      const reply = await send(call, options);
+      if (!new TextDecoder().decode(call).includes("LOST")) return reply;
+      // Release the write lock, as a change of leader would.
+      const { baton } = JSON.parse(new TextDecoder().decode(reply));
+      await send(
+        new TextEncoder().encode(JSON.stringify({ baton, requests: [{ type: "close" }] })),
+        {},
+      );
+      throw new UnknownOutcomeError("The test dropped the reply");
+    };
+    host.environment = { RAFT_TIMEOUT: "1m" };
+    return await runLine(words, { host, cluster: cluster as unknown as FakeCluster })
+      .finally(() => cluster.close());
+  }
+
+  async sql(...words: string[]): Promise<string> {
+    const { exit, output, errors } = await this.run(["sql", ...words]);
+    assert.equal(exit, 0, errors);
+    return output;
+  }
+
+  /** Returns the exit code, and the line number if the error has one. */
+  async failure(...words: string[]): Promise<number[]> {
+    const { exit, errors } = await this.run(["sql", ...words]);
+    return [exit, ...(/line (\d+):/.exec(errors)?.slice(1).map(Number) ?? [])];
+  }
+
+  /** Pastes each input after a prompt has appeared. Returns the prompts and the output. */
+  async type(...inputs: string[]) {
+    const host = newHost();
+    const prompts: string[] = [];
+    host.standardInput.isTerminal = true;
+    host.openLineEditor = (editor: LineEditorOptions) =>
+      Promise.resolve({
+        close: () => {},
+        prompt: () => {
+          prompts.push(editor.prompt.trim());
+          if (inputs.length === 0) editor.onClose();
+          else inputs.shift()!.split("\n").forEach(editor.onLine);
+        },
+      });
+    return { prompts, output: (await this.run(["sql"], host)).output };
+  }
+}
+
+function test(title: string, body: (bench: Bench) => Promise<void>): void {
+  it(title, { skip: sqlite === null && "needs node:sqlite", timeout: 120_000 }, async () => {
+    const bench = new Bench();
+    const raft = await Raft.start({
+      nodeId: 1,
+      dataPath: join(bench.folder, "data"),
+      listen: "127.0.0.1:0",
+      formation: { kind: "bootstrap" },
+      stateMachine: sqlStore(),
+      logger: silentLogger,
+      segmentBytes: 256 * 1024,
+    });
+    try {
+      bench.address = raft.address;
+      await bench.sql("CREATE TABLE t (a UNIQUE)");
+      await body(bench);
+    } finally {
+      await raft.stop();
+      fs.rmSync(bench.folder, { recursive: true });
+    }
+  });
+}
+
+describe("raft sql", () => {
+  test("prints exact values and repeated column names", async (bench) => {
+    const select = "SELECT 9223372036854775807 a, 1 a, x'00ff' b, NULL c, 2.0 d, 1e999 e";
+    assert.deepEqual(JSON.parse(await bench.sql(select, "--json")), {
+      columns: ["a", "a", "b", "c", "d", "e"],
+      rows: [[
+        "9223372036854775807",
+        1,
+        { value: "AP8=", encoding: "base64" },
+        null,
+        2,
+        "Infinity",
+      ]],
+      changes: 0,
+    });
+    assert.equal(await bench.sql(select), "9223372036854775807|1|x'00ff'||2.0|Infinity\n");
+    assert.equal(await bench.sql(`DELETE FROM t; ${select}`, "--field", "rows.0.1"), "1\n");
+    assert.equal(await bench.sql(".tables\n.schema t"), "t\nCREATE TABLE t (a UNIQUE);\n");
+  });
+
+  test("batches inserts, and stops at the line of the first error", async (bench) => {
+    const inserts = Array.from(
+      { length: 500 },
+      (_, a) => `INSERT OR ROLLBACK INTO t VALUES (${a});`,
+    );
+    const script = join(bench.folder, "script.sql");
+    fs.writeFileSync(script, ["BEGIN;", ...inserts, ...inserts, "COMMIT;"].join("\n"));
+    assert.deepEqual(await bench.failure("--file", script), [4, 502]);
+    assert.ok(bench.callCount < 10);
+    assert.deepEqual(await bench.failure(`\nSELEC 1; ${inserts[0]}`), [2, 2]);
+    assert.deepEqual(await bench.failure(`BEGIN; ${inserts[0]}`), [2]);
+    assert.deepEqual(await bench.failure(`SAVEPOINT s; ${inserts[0]}\n.quit`), [2]);
+    assert.equal(await bench.sql("SELECT * FROM t"), "");
+  });
+
+  test("exits with a retryable code only if nothing was committed", async (bench) => {
+    const lost = "INSERT INTO t VALUES ('LOST'); INSERT INTO t VALUES (2);";
+    assert.deepEqual(await bench.failure(`BEGIN;\n${lost} COMMIT`), [6, 2]);
+    assert.deepEqual(await bench.failure(`INSERT INTO t VALUES (1); BEGIN;\n${lost}`), [7, 2]);
+    assert.deepEqual(await bench.failure(lost), [7, 1]);
+    assert.equal(await bench.sql("SELECT * FROM t"), "1\nLOST\n");
+  });
+
+  test("prompts for more lines, and discards pasted lines after an error", async (bench) => {
+    const typed = await bench.type(
+      "BEGIN;",
+      "INSERT INTO t",
+      "VALUES (1);",
+      "SELEC;\nCOMMIT;",
+      "SELECT * FROM t;",
+    );
+    assert.deepEqual(typed, {
+      prompts: ["sql>", "sql*>", "...*>", "sql*>", "sql*>", "sql*>"],
+      output: "1\n",
+    });
+    assert.equal(await bench.sql("SELECT * FROM t"), "");
+  });
+
+  test("runs nothing at the prompt after it has lost connection state", async (bench) => {
+    const lost = "SELECT 'LOST';";
+    for (
+      const state of [
+        "BEGIN;",
+        "PRAGMA foreign_keys = OFF;",
+        "CREATE TEMP TABLE t (a);",
+        "SAVEPOINT LOST;",
+      ]
+    ) {
+      const { output } = await bench.type(state, lost, "SELECT 1;", ".reconnect", "SELECT 2;");
+      assert.equal(output, "2\n", state);
+    }
+    assert.equal((await bench.type(lost, "SELECT 1;")).output, "1\n");
+  });
+});
+
+describe("raft sql import", () => {
+  test("includes the WAL, keeps rowids, and leaves the source unchanged", async (bench) => {
+    for (const pageBytes of [512, 4096, 65536]) {
+      const path = join(bench.folder, `${pageBytes}.db`);
+      const source = open(path);
+      source.exec(`PRAGMA page_size = ${pageBytes}; PRAGMA journal_mode = WAL;
+        PRAGMA wal_autocheckpoint = 0; CREATE TABLE u (b);
+        INSERT INTO u (rowid, b) VALUES (${pageBytes}, zeroblob(1100000))`);
+      const contents = () => ["", "-wal", "-shm"].map((suffix) => fs.readFileSync(path + suffix));
+      const before = contents();
+      const link = `${path}.link`;
+      fs.symlinkSync(path, link);
+      assert.deepEqual(await bench.failure("import", link), [10]);
+      const document = JSON.parse(await bench.sql("import", link, "--force", "--json"));
+      assert.deepEqual(document, {
+        file: link,
+        bytes: 4096 * Number(await bench.sql("PRAGMA page_count")),
+      });
+      assert.deepEqual(contents(), before);
+      source.close();
+      assert.equal(await bench.sql("SELECT rowid, length(b) FROM u"), `${pageBytes}|1100000\n`);
+    }
+  });
+
+  test("rejects a file that is damaged or that changes", async (bench) => {
+    const path = join(bench.folder, "bad.db");
+    const source = open(path);
+    source.exec("CREATE TABLE u AS SELECT randomblob(20000)");
+    source.close();
+    const intact = new Uint8Array(fs.readFileSync(path));
+    for (const bad of ["", "SELECT 1;", intact.slice(0, -1), intact.slice().fill(7, 8192, 8196)]) {
+      fs.writeFileSync(path, bad);
+      assert.deepEqual(await bench.failure("import", path, "--force"), [9]);
+    }
+    fs.writeFileSync(path, intact);
+    const host = newHost();
+    host.files.chunks = (read: string) => {
+      fs.writeFileSync(`${path}-wal`, "");
+      return new SystemUserFiles().chunks(read);
+    };
+    assert.equal((await bench.run(["sql", "import", path, "--force"], host)).exit, 10);
+    assert.equal(await bench.sql(".tables"), "t\n");
+  });
+});
+
+describe("raft sql export", () => {
+  test("writes the same file from the cluster, a snapshot and a backup", async (bench) => {
+    const [file, snapshot] = [join(bench.folder, "out.db"), join(bench.folder, "snapshot")];
+    await bench.sql("INSERT INTO t VALUES (7)");
+    const { index, ...document } = JSON.parse(await bench.sql("export", file, "--json"));
+    assert.deepEqual([typeof index, document], ["number", {
+      file,
+      bytes: 3 * 4096,
+      from: "node 1",
+    }]);
+    const database = open(file);
+    assert.deepEqual(prepareNative(database, "SELECT a FROM t").all(), [[7n]]);
+    database.close();
+    const expected = fs.readFileSync(file);
+    const backups = fs.mkdtempSync(`${bench.folder}/`);
+    await bench.run(["snapshot", "save", snapshot]);
+    await bench.run(["backup", "run", backups]);
+    await bench.sql("DELETE FROM t");
+    for (const from of [snapshot, backups]) {
+      await bench.sql("export", file, "--overwrite", "--from", from);
+      assert.deepEqual(fs.readFileSync(file), expected);
+    }
+    assert.deepEqual(await bench.failure("export", file), [10]);
+    fs.writeFileSync(snapshot, fs.readFileSync(snapshot).fill(7, 9000, 9001));
+    assert.deepEqual(await bench.failure("export", file, "--overwrite", "--from", snapshot), [9]);
+    fs.writeFileSync(`${file}-wal`, "frames");
+    assert.deepEqual(await bench.failure("export", file, "--overwrite"), [10]);
+    assert.deepEqual(fs.readFileSync(file), expected);
+    assert.deepEqual(fs.readdirSync(bench.folder).filter((name) => /partial/.test(name)), []);
+  });
+});

@@ -1,0 +1,50 @@
+/** Splitting SQL input that arrives in chunks. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { describe, it } from "node:test";
+import {
+  readStatements,
+  sqlOf,
+  type Statement,
+  StatementReader,
+} from "../../../../../src/tools/cli/commands/sql/statement_reader.ts";
+
+async function read(bytes: Uint8Array, size: number): Promise<Statement[]> {
+  async function* chunks() {
+    for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
+  }
+  const statements = [];
+  for await (const some of readStatements(chunks())) statements.push(...some);
+  return statements;
+}
+
+describe("readStatements", () => {
+  it("finds the same statements and lines for every chunk size", async () => {
+    const trigger =
+      "CREATE TRIGGER g AFTER INSERT ON t BEGIN\nSELECT CASE 1 WHEN 1 THEN 2 END;\nEND";
+    const select = "select 'a;''\r\n.quit é€😀', [b;]\n, 1 +\n.5";
+    const bytes = new TextEncoder().encode(
+      `\ufeff-- it's;\r\n${select};;\n/* ;\n*/\n.tables it's\n${trigger}; SELECT é`,
+    );
+    for (let size = 1; size <= bytes.length; size += 1) {
+      assert.deepEqual(
+        (await read(bytes, size)).map(({ line, text }) => [line, text]),
+        [[2, select], [8, ".tables it's\n"], [9, trigger], [11, "SELECT é"]],
+      );
+    }
+  });
+
+  it("rejects other encodings instead of replacing their bytes", async () => {
+    for (const encoding of ["latin1", "utf16le"] as const) {
+      const [statement] = await read(Buffer.from("SELECT 'é';", encoding), 3);
+      assert.throws(() => sqlOf(statement!), { name: "UsageError" });
+    }
+  });
+
+  it("limits the length of an unfinished statement", () => {
+    const reader = new StatementReader();
+    reader.push("SELECT '");
+    reader.push("x".repeat(16 * 2 ** 20));
+    assert.throws(() => reader.push("x"), { exit: 10 });
+  });
+});
