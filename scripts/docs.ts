@@ -21,6 +21,7 @@ const target = join(root, "dist", "docs");
 /** Assigns a name to a topic by its source file. The first match wins. */
 const topics: readonly (readonly [topic: string, files: RegExp])[] = [
   ["A node in your program", /^src\/(?:server\/(?:library|node)|core\/driver)\//],
+  ["The SQL store", /^src\/server\/sql\//],
   ["Clients", /^src\/(?:client|core\/wire\/messages)\/(?!key_value|kv_)/],
   ["Keys and values", /key_value|kv_messages/],
   ["State machines of your own", /^src\/core\/state_machine\//],
@@ -148,10 +149,11 @@ const suites = findFiles(root, "src/tools/testing").filter((path) =>
 const isClean = writePages(["mod.ts"], {
   name: "raft",
   target,
-  more: "[raft/testing](testing/index.html) has the simulator, and the tests of parts of your own.",
+  more: "[raft/sql](sql/index.html) has the SQL store. " +
+    "[raft/testing](testing/index.html) has the simulator, and the tests of parts of your own.",
 }) && writePages(["src/tools/testing/mod.ts", ...suites], {
   name: "raft/testing",
   target: join(target, "testing"),
-});
+}) && writePages(["src/server/sql/mod.ts"], { name: "raft/sql", target: join(target, "sql") });
 if (isClean) console.log("wrote dist/docs/index.html");
 else process.exitCode = 1;

@@ -37,6 +37,7 @@ const commonJs = join(target, "commonjs");
 /** The entry points that package.json exports. */
 const library = {
   mod: join(root, "mod.ts"),
+  sql: join(root, "src/server/sql/mod.ts"),
   testing: join(root, "src/tools/testing/mod.ts"),
   "hard_state_contract": join(root, "src/tools/testing/hard_state_contract.ts"),
   "log_contract": join(root, "src/tools/testing/log_contract.ts"),

@@ -45,6 +45,28 @@ if (!metrics.ok) throw new Error(await metrics.text());
 await raft.stop();
 `;
 
+/** Prints the result of a query, or the error of a runtime without node:sqlite. */
+const sqlProgram = `
+import { Raft } from "raft";
+import { sqlFetch, sqlStore } from "raft/sql";
+async function query() {
+  const raft = await Raft.start({
+    nodeId: 1,
+    dataPath: "sql-data",
+    listen: "127.0.0.1:0",
+    formation: { kind: "bootstrap" },
+    stateMachine: sqlStore(),
+  });
+  const requests = ["CREATE TABLE IF NOT EXISTS t AS SELECT 'hello'", "SELECT * FROM t"]
+    .map((sql) => ({ type: "execute", stmt: { sql } }));
+  const request = { method: "POST", body: JSON.stringify({ requests }) };
+  const { results } = await (await sqlFetch(raft)("http://raft/v2/pipeline", request)).json();
+  await raft.stop();
+  return results[1].response.result.rows[0][0].value;
+}
+query().then(console.log, (error) => console.log(error.message));
+`;
+
 /** Prints the globals that an import changes. The first scan initializes lazy globals. */
 const globals = `
 const look = () => {
@@ -90,6 +112,7 @@ console.log(error instanceof RaftError, error.stack.includes(".cjs:") ? "CommonJ
 /** A program that only type-checks with the package's own declarations. */
 const typed = `
 import { defineStateMachine, detectRuntime, KeyValueClient, RaftClient } from "raft";
+import { sqlFetch, type SqlLimits, sqlStore } from "raft/sql";
 import { simulate } from "raft/testing";
 import { logContract } from "raft/testing/log_contract";
 export async function read(endpoint: string) {
@@ -109,6 +132,7 @@ export const got = (store: KeyValueClient) => store.get("greeting");
 export const counter = defineStateMachine({ total: 0 }).command("add", (state) => ++state.total);
 // @ts-expect-error: the result is a number.
 export const add = (client: RaftClient): Promise<string> => counter.client(client).add();
+export const sql = (client: RaftClient, limits: SqlLimits) => [sqlStore(limits), sqlFetch(client)];
 export const others = [simulate, logContract];
 `;
 
@@ -163,6 +187,8 @@ describe("the npm package", () => {
   before(() => {
     writeFileSync(join(folder, "example.mjs"), keyValueProgram);
     writeFileSync(join(folder, "counter.ts"), example.replace("7100 + id", `[${ports}][id - 1]`));
+    writeFileSync(join(folder, "sql.mjs"), sqlProgram);
+    writeFileSync(join(folder, "sql.cjs"), transformSync(sqlProgram, { format: "cjs" }).code);
     writeFileSync(join(folder, "globals.mjs"), globals);
     writeFileSync(join(folder, "typed.ts"), typed);
     writeFileSync(join(folder, "typed.cts"), typed);
@@ -193,6 +219,16 @@ describe("the npm package", () => {
   for (const [runtime, command] of Object.entries({ ...runners, Node: ["node"] })) {
     it(`runs a node and a client on ${runtime}`, () => {
       assert.equal(run(folder, [...command, "example.mjs"]), "hello");
+    });
+
+    it(`runs the SQL store on ${runtime}, or names the missing module`, () => {
+      const probe =
+        "!!process.getBuiltinModule?.('node:sqlite')?.StatementSync.prototype.setReturnArrays";
+      const hasSqlite = runtime !== "Node" ||
+        run(folder, ["node", "--no-warnings", "-p", probe]) === "true";
+      for (const program of ["sql.mjs", "sql.cjs"]) {
+        assert.match(run(folder, [...command, program]), hasSqlite ? /^hello$/ : /node:sqlite/);
+      }
     });
   }
 

@@ -1,0 +1,1 @@
+export * from "../src/server/sql/mod.ts";

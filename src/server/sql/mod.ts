@@ -1,0 +1,10 @@
+/**
+ * The package entry "raft/sql": a replicated SQLite database for an embedded node. Pass
+ * `sqlStore()` to `Raft.start` as its `stateMachine`, and `sqlFetch(raft)` to a libSQL client as its
+ * `fetch`.
+ *
+ * @module
+ */
+export type { SqlLimits } from "./protocol/sql_limits.ts";
+export { sqlFetch } from "./sql_fetch.ts";
+export { sqlStore } from "./sql_store.ts";
