@@ -9,8 +9,9 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/autopilot/restore_follower_test.ts",
   "tests/server/node/clients/access_table_test.ts",
   "tests/tools/cli/cluster/health_advice_test.ts",
+  "tests/tools/cli/commands/sql/sql_command_test.ts",
   "tests/tools/cli/settings/setting_sources_test.ts",
   "tests/tools/incident/simulated_incidents_test.ts",
-  "tests/tools/testing/sqlite_state_test.ts",
+  "tests/released/sqlite_state_test.ts",
   "tests/mutations_test.ts",
 ];

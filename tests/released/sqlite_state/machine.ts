@@ -3,8 +3,6 @@
  * file starts empty, and the node rebuilds it from its snapshot and log at every start.
  *
  * Usage: raft start --id 1 --bootstrap --state-machine sqlite_state/machine.ts
- *
- * node.ts embeds it in a program. docs/guides/sqlite.md explains the design and the limits.
  */
 import { Buffer } from "node:buffer";
 import type { ApplyContext, OpenContext, QueryContext, StateMachine } from "raft";
