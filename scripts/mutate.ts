@@ -66,6 +66,7 @@ const run: MutantRun = {
     releases: seedsOf(3),
     deployments: seedsOf(1),
     hastyDeployments: seedsOf(1),
+    sql: seedsOf(10),
     disasters: seedsOf(30),
     health: seedsOf(30),
     cores: seedsOf(200),

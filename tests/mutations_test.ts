@@ -37,6 +37,7 @@ describe("the catalogue of source mutations", () => {
         releases: none,
         deployments: none,
         hastyDeployments: none,
+        sql: none,
         cores: { first: 1, count: 1_000 },
         decoders: none,
         disasters: none,

@@ -12,6 +12,7 @@ import { healthMutations } from "./health_mutations.ts";
 import type { Mutation } from "./mutation.ts";
 import { nodeMutations } from "./node_mutations.ts";
 import { retryMutations } from "./retry_mutations.ts";
+import { sqlMutations } from "./sql_mutations.ts";
 import { storeMutations } from "./store_mutations.ts";
 import { versionMutations } from "./version_mutations.ts";
 import { witnessMutations } from "./witness_mutations.ts";
@@ -27,6 +28,7 @@ export const catalogue: readonly Mutation[] = [
   ...autopilotMutations,
   ...disasterMutations,
   ...healthMutations,
+  ...sqlMutations,
   ...storeMutations,
   ...versionMutations,
   ...decoderMutations,

@@ -62,6 +62,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     releases: () => kinds,
     deployments: () => [],
     hastyDeployments: () => [],
+    sql: () => [],
     disasters: () => [],
     health: () => [],
     cores: () => [JSON.stringify(cores)],

@@ -17,6 +17,7 @@ export type Simulator =
   | "hastyDeployments"
   | "disasters"
   | "health"
+  | "sql"
   | "cores"
   | "decoders";
 

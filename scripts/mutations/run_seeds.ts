@@ -3,7 +3,7 @@
  *
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
- *     bun run_seeds.ts deployments|hastyDeployments|disasters|health FIRST COUNT
+ *     bun run_seeds.ts deployments|hastyDeployments|disasters|health|sql FIRST COUNT
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -63,6 +63,10 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
       const { violation } = (await runHealth(seed, { drain })).result;
       if (violation !== null) throw new Error(`Seed ${seed} failed: ${violation}`);
     };
+  },
+  sql: async () => {
+    const { simulateSql } = await import("../../tests/server/sql/simulation/simulate_sql.ts");
+    return async (seed) => void await simulateSql(seed);
   },
   decoders: async () => {
     // The fuzz targets are large, so only this simulator loads them.

@@ -47,6 +47,8 @@ export class Committer {
   readonly #encoder = new PartEncoder();
   readonly #held: HeldReply[] = [];
   #rounds: Promise<void> | null = null;
+  /** Ends the wait for a ReadIndex. */
+  #interrupt: (error: Error) => void = () => {};
   #isStopped = false;
 
   constructor(parts: ServiceParts, files: PageFiles, failed: (error: unknown) => void) {
@@ -71,6 +73,7 @@ export class Committer {
   /** Proposes nothing more. A change that is already proposed can still release its replies. */
   stop(): void {
     this.#isStopped = true;
+    this.#interrupt(new SupersededError());
   }
 
   /** Settles the remaining replies. Call it after `stop`, and after the last `hold`. */
@@ -101,7 +104,10 @@ export class Committer {
   }
 
   async #confirm(): Promise<void> {
-    await this.#parts.host.confirm();
+    await new Promise((resolve, reject) => {
+      this.#interrupt = reject;
+      this.#parts.host.confirm().then(resolve, reject);
+    });
     if (this.#files.state.version !== this.#version) throw new SupersededError();
   }
 

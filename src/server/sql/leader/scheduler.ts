@@ -15,9 +15,9 @@ import type { SqlReport, SqlTask, WalPosition } from "../protocol/sql_process.ts
 import type { Committer } from "./committer.ts";
 import {
   OUTCOME_UNKNOWN,
+  processEnded,
   TOO_MANY_STREAMS,
   transactionTooLarge,
-  unavailable,
 } from "./service_advice.ts";
 import { ProcessPool, TASKS_PER_PROCESS_MAX, type Worker } from "./process_pool.ts";
 import type { Call, ServiceParts } from "./service_parts.ts";
@@ -196,6 +196,8 @@ export class Scheduler {
 
   #reported(task: Task, report: SqlReport): void {
     const { call, stream, mayWrite } = task;
+    // SQLite has rebuilt the WAL's index after a crash, so the position no longer counts commits.
+    if (report.position.commits === 0 && report.position.frames > 0) this.#owner.restart();
     const before = mayWrite ? this.written : report.position;
     if (mayWrite) {
       this.#writingCount -= 1;
@@ -255,11 +257,10 @@ export class Scheduler {
   #exited(worker: Worker<Task>, reason: string): void {
     const [running] = worker.tasks;
     if (!worker.isKilled) {
-      const message = `A SQLite process ended unexpectedly: ${reason}`;
-      this.#parts.host.warn(message, "sql_process_ended");
+      this.#parts.host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
       // The statement may have caused the crash, so it does not run again.
       if (running !== undefined) {
-        worker.culprit ??= { task: running, failure: unavailable(message) };
+        worker.culprit ??= { task: running, failure: processEnded(reason) };
       }
     }
     // The process may have left a transaction in the WAL that the WAL's index does not show.

@@ -58,6 +58,12 @@ export function unavailable(reason: string): SqlFailure {
   return { code: "UNAVAILABLE", message: `${reason}. ${ROLLED_BACK} It is safe to retry.` };
 }
 
+export function processEnded(reason: string): SqlFailure {
+  const [, detail] = /^SQLITE_NOMEM: (.*)/.exec(reason) ?? [];
+  if (detail === undefined) return unavailable(`A SQLite process ended unexpectedly: ${reason}`);
+  return { code: "SQLITE_NOMEM", message: `${detail}. ${ROLLED_BACK} Use smaller values.` };
+}
+
 export function statementTimeout({ statementTimeoutMs }: SqlLimits): SqlFailure {
   return {
     code: "STATEMENT_TIMEOUT",

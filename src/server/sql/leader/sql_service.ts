@@ -8,7 +8,7 @@ import { pause } from "../../../base/runtime/pause.ts";
 import type { LeaderService, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { PageFiles } from "../pages/page_files.ts";
-import { readPipeline } from "../protocol/pipeline.ts";
+import { hasBaton, readPipeline } from "../protocol/pipeline.ts";
 import { decodeImport, encodeFailure, type ImportChunk } from "../protocol/sql_call.ts";
 import {
   CALLS_PENDING_BYTES_MAX,
@@ -85,6 +85,10 @@ export class SqlService implements LeaderService {
       };
       this.#submit(call);
     });
+  }
+
+  continues(body: Uint8Array): boolean {
+    return hasBaton(body);
   }
 
   close(): Promise<void> {

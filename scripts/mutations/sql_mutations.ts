@@ -1,0 +1,49 @@
+/**
+ * Mutations of the SQL store's page machine and leader service.
+ *
+ * @module
+ */
+import type { Mutation } from "./mutation.ts";
+
+export const sqlMutations: readonly Mutation[] = [
+  {
+    name: "sql_no_version_check",
+    fault: "The page machine applies a change that was made for another version of the database.",
+    simulator: "sql",
+    file: "src/server/sql/pages/page_machine.ts",
+    find: "if (header.version !== state.version) return VOID;",
+    replace: "",
+  },
+  {
+    name: "sql_reply_before_commit",
+    fault: "The SQL service replies before the cluster has committed the change.",
+    simulator: "sql",
+    file: "src/server/sql/leader/committer.ts",
+    find: "this.#held.push(reply);",
+    replace: 'this.#held.push({ ...reply, settle: () => {} });\n reply.settle("committed");',
+  },
+  {
+    name: "sql_read_unconfirmed",
+    fault: "The SQL service replies to a read without a ReadIndex.",
+    simulator: "sql",
+    file: "src/server/sql/leader/committer.ts",
+    find: "else await this.#confirm();",
+    replace: "",
+  },
+  {
+    name: "sql_unknown_as_rolled_back",
+    fault: "A transaction with an unknown outcome is treated as rolled back.",
+    simulator: "sql",
+    file: "src/server/sql/leader/committer.ts",
+    find: "if (nextChangeId === null) this.#proposedCommits = target.commits;",
+    replace: "",
+  },
+  {
+    name: "sql_two_writers",
+    fault: "A transaction loses the write lock between its requests.",
+    simulator: "sql",
+    file: "src/server/sql/leader/scheduler.ts",
+    find: "if (!call.pipeline.closes) this.#lockHolder = stream;",
+    replace: "",
+  },
+];
