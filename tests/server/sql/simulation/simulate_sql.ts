@@ -21,6 +21,7 @@ import {
   type WorkloadOptions,
 } from "../../../../src/tools/simulator/clients/workload.ts";
 import { simulate } from "../../../../src/tools/simulator/simulation.ts";
+import { drawPlan } from "../../../../src/tools/simulator/simulation_plan.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { pipelineOf, replyOf, StandIn } from "./stand_in.ts";
 
@@ -28,7 +29,9 @@ export function simulateSql(seed: number) {
   // Changes of several entries are slow to simulate, so the other runs use a small WAL instead.
   const pagesMax = seed % 4 === 0 ? 270 : 6;
   const options = { seed, durationMs: 12_000, clientCount: 4, witness: seed % 5 === 0 };
-  return simulate(options, { drain, subject: () => sqlSubject(pagesMax) });
+  // A call has no deadline while its connection is alive, because TCP never drops a single frame.
+  const kinds = drawPlan(seed, options).faults.kinds.filter((kind) => kind !== "frame_loss");
+  return simulate({ ...options, kinds }, { drain, subject: () => sqlSubject(pagesMax) });
 }
 
 function sqlSubject(pagesMax: number): SimulationSubject {

@@ -664,6 +664,16 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.up(1, `--id 1 ${TYPED}`);
     },
   },
+  "the leader cannot start SQLite": {
+    findings: ["sql_unavailable"],
+    advice: "check_node",
+    async cause(world) {
+      await world.form(1, "--state-machine sql.ts");
+      world.canStartProcesses = false;
+      world.up(1, "--id 1 --state-machine sql.ts");
+    },
+    follow: (world) => void (world.canStartProcesses = true),
+  },
   "an effect keeps failing": {
     findings: ["effect_failing"],
     advice: "check_node",

@@ -3,6 +3,9 @@ import assert from "node:assert/strict";
 import { z } from "zod";
 import { readTlsFacts } from "../../../../src/base/runtime/shared/tls_facts.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../src/base/runtime/runtime.ts";
+import { DEFAULT_SQL_LIMITS } from "../../../../src/server/sql/protocol/sql_limits.ts";
+import { SqlMachine } from "../../../../src/server/sql/sql_machine.ts";
+import { StandIn } from "../../../server/sql/simulation/stand_in.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { helloOfClient } from "../../../../src/core/transport/dial.ts";
@@ -69,6 +72,7 @@ export class AdviceWorld extends LineWorld {
   readonly steps = new Map<number, number>();
   /** The typed state machine on each host. The default is `typedMachine()`. */
   readonly definitions = new Map<number, ReturnType<typeof typedMachine>>();
+  canStartProcesses = true;
   readonly #machines = new Map<number, SimulatedMachine>();
   readonly #authority = new FakeHost();
   readonly #flags = new Map<number, string>();
@@ -144,6 +148,12 @@ export class AdviceWorld extends LineWorld {
     host.files.set("typed.ts", "");
     const definition = this.definitions.get(number) ?? typedMachine();
     host.modules.set("typed.ts", () => Promise.resolve({ default: definition }));
+    host.files.set("sql.ts", "");
+    const standIn = new StandIn(running.machine.runtime!);
+    const start: typeof standIn.start = (...args) =>
+      this.canStartProcesses ? standIn.start(...args) : assert.fail("Too many processes");
+    const sql = new SqlMachine(start, DEFAULT_SQL_LIMITS);
+    host.modules.set("sql.ts", () => Promise.resolve({ default: sql }));
     const { network } = running.machine.runtime!;
     const { connect, listen } = network;
     // The node checks its certificate, but the simulated connections are not encrypted.
