@@ -396,6 +396,9 @@ struct StatusAnswer {
 
   emptyMembers @47 :List(Storage.MemberId);
   # The members at whose address a node without data has recently responded to this node.
+
+  runsSql @48 :Bool;
+  # True if the node runs the SQL store. False on a witness.
 }
 
 struct RevocationStatus {

@@ -137,7 +137,8 @@ struct Identity {
 
   machineKind @30 :UInt16;
   # The kind of state machine that the data belongs to: 1 for the key-value store, 2 for a custom
-  # state machine. 0 on a witness, or if unknown. An older release drops it when it writes the file.
+  # state machine, 3 for the SQL store. 0 on a witness, or if unknown. An older release drops it
+  # when it writes the file.
 }
 
 struct Recovery {

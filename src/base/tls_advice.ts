@@ -1,5 +1,8 @@
-/** Adds TLS flags to the `raft start` commands that errors and reports suggest. */
+/** Adds TLS and store flags to the `raft start` commands that errors and reports suggest. */
 import { shellQuote, tlsFlagsFor } from "./advice.ts";
+import { MachineKind } from "./types.ts";
+
+const START_COMMAND = /(?:^|: )(?:env -i \S+ )?raft start (?:--data \S+ )?--id (\S+)/;
 
 /** The flags to suggest if the paths of the node's certificates are unknown. */
 export const TLS_PLACEHOLDER: readonly string[] = ["--tls-dir", "TLS_DIR"];
@@ -13,7 +16,18 @@ export function flagsText(flags: readonly string[]): string {
 
 /** Appends `flags` if `text` ends with a start command that has no TLS flag. */
 export function withTlsFlags(text: string, flags: readonly string[] = TLS_PLACEHOLDER): string {
-  const id = /(?:^|: )(?:env -i \S+ )?raft start (?:--data \S+ )?--id (\S+)/.exec(text)?.[1];
+  const id = START_COMMAND.exec(text)?.[1];
   if (id === undefined || text.includes(" --tls-")) return text;
   return text + flagsText(tlsFlagsFor(id, flags));
+}
+
+export function storeFlags(kind: MachineKind | undefined): readonly string[] {
+  return kind === MachineKind.sql ? ["--store", "sql"] : [];
+}
+
+/** Appends `--store sql` if `text` ends with the start command of a server. */
+export function withSqlStore(text: string): string {
+  return START_COMMAND.test(text) && !/ --(?:store|witness)\b/.test(text)
+    ? `${text} --store sql`
+    : text;
 }

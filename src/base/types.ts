@@ -205,6 +205,9 @@ export const FULL_HASH_FORMAT: Format = 9;
  */
 export const TYPED_FORMAT: Format = 10;
 
+/** A cluster with the SQL store starts in at least this format, so older releases refuse it. */
+export const SQL_STORE_FORMAT: Format = 10;
+
 export interface ClockReading {
   /** Whole milliseconds since 1970. */
   readonly wallMs: number;

@@ -15,7 +15,7 @@ import * as membershipAdvice from "../../src/server/node/membership_advice.ts";
 import * as incidentAdvice from "../../src/tools/incident/incident_advice.ts";
 import { snapshotFix } from "../../src/tools/cli/cluster/machine_view.ts";
 import { rootOwnerNote } from "../../src/tools/cli/commands/snapshot/restored_result.ts";
-import { commandFixOf, ofCommand } from "../../src/base/errors.ts";
+import { commandFixOf, errorText, ofCommand } from "../../src/base/errors.ts";
 
 const advice = {
   ...baseAdvice,
@@ -203,7 +203,12 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   notCaughtUpFix: [advice.notCaughtUpFix(3)],
   otherClusterFix: advice.otherClusterFix("blue"),
   describeKind: [advice.describeKind(1), advice.describeKind(2)],
-  otherKindFix: [advice.otherKindFix(1), advice.otherKindFix(2)],
+  otherKindFix: [1, 2, 3].flatMap((needed) =>
+    [2, 3].map((own) => advice.otherKindFix(needed, own))
+  ),
+  noSqlStoreError: errorText(advice.noSqlStoreError()).fix,
+  olderClusterError: errorText(advice.olderClusterError("a:1")).fix,
+  onlySqlError: errorText(advice.onlySqlError()).fix,
   otherNodeFix: advice.otherNodeFix(3),
   OTHER_MACHINE_FIX: [advice.OTHER_MACHINE_FIX],
   ownNameFix: [advice.ownNameFix("n1")],

@@ -80,6 +80,8 @@ export interface Membership {
   readonly members: readonly ClusterMember[];
   /** The status of the witness (the member without a state machine). Omitted if there is none. */
   readonly witness?: WitnessStatus | undefined;
+  /** True if the cluster runs the SQL store. Omitted otherwise. */
+  readonly runsSql?: boolean | undefined;
   /** The ids of the spares (learners that can replace a missing voter), if there are any. */
   readonly spares?: readonly NodeId[] | undefined;
   /** The ids of the members that are behind in applying committed entries, if there are any. */
@@ -107,6 +109,7 @@ export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership
     successor: transferTarget || null,
     transferTarget,
     ...(witness && { witness }),
+    ...(status.runsSql && { runsSql: true }),
     ...(spares && { spares }),
     ...(applyBehind && { applyBehind }),
     members: status.members.map(({ id, address, voter, reachable, matchIndex }) => ({

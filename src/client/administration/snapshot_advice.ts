@@ -10,7 +10,8 @@ interface SourceNode {
   readonly lastIndex: Index;
   /** Only the node itself knows the path of its data directory. */
   readonly dataPath?: string;
-  readonly tlsFlags?: readonly string[];
+  /** The flags for TLS and the store. */
+  readonly flags?: readonly string[];
 }
 
 /** The copy listens on this address, where no node of the old cluster can reach it. */
@@ -30,7 +31,7 @@ export function saveWholeLogFix(node: SourceNode): Words[] {
       `cp -a ${shellQuote(dataPath)} ${copyPath}`,
     ),
     byCommand("turn the copy into a cluster", `raft recover apply ${copy} --confirm ${clusterId}`),
-    ...saveCopySteps({ nodeId, copyPath, flags: node.tlsFlags ?? [] }),
+    ...saveCopySteps({ nodeId, copyPath, flags: node.flags ?? [] }),
   ];
 }
 
@@ -48,7 +49,9 @@ export function saveCopySteps(
   },
 ): Words[] {
   const copy = `--data ${shellQuote(copyPath)} --id ${nodeId} --listen ${COPY_ADDRESS}`;
-  const machine = flags.includes("--state-machine") ? "" : ", except a custom --state-machine";
+  const machine = flags.includes("--state-machine") || flags.includes("--store")
+    ? ""
+    : ", except a custom --state-machine";
   const hasTls = flags.some((flag) => flag.startsWith("--tls-"));
   return [
     // With the node's RAFT_BACKUP, the copy would write backups that compete with the cluster's own.

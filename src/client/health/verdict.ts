@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { withTlsFlags } from "../../base/tls_advice.ts";
+import { withSqlStore, withTlsFlags } from "../../base/tls_advice.ts";
 import type { HealthFinding, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import { nodeStatusOf, type WireStatus } from "../../core/wire/messages/node_status.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
@@ -46,6 +46,7 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
   findings.sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
   // Only a node with TLS reports a revocation list.
   const usesTls = state.statuses.some(({ revocations }) => revocations !== undefined);
+  const runsSql = state.statuses.some((status) => status.runsSql);
   const isOutage = blockers.some(({ code }) => OUTAGES.includes(code));
   const isDegraded = findings.some(({ severity }) => severity !== "info");
   return {
@@ -53,15 +54,20 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
     canWrite: blockers.length === 0 &&
       !findings.some(({ code }) => code === "store_full" || code === "sql_unavailable"),
     failuresTolerated: blockers.length > 0 ? 0 : failuresTolerated(state),
-    findings: usesTls ? findings.map(keepingTls) : findings,
+    findings: findings.map((found) => keepingFlags(found, { usesTls, runsSql })),
   };
 }
 
-/** Adds the TLS flag to the start commands of a finding. */
-function keepingTls(found: HealthFinding): HealthFinding {
-  const actions = found.actions.map((one) =>
-    one.command ? { ...one, command: withTlsFlags(one.command) } : one
-  );
+/** Adds the cluster's flags to the start commands of a finding. */
+function keepingFlags(
+  found: HealthFinding,
+  { usesTls, runsSql }: { readonly usesTls: boolean; readonly runsSql: boolean },
+): HealthFinding {
+  const actions = found.actions.map((one) => {
+    if (!one.command) return one;
+    const command = runsSql ? withSqlStore(one.command) : one.command;
+    return { ...one, command: usesTls ? withTlsFlags(command) : command };
+  });
   return { ...found, actions };
 }
 

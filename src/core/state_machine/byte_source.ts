@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { joinBytes } from "../../base/bytes.ts";
 
 /** Concurrent reads are not supported. */
 export class ByteSource implements AsyncIterable<Uint8Array> {
@@ -31,6 +32,14 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
       filled += part.length;
     }
     return bytes.subarray(0, filled);
+  }
+
+  /** Like `read`, but leaves the bytes in the stream. */
+  async peek(length: number): Promise<Uint8Array> {
+    const bytes = await this.read(length);
+    this.#chunk = joinBytes([bytes, this.#chunk.subarray(this.#offset)]);
+    this.#offset = 0;
+    return bytes;
   }
 
   async isAtEnd(): Promise<boolean> {

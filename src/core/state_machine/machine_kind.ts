@@ -6,6 +6,7 @@
 import { isSameBytes, joinBytes } from "../../base/bytes.ts";
 import { MachineKind } from "../../base/types.ts";
 import { decodeKvCommand } from "../wire/messages/kv_request_decoder.ts";
+import type { ByteSource } from "./byte_source.ts";
 import { KEY_VALUE_FORMAT } from "./key_value/key_value_snapshot.ts";
 import { KeyValueStore } from "./key_value/key_value_store.ts";
 import { isServed } from "./leader_service.ts";
@@ -41,7 +42,12 @@ export function kindOfCommand(bytes: Uint8Array): MachineKind {
   return isKeyValueCommand(bytes) ? MachineKind.keyValue : MachineKind.custom;
 }
 
-function hasSqlMagic(bytes: Uint8Array): boolean {
+/** `source` must be at the state machine's own bytes, and stays there. */
+export async function isSqlSnapshot(source: ByteSource): Promise<boolean> {
+  return hasSqlMagic(await source.peek(SQL_MAGIC.length));
+}
+
+export function hasSqlMagic(bytes: Uint8Array): boolean {
   return isSameBytes(bytes.subarray(0, SQL_MAGIC.length), SQL_MAGIC);
 }
 

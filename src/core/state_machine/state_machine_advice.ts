@@ -1,7 +1,7 @@
 /** Advice for state machine errors: snapshots, versions, stuck nodes and the quota. */
 import type { Words } from "../../base/advice.ts";
 import { counted, isOrAre, namedNodes } from "../../base/counted.ts";
-import { InvalidRequestError } from "../../base/errors.ts";
+import { DeniedError, InvalidRequestError } from "../../base/errors.ts";
 import { MachineKind, type NodeId } from "../../base/types.ts";
 
 export const BAD_SNAPSHOT_FIX: Words = {
@@ -19,13 +19,29 @@ export const CUSTOM_MACHINE_FIX: Words = {
 
 export function describeKind(kind: MachineKind | undefined): string {
   if (kind === MachineKind.keyValue) return "the key-value store";
+  if (kind === MachineKind.sql) return "the SQL store";
   return kind === MachineKind.custom
     ? "a custom state machine"
     : "an unknown kind of state machine";
 }
 
 /** Advice for a node that must run a state machine of the kind `needed`. */
-export function otherKindFix(needed: MachineKind): Words {
+export function otherKindFix(needed: MachineKind, own?: MachineKind): Words {
+  if (needed === MachineKind.sql) {
+    return {
+      program: 'pass sqlStore() from "raft/sql" as stateMachine',
+      command: "start the node with --store sql" +
+        (own === MachineKind.custom ? ", and without --state-machine" : ""),
+    };
+  }
+  if (own === MachineKind.sql) {
+    const why = "the SQL store needs a new cluster and data directory";
+    const instead = needed === MachineKind.keyValue ? "" : ", and use the cluster's state machine";
+    return {
+      program: `omit sqlStore()${instead}; ${why}`,
+      command: `omit --store sql${instead}; ${why}`,
+    };
+  }
   if (needed === MachineKind.keyValue) {
     return {
       program: "omit stateMachine; a custom state machine needs a new cluster and data directory",
@@ -47,6 +63,16 @@ export function noSqlStoreError(): InvalidRequestError {
     }],
     reasonCode: "machine_kind_differs",
   });
+}
+
+export function olderClusterError(address: string): DeniedError {
+  return new DeniedError(
+    `Cannot join ${address} with the SQL store: that node's raft release has no SQL store`,
+    {
+      fix: [otherKindFix(MachineKind.keyValue, MachineKind.sql)],
+      reasonCode: "machine_kind_differs",
+    },
+  );
 }
 
 export function onlySqlError(): InvalidRequestError {

@@ -93,8 +93,8 @@ export function restoreInterrupted(path: string): Interruption {
 export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan DIR…";
 
 /** Advice for a node that is a quorum by itself. A recovery would create a second cluster. */
-export function justStartFix(path: string, id: NodeId, tlsFlags: readonly string[]): string {
-  return `start it: raft start --id ${id} --data ${shellQuote(path)}${flagsText(tlsFlags)}`;
+export function justStartFix(path: string, id: NodeId, flags: readonly string[]): string {
+  return `start it: raft start --id ${id} --data ${shellQuote(path)}${flagsText(flags)}`;
 }
 
 /** `file` records that TLS is required, and `flags` are the TLS flags of the last run. */

@@ -7,6 +7,7 @@
  */
 import { DeniedError, NotFoundError } from "../../base/errors.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS, HANDSHAKE_TIMEOUT_MS } from "../../base/limits.ts";
+import { olderClusterError } from "../../core/state_machine/state_machine_advice.ts";
 import { NodeCertificate } from "../node/port/node_certificate.ts";
 import { silentLogger } from "../../core/observability/logger.ts";
 import { NetworkError, type Runtime } from "../../base/runtime/runtime.ts";
@@ -18,6 +19,7 @@ import type {
   StatusResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import { type HelloReply, SPARE_PROTOCOL } from "../../core/wire/messages/hello.ts";
+import { oldestFormatOf } from "../startup/decide_kind.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 
 export type ProbeOutcome =
@@ -148,13 +150,18 @@ export class AdminClient {
     const request = { type: "changeMembership", requestId: 1, force: false } as const;
     const isOwn = (reply: HelloReply): boolean =>
       this.#isOwn(reply) && reply.clusterId === (clusterId ?? reply.clusterId);
+    const lacksStore = ({ formatMax }: HelloReply): boolean =>
+      formatMax < oldestFormatOf(this.#options.program?.machineKind);
     const result = await this.#request(address, {
       request: (reply) =>
-        isOwn(reply) && reply.protocol >= SPARE_PROTOCOL ? { ...request, changes: [change] } : null,
+        isOwn(reply) && !lacksStore(reply) && reply.protocol >= SPARE_PROTOCOL
+          ? { ...request, changes: [change] }
+          : null,
       timeoutMs: HANDSHAKE_TIMEOUT_MS,
     }).catch((error: Error) => error);
     if (result instanceof Error) return { answer: null, reason: `${address}: ${result.message}` };
     const { reply, answer } = result;
+    if (isOwn(reply) && lacksStore(reply)) throw olderClusterError(address);
     if (answer?.type === "membershipAnswer") return { answer, clusterId: reply.clusterId };
     if (answer?.type !== "errorAnswer") {
       const older =

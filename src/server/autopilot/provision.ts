@@ -4,6 +4,9 @@
  *
  * @module
  */
+import { InvalidRequestError } from "../../base/errors.ts";
+import { describeKind, otherKindFix } from "../../core/state_machine/state_machine_advice.ts";
+import { contentsOf } from "../backup/manual_restore.ts";
 import { restoreBackup } from "../backup/restore_backup.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
 import { clusterIdOf, deriveClusterId } from "../startup/cluster_id.ts";
@@ -22,8 +25,9 @@ import { identityPath, readIdentity } from "../../core/storage/directory/identit
 import { BOOTSTRAP_FILE } from "../../core/storage/directory/bootstrap_file.ts";
 import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
 import { hasAutomaticRestoreMark } from "../../core/storage/repair/restore_directory.ts";
-import { FORMAT_MIN, type NodeId } from "../../base/types.ts";
+import { FORMAT_MIN, MachineKind, type NodeId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import { isOtherKind } from "../startup/decide_kind.ts";
 import type { AutopilotOptions, NamedStart } from "./autopilot_options.ts";
 import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
 
@@ -129,13 +133,23 @@ async function withOutcome<Result>(
   }
 }
 
-function restore(
+async function restore(
   options: AutopilotOptions,
   { backup, nodeId }: StartupOutcome & { readonly action: "restore"; readonly nodeId: NodeId },
 ): Promise<void> {
   const { place, restoreFrom } = options.backups!;
   const drill = restoreFrom !== undefined && { drillName: options.clusterName };
-  return restoreBackup({ ...options, place }, { backup, nodeId, ...drill });
+  const own = options.program.machineKind;
+  const needed = (await contentsOf({ ...options, place }, backup))?.machineKind;
+  // The node decides between the other kinds, because a custom one may extend the key-value store.
+  if (isOtherKind(own, needed) && [own, needed].includes(MachineKind.sql)) {
+    throw new InvalidRequestError(
+      `Cannot restore "${backup.file}" into ${describeKind(own)}: it is a backup of ` +
+        describeKind(needed),
+      { fix: [otherKindFix(needed!, own)], reasonCode: "machine_kind_differs" },
+    );
+  }
+  await restoreBackup({ ...options, place }, { backup, nodeId, ...drill });
 }
 
 async function create(

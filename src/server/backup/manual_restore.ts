@@ -11,7 +11,7 @@ import { shellQuote } from "../../base/advice.ts";
 import { StorageError } from "../../base/errors.ts";
 import { INDEX_LEAP } from "../../base/limits.ts";
 import type { RestoredDirectory } from "../../core/storage/repair/restore_directory.ts";
-import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
+import type { Address, ClusterId, Index, MachineKind, NodeId } from "../../base/types.ts";
 import { withBackupFile } from "./backup_file.ts";
 import type { Backup } from "./backup_names.ts";
 import { membersOf, readHistories, ScanCache } from "./destination_survey.ts";
@@ -26,7 +26,7 @@ interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "onProgress
 }
 
 export interface ManualRestore extends RestoredDirectory {
-  readonly hasCustomMachine: boolean;
+  readonly machineKind: MachineKind | undefined;
   /** The last known member addresses of the old clusters, which may still be running. */
   readonly oldAddresses: readonly Address[];
   /** The clusters that prevent the restored cluster's backups from becoming the latest. */
@@ -62,7 +62,7 @@ export async function restoreManually(
   };
   return {
     ...restored,
-    hasCustomMachine: contents?.keyValue === null,
+    machineKind: contents?.machineKind,
     oldAddresses: [...oldAddresses].filter((address) => address !== ""),
     rivalIds: rivalsOfRestore(start, histories),
   };
@@ -89,7 +89,7 @@ async function highestStoredRevision(
 }
 
 /** Returns null if the backup is damaged, unreadable or deleted. */
-async function contentsOf(
+export async function contentsOf(
   { runtime, place, signal }: RestoreContext,
   backup: Backup,
 ): Promise<SnapshotContents | null> {

@@ -5,6 +5,7 @@
  */
 import { BadDataError } from "../../base/errors.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
+import { MachineKind } from "../../base/types.ts";
 import { ByteSource } from "../../core/state_machine/byte_source.ts";
 import { DEDUPLICATION_LIMITS } from "../../core/state_machine/exactly_once/deduplication.ts";
 import { restoreDeduplication } from "../../core/state_machine/exactly_once/deduplication_snapshot.ts";
@@ -14,12 +15,14 @@ import {
   type KeyValueSummary,
   readKeyValueSummary,
 } from "../../core/state_machine/key_value/key_value_snapshot.ts";
+import { isSqlSnapshot } from "../../core/state_machine/machine_kind.ts";
 import { readSnapshotState } from "../../core/storage/snapshots/snapshot_file.ts";
 
 export interface SnapshotContents {
   readonly sessions: number;
   readonly answers: number;
-  /** Null if the snapshot belongs to a custom state machine. */
+  readonly machineKind: MachineKind;
+  /** Null unless the snapshot belongs to the key-value store. */
   readonly keyValue: KeyValueSummary | null;
 }
 
@@ -34,7 +37,10 @@ export async function readContents(
   try {
     const sessions = (await restoreSessions(source, SESSION_LIMITS)).count;
     const answers = (await restoreDeduplication(source, DEDUPLICATION_LIMITS)).count;
-    return { sessions, answers, keyValue: await readKeyValueSummary(source).catch(nullIfBad) };
+    const otherKind = await isSqlSnapshot(source) ? MachineKind.sql : MachineKind.custom;
+    const keyValue = await readKeyValueSummary(source).catch(nullIfBad);
+    const machineKind = keyValue === null ? otherKind : MachineKind.keyValue;
+    return { sessions, answers, machineKind, keyValue };
   } catch (error) {
     return nullIfBad(error);
   } finally {

@@ -8,6 +8,7 @@
  * @module
  */
 import { ShutdownError } from "../../base/errors.ts";
+import { storeFlags } from "../../base/tls_advice.ts";
 import { incompleteStateError } from "../../client/administration/snapshot_advice.ts";
 import { tlsFlagsOf } from "./options/derived_options.ts";
 import type { Running, ThisNode } from "./this_node.ts";
@@ -44,8 +45,8 @@ export async function awaitCompleteState(node: ThisNode, { driver }: Running): P
     if (isStalled) {
       const { identity: { nodeId, clusterId }, directory: { path: dataPath } } = node;
       const indexes = { appliedIndex, commitIndex, lastIndex };
-      const tlsFlags = tlsFlagsOf(node.options);
-      throw incompleteStateError({ nodeId, clusterId, dataPath, tlsFlags, ...indexes });
+      const flags = [...storeFlags(node.identity.machineKind), ...tlsFlagsOf(node.options)];
+      throw incompleteStateError({ nodeId, clusterId, dataPath, flags, ...indexes });
     }
     await new Promise<void>((resolve) => clock.setTimer(resolve, POLL_MS));
   }

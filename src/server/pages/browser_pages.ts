@@ -151,10 +151,9 @@ export class BrowserPages {
     if (view?.changes && client !== null) return client;
     const isServed = view?.members.some(({ id, status }) => status && id !== view.witness?.id);
     if (isServed && client !== null) {
-      return {
-        code: "no_store",
-        message: "This cluster runs a custom state machine, so it has no keys",
-      };
+      const runsSql = view?.members.some(({ status }) => status?.runsSql);
+      const machine = runsSql ? "the SQL store" : "a custom state machine";
+      return { code: "no_store", message: `This cluster runs ${machine}, so it has no keys` };
     }
     const reason = view === null ? this.#options.waiting?.() ?? STARTING : "no server responds";
     return { code: "unavailable", message: `Cannot read the keys: ${reason}` };

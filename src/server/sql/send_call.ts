@@ -3,17 +3,18 @@
  *
  * @module
  */
-import { AbortedError, RaftError, UnreachableError } from "../../base/errors.ts";
+import { AbortedError, RaftError } from "../../base/errors.ts";
 import { type RequestOptions, sendCall } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { Raft } from "../library/raft.ts";
-import { isTemporaryError } from "../node/clients/forwarder.ts";
 import { hasBaton, mayCommit } from "./protocol/pipeline.ts";
 import { encodeFailure, type SqlFailure } from "./protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX } from "./protocol/sql_limits.ts";
 
 /** How often a read is sent if its replies are lost. */
 const ATTEMPTS_MAX = 4;
+
+const NO_LEADER_CODES: readonly string[] = ["no_quorum", "overloaded", "shutdown", "unreachable"];
 
 /** Waits for a leader that accepts the call, and resolves with its reply. */
 export interface CallSender {
@@ -53,7 +54,7 @@ export async function deliverCall(sender: CallSender, call: Uint8Array): Promise
         const failure = lostReplyFailure(call, error);
         if (failure !== null) return encodeFailure(failure);
         if (attempt < ATTEMPTS_MAX) continue;
-      } else if (!isTemporaryError(error) && !(error instanceof UnreachableError)) throw error;
+      } else if (!NO_LEADER_CODES.includes(error.code)) throw error;
       const message = `No leader completed the request (${error.message}). Nothing was ` +
         "committed: retry the transaction, and check the cluster with raft status";
       return encodeFailure({ code: "UNAVAILABLE", message });

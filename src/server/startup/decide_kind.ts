@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { MachineKind } from "../../base/types.ts";
+import { type Format, FORMAT_MIN, MachineKind, SQL_STORE_FORMAT } from "../../base/types.ts";
 
 /** The kind that the snapshot or the log shows. An `empty` directory has no snapshot or command. */
 export type DataKind = MachineKind | "empty" | "unclear";
@@ -34,6 +34,8 @@ export function decideKindByRecord({ own, recorded, isRejoining }: KindFacts): K
 }
 
 export function decideKindByData({ own, recorded }: KindFacts, data: DataKind): KindDecision {
+  // The log of the SQL store never contains stray commands.
+  if (data === "unclear" && own === MachineKind.sql) data = MachineKind.custom;
   const needed = data === "empty" ? undefined : recorded ?? (data === "unclear" ? undefined : data);
   return needed === undefined || needed === own
     ? { action: "start", record: needed }
@@ -48,6 +50,11 @@ export function kindOfCommands(kinds: readonly MachineKind[]): DataKind {
   const [first] = kinds;
   if (first === undefined) return "empty";
   return 2 * kinds.filter((kind) => kind === first).length > kinds.length ? first : "unclear";
+}
+
+/** Older releases declare no kind, so only their format shows that they lack the SQL store. */
+export function oldestFormatOf(kind: MachineKind | undefined): Format {
+  return kind === MachineKind.sql ? SQL_STORE_FORMAT : FORMAT_MIN;
 }
 
 /** Witnesses and older releases declare no kind, and match every kind. */

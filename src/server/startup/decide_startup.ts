@@ -19,7 +19,7 @@
  * @module
  */
 import { isDrillId } from "../../base/drill_id.ts";
-import type { ClusterId } from "../../base/types.ts";
+import { type ClusterId, MachineKind } from "../../base/types.ts";
 import { chooseOrigin, type Origin } from "./choose_origin.ts";
 import { clusterIdOf, deriveClusterId } from "./cluster_id.ts";
 import { agreeOnMembers, completeAgreement } from "./discovered_members.ts";
@@ -123,7 +123,8 @@ function decideOnNewCluster(facts: EmptyNodeFacts): StartupDecision {
   const other = origin === "empty" &&
     facts.probes.find(({ source, result }) =>
       source === "configured" && result.kind === "empty" &&
-      isOtherKind(result.machineKind, facts.options.machineKind)
+      (isOtherKind(result.machineKind, facts.options.machineKind) ||
+        (result.lacksSql && facts.options.machineKind === MachineKind.sql))
     );
   if (other) return wait({ code: "machine_kind_differs", address: other.address });
   if (formation.kind === "find") {

@@ -77,7 +77,7 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
     case "machine_kind_differs":
       return advice(
         `${reason.address} runs another kind of state machine than this node`,
-        "start all servers with the same --state-machine",
+        "start all servers with the same store or --state-machine",
       );
     case "no_member":
       return advice("no member of the cluster responds");

@@ -89,6 +89,12 @@ describe("the modules that a command loads", () => {
     }
   });
 
+  it("include nothing of the SQL store for a key-value node, with any optional feature", () => {
+    const server = matching(Object.keys(inputs), /^src\/server\/(?!sql\/)/);
+    const paths = closureOf([...always, "mod.ts", pathOf("start/start_command.ts"), ...server]);
+    assert.deepEqual(matching(paths, /^src\/server\/sql\/|sqlite/), []);
+  });
+
   it("do not include the certificate libraries until they are needed", () => {
     const paths = closureOf([...connected, ...files.map(pathOf)]);
     assert.deepEqual(matching(paths, /^@peculiar|^reflect-metadata/), []);

@@ -9,7 +9,9 @@ import { ByteSource } from "../byte_source.ts";
 import { DEDUPLICATION_LIMITS } from "../exactly_once/deduplication.ts";
 import { restoreDeduplication } from "../exactly_once/deduplication_snapshot.ts";
 import { SESSIONS_FORMAT } from "../exactly_once/session_snapshot.ts";
+import { isSqlSnapshot } from "../machine_kind.ts";
 import { badSnapshot, readSnapshotFrames } from "../snapshot_frames.ts";
+import { onlySqlError } from "../state_machine_advice.ts";
 import { HISTORY_FORMAT } from "./key_value_history_snapshot.ts";
 import type { KeyLeaseView } from "./key_value_leases.ts";
 import {
@@ -50,6 +52,7 @@ export async function* exportKeyValues(
   try {
     for await (const _ of readSnapshotFrames(source, SESSIONS_FORMAT));
     const batch = new Batch(await readEtcdIds(source));
+    if (await isSqlSnapshot(source)) throw onlySqlError();
     const records = new KeyValueRecords(batch);
     for await (const body of readSnapshotFrames(source, KEY_VALUE_FORMAT)) {
       records.push(body);

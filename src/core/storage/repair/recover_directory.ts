@@ -29,6 +29,7 @@
  *
  * @module
  */
+import { storeFlags } from "../../../base/tls_advice.ts";
 import {
   confirmRecovery,
   confirmRecoveryFix,
@@ -228,7 +229,7 @@ function checkAllowed(
     throw new RefusedError(
       `Cannot recover "${path}": node ${nodeId} forms a quorum by itself, so it needs no recovery`,
       [],
-      { fix: [justStartFix(path, nodeId, tlsFlags)] },
+      { fix: [justStartFix(path, nodeId, [...storeFlags(identity.machineKind), ...tlsFlags])] },
     );
   }
   if (confirm === clusterId) return;

@@ -376,6 +376,7 @@ const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswe
   incomingVoters: unlessEmpty(memberIds),
   withoutSpace: unlessEmpty(memberIds),
   revocations: optionalStruct(REVOCATIONS),
+  runsSql: optional(bool, false),
   targetVoters: optional(integer, 0),
   formerClusterIds: unlessEmpty(ids),
   revisionOffset: optional(integer, 0),

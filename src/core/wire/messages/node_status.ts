@@ -109,6 +109,8 @@ export interface NodeStatus {
    * use TLS, or if its release has no revocation list.
    */
   readonly revocations?: { readonly count: number; readonly digest: string } | undefined;
+  /** True if the node runs the SQL store. Omitted otherwise, and on a witness. */
+  readonly runsSql?: boolean | undefined;
   /** The state of scheduled backups. Omitted if the node does not write scheduled backups. */
   readonly backup?: BackupStatus | undefined;
   /** The learners that will become voters after they have caught up. */

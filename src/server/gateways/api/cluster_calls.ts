@@ -5,9 +5,10 @@
  *
  * @module
  */
-import { RaftError, ShutdownError } from "../../../base/errors.ts";
+import { NoQuorumError, RaftError, ShutdownError } from "../../../base/errors.ts";
 import { API_REQUEST_MS_MAX, WATCH_PROGRESS_MS } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
+import { isTemporary } from "../../../client/retry_rule.ts";
 import type { Requests, WatchSink } from "../../../core/driver/requests/requests.ts";
 import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
 import { formatRequestId } from "../../../core/state_machine/exactly_once/command_id.ts";
@@ -16,7 +17,8 @@ import type {
   QueryFreshness,
   QueryOutcome,
 } from "../../../core/wire/messages/client_messages.ts";
-import { isTemporaryError } from "../../node/clients/forwarder.ts";
+import { errorCodeOf } from "../../node/clients/error_code.ts";
+import { ForwardedError } from "../../node/clients/forwarder.ts";
 import {
   type ClusterAccess,
   type Failure,
@@ -104,8 +106,8 @@ export class ClusterCalls {
   }
 
   /**
-   * Repeats only the attempts that had no effect, and rejects with the last attempt's error. The
-   * time limit starts at the first failure, because an accepted call may take minutes.
+   * Repeats only the attempts that had no effect. The time limit starts at the first failure,
+   * because an accepted call may take minutes.
    */
   async call(request: Uint8Array): Promise<Uint8Array> {
     const { call, clock } = this.#options;
@@ -114,10 +116,9 @@ export class ClusterCalls {
       try {
         return await call!(request);
       } catch (error) {
+        if (!mayRepeat(error)) throw error;
         const waitedMs = clock.nowMs() - (failedAtMs ??= clock.nowMs());
-        const mayRetry = error instanceof RaftError && error.applied === "no" &&
-          isTemporaryError(error) && !(error instanceof ShutdownError);
-        if (!mayRetry || waitedMs >= API_REQUEST_MS_MAX) throw error;
+        if (waitedMs >= API_REQUEST_MS_MAX) throw new NoQuorumError(error.message);
         const delayMs = CALL_RETRY_MS + waitedMs / 10;
         await new Promise<void>((resolve) => clock.setTimer(resolve, delayMs));
       }
@@ -180,6 +181,13 @@ export class ClusterCalls {
     this.#isClosed = true;
     this.#loop.close();
   }
+}
+
+/** If the local node stops, the client must switch to another node. */
+function mayRepeat(error: unknown): error is RaftError {
+  return error instanceof RaftError && error.applied === "no" &&
+    !(error instanceof ShutdownError) &&
+    isTemporary(error instanceof ForwardedError ? error.answer.code : errorCodeOf(error));
 }
 
 function failureProblem({ error, isTimeout, applied, attempts }: Failure): Problem {

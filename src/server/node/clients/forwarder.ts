@@ -19,7 +19,6 @@ import {
   type SendFailure,
 } from "../../../client/connections/client_connection.ts";
 import { EarliestTimer } from "../../../client/pending/earliest_timer.ts";
-import { isTemporary } from "../../../client/retry_rule.ts";
 import type {
   MembershipOutcome,
   MembershipRequest,
@@ -41,7 +40,6 @@ import type { Address, NodeId } from "../../../base/types.ts";
 import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import type { ConnectionLimits } from "../port/connection_limits.ts";
-import { errorCodeOf } from "./error_code.ts";
 
 /** Delay before reconnecting to a leader that rejected a forwarding connection. */
 const REFUSED_MS = 10_000;
@@ -62,11 +60,6 @@ export class ForwardedError extends RaftError {
     this.applied = answer.applied;
     this.answer = answer;
   }
-}
-
-/** True if the same request may succeed later, or on another node. */
-export function isTemporaryError(error: RaftError): boolean {
-  return isTemporary(error instanceof ForwardedError ? error.answer.code : errorCodeOf(error));
 }
 
 interface Link {

@@ -41,6 +41,7 @@ import {
   VERSIONED_FORMAT,
 } from "../../../base/types.ts";
 import { encodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
+import { oldestFormatOf } from "../../startup/decide_kind.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { syncLog } from "../../../core/storage/log/log.ts";
@@ -198,7 +199,8 @@ export class Formation {
     const voters = this.#members();
     const program = declarationOf(this.#node.options);
     const { isAgreed, formatVersion } = this.#node.identity;
-    const least = isAgreed ? Math.max(SPARE_FORMAT, formatVersion) : FORMAT_MIN;
+    const agreed = isAgreed ? Math.max(SPARE_FORMAT, formatVersion) : FORMAT_MIN;
+    const least = Math.max(agreed, oldestFormatOf(program.machineKind));
     if (voters.length > 1) return configurationOf(voters, least);
     const format = program.holdsFormat ? least : program.formatMax;
     const first = configurationOf(voters, format);

@@ -145,7 +145,7 @@ function checkPeer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   if (isOtherKind(hello.machineKind, policy.machineKind)) {
     const reason = `Node ${hello.nodeId} runs ${describeKind(hello.machineKind)}, but node ` +
       `${policy.nodeId} runs ${describeKind(policy.machineKind)}: start all servers with the ` +
-      "same state machine";
+      "same store or state machine";
     return { ...refuse("noCommonVersion", reason), reasonCode: "machine_kind_differs" };
   }
   const older = olderProgramMessage(hello, policy);

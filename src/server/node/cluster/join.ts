@@ -14,6 +14,8 @@
  */
 import type { Words } from "../../../base/advice.ts";
 import { certificateFix } from "../../../base/security_advice.ts";
+import { olderClusterError } from "../../../core/state_machine/state_machine_advice.ts";
+import { oldestFormatOf } from "../../startup/decide_kind.ts";
 import {
   findMembersFix,
   keepingRole,
@@ -226,6 +228,8 @@ export class Joiner {
     const foreign = this.#foreign.responded(endpoint, reply, this.#node.clock.nowMs());
     if (foreign !== null) return foreign;
     if (reply.refusal !== "none") return reply.reason;
+    const { machineKind } = declarationOf(this.#node.options);
+    if (reply.formatMax < oldestFormatOf(machineKind)) throw olderClusterError(endpoint);
     // The leader address in a redirect may since have been reused by another cluster.
     if ((this.#chosenClusterId ??= reply.clusterId) !== reply.clusterId) {
       return `${endpoint} belongs to cluster ${reply.clusterId}, not ${this.#chosenClusterId}`;

@@ -54,7 +54,10 @@ export function checkJoiner(node: ThisNode, running: Running, request: Membershi
       `${who} runs ${describeKind(request.machineKind)}, but the cluster runs ` +
         describeKind(machineKind),
       [],
-      { fix: [otherKindFix(machineKind!)], reasonCode: "machine_kind_differs" },
+      {
+        fix: [otherKindFix(machineKind!, request.machineKind)],
+        reasonCode: "machine_kind_differs",
+      },
     );
   }
   const own = request.machineVersions ?? ONE_MACHINE_VERSION;

@@ -11,6 +11,7 @@
  */
 import { splitAddress } from "../../../base/address.ts";
 import { certificateFix } from "../../../base/security_advice.ts";
+import { oldestFormatOf } from "../../startup/decide_kind.ts";
 import { movedFix, WRONG_CLUSTER_FIX } from "../membership_advice.ts";
 import type { MembershipView } from "../../../core/consensus/consensus.ts";
 import { allMembers, isSameMembers, memberOf } from "../../../core/consensus/quorum.ts";
@@ -23,7 +24,6 @@ import {
   type ClusterId,
   configurationOf,
   type Format,
-  FORMAT_MIN,
   type Index,
   type InstanceId,
   type MachineVersion,
@@ -36,6 +36,7 @@ import {
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
+import { declarationOf } from "../options/derived_options.ts";
 import { olderProgramMessage, type ViewState } from "./hello_policy.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Formation } from "./formation.ts";
@@ -208,7 +209,8 @@ export class Members {
 
   /** The format and the state machine version in this node's latest configuration. */
   get inForce(): { readonly format: Format; readonly machineVersion: MachineVersion } {
-    const configuration = this.membership?.latest.configuration ?? configurationOf([], FORMAT_MIN);
+    const configuration = this.membership?.latest.configuration ??
+      configurationOf([], oldestFormatOf(declarationOf(this.#node.options).machineKind));
     return { format: configuration.format, machineVersion: machineVersionOf(configuration) };
   }
 

@@ -9,6 +9,7 @@ import { allMembers, isVoter } from "../../../core/consensus/quorum.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { RaftReadings } from "../../../core/observability/node_readings.ts";
 import type { NodeId } from "../../../base/types.ts";
+import { isServed } from "../../../core/state_machine/leader_service.ts";
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { noteFields } from "../../../core/wire/messages/status_notes.ts";
@@ -159,7 +160,8 @@ function common({ identity, options, uptimeMs, clock, port }: ThisNode) {
   const code = codeOf(options);
   const program = { version: options.version ?? "", ...(code !== undefined && { code }) };
   const list = port.certificate && { revocations: port.certificate.revocations };
-  return { nodeId, clusterId, clusterName, ...program, ...list, uptimeMs, wallTimeMs };
+  const store = isServed(options.stateMachine) && { runsSql: true };
+  return { nodeId, clusterId, clusterName, ...program, ...list, ...store, uptimeMs, wallTimeMs };
 }
 
 function roleName(core: ConsensusStatus): RaftStatus["role"] {

@@ -17,7 +17,7 @@ import { restoreSessions } from "../../../core/state_machine/exactly_once/sessio
 import { SESSION_LIMITS } from "../../../core/state_machine/exactly_once/session_table.ts";
 import {
   extendsStore,
-  isKeyValueCommand,
+  kindOfCommand,
   kindOfMachine,
   kindOfSnapshot,
 } from "../../../core/state_machine/machine_kind.ts";
@@ -53,7 +53,10 @@ export async function checkDataKind(storage: RaftStorage, options: NodeOptions):
     ? await readLogKind(log)
     : await readSnapshotKind(snapshots.state(snapshots.latest), options);
   const decision = decideKindByData(facts, data);
-  if (decision.action === "refuse" && !extendsStore(options.stateMachine)) {
+  if (
+    decision.action === "refuse" &&
+    (decision.needed === MachineKind.sql || !extendsStore(options.stateMachine))
+  ) {
     throw refusal(directory, { ...facts, ...decision });
   }
   const machineKind = decision.action === "start" ? decision.record : undefined;
@@ -92,8 +95,7 @@ async function readLogKind(log: Log): Promise<DataKind> {
       if (recordKind(bytes, offset) !== EntryKind.command) continue;
       const payload = recordPayload(bytes, offset);
       if (isSessionControl(payload.subarray(0, COMMAND_ID_BYTES))) continue;
-      const isKeyValue = isKeyValueCommand(payload.subarray(COMMAND_ID_BYTES));
-      kinds.push(isKeyValue ? MachineKind.keyValue : MachineKind.custom);
+      kinds.push(kindOfCommand(payload.subarray(COMMAND_ID_BYTES)));
       if (kinds.length === KIND_SAMPLE_COMMANDS) return kindOfCommands(kinds);
     }
   }
@@ -105,12 +107,13 @@ function refusal(
   { path }: DataDirectory,
   { own, needed, recorded }: KindFacts & { readonly needed: MachineKind },
 ): InvalidRequestError {
+  const isGuess = recorded === undefined && ![own, needed].includes(MachineKind.sql);
   const inferred = "if this node has always run this state machine, take a snapshot with the " +
     "previous raft release, and upgrade again";
   return new InvalidRequestError(
     `Cannot run ${describeKind(own)} on "${path}": its data belongs to ${describeKind(needed)}`,
     {
-      fix: [otherKindFix(needed), ...recorded === undefined ? [inferred] : []],
+      fix: [otherKindFix(needed, own), ...isGuess ? [inferred] : []],
       reasonCode: "machine_kind_differs",
     },
   );

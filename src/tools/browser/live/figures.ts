@@ -56,7 +56,10 @@ function storeOf(view: LiveView): Figure {
   );
   const store = usages[0]?.store;
   if (store === undefined) return { title, tone, ...UNKNOWN };
-  if (store === null) return { title, tone, value: "–", detail: "Custom state machine" };
+  if (store === null) {
+    const runsSql = view.members.some(({ status }) => status?.runsSql);
+    return { title, tone, value: "–", detail: runsSql ? "SQL store" : "Custom state machine" };
+  }
   const { usedBytes, quotaBytes, keys } = store;
   const value = sizeOf(usedBytes);
   const count = `${keys.toLocaleString("en")} ${plural(keys, "key")}`;

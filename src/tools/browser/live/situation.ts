@@ -101,6 +101,7 @@ function forming({ members }: LiveView): Situation {
   const peers = members.filter(({ isVoter }) => isVoter)
     .map(({ id, address }) => `${id}=${address}`).join(",");
   const tls = members.some(({ status }) => status?.usesTls) ? flagsText(TLS_PLACEHOLDER) : "";
+  const store = members.some(({ status }) => status?.runsSql) ? " --store sql" : "";
   const absent = members.filter(({ status }) => status === null);
   const missing = absent.length === 0 ? "" : ` Waiting for ${nodesOf(absent.map(({ id }) => id))}.`;
   return {
@@ -112,7 +113,7 @@ function forming({ members }: LiveView): Situation {
       what: `Node ${id} at ${address} has not responded yet.`,
       remedies: [{
         text: "Start the node on that machine, with the same --peers list",
-        command: `raft start --id ${id} --listen ${address} --peers ${peers}${tls}`,
+        command: `raft start --id ${id} --listen ${address} --peers ${peers}${store}${tls}`,
       }],
     })),
   };

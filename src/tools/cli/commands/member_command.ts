@@ -32,7 +32,7 @@ import { probeTimes } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
-import { withTlsFlags } from "../../../base/tls_advice.ts";
+import { withSqlStore, withTlsFlags } from "../../../base/tls_advice.ts";
 
 const COLUMNS = ["id", "address", "voter"];
 
@@ -55,12 +55,13 @@ async function changeVote(
 
 function startCommand(
   context: CommandContext,
-  { clusterName, members }: Membership,
+  { clusterName, members, runsSql }: Membership,
   { id, address, flags = "" }: { id: NodeId; address: Address; flags?: string },
 ): string {
   const join = members.filter((member) => member.id !== id).map((member) => member.address);
-  const command = `raft start --id ${id} --listen ${address} --join ${join.join(",")}${flags}` +
+  const plain = `raft start --id ${id} --listen ${address} --join ${join.join(",")}${flags}` +
     (clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`);
+  const command = runsSql ? withSqlStore(plain) : plain;
   return context.reach.tls === undefined ? command : withTlsFlags(command);
 }
 

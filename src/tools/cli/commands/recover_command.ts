@@ -7,6 +7,7 @@
 import { integer, optional, settings, text, texts, toggle } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { isOrAre, plural } from "../../../base/counted.ts";
+import { readIdentity } from "../../../core/storage/directory/identity_file.ts";
 import {
   recoverDirectory,
   type RecoverOutcome,
@@ -36,7 +37,7 @@ import { alignColumns } from "../format/style.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
 import { cliText, tlsFlagsFor } from "../../../base/advice.ts";
-import { flagsText } from "../../../base/tls_advice.ts";
+import { flagsText, storeFlags } from "../../../base/tls_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { isRescueCopy, saveCopySteps } from "../../../client/administration/snapshot_advice.ts";
 import { readTlsFlags } from "../../../core/storage/directory/tls_settings_file.ts";
@@ -141,7 +142,11 @@ const COLUMNS = ["ID", "DIR", "TERM", "VOTE", "LAST ENTRY", "SNAPSHOT", "VOTERS"
 async function flagsOf(context: CommandContext, path: string): Promise<string[]> {
   const machine = await readMachinePath(context, path);
   const tls = await readTlsFlags((await context.runtime()).files, path);
-  return [...machine === null ? [] : ["--state-machine", machine], ...tls];
+  const identity = await readIdentity(await context.runtime(), path).catch(() => null);
+  return [
+    ...machine === null ? storeFlags(identity?.machineKind) : ["--state-machine", machine],
+    ...tls,
+  ];
 }
 
 function startCommand(id: NodeId, path: string, flags: readonly string[]): string {

@@ -971,6 +971,8 @@ export class StatusAnswer extends __S {
     hasEmptyMembers(): boolean { return !__S.isNull(__S.getPointer(28, this)); }
     initEmptyMembers(length: number): capnp.List<MemberId> { return __S.initList(28, StatusAnswer._EmptyMembers, length, this); }
     setEmptyMembers(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(28, this)); }
+    getRunsSql(): boolean { return __S.getBit(81, this); }
+    setRunsSql(value: boolean): void { __S.setBit(81, value, this); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class RevocationStatus extends __S {

@@ -17,6 +17,7 @@ import {
   readSessionCommandId,
   SessionControl,
 } from "../../../../core/state_machine/exactly_once/command_id.ts";
+import { hasSqlMagic } from "../../../../core/state_machine/machine_kind.ts";
 import type { StoredEntry } from "../../../../core/storage/inspection/log_walk.ts";
 import {
   type Configuration,
@@ -71,6 +72,9 @@ export function decodeEntry(entry: StoredEntry, { isFull }: { isFull: boolean })
     const bytes = payload.subarray(COMMAND_ID_BYTES);
     if (isSessionCommand(payload)) return sessionCommand(payload, bytes, isFull);
     const requestId = formatRequestId(payload.slice(0, COMMAND_ID_BYTES));
+    if (hasSqlMagic(bytes)) {
+      return { document: { command: { type: "sqlPages" } }, text: "pages of the SQL database" };
+    }
     const { document, text } = keyValueCommand(bytes, isFull);
     return { document: { requestId, command: document }, text };
   } catch (error) {

@@ -4,13 +4,13 @@
  * @module
  */
 import { shellQuote } from "../../../../base/advice.ts";
-import { flagsText, TLS_PLACEHOLDER } from "../../../../base/tls_advice.ts";
+import { flagsText, storeFlags, TLS_PLACEHOLDER } from "../../../../base/tls_advice.ts";
 import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import type { FileSystem } from "../../../../base/runtime/runtime.ts";
 import { isRootOwned } from "../../../../core/storage/directory/foreign_files.ts";
 import type { RestoredDirectory } from "../../../../core/storage/repair/restore_directory.ts";
-import { machineVersionOf, type NodeId } from "../../../../base/types.ts";
+import { MachineKind, machineVersionOf, type NodeId } from "../../../../base/types.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { machineVersionText } from "../log/command_decoding.ts";
@@ -20,7 +20,7 @@ interface RestoredNode extends RestoredDirectory {
   readonly id: NodeId;
   readonly data: string;
   readonly clusterName: string;
-  readonly hasCustomMachine: boolean;
+  readonly machineKind: MachineKind | undefined;
 }
 
 export const aboveSetting = optional(integer({
@@ -36,7 +36,9 @@ export async function restoredResult(
   const { id, data, clusterName, from, revision, totalBytes, clusterId } = node;
   const { lastIncludedIndex: index, lastIncludedTerm: term } = from;
   const needs = machineVersionText(from.configuration);
-  const flag = (needs !== "" || node.hasCustomMachine ? " --state-machine FILE" : "") +
+  const flag =
+    (needs !== "" || node.machineKind === MachineKind.custom ? " --state-machine FILE" : "") +
+    flagsText(storeFlags(node.machineKind)) +
     flagsText(from.usesTls ? TLS_PLACEHOLDER : []);
   const name = clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`;
   return {

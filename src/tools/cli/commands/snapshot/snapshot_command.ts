@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { describeKind } from "../../../../core/state_machine/state_machine_advice.ts";
 import { parseBackupName } from "../../../../server/backup/backup_names.ts";
 import type {
   SnapshotDownload,
@@ -195,7 +196,7 @@ export const snapshotRestore = declareCommand({
               progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
           });
           const contents = await readContents(runtime, path, directory.totalBytes);
-          return { ...directory, hasCustomMachine: contents?.keyValue === null };
+          return { ...directory, machineKind: contents?.machineKind };
         }),
     );
     const result = await restoredResult(runtime.files, { ...restored, id, data, clusterName });
@@ -226,7 +227,7 @@ function contentsText(contents: SnapshotContents | null): string {
   if (contents === null) return "cannot be read: see raft snapshot verify";
   const { sessions, answers, keyValue } = contents;
   const state = keyValue === null
-    ? "the state of a custom state machine"
+    ? `the state of ${describeKind(contents.machineKind)}`
     : `${counted(keyValue.keys, "key")}, ${counted(keyValue.leases, "lease")}`;
   return `${state}, ${counted(sessions, "session")}, ${counted(answers, "cached result")}`;
 }

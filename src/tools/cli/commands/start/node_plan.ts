@@ -26,6 +26,7 @@ import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
 import { checkBackupFlags } from "./backup_flags.ts";
 import { cannotUse, checkFindFlags } from "./find_flags.ts";
+import { checkStoreFlags } from "./store_flags.ts";
 import { BUILT_IN } from "./user_machine.ts";
 
 export type StartValues = SettingValues<(typeof startSettings)["shape"]>;
@@ -289,6 +290,7 @@ function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
 export function hasFixedId(values: StartValues): boolean {
   checkFindFlags(values);
   checkBackupFlags(values);
+  checkStoreFlags(values);
   if (values.find !== undefined) return false;
   if (values.id !== undefined) return true;
   throw new UsageError("Cannot start a node without --id or --find", {

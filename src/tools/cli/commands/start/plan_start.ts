@@ -27,7 +27,8 @@ import {
   planWithFind,
   type StartValues,
 } from "./node_plan.ts";
-import { openStore } from "./store_flags.ts";
+import { openSqlStore } from "./store_flags.ts";
+import { openMachine } from "./user_machine.ts";
 
 export interface NodeRun {
   readonly values: StartValues;
@@ -68,7 +69,10 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
     const tracing = planned.trace && { tracer: planned.trace.tracer };
     return { ...plan, listen: parseAddress(plan.listen), ...tracing };
   };
-  const loadMachine = () => openStore(context, values);
+  const loadMachine = () =>
+    values.store === "sql"
+      ? openSqlStore(values)
+      : openMachine(context, { dataPath, path: values.stateMachine });
   const common = commonOptions(context, run);
   if (!isPiloted(values)) {
     const plan = await beforeNode({});

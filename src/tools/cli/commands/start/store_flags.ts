@@ -3,30 +3,21 @@
  *
  * @module
  */
+import type { SettingValues } from "../../../../core/config/settings.ts";
+import type { startSettings } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import type { CommandContext } from "../../command.ts";
-import { dataPathOf, type StartValues } from "./node_plan.ts";
-import { BUILT_IN, openMachine, type UserMachine } from "./user_machine.ts";
+import { BUILT_IN, type UserMachine } from "./user_machine.ts";
 
-/** A witness ignores `--store`, so that all nodes can share one configuration file. */
-export async function openStore(
-  context: CommandContext,
-  values: StartValues,
-): Promise<Partial<UserMachine>> {
-  const limits = {
-    ...values.sqlTimeoutMs && { statementTimeoutMs: values.sqlTimeoutMs },
-    ...values.sqlIdleTimeoutMs && { idleTimeoutMs: values.sqlIdleTimeoutMs },
-    ...values.sqlTransactionBytes && { transactionBytes: values.sqlTransactionBytes },
-  };
+type Values = SettingValues<(typeof startSettings)["shape"]>;
+
+export function checkStoreFlags(values: Values): void {
   if (values.store !== "sql") {
-    if (Object.keys(limits).length > 0) {
-      throw new UsageError("Cannot use the SQL limits without --store sql", {
-        fix: [
-          "add --store sql, or omit --sql-timeout, --sql-idle-timeout and --sql-transaction-size",
-        ],
-      });
-    }
-    return await openMachine(context, { dataPath: dataPathOf(values), path: values.stateMachine });
+    if (!(values.sqlTimeoutMs ?? values.sqlIdleTimeoutMs ?? values.sqlTransactionBytes)) return;
+    throw new UsageError("Cannot use the SQL limits without --store sql", {
+      fix: [
+        "add --store sql, or omit --sql-timeout, --sql-idle-timeout and --sql-transaction-size",
+      ],
+    });
   }
   if (values.stateMachine !== BUILT_IN) {
     throw new UsageError("Cannot use --state-machine with --store sql: a node runs only one", {
@@ -38,7 +29,16 @@ export async function openStore(
       fix: ["omit --etcd; to serve libSQL clients, use --api HOST:PORT"],
     });
   }
+}
+
+/** A witness ignores `--store`, so that all nodes can share the setting. */
+export async function openSqlStore(values: Values): Promise<Partial<UserMachine>> {
   if (values.witness) return {};
   const { sqlStore } = await import("../../../../server/sql/sql_store.ts");
+  const limits = {
+    ...values.sqlTimeoutMs && { statementTimeoutMs: values.sqlTimeoutMs },
+    ...values.sqlIdleTimeoutMs && { idleTimeoutMs: values.sqlIdleTimeoutMs },
+    ...values.sqlTransactionBytes && { transactionBytes: values.sqlTransactionBytes },
+  };
   return { stateMachine: sqlStore(limits) };
 }
