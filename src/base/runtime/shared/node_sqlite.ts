@@ -34,8 +34,26 @@ export interface SqliteModule {
   readonly StatementSync?: { readonly prototype: object };
 }
 
-/** On Deno, `iterate` ends normally if the statement fails. */
-export const ITERATE_HIDES_ERRORS: boolean = "Deno" in globalThis;
+export interface SqliteQuirks {
+  /** `iterate` ends normally if the statement fails. */
+  readonly hidesErrors: boolean;
+  /** A text result ends at its first NUL. */
+  readonly truncatesText: boolean;
+  /** Positional arguments skip `?1`, as they skip `:name`. */
+  readonly skipsNumbered: boolean;
+}
+
+let quirks: SqliteQuirks | undefined;
+
+/** Tests the behavior that differs between runtimes and between their versions. */
+export function sqliteQuirks(): SqliteQuirks {
+  if (quirks !== undefined) return quirks;
+  const database = new (loadSqlite()!.DatabaseSync)(":memory:", {});
+  const [text, first] = prepareNative(database, "SELECT char(0), ?1, ?").all(1)[0]!;
+  database.close();
+  const hidesErrors = "Deno" in globalThis;
+  return quirks = { hidesErrors, truncatesText: text === "", skipsNumbered: first === null };
+}
 
 /** Returns null if the runtime lacks the module, or has an early version of it. */
 export function loadSqlite(): SqliteModule | null {

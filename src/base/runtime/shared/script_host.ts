@@ -12,6 +12,12 @@ const { process } = globalThis;
 const parent = Number(process.env["SCRIPT_PARENT"]);
 export const scriptFile: string = process.env["SCRIPT_FILE"]!;
 
+/** The runtime frees some memory only between turns of the event loop. */
+const READS_PER_TURN = 64;
+const GARBAGE_BYTES_MAX = 32 * 1024 * 1024;
+
+let garbageBytes = 0;
+
 /** Element 0 is 1 while the script works. Element 1 never changes, and is used to sleep. */
 const flags = new Int32Array(new SharedArrayBuffer(8));
 
@@ -55,6 +61,7 @@ export function sleep(durationMs: number): void {
   Atomics.wait(flags, 1, 0, durationMs);
 }
 
+/** Node makes stdout non-blocking, so a large write can fail with EAGAIN. */
 function retrying(systemCall: () => number): number {
   for (;;) {
     try {
@@ -67,14 +74,21 @@ function retrying(systemCall: () => number): number {
   }
 }
 
-/** Waits for bytes from the parent, and returns the part of `buffer` that holds them. */
-export function readInput(buffer: Uint8Array): Uint8Array {
-  Atomics.store(flags, 0, 0);
-  const count = retrying(() => fs.readSync(0, buffer, 0, buffer.length, null));
-  if (count === 0) abort("The parent process has closed the pipe");
-  Atomics.store(flags, 0, 1);
-  Atomics.notify(flags, 0);
-  return buffer.subarray(0, count);
+/** Passes on the bytes from the parent. A chunk is valid only during the call. */
+export function serveInput(receive: (chunk: Uint8Array) => void): void {
+  const buffer = new Uint8Array(256 * 1024);
+  const serve = (): void => {
+    for (let reads = 0; reads < READS_PER_TURN; reads += 1) {
+      Atomics.store(flags, 0, 0);
+      const count = retrying(() => fs.readSync(0, buffer, 0, buffer.length, null));
+      if (count === 0) abort("The parent process has closed the pipe");
+      Atomics.store(flags, 0, 1);
+      Atomics.notify(flags, 0);
+      receive(buffer.subarray(0, count));
+    }
+    setImmediate(serve);
+  };
+  serve();
 }
 
 export function writeOutput(bytes: Uint8Array): void {
@@ -96,6 +110,13 @@ export function utf8Length(text: string): number {
   return Buffer.byteLength(text);
 }
 
-export function collectGarbage(): void {
+/**
+ * Counts discarded memory, and collects it at a limit. The runtime does not know the size of native
+ * objects, and does not collect while this process waits for input.
+ */
+export function addGarbage(bytes: number): void {
+  garbageBytes += bytes;
+  if (garbageBytes < GARBAGE_BYTES_MAX) return;
+  garbageBytes = 0;
   (globalThis as { gc?(): void }).gc?.();
 }

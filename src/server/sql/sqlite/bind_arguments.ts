@@ -3,7 +3,11 @@
  *
  * @module
  */
-import type { Bindings, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import {
+  type Bindings,
+  sqliteQuirks,
+  type SqlValue,
+} from "../../../base/runtime/shared/node_sqlite.ts";
 import type { Arguments } from "./requests.ts";
 import { SqlError } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
@@ -30,8 +34,7 @@ export function bindArguments({ parameters }: Statement, { args, namedArgs }: Ar
     const value = key === undefined ? args[index] : given.get(key);
     if (value === undefined) fail(`No argument for parameter ${index + 1} (${name})`);
     if (name !== "?") named[name] = value;
-    // The positional arguments of node:sqlite skip `:name`, but not `?1`.
-    if (name[0] === "?") positional.push(value);
+    if (name === "?" || (name[0] === "?" && !sqliteQuirks().skipsNumbered)) positional.push(value);
   });
   for (const name of unused) fail(`The statement has no parameter named "${name}"`);
   return parameters.includes("?") ? [named, ...positional] : [named];

@@ -6,11 +6,11 @@
  * @module
  */
 import {
-  abort,
   abortIfOrphaned,
+  addGarbage,
   guardProcess,
-  readInput,
   scriptFile,
+  serveInput,
   writeOutput,
 } from "../../../base/runtime/shared/script_host.ts";
 import type { SqlReport, SqlTask } from "../protocol/sql_process.ts";
@@ -57,13 +57,10 @@ const reader = new FrameReader((frame) => {
   const [status, stream, text = "[]"] = perform(decodeTask(frame), opened);
   const body = encoder.encode(text);
   writeOutput(encodeReport({ status, stream, position: opened.position(), body }));
+  // Decoding and encoding make several copies.
+  if (frame.length + body.length > MIB) addGarbage(4 * (frame.length + body.length));
 });
 
-try {
-  const limit = `${PROCESS_BYTES_MAX / MIB} MiB`;
-  guardProcess(PROCESS_BYTES_MAX, `SQLITE_NOMEM: SQLite exceeded its memory limit of ${limit}`);
-  const buffer = new Uint8Array(256 * 1024);
-  for (;;) reader.push(readInput(buffer));
-} catch (error) {
-  abort(error);
-}
+const limit = `${PROCESS_BYTES_MAX / MIB} MiB`;
+guardProcess(PROCESS_BYTES_MAX, `SQLITE_NOMEM: SQLite exceeded its memory limit of ${limit}`);
+serveInput((chunk) => reader.push(chunk));

@@ -11,7 +11,7 @@ import {
   prepareNative,
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
-import { abortIfOrphaned, collectGarbage } from "../../../base/runtime/shared/script_host.ts";
+import { abortIfOrphaned, addGarbage } from "../../../base/runtime/shared/script_host.ts";
 import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { refusal } from "./sql_error.ts";
 import { CACHED_LENGTH_MAX, type Statement } from "./statement.ts";
@@ -22,10 +22,6 @@ const MAY_SEE_RESET_TABLE = /_raft_reset|sqlite_temp_|table_list|\btemp\W+sqlite
 /** Another process holds a lock while it rebuilds the `-shm` file. */
 const BUSY_TIMEOUT_MS = 5_000;
 const CACHE_BYTES_MAX = 2 * MIB;
-const GARBAGE_BYTES_MAX = 32 * MIB;
-
-/** The memory of discarded statements, which the garbage collector does not know about. */
-let garbageBytes = 0;
 
 const estimateBytes = (sql: string): number => 4_096 + 32 * sql.length;
 
@@ -133,7 +129,8 @@ export class Connection {
     } finally {
       if (isCached) {
         this.#evict(CACHE_BYTES_MAX);
-        this.#cache.set(sql, prepared);
+        // A substring would keep its whole script in memory.
+        this.#cache.set(JSON.parse(JSON.stringify(sql)), prepared);
         this.#cacheBytes += estimateBytes(sql);
       } else discard(prepared, estimateBytes(sql) + boundBytes);
     }
@@ -175,7 +172,7 @@ export class Connection {
   }
 
   close(): void {
-    // Bun keeps the connection open until all its statements are closed.
+    // An open statement could keep the connection open.
     for (const prepared of [...this.#cache.values(), ...this.#internal.values()]) {
       prepared.close?.();
     }
@@ -184,9 +181,6 @@ export class Connection {
 }
 
 function discard(prepared: NativeStatement, bytes: number): void {
-  if (prepared.close !== undefined) return prepared.close();
-  garbageBytes += bytes;
-  if (garbageBytes < GARBAGE_BYTES_MAX) return;
-  garbageBytes = 0;
-  collectGarbage();
+  if (prepared.close === undefined) addGarbage(bytes);
+  else prepared.close();
 }

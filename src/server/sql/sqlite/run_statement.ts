@@ -4,8 +4,9 @@
  * @module
  */
 import {
-  ITERATE_HIDES_ERRORS,
   type NativeStatement,
+  sqliteQuirks,
+  type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
 import { bindArguments } from "./bind_arguments.ts";
 import type { Connection } from "./connection.ts";
@@ -14,6 +15,7 @@ import type { ResultEncoder } from "./result_encoder.ts";
 import { SqlError } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
 import { Tokenizer, unquote } from "./tokenizer.ts";
+import { canWrap, unwrapRows, wrapQuery } from "./wrapped_query.ts";
 
 const NO_ROWS = '"cols":[],"rows":[]';
 
@@ -27,25 +29,44 @@ export function runStatement(
   statement: Statement,
   { input, encoder }: { readonly input: Arguments; readonly encoder: ResultEncoder },
 ): string {
+  statement = withOwnTotal(statement, connection);
   const { kind } = statement;
+  const { hidesErrors, truncatesText } = sqliteQuirks();
   const args = bindArguments(statement, input);
+  let boundBytes = 0;
+  for (const value of input.args) boundBytes += lengthOf(value);
+  for (const [, value] of input.namedArgs) boundBytes += lengthOf(value);
+  const tableOf = (source: Iterable<SqlValue[]>, columns: () => object[]): string => {
+    let rows = "[]";
+    if (input.wantsRows) rows = encoder.rows(source);
+    else for (const _ of source);
+    // The columns are read last, because SQLite notices a new schema when the statement runs.
+    return `"cols":${encoder.json(columns())},"rows":${rows}`;
+  };
+  if (kind === "query" && (hidesErrors || truncatesText) && canWrap(statement.sql)) {
+    // The transaction gives both statements the same schema.
+    return resultOf(atomically(connection, () => {
+      const columns = connection.withPrepared(statement, columnsOf, { isFresh: true });
+      return connection.withPrepared(
+        { ...statement, sql: wrapQuery(statement.sql, columns.length) },
+        (wrapped) => tableOf(unwrapRows(wrapped, args), () => columns),
+        { boundBytes },
+      );
+    }));
+  }
   const readTable = (prepared: NativeStatement): string => {
-    if (ITERATE_HIDES_ERRORS && kind === "query" && input.wantsRows) {
+    if (hidesErrors && kind === "query" && input.wantsRows) {
       // `all` reports errors but cannot stop early, so check the size first.
       const { freeBytes } = encoder;
       encoder.rows(prepared.iterate(...args));
       encoder.freeBytes = freeBytes;
     }
-    const source = ITERATE_HIDES_ERRORS ? prepared.all(...args) : prepared.iterate(...args);
-    let rows = "[]";
-    if (input.wantsRows) rows = encoder.rows(source);
-    else for (const _ of source);
-    // The columns are read last, because SQLite notices a new schema when the statement runs.
-    return `"cols":${encoder.json(columnsOf(prepared))},"rows":${rows}`;
+    return tableOf(prepared[hidesErrors ? "all" : "iterate"](...args), () => columnsOf(prepared));
   };
   const run = (prepared: NativeStatement): string => {
     if (kind === "change" && statement.hasReturning) {
-      const table = undoIfTooLarge(connection, () => readTable(prepared));
+      // SQLite makes all changes before it returns a row, and stopping early would commit them.
+      const table = atomically(connection, () => readTable(prepared));
       return resultOf(table, connection.row("SELECT changes(), last_insert_rowid()"));
     }
     if (kind === "change") {
@@ -59,10 +80,7 @@ export function runStatement(
     prepared.all(...args);
     return resultOf(NO_ROWS);
   };
-  let boundBytes = 0;
-  for (const value of input.args) boundBytes += lengthOf(value);
-  for (const [, value] of input.namedArgs) boundBytes += lengthOf(value);
-  return connection.withPrepared(withOwnTotal(statement, connection), run, { boundBytes });
+  return connection.withPrepared(statement, run, { boundBytes });
 }
 
 function lengthOf(value: unknown): number {
@@ -81,20 +99,20 @@ export function describeStatement(connection: Connection, statement: Statement):
   };
 }
 
-/** SQLite makes all changes before it returns the first row, and stopping early commits them. */
-function undoIfTooLarge(connection: Connection, read: () => string): string {
+/** Runs a statement in a savepoint, and undoes it if its result cannot be encoded. */
+function atomically(connection: Connection, read: () => string): string {
   const isOutermost = !connection.isInTransaction;
-  connection.row("SAVEPOINT _raft_returning");
+  connection.row("SAVEPOINT _raft_statement");
   try {
     return read();
   } catch (error) {
     // After an error of SQLite, the statement's conflict clause has decided what remains.
     const isOwn = error instanceof SqlError || !("errcode" in (error as object));
-    if (isOwn && connection.isInTransaction) connection.row("ROLLBACK TO _raft_returning");
+    if (isOwn && connection.isInTransaction) connection.row("ROLLBACK TO _raft_statement");
     throw error;
   } finally {
     try {
-      if (connection.isInTransaction) connection.row("RELEASE _raft_returning");
+      if (connection.isInTransaction) connection.row("RELEASE _raft_statement");
     } finally {
       // A deferred foreign key fails the commit, and leaves the transaction open.
       if (isOutermost && connection.isInTransaction) connection.row("ROLLBACK");

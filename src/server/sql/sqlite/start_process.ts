@@ -7,7 +7,7 @@
 import { InvalidRequestError } from "../../../base/errors.ts";
 import { loadSqlite } from "../../../base/runtime/shared/node_sqlite.ts";
 import { missingRuntime, startScript } from "../../../base/runtime/shared/script_process.ts";
-import type { StartSqlProcess } from "../protocol/sql_process.ts";
+import type { SqlProcess, SqlProcessListener } from "../protocol/sql_process.ts";
 import { decodeReport, encodeTask, FrameReader } from "./frames.ts";
 import { program } from "./generated/child_program.ts";
 
@@ -27,7 +27,7 @@ export function requireSqlite(): void {
   );
 }
 
-export const startSqliteProcess: StartSqlProcess = (databasePath, listener) => {
+export function startSqliteProcess(databasePath: string, listener: SqlProcessListener): SqlProcess {
   const reader = new FrameReader((frame) => listener.reported(decodeReport(frame)));
   const child = startScript(program, {
     name: "raft-sqlite",
@@ -36,4 +36,4 @@ export const startSqliteProcess: StartSqlProcess = (databasePath, listener) => {
     exited: (reason) => listener.exited(reason),
   });
   return { send: (task) => child.write(encodeTask(task)), kill: child.kill };
-};
+}

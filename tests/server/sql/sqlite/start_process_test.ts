@@ -39,7 +39,7 @@ describe("startSqliteProcess", () => {
         value,
       })),
       ...[1, 5e-324, 1e300].map((value) => ({ type: "float", value })),
-      ...["", '\ufeffž😀\n"', "x".repeat(300_000)].map(text),
+      ...["", "a\0b", '\ufeffž😀\n"', "x".repeat(300_000)].map(text),
       ...["", "AP8"].map((base64) => ({ type: "blob", base64 })),
     ];
     const echo = await child.run([execute(`SELECT ${values.map(() => "?")}`, { args: values })]);
@@ -62,6 +62,7 @@ describe("startSqliteProcess", () => {
       ["SELECT 1; SELECT 2", "SQL_MANY_STATEMENTS"],
       ["; -- nothing", "SQL_NO_STATEMENT"],
       ["COMMIT", "SQLITE_ERROR"],
+      ["SELECT json(b) FROM u", "SQLITE_ERROR"],
       ["SELECT json(column1) FROM (VALUES ('1'), ('{'))", "SQLITE_ERROR"],
       ["INSERT INTO u VALUES (7, 'c') RETURNING b", "SQLITE_CONSTRAINT"],
     ]);
