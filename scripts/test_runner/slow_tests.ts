@@ -9,6 +9,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/autopilot/restore_follower_test.ts",
   "tests/server/node/clients/access_table_test.ts",
   "tests/server/sql/sqlite/child_main_test.ts",
+  "tests/server/sql/hrana_routes_test.ts",
   "tests/tools/cli/cluster/health_advice_test.ts",
   "tests/tools/cli/commands/sql/sql_command_test.ts",
   "tests/tools/cli/settings/setting_sources_test.ts",

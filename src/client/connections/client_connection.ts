@@ -302,7 +302,7 @@ export class ClientConnection {
 
   /**
    * If this connection is overdue, fails its commands and queries so that they are retried on the
-   * new leader. Calls fail too. Administrative requests keep waiting, because the node may be slow.
+   * new leader. Requests that are unsafe to retry keep waiting, because the node may only be slow.
    */
   failOver(): void {
     if (!this.isOverdue) return;
@@ -310,6 +310,7 @@ export class ClientConnection {
     for (const requestId of this.#pending.requestIds()) {
       if (!isMovable(this.#pending.get(requestId)) || this.#isRunning(requestId)) continue;
       const sent = requestId < this.#firstUnsentId;
+      if (sent && this.#pending.get(requestId)?.message.type === "call") continue;
       this.#hasAbandoned ||= sent;
       this.#take(requestId)?.failed({ kind: "lost", sent, ...noResponse(reason) });
     }
@@ -813,7 +814,7 @@ export class ClientConnection {
   }
 }
 
-/** True for a request that should stop waiting for an overdue node after a leader change. */
+/** True for a request whose delay makes the client look for another leader. */
 function isMovable(request: ConnectionRequest | null): boolean {
   const type = request?.message.type;
   return type === "propose" || type === "call" || (type === "query" && !request?.connectByMs);

@@ -20,7 +20,7 @@ import type { NodeService } from "./node_service.ts";
 import type { Running, ThisNode } from "./this_node.ts";
 
 const CHECK_MS = 10;
-/** How long a call waits here for the service. A client suspects the leader after twice as long. */
+/** How long a call waits here for the service, which is quicker than the client's retry. */
 const HOLD_MS = 100;
 /** Before a leadership transfer, how long clients may continue their open transactions. */
 const CONTINUE_MS = 500;
