@@ -304,6 +304,10 @@ export type {
   Versioned,
   VersionedStateMachine,
 } from "./src/core/state_machine/versioned_state_machine.ts";
+export type {
+  PersistentContext,
+  PersistentStateMachine,
+} from "./src/core/state_machine/persistent_state_machine.ts";
 export type { MachineVersion, MachineVersions } from "./src/base/types.ts";
 export { joinChunks } from "./src/core/state_machine/machine_snapshot.ts";
 export type { HookedStateMachine } from "./src/core/state_machine/hooked_state_machine.ts";

@@ -64,6 +64,7 @@ const run: MutantRun = {
   seeds: {
     clusters: seedsOf(30),
     releases: seedsOf(3),
+    files: seedsOf(1),
     deployments: seedsOf(1),
     hastyDeployments: seedsOf(1),
     sql: seedsOf(10),

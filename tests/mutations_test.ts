@@ -35,6 +35,7 @@ describe("the catalogue of source mutations", () => {
       seeds: {
         clusters: none,
         releases: none,
+        files: none,
         deployments: none,
         hastyDeployments: none,
         sql: none,

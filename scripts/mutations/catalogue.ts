@@ -8,6 +8,7 @@ import { autopilotMutations } from "./autopilot_mutations.ts";
 import { consensusMutations } from "./consensus_mutations.ts";
 import { decoderMutations } from "./decoder_mutations.ts";
 import { disasterMutations } from "./disaster_mutations.ts";
+import { fileMutations } from "./file_mutations.ts";
 import { healthMutations } from "./health_mutations.ts";
 import type { Mutation } from "./mutation.ts";
 import { nodeMutations } from "./node_mutations.ts";
@@ -27,6 +28,7 @@ export const catalogue: readonly Mutation[] = [
   ...witnessNodeMutations,
   ...autopilotMutations,
   ...disasterMutations,
+  ...fileMutations,
   ...healthMutations,
   ...sqlMutations,
   ...storeMutations,

@@ -60,6 +60,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
   const args: Record<Simulator, () => readonly unknown[]> = {
     clusters: () => [run.seconds, witness, ...kinds],
     releases: () => kinds,
+    files: () => [],
     deployments: () => [],
     hastyDeployments: () => [],
     sql: () => [],

@@ -13,6 +13,7 @@ import type { CorePlanOverrides } from "../../tests/kit/core_plan.ts";
 export type Simulator =
   | "clusters"
   | "releases"
+  | "files"
   | "deployments"
   | "hastyDeployments"
   | "disasters"

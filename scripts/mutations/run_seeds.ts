@@ -3,7 +3,7 @@
  *
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
- *     bun run_seeds.ts deployments|hastyDeployments|disasters|health|sql FIRST COUNT
+ *     bun run_seeds.ts files|deployments|hastyDeployments|disasters|health|sql FIRST COUNT
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -21,6 +21,7 @@ import { simulate } from "../../src/tools/simulator/simulation.ts";
 import { type CorePlanOverrides, drawCorePlan } from "../../tests/kit/core_plan.ts";
 import { runCores } from "../../tests/kit/core_run.ts";
 import { fuzz } from "../../tests/fuzz/fuzzer.ts";
+import { FILE_TRIALS } from "../../tests/server/node/storage/file_trials.ts";
 import { trialOf } from "../../tests/tools/simulator/release_trials.ts";
 import type { Simulator } from "./mutation.ts";
 
@@ -48,6 +49,10 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
       await simulateStateMachine({ ...trialOf(seed), ...only, faults });
     });
   },
+  files: () =>
+    Promise.resolve(async (seed) => {
+      for (const trial of Object.values(FILE_TRIALS)) await trial(seed);
+    }),
   deployments: () => deployments(false),
   hastyDeployments: () => deployments(true),
   disasters: async () => {

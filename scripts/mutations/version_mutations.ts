@@ -74,9 +74,8 @@ const mutations: readonly Mutation[] = [
     name: "stuck_node_serves",
     fault: "a node serves reads from a partial state after its state machine has thrown",
     file: "src/core/driver/apply/apply_loop.ts",
-    find: "    this.#isPartial = true;\n    this.#stopped = true;\n",
-    replace:
-      "    this.#isPartial = false;\n    this.#stopped = true;\n    if (index > 0) return;\n",
+    find: "    this.#listener.stuck(",
+    replace: "    this.#isPartial = false;\n    if (index === 0) this.#listener.stuck(",
   },
 ];
 

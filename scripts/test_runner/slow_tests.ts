@@ -8,6 +8,8 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/core/storage/crash_points_test.ts",
   "tests/server/autopilot/restore_follower_test.ts",
   "tests/server/node/clients/access_table_test.ts",
+  "tests/server/node/storage/persistent_faults_test.ts",
+  "tests/server/node/storage/persistent_machine_test.ts",
   "tests/server/sql/sqlite/child_main_test.ts",
   "tests/server/sql/hrana_routes_test.ts",
   "tests/tools/cli/cluster/health_advice_test.ts",

@@ -15,6 +15,7 @@ import type {
 import type { StateHash } from "../../src/core/state_machine/state_machine.ts";
 import { replaceFile } from "../../src/core/storage/directory/replace_file.ts";
 import { syncFile } from "../../src/core/storage/sync_file.ts";
+import type { Prng } from "../../src/tools/simulator/prng.ts";
 
 export class FileLedger implements PersistentStateMachine {
   context!: PersistentContext;
@@ -113,3 +114,10 @@ export class FileLedger implements PersistentStateMachine {
     return bytes;
   }
 }
+
+/** The options for contract tests and simulations. */
+export const LEDGER_TEST = {
+  createMachine: (): FileLedger => new FileLedger(),
+  createCommand: (prng: Prng): Uint8Array => prng.fill(new Uint8Array(prng.range(1, 8))),
+  queries: [new Uint8Array(1)],
+};

@@ -77,7 +77,7 @@ export interface CommandsAhead {
  * A state machine always starts empty. At every start, the node restores its newest snapshot and
  * applies the later commands again. State that survives a restart, such as a file of your own,
  * would therefore receive these commands twice. Keep files only in the directory that
- * {@linkcode StateMachine.openState} receives.
+ * {@linkcode StateMachine.openState} receives, or implement `PersistentStateMachine`.
  *
  * Only four methods are required. Calls are never concurrent: each call ends before the next
  * begins. Commands and results are bytes in an encoding of your choice.

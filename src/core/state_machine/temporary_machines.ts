@@ -4,21 +4,60 @@
  *
  * @module
  */
+import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 import { closeMachine, hasLifecycle, openMachine } from "./machine_lifecycle.ts";
+import { isPersistent, type PersistentStateMachine } from "./persistent_state_machine.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 export class TemporaryMachines {
   readonly #files: TemporaryFiles;
   /** The directory of each open state machine, or null if it needs none. */
   readonly #open = new Map<StateMachine, string | null>();
+  /** The last save of each open persistent state machine. */
+  readonly #saves = new Map<StateMachine, Promise<unknown>>();
+  /** The persistent state machines that use `context.files`, and so can run on a simulated disk. */
+  readonly fileUsers: WeakSet<StateMachine> = new WeakSet();
 
   constructor(files: TemporaryFiles) {
     this.#files = files;
   }
 
   /** Does nothing if the state machine is already open. Returns its argument. */
-  open<Machine extends StateMachine>(machine: Machine): Machine {
+  async open<Machine extends StateMachine>(machine: Machine): Promise<Machine> {
+    if (!isPersistent(machine) || this.#open.has(machine)) return this.openNow(machine);
+    const { files, clock } = await detectRuntime();
+    const { fileUsers } = this;
+    const dataPath = this.#files.makeDirectory();
+    this.#open.set(machine, dataPath);
+    await machine.openFiles({
+      dataPath,
+      get files() {
+        fileUsers.add(machine);
+        return files;
+      },
+      clock,
+      save: () => this.#save(machine),
+      reportDamage: (error) => {
+        throw error;
+      },
+    });
+    this.#saves.set(machine, Promise.resolve());
+    return machine;
+  }
+
+  /** The files are never opened again, but a state machine may need saves to limit its memory. */
+  #save(machine: PersistentStateMachine): Promise<void> {
+    const previous = this.#saves.get(machine);
+    const saved = previous?.then(() => machine.saveState(Uint8Array.of(0))) ??
+      Promise.reject(new Error("Cannot save a state machine that is not open"));
+    const settled = saved.catch(() => {});
+    if (previous !== undefined) this.#saves.set(machine, settled);
+    return saved;
+  }
+
+  /** Like `open`, for a state machine that is not persistent. */
+  openNow<Machine extends StateMachine>(machine: Machine): Machine {
     if (!hasLifecycle(machine) || this.#open.has(machine)) return machine;
     const path = machine.openState === undefined ? null : this.#files.makeDirectory();
     try {
@@ -32,23 +71,27 @@ export class TemporaryMachines {
   }
 
   /** Closes the state machine if it is open, and deletes its directory. */
-  close(machine: StateMachine): void {
+  async close(machine: StateMachine): Promise<void> {
     const path = this.#open.get(machine);
     if (path === undefined) return;
     this.#open.delete(machine);
     try {
-      closeMachine(machine);
+      if (!isPersistent(machine)) return closeMachine(machine);
+      const saving = this.#saves.get(machine);
+      this.#saves.delete(machine);
+      await saving;
+      await machine.closeFiles();
     } finally {
       if (path !== null) this.#files.removeDirectory(path);
     }
   }
 
   /** Closes every open state machine, and then throws the first error. */
-  closeAll(): void {
+  async closeAll(): Promise<void> {
     const errors: unknown[] = [];
     for (const machine of this.#open.keys()) {
       try {
-        this.close(machine);
+        await this.close(machine);
       } catch (error) {
         errors.push(error);
       }
@@ -63,13 +106,13 @@ export class TemporaryMachines {
       result = await work();
     } catch (error) {
       try {
-        this.closeAll();
+        await this.closeAll();
       } catch {
         // The first error is the cause.
       }
       throw error;
     }
-    this.closeAll();
+    await this.closeAll();
     return result;
   }
 }

@@ -18,6 +18,7 @@ import {
   canonicalChunks,
   type VersionAwareMachine,
 } from "../../core/state_machine/machine_snapshot.ts";
+import { isPersistent } from "../../core/state_machine/persistent_state_machine.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 import {
@@ -84,7 +85,10 @@ export class MachineCode {
   static async of(name: string, factory: Factory): Promise<MachineCode> {
     const machine = await factory.make();
     checkMethods(`what ${name} gives`, machine, METHODS);
-    const replica = { machine: factory.machines.open(machine), gate: new CommandGate(machine) };
+    const replica = {
+      machine: await factory.machines.open(machine),
+      gate: new CommandGate(machine),
+    };
     const code = new MachineCode(factory, replica);
     // The first run will report an exception from `takeSnapshot`.
     const bytesOf = (one: Replica) => orElse(() => code.snapshotOf(one).bytes, null);
@@ -103,7 +107,7 @@ export class MachineCode {
     this.reclaimMemory();
     const { make, isAlone, machines } = this.#factory;
     const machine = await (isAlone ? globals.during(make) : globals.around(make));
-    globals.around(() => machines.open(machine));
+    await globals.around(() => machines.open(machine));
     return this.#current = { machine, gate: new CommandGate(machine) };
   }
 
@@ -132,9 +136,9 @@ export class MachineCode {
     const replica = this.#current;
     if (replica === null) return;
     this.#current = null;
-    if (hasLifecycle(replica.machine)) {
+    if (hasLifecycle(replica.machine) || isPersistent(replica.machine)) {
       await replica.gate.endCalls();
-      this.#factory.machines.close(replica.machine);
+      await this.#factory.machines.close(replica.machine);
     } else if (this.#isLarge && this.#initial !== null) {
       // `raft rehearse` imports the module again for each instance, and modules are never unloaded.
       // A state in module variables is freed only if it is replaced.

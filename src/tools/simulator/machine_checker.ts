@@ -10,11 +10,16 @@
  * replay the log from the start, the first node that applies an entry defines the result.
  */
 import { isSameBytes } from "../../base/bytes.ts";
+import { crc32 } from "../../base/runtime/checksum.ts";
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 import type { HookedStateMachine } from "../../core/state_machine/hooked_state_machine.ts";
 import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import { beginSnapshot } from "../../core/state_machine/machine_snapshot.ts";
 import { stampingOf } from "../../core/state_machine/machine_stamping.ts";
+import {
+  isPersistent,
+  type PersistentStateMachine,
+} from "../../core/state_machine/persistent_state_machine.ts";
 import type {
   ApplyContext,
   StateMachine,
@@ -38,6 +43,7 @@ import { describeBytes } from "./describe_bytes.ts";
 import { resultBytes } from "./machine_checks.ts";
 import { NodeMachines } from "./node_machines.ts";
 import type { Release } from "./releases.ts";
+import { isDiskFault } from "./world/simulated_disk.ts";
 
 export interface CheckerOptions {
   /** Oldest first. The last release is the one under test. */
@@ -118,6 +124,8 @@ export class MachineChecker {
   readonly #models = new Set<Replica & { readonly active: ActiveVersion }>();
   /** Keyed by index and version, because one entry can upgrade through several versions. */
   readonly #expected = new Map<string, Expected>();
+  /** The query results at each save of a persistent state machine, by the key of its mark. */
+  readonly #saved = new Map<string, Omit<Expected, "release">>();
 
   constructor(options: CheckerOptions) {
     this.#options = options;
@@ -128,13 +136,13 @@ export class MachineChecker {
   }
 
   /** Creates the models. Call `close` even if this method throws. */
-  begin(): void {
+  async begin(): Promise<void> {
     const { releases, createModel } = this.#options;
     const { version } = this;
     const able = createModel ? [null] : releases.filter(({ oldest }) => oldest <= version);
     for (const release of able) {
       const machine = (release?.create ?? createModel!)() as StateMachine;
-      this.#machines.openModel(machine);
+      await this.#machines.openModel(machine);
       this.#models.add({ machine, release, version, active: new ActiveVersion(machine) });
     }
     const [first] = this.#models;
@@ -185,6 +193,7 @@ export class MachineChecker {
     if (refusal !== undefined) watched.refusal = refusal.bind(machine);
     if (nextDeadlineMs !== undefined) watched.nextDeadlineMs = nextDeadlineMs.bind(machine);
     if (stateHash !== undefined) watched.stateHash = stateHash.bind(machine);
+    if (isPersistent(machine)) Object.assign(watched, this.#fileMethods(inst, machine));
     if (this.usesStamps) forwardTypedHooks(inst, watched);
     const machineVersions = versionsOf(machine);
     return machineVersions === null ? watched : Object.assign(watched, {
@@ -192,6 +201,53 @@ export class MachineChecker {
       versionOf: versionOf?.bind(machine),
       upgrade: (context: ApplyContext) => void this.#apply(inst, { command: "upgrade", context }),
     });
+  }
+
+  /** No fault corrupts these files, so damage is a defect, although the node would repair it. */
+  #fileMethods(inst: Instance, machine: PersistentStateMachine): Partial<PersistentStateMachine> {
+    const damaged = (cause: unknown): void =>
+      this.#failed(`${this.#nameOf(inst)} cannot use its files`, cause);
+    const keyOf = (mark: Uint8Array): string => `${mark.length} ${crc32(mark)}`;
+    let closedCount = 0;
+    const checked = async <Result>(call: () => Promise<Result>): Promise<Result> => {
+      const before = closedCount;
+      try {
+        return await call();
+      } catch (cause) {
+        if (closedCount === before) damaged(cause);
+        throw cause;
+      }
+    };
+    return {
+      openFiles: async (context) => {
+        const reportDamage = (error: Error): void => {
+          damaged(error);
+          context.reportDamage(error);
+        };
+        const mark = await checked(() => machine.openFiles({ ...context, reportDamage }));
+        const saved = mark ? this.#saved.get(keyOf(mark)) : undefined;
+        inst.version = saved?.version ?? inst.release.oldest;
+        // The node discards files of a version that this release does not support.
+        const isSupported = inst.version >= inst.release.oldest &&
+          inst.version <= inst.release.newest;
+        if (!mark || !isSupported) return mark;
+        const found = this.#queryAll(inst);
+        if (!saved?.answers.every((result, pos) => agrees(result, found[pos]!))) {
+          damaged("they do not contain the state that was saved with their mark");
+        }
+        return mark;
+      },
+      saveState: async (mark) => {
+        this.#checkCall(inst, "saves its state", inst);
+        this.#saved.set(keyOf(mark), { answers: this.#queryAll(inst), version: inst.version });
+        await checked(() => machine.saveState(mark));
+      },
+      verifyFiles: () => checked(async () => await machine.verifyFiles?.()),
+      closeFiles: () => {
+        closedCount += 1;
+        return machine.closeFiles();
+      },
+    };
   }
 
   #apply(inst: Instance, entry: Entry): Uint8Array {
@@ -207,6 +263,7 @@ export class MachineChecker {
       const what = typeof command === "string"
         ? `${command} threw`
         : `apply failed on ${describeBytes(command)}`;
+      if (isDiskFault(cause)) throw cause;
       if (this.#mayThrow(inst)) this.#options.threw(inst.node);
       else this.#failed(what + this.#suffix(inst.release), cause);
       inst.stuckIndex = index;
@@ -393,6 +450,7 @@ export class MachineChecker {
   }
 
   #failed(what: string, cause: unknown): void {
+    if (isDiskFault(cause)) return;
     this.#report(`${what}: ${cause instanceof Error ? cause.message : cause}`, cause);
   }
 

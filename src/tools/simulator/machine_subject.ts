@@ -76,8 +76,8 @@ export function machineSubject(
     begin: (ctx) => {
       const rollout = releases.length > 1 ? new Rollout(ctx, test) : null;
       run = { ...ctx, test, watch, rollout, isAgendaRunning: watch.usesStamps };
-      watch.begin();
     },
+    prepare: () => watch.begin(),
     close: () => watch.close(),
     unfinished: () => run.rollout?.unfinished ?? null,
     createMachine: (id) => {

@@ -1,11 +1,13 @@
 /**
  * Opens and closes the application's state machines in one simulation run. Their files are on the
  * real disk. A crashed node cannot close its state machine, so the simulator does that when the
- * node starts again, or when the run ends.
+ * node starts again, or when the run ends. A node opens a persistent state machine itself, on its
+ * simulated disk.
  */
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 import type { NodeId } from "../../base/types.ts";
 import { hasLifecycle, UnfinishedCalls } from "../../core/state_machine/machine_lifecycle.ts";
+import { isPersistent } from "../../core/state_machine/persistent_state_machine.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 
@@ -18,16 +20,16 @@ export class NodeMachines {
     this.#machines = new TemporaryMachines(files);
   }
 
-  openModel(model: StateMachine): void {
-    this.#machines.open(model);
+  async openModel(model: StateMachine): Promise<void> {
+    await this.#machines.open(model);
   }
 
   /** Returns the tracker for snapshots and restores, or null if `machine` is never closed. */
   open(node: NodeId, machine: StateMachine): UnfinishedCalls | null {
     this.#close(node);
-    if (!hasLifecycle(machine)) return null;
+    if (!hasLifecycle(machine) || isPersistent(machine)) return null;
     const calls = new UnfinishedCalls();
-    this.#current.set(node, { machine: this.#machines.open(machine), calls });
+    this.#current.set(node, { machine: this.#machines.openNow(machine), calls });
     return calls;
   }
 

@@ -3,8 +3,10 @@
  * disk failures.
  */
 import { checkNumber, checkObject, invalid } from "../../base/checks.ts";
+import { InvalidRequestError } from "../../base/errors.ts";
 import { detectMicrotaskDrain, detectTemporaryFiles } from "../../base/runtime/detect.ts";
 import { agendaOf, type EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
+import { isPersistent } from "../../core/state_machine/persistent_state_machine.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 import type { FaultKind } from "./faults/fault_table.ts";
@@ -166,7 +168,14 @@ export async function simulateStateMachine<Machine extends StateMachine, Effects
   };
   const inspectors = new TemporaryMachines(files);
   await inspectors.closeAfter(async () => {
-    for (const { inspector } of releases) inspectors.open(inspector);
+    for (const { inspector, name } of releases) {
+      await inspectors.open(inspector);
+      if (!isPersistent(inspector) || inspectors.fileUsers.has(inspector)) continue;
+      throw new InvalidRequestError(
+        `Cannot simulate ${name}: its openFiles method does not use the simulated disk`,
+        { fix: ["access all files through context.files, or use only stateMachineContract"] },
+      );
+    }
     for (let seed = first; seed < first + seeds; seed += 1) {
       const run = { seed, durationMs, clientCount, ...Object.fromEntries(given) };
       const subject = (found: (error: unknown) => void) => machineSubject(test, found);

@@ -59,7 +59,9 @@ export async function simulate(
   const subjects: SimulationSubject[] = [];
   let report: SimulationReport;
   try {
-    report = await new Simulation(options, hooks, subjects).run();
+    const simulation = new Simulation(options, hooks, subjects);
+    if (subjects[0]?.prepare !== undefined) await subjects[0].prepare();
+    report = await simulation.run();
   } catch (error) {
     await subjects[0]?.close?.().catch(() => {});
     throw error;

@@ -116,6 +116,15 @@ export const fileContract: readonly ContractTest[] = [
     assert.deepEqual(await content(file), expected);
   }),
 
+  fileTest("readNow, if present, reads up to the end of the file", async (file) => {
+    if (file.readNow === undefined) return;
+    file.write([patternBytes(5000)], 0);
+    const target = new Uint8Array(4100).subarray(4);
+    assert.equal(file.readNow(target, 1000), 4000);
+    assert.deepEqual(target.subarray(0, 4000), (await content(file)).subarray(1000));
+    assert.equal(file.readNow(target, 9000), 0);
+  }),
+
   fileTest("forget leaves what the file holds, durable or not", async (file) => {
     const durable = patternBytes(300_000);
     file.write([durable], 0);

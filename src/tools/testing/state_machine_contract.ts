@@ -6,9 +6,14 @@ import { AssertionError } from "node:assert/strict";
 import { describe, it } from "node:test";
 import { isSameBytes, joinBytes } from "../../base/bytes.ts";
 import { checkBytes, describeValue } from "../../base/checks.ts";
+import { orElse } from "../../base/or_else.ts";
 import { detectTemporaryFiles } from "../../base/runtime/detect.ts";
 import { COMMANDS_AHEAD_MAX } from "../../core/state_machine/hooked_state_machine.ts";
 import { beginSnapshot, canonicalChunks } from "../../core/state_machine/machine_snapshot.ts";
+import {
+  isPersistent,
+  type PersistentStateMachine,
+} from "../../core/state_machine/persistent_state_machine.ts";
 import type {
   ApplyContext,
   CommandsAhead,
@@ -23,6 +28,7 @@ import { checkMachineTest, resultBytes } from "../simulator/machine_checks.ts";
 import { Prng } from "../simulator/prng.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { asVersion, type MachineAsVersion } from "./_as_version.ts";
+import { checkFaults, checkReopening, type PersistentTest } from "./_persistent_checks.ts";
 import { type StampedLog, withStamps } from "./_with_stamps.ts";
 
 export type { Prng };
@@ -55,7 +61,7 @@ export interface StateMachineContractOptions {
 
 /**
  * Registers the contract tests for a state machine with `node:test`, which Deno and Bun also
- * support.
+ * support. For a `PersistentStateMachine`, they include saves with power cuts and a full disk.
  *
  * @example A complete test file for a state machine that counts bytes
  * ```ts ignore
@@ -87,13 +93,15 @@ export interface StateMachineCheck {
 /** Returns the contract tests as a list, for use with a test runner other than `node:test`. */
 export function stateMachineChecks(options: StateMachineContractOptions): StateMachineCheck[] {
   return versionsToTest(options).flatMap((version, at) => {
-    return [...checks, ...at === 0 ? [] : upgradeChecks].map(([name, body]) => ({
+    return [...checks, ...at === 0 ? fileChecksOf(options) : upgradeChecks].map(([name, body]) => ({
       name: version === null ? name : `as version ${version} ${name}`,
       run: async () => {
         checkMachineTest(options);
         const machines = new TemporaryMachines(await detectTemporaryFiles());
-        const world = new World(options, { version, machines, log: new Map() });
-        await machines.closeAfter(() => body(world));
+        await machines.closeAfter(async () => {
+          const inspector = await machines.open(options.createMachine());
+          await body(new World(options, { version, machines, log: new Map(), inspector }));
+        });
       },
     }));
   });
@@ -131,22 +139,29 @@ class World {
 
   readonly log: StampedLog;
 
+  /** An open state machine that only inspects commands. */
+  readonly inspector: StateMachine;
+
   constructor(
     options: StateMachineContractOptions,
-    { version, machines, log }: Pick<World, "version" | "machines" | "log">,
+    { version, machines, log, inspector }: Pick<
+      World,
+      "version" | "machines" | "log" | "inspector"
+    >,
   ) {
     this.options = options;
     this.machines = machines;
     this.version = version;
     this.log = log;
+    this.inspector = inspector;
   }
 
   get before(): World {
     return new World(this.options, { ...this, version: this.version! - 1 });
   }
 
-  create(machine: StateMachine = this.options.createMachine()): Replica {
-    const stamped = withStamps(this.machines.open(machine), this.log);
+  async create(machine: StateMachine = this.options.createMachine()): Promise<Replica> {
+    const stamped = withStamps(await this.machines.open(machine), this.log);
     return { machine: asVersion(stamped, this.version), index: 0 };
   }
 
@@ -167,7 +182,7 @@ class World {
   /** Drops the commands that require a later version. */
   commands(seed: string, count = COMMAND_COUNT): Uint8Array[] {
     const prng = new Prng(seed);
-    const { machine } = this.create();
+    const machine = asVersion(this.inspector, this.version);
     return Array.from({ length: count }, () => {
       const command = this.options.createCommand(prng);
       checkBytes("a command from createCommand", command);
@@ -190,14 +205,14 @@ class World {
     return machine.applyAt(bytes, start, end, contextAt(replica.index));
   }
 
-  replay(commands: readonly Uint8Array[]): Replica {
-    const replica = this.create();
+  async replay(commands: readonly Uint8Array[]): Promise<Replica> {
+    const replica = await this.create();
     for (const command of commands) this.apply(replica, command);
     return replica;
   }
 
   async restore(chunks: readonly Uint8Array[], index: number): Promise<Replica> {
-    const replica = this.create();
+    const replica = await this.create();
     await restoreInto(replica, chunks);
     replica.index = index;
     return replica;
@@ -383,8 +398,8 @@ function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
 type Check = readonly [name: string, body: (world: World) => void | Promise<void>];
 
 const checks: readonly Check[] = [
-  ["shows its state in the answers to the queries", (world) => {
-    const replica = world.create();
+  ["shows its state in the answers to the queries", async (world) => {
+    const replica = await world.create();
     const first = world.results(replica).map(describeBytes).join();
     const initial = replica.machine.canonicalState ? stateOf(replica) : null;
     for (const command of world.commands("shown")) {
@@ -399,21 +414,21 @@ const checks: readonly Check[] = [
         "queries that read it",
     );
   }],
-  ["starts empty", (world) => {
+  ["starts empty", async (world) => {
     const commands = world.commands("empty");
     const machine = world.options.createMachine();
-    const used = world.create(machine);
+    const used = await world.create(machine);
     const initial = stateOf(used);
     for (const command of commands) world.apply(used, command);
-    world.machines.close(machine);
+    await world.machines.close(machine);
     const why = "A new state machine did not start in the initial state: a restarted node " +
       "replays its log, so commands would be applied twice. Keep files only in the directory " +
       "that openState receives";
-    same(stateOf(world.create()), initial, why);
+    same(stateOf(await world.create()), initial, why);
   }],
-  ["gives the same answers and the same snapshot on every replica", (world) => {
-    const one = world.create();
-    const other = world.create();
+  ["gives the same answers and the same snapshot on every replica", async (world) => {
+    const one = await world.create();
+    const other = await world.create();
     for (const [at, command] of world.commands("determinism").entries()) {
       const result = world.future.around(() => world.apply(other, command));
       same(world.apply(one, command), result, () => {
@@ -423,9 +438,9 @@ const checks: readonly Check[] = [
     }
     world.compare(one, other, `Replicas differ after the same commands. ${DETERMINISM}`);
   }],
-  ["keeps no view of a command", (world) => {
+  ["keeps no view of a command", async (world) => {
     const commands = world.commands("views");
-    const replica = world.create();
+    const replica = await world.create();
     const batch = new Uint8Array(commands.reduce((most, { length }) => Math.max(most, length), 0));
     for (const command of commands) {
       batch.set(command);
@@ -434,27 +449,34 @@ const checks: readonly Check[] = [
     }
     const why = "The state changed when the command's buffer was reused: store a copy, made with " +
       "command.slice()";
-    world.compare(replica, world.replay(commands), why);
+    world.compare(replica, await world.replay(commands), why);
   }],
-  ["does the same with commands that lie together in one array and are told ahead", (world) => {
-    const wanted = world.create();
-    const replica = world.create();
-    // Only a state machine with these hooks receives commands in a shared buffer.
-    if (replica.machine.applyAt === undefined && replica.machine.prepare === undefined) return;
-    const commands = [...world.commands("together"), ...garbage(world)];
-    for (let at = 0; at < commands.length; at += COMMANDS_AHEAD_MAX) {
-      const together = commands.slice(at, at + COMMANDS_AHEAD_MAX);
-      const ahead = pack(together);
-      replica.machine.prepare?.(ahead);
-      together.forEach((command, pos) => {
-        const found = world.applyAt(replica, ahead, pos);
-        same(found, world.apply(wanted, command), "applyAt returned a different result than apply");
-      });
-    }
-    world.compare(replica, wanted, "applyAt and prepare produced a different state than apply");
-  }],
+  [
+    "does the same with commands that lie together in one array and are told ahead",
+    async (world) => {
+      const wanted = await world.create();
+      const replica = await world.create();
+      // Only a state machine with these hooks receives commands in a shared buffer.
+      if (replica.machine.applyAt === undefined && replica.machine.prepare === undefined) return;
+      const commands = [...world.commands("together"), ...garbage(world)];
+      for (let at = 0; at < commands.length; at += COMMANDS_AHEAD_MAX) {
+        const together = commands.slice(at, at + COMMANDS_AHEAD_MAX);
+        const ahead = pack(together);
+        replica.machine.prepare?.(ahead);
+        together.forEach((command, pos) => {
+          const found = world.applyAt(replica, ahead, pos);
+          same(
+            found,
+            world.apply(wanted, command),
+            "applyAt returned a different result than apply",
+          );
+        });
+      }
+      world.compare(replica, wanted, "applyAt and prepare produced a different state than apply");
+    },
+  ],
   ["restores a snapshot that is cut at any place", async (world) => {
-    const original = world.create();
+    const original = await world.create();
     const restored: Replica[] = [];
     const why = "A replica that restored a snapshot diverged from the replica that took it: " +
       "state that later commands depend on is missing from the snapshot, or is restored in a " +
@@ -482,14 +504,14 @@ const checks: readonly Check[] = [
     const why =
       "restoreSnapshot did not replace all of the previous state: a node that has fallen behind " +
       "restores the leader's snapshot into a machine that has applied commands";
-    for (const source of [world.replay(world.commands("source")), world.create()]) {
-      const other = world.replay(world.commands("other"));
+    for (const source of [await world.replay(world.commands("source")), await world.create()]) {
+      const other = await world.replay(world.commands("other"));
       await restoreInto(other, [snapshotOf(source)]);
       world.compare(other, source, why);
     }
   }],
   ["hides later commands from a snapshot under way", async (world) => {
-    const replica = world.create();
+    const replica = await world.create();
     const views: { chunks: Uint8Array[]; rest: Iterator<Uint8Array, void>; want: Uint8Array }[] =
       [];
     for (const [number, command] of world.commands("isolation").entries()) {
@@ -511,8 +533,8 @@ const checks: readonly Check[] = [
       same(await world.stateIn([...chunks, ...readAll(rest)], replica), want, why);
     }
   }],
-  ["allows a snapshot to be given up", (world) => {
-    const replica = world.replay(world.commands("abandoned"));
+  ["allows a snapshot to be given up", async (world) => {
+    const replica = await world.replay(world.commands("abandoned"));
     const want = stateOf(replica);
     const started = beginSnapshot(replica.machine);
     started.next();
@@ -526,8 +548,8 @@ const checks: readonly Check[] = [
   }],
   ["answers garbage, the same on every replica", async (world) => {
     const sane = world.commands("sane");
-    const one = world.replay(sane);
-    const other = world.replay(sane);
+    const one = await world.replay(sane);
+    const other = await world.replay(sane);
     for (const command of garbage(world)) {
       if (isRefused(one.machine, command)) continue;
       const why = () =>
@@ -548,9 +570,9 @@ const checks: readonly Check[] = [
       );
     }
   }],
-  ["changes nothing in a query", (world) => {
+  ["changes nothing in a query", async (world) => {
     const commands = world.commands("queries");
-    const replica = world.create();
+    const replica = await world.create();
     const queries = [...world.options.queries, ...garbage(world).slice(0, 20)];
     for (const [number, command] of commands.entries()) {
       if (number % 10 === 0) { for (const query of queries) runQuery(replica.machine, query); }
@@ -558,10 +580,10 @@ const checks: readonly Check[] = [
     }
     const why = "A query changed the state: a query runs on only one replica, so that replica " +
       "would diverge";
-    world.compare(replica, world.replay(commands), why);
+    world.compare(replica, await world.replay(commands), why);
   }],
   ["has no end of ticks, and the same deadline where a snapshot was restored", async (world) => {
-    const replica = world.create();
+    const replica = await world.create();
     const { machine } = replica;
     if (machine.nextDeadlineMs === undefined) {
       if (machine.tick === undefined) return;
@@ -590,9 +612,9 @@ const checks: readonly Check[] = [
     }
   }],
   ["has one hash for one state, also where a snapshot was restored", async (world) => {
-    const one = world.create();
+    const one = await world.create();
     if (one.machine.stateHash === undefined) return;
-    const other = world.create();
+    const other = await world.create();
     const seen = new Set<string>();
     const hashOf = ({ machine }: Replica): string => {
       const { version, value } = machine.stateHash!();
@@ -624,7 +646,7 @@ const checks: readonly Check[] = [
         "after restoring a snapshot",
       );
     }
-    const changed = world.replay([...world.commands("other"), ...commands]);
+    const changed = await world.replay([...world.commands("other"), ...commands]);
     if (seen.size > 1 && hashOf(changed) !== hashOf(one)) return;
     fail(
       `stateHash is the same for different states, ${hashOf(one)}: diverged replicas would not ` +
@@ -632,7 +654,7 @@ const checks: readonly Check[] = [
     );
   }],
   ["refuses what is no snapshot of it", async (world) => {
-    const bytes = snapshotOf(world.replay(world.commands("refused")));
+    const bytes = snapshotOf(await world.replay(world.commands("refused")));
     const prng = new Prng("no snapshot");
     const wrong = [
       ...[0, 1, Math.floor(bytes.length / 2), bytes.length - 1].map((end) => bytes.slice(0, end)),
@@ -640,7 +662,7 @@ const checks: readonly Check[] = [
       ...[1, 8, 100, 5_000].map((length) => prng.fill(new Uint8Array(length))),
     ];
     for (const snapshot of wrong) {
-      const replica = world.create();
+      const replica = await world.create();
       try {
         await replica.machine.restoreSnapshot(asyncChunks([snapshot]));
       } catch {
@@ -655,12 +677,32 @@ const checks: readonly Check[] = [
   }],
 ];
 
+/** Returns no tests for a state machine that is known not to be persistent. */
+function fileChecksOf({ createMachine, queries }: StateMachineContractOptions): Check[] {
+  if (!orElse(() => isPersistent(createMachine()), true)) return [];
+  const testOf = (world: World): PersistentTest => ({
+    create: createMachine as () => PersistentStateMachine,
+    commands: world.commands("files"),
+    queries,
+  });
+  const withFault = (fault: "power" | "space") => async (world: World) => {
+    if (world.machines.fileUsers.has(world.inspector)) await checkFaults(testOf(world), fault);
+  };
+  return [
+    ["opens exactly the state that it has saved", async (world) => {
+      if (isPersistent(world.inspector)) await checkReopening(testOf(world));
+    }],
+    ["keeps its last save after a power cut, if it uses context.files", withFault("power")],
+    ["keeps its last save on a full disk, if it uses context.files", withFault("space")],
+  ];
+}
+
 /** Tests that run for every version except the oldest. */
 const upgradeChecks: readonly Check[] = [
   ["upgrades every replica alike, also one that restored a snapshot", async (world) => {
     const { before } = world;
-    const one = before.replay(before.commands("before"));
-    const other = before.replay(before.commands("before"));
+    const one = await before.replay(before.commands("before"));
+    const other = await before.replay(before.commands("before"));
     const restored = await before.restore([snapshotOf(one)], one.index);
     world.upgrade(one);
     world.future.around(() => world.upgrade(other));
@@ -676,7 +718,7 @@ const upgradeChecks: readonly Check[] = [
     world.compare(await world.restore([snapshotOf(one)], one.index), one, lost);
   }],
   ["hides an upgrade from a snapshot under way", async (world) => {
-    const replica = world.before.replay(world.before.commands("before"));
+    const replica = await world.before.replay(world.before.commands("before"));
     const want = stateOf(replica);
     const chunks = beginSnapshot(replica.machine);
     world.upgrade(replica);
@@ -685,8 +727,8 @@ const upgradeChecks: readonly Check[] = [
     same(await world.before.stateIn(readAll(chunks), replica), want, why);
   }],
   ["restores a snapshot over a state of the version before", async (world) => {
-    const source = world.replay(world.commands("source"));
-    const { machine, index } = world.before.replay(world.before.commands("other"));
+    const source = await world.replay(world.commands("source"));
+    const { machine, index } = await world.before.replay(world.before.commands("other"));
     machine.skipTo!(world.version!);
     await restoreInto({ machine, index }, [snapshotOf(source)]);
     const why = "restoreSnapshot kept state from the previous version: a node that has fallen " +

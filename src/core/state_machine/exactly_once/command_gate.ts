@@ -31,6 +31,7 @@ import {
   type LogTimeMs,
   MACHINE_VERSION_MIN,
   type MachineVersion,
+  machineVersionOf,
   type Term,
 } from "../../../base/types.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
@@ -595,7 +596,7 @@ export class CommandGate {
     const sessions = await restoreSessions(source, this.#sessions.limits);
     const table = await restoreDeduplication(source, this.#table.limits);
     this.inForce.reset(taken.firstVersion);
-    this.inForce.restore(taken.machineVersion ?? MACHINE_VERSION_MIN);
+    this.inForce.restore(machineVersionOf(taken));
     this.useFormat(taken.format);
     this.#sessions = sessions;
     this.#table = table;

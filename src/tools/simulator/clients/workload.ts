@@ -75,6 +75,8 @@ export interface SimulationSubject
   extends Pick<SimulatedClusterOptions, "effects" | "holdsVersion" | "explains" | "olderChance"> {
   /** Called before the first node starts. */
   readonly begin?: (context: SubjectContext) => void;
+  /** Awaited after `begin`, before virtual time starts. */
+  readonly prepare?: () => Promise<void>;
   /** Describes work that must finish before the cluster may settle, or returns null. */
   readonly unfinished?: () => string | null;
   /** Called each time that a node starts. */

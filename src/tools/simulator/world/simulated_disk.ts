@@ -414,6 +414,13 @@ export interface DiskFaults {
   onCall: ((call: DiskCall) => DiskVerdict) | null;
 }
 
+/** True if an injected disk fault or a crash caused `error`. */
+export function isDiskFault(error: unknown): boolean {
+  if (error instanceof FileError) return error.code === "EIO" || error.code === "ENOSPC";
+  return error instanceof SimulatedCrashError ||
+    (error instanceof Error && isDiskFault(error.cause));
+}
+
 export function healthyDisk(): DiskFaults {
   return {
     syncLatency: { minMs: 0.125, typicalMs: 0.5, tailChance: 0.01, tailMs: 20 },

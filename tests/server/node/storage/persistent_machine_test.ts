@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { BadDataError, StorageError } from "../../../../src/base/errors.ts";
 import { STATE_REBUILDS_MAX, STATE_SAVE_INTERVAL_MS } from "../../../../src/base/limits.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
+import { decodeMark } from "../../../../src/core/driver/apply/state_mark.ts";
 import { FileLedger } from "../../../kit/file_ledger.ts";
 import { FILES, LedgerWorld } from "./ledger_world.ts";
 
@@ -89,6 +90,45 @@ describe("A node with a persistent state machine", () => {
       await world.restart();
     }
     await world.until(() => world.node(1).running!.status().snapshotIndex > 0, "a snapshot");
+  });
+
+  it("counts the log bytes since the snapshot across restarts", async () => {
+    const world = new LedgerWorld();
+    await world.write(1, 5_000);
+    await world.snapshot();
+    await world.pass(100);
+    for (const kilobytes of [1, 2]) {
+      await world.restart();
+      await world.write(1, 1_000);
+      await world.save();
+      const mark = decodeMark(world.node(1).machine.disk.content(`${FILES}/saved`)!.subarray(8));
+      assert.equal(Math.floor(mark.sinceBegunBytes / 1_000), kilobytes);
+    }
+  });
+
+  it("transfers leadership for a rebuild, in a cluster with a witness", async () => {
+    const world = new LedgerWorld({ nodeCount: 3, witness: true });
+    await world.until(() => world.cluster.isSeated(3), "a witness");
+    await world.write(3);
+    const leader = world.cluster.leader!;
+    world.ledger(leader).context.reportDamage(new Error("a bad disk"));
+    await world.until(() => ![null, leader].includes(world.cluster.leader), "another leader");
+    await world.write(1);
+    await world.check(leader);
+    assert.ok(!world.node(3).machine.disk.list("data").includes("machine_state"));
+  });
+
+  it("rebuilds at the next start if no majority confirms its state", async () => {
+    const world = new LedgerWorld({ nodeCount: 2, mustAgree: false });
+    await world.write(1);
+    await world.check();
+    await world.save();
+    world.ledger().apply(Uint8Array.of(9));
+    await world.write(1);
+    await world.until(() => world.node(1).running!.status().alarms.length > 0, "an alarm");
+    await world.save();
+    await world.restart();
+    await world.check();
   });
 
   it("takes no mark after apply has thrown", async () => {

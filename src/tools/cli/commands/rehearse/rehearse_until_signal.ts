@@ -7,6 +7,7 @@
  * @module
  */
 import type { SignalName } from "../../../../base/runtime/process.ts";
+import { isPersistent } from "../../../../core/state_machine/persistent_state_machine.ts";
 import type { MachineMaker } from "../../../rehearsal/machine_code.ts";
 import type { RehearsalReport } from "../../../rehearsal/rehearsal_report.ts";
 import { type RehearsalOptions, rehearse } from "../../../rehearsal/rehearse.ts";
@@ -21,7 +22,7 @@ export async function rehearseUntilSignal(
   let release: (() => void) | undefined;
   const watched = (make: MachineMaker): MachineMaker => async () => {
     const machine = await make();
-    if (machine.openState !== undefined) {
+    if (machine.openState !== undefined || isPersistent(machine)) {
       release ??= onStopSignals(context, (signal) => stopping.abort(signal));
     }
     return machine;

@@ -1,0 +1,165 @@
+/** The contract tests for a state machine that keeps its files across restarts. */
+import assert from "node:assert/strict";
+import { detectRuntime, detectTemporaryFiles } from "../../base/runtime/detect.ts";
+import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
+import type { PersistentStateMachine } from "../../core/state_machine/persistent_state_machine.ts";
+import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
+import { Prng } from "../simulator/prng.ts";
+import { isDiskFault } from "../simulator/world/simulated_disk.ts";
+import { SimulatedWorld } from "../simulator/world/simulated_runtime.ts";
+import { asVersion } from "./_as_version.ts";
+
+/** The command counts after which the state is saved. Two more commands overlap each save. */
+const SAVES = [3, 8, 12];
+const SEEDS_PER_CALL = 3;
+const RUN_MS_MAX = 60_000;
+const DATA_PATH = "simulated_state";
+
+export interface PersistentTest {
+  readonly create: () => PersistentStateMachine;
+  readonly commands: readonly Uint8Array[];
+  readonly queries: readonly Uint8Array[];
+}
+
+type Place = Pick<Runtime, "files" | "clock"> & { readonly dataPath: string };
+
+/** One run of a state machine that saves several times, and the check of the files that it left. */
+class SaveRun {
+  readonly #test: PersistentTest;
+  /** The state after each number of commands. */
+  readonly #states: unknown[] = [];
+  /** The number of commands in the last save that has resolved. */
+  #saved = 0;
+
+  constructor(test: PersistentTest) {
+    this.#test = test;
+  }
+
+  async write(machine: PersistentStateMachine, place: Place): Promise<void> {
+    assert.equal(await open(machine, place), null, "openFiles found a mark in an empty directory");
+    const applyUpTo = (count: number): void => {
+      while (this.#states.length <= count) {
+        this.#states.push(this.#step(machine, this.#states.length));
+      }
+    };
+    for (const count of SAVES) {
+      applyUpTo(count);
+      const saving = machine.saveState(markOf(count));
+      saving.catch(() => {});
+      applyUpTo(count + 2);
+      await saving;
+      this.#saved = count;
+    }
+  }
+
+  async check(machine: PersistentStateMachine, place: Place): Promise<void> {
+    // A node does not open files whose first save has not finished.
+    if (this.#saved === 0) return;
+    const mark = await open(machine, place);
+    const count = SAVES.find((one) => one >= this.#saved && markOf(one).join() === mark?.join());
+    assert.ok(count, "openFiles did not return the mark of the last save: is the save durable?");
+    const why = "The files must contain exactly the state at the call of saveState, without the " +
+      "commands that were applied during or after the save";
+    assert.deepEqual(this.#stateOf(machine), this.#states[count], why);
+    await machine.verifyFiles?.();
+    for (let next = count + 1; next < this.#states.length; next += 1) {
+      assert.deepEqual(this.#step(machine, next), this.#states[next], why);
+    }
+  }
+
+  checkInitial(machine: PersistentStateMachine): void {
+    const why = "In an empty directory, openFiles must reset a used object to the initial state";
+    assert.deepEqual(this.#stateOf(machine), this.#states[0], why);
+  }
+
+  /** Applies the command at `index`, unless that is 0, and returns the state. */
+  #step(machine: PersistentStateMachine, index: number): unknown {
+    const command = this.#test.commands[index - 1];
+    if (command) atOldest(machine).apply(command.slice(), { index, term: 1, logTimeMs: index });
+    return this.#stateOf(machine);
+  }
+
+  #stateOf(machine: PersistentStateMachine): unknown {
+    const own = atOldest(machine);
+    const results = this.#test.queries.map((query) => [...own.query(query, { logTimeMs: 0 })]);
+    return [results, own.stateHash?.().value, own.nextDeadlineMs?.()];
+  }
+}
+
+function atOldest(machine: PersistentStateMachine): ReturnType<typeof asVersion> {
+  return asVersion(machine, versionsOf(machine)?.oldest ?? null);
+}
+
+/** The marks span several disk sectors, and each is shorter than the one before. */
+function markOf(count: number): Uint8Array {
+  return new Prng(count).fill(new Uint8Array(6_000 - 400 * count));
+}
+
+async function open(machine: PersistentStateMachine, place: Place): Promise<Uint8Array | null> {
+  const refused = Promise.reject(new Error("This test decides when the state is saved"));
+  refused.catch(() => {});
+  const reportDamage = (error: Error): never => {
+    throw error;
+  };
+  return await machine.openFiles({ ...place, save: () => refused, reportDamage }) ?? null;
+}
+
+/** Runs on the real disk, so the state machine may use any file API. */
+export async function checkReopening(test: PersistentTest): Promise<void> {
+  const [{ files, clock }, temporary] = [await detectRuntime(), await detectTemporaryFiles()];
+  const place = { files, clock, dataPath: temporary.makeDirectory() };
+  const empty = { files, clock, dataPath: temporary.makeDirectory() };
+  const run = new SaveRun(test);
+  const used = test.create();
+  try {
+    await run.write(used, place).finally(() => used.closeFiles());
+    for (const machine of [test.create(), used]) {
+      await run.check(machine, place).finally(() => machine.closeFiles());
+    }
+    await open(used, empty).then(() => run.checkInitial(used)).finally(() => used.closeFiles());
+  } finally {
+    for (const { dataPath } of [place, empty]) temporary.removeDirectory(dataPath);
+  }
+}
+
+/** Repeats the run on a simulated disk, with `fault` at each of its disk calls in turn. */
+export async function checkFaults(test: PersistentTest, fault: "power" | "space"): Promise<void> {
+  for (let seed = 0, wasHit = true; wasHit; seed += 1) {
+    const world = new SimulatedWorld({ seed, onError: rethrowDefect });
+    const host = world.addMachine("node", { writeBackChance: 0.3 });
+    const runUntilEnd = async (work: (place: Place) => Promise<void>): Promise<void> => {
+      const { files, clock, process } = host.boot();
+      let isOver = false;
+      const ended = work({ files, clock, dataPath: DATA_PATH });
+      ended.catch(() => {}).then(() => isOver = true);
+      const untilMs = world.scheduler.nowMs + RUN_MS_MAX;
+      await world.scheduler.run({ untilMs, until: () => isOver || !process.alive });
+      assert.ok(
+        isOver || !process.alive,
+        "A call did not end: use context.files and context.clock",
+      );
+      host.crash("power_loss");
+      if (isOver) await ended;
+    };
+    await runUntilEnd(async ({ files }) => {
+      await files.makeDirectory(DATA_PATH);
+      await files.syncDirectory(".");
+    });
+    let callsLeft = Math.floor(seed / SEEDS_PER_CALL);
+    wasHit = false;
+    host.disk.faults.onCall = ({ kind, path }) => {
+      if (kind === "read" || (fault === "space" && kind !== "write")) return "ok";
+      wasHit = callsLeft-- <= 0;
+      if (!wasHit) return "ok";
+      return fault === "power" ? "crash-after" : new FileError("ENOSPC", path, "The disk is full");
+    };
+    const run = new SaveRun(test);
+    await runUntilEnd((place) => run.write(test.create(), place)).catch(rethrowDefect);
+    host.disk.faults.onCall = null;
+    await runUntilEnd((place) => run.check(test.create(), place));
+  }
+}
+
+function rethrowDefect(error: unknown): void {
+  if (!isDiskFault(error)) throw error;
+}
