@@ -50,6 +50,7 @@ async function serve(input: Uint8Array): Promise<void> {
   const context = {
     clock,
     machine: "keyValue",
+    sqlRoutes: null,
     knownHosts: () => ["a"],
     cluster: () => cluster,
   } as const;

@@ -56,7 +56,7 @@ export async function deliverCall(sender: CallSender, call: Uint8Array): Promise
         if (attempt < ATTEMPTS_MAX) continue;
       } else if (!NO_LEADER_CODES.includes(error.code)) throw error;
       const message = `No leader completed the request (${error.message}). Nothing was ` +
-        "committed: retry the transaction, and check the cluster with raft status";
+        "committed: retry the transaction, and check the cluster's health";
       return encodeFailure({ code: "UNAVAILABLE", message });
     }
   }

@@ -16,16 +16,16 @@ import type { StartSqlProcess } from "./protocol/sql_process.ts";
 
 export class SqlMachine extends PageMachine implements ServedMachine {
   readonly #startProcess: StartSqlProcess;
-  readonly #limits: SqlLimits;
+  readonly limits: SqlLimits;
 
   constructor(startProcess: StartSqlProcess, limits: SqlLimits) {
     super();
     this.#startProcess = startProcess;
-    this.#limits = limits;
+    this.limits = limits;
   }
 
   [START_SERVICE](host: LeaderHost): LeaderService {
     const startProcess = this.#startProcess;
-    return new SqlService({ host, machine: this, startProcess, limits: this.#limits });
+    return new SqlService({ host, machine: this, startProcess, limits: this.limits });
   }
 }

@@ -145,7 +145,7 @@ function checkPeer(hello: Hello, policy: HelloPolicy): HelloVerdict {
   if (isOtherKind(hello.machineKind, policy.machineKind)) {
     const reason = `Node ${hello.nodeId} runs ${describeKind(hello.machineKind)}, but node ` +
       `${policy.nodeId} runs ${describeKind(policy.machineKind)}: start all servers with the ` +
-      "same store or state machine";
+      "same state machine or store";
     return { ...refuse("noCommonVersion", reason), reasonCode: "machine_kind_differs" };
   }
   const older = olderProgramMessage(hello, policy);

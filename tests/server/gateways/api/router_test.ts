@@ -133,7 +133,13 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
   const stream = new ManualStream();
   const chunks: Uint8Array[] = [];
   await new Promise<void>((resolve) => {
-    const context = { clock, machine, knownHosts: () => ["Node1"], cluster: admit };
+    const context = {
+      clock,
+      machine,
+      sqlRoutes: null,
+      knownHosts: () => ["Node1"],
+      cluster: admit,
+    };
     const connection = new Http1Connection(stream, {
       clock,
       handler: { http: (one) => void handleRequest(one, context).then(resolve) },

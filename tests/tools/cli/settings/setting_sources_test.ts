@@ -13,6 +13,7 @@ import { startSettings } from "../../../../src/core/config/start_settings.ts";
 import { storeSettings } from "../../../../src/core/config/store_settings.ts";
 import type { Catalogue, Command } from "../../../../src/tools/cli/command.ts";
 import { LineSession } from "../../../../src/tools/cli/line_session.ts";
+import { skip as lacksSqlite } from "../../../server/sql/sqlite/child_kit.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { loadedCatalogue } from "../loaded_catalogue.ts";
@@ -183,6 +184,7 @@ const START_LINES = [
   "--find=other.test --voters=3 --backup=/absent/other",
   "--find=other.test --voters=3 --backup=/absent/other --cluster=drill --restore=latest",
   `--id=1 ${S3}`,
+  "--id=1 --store=sql",
 ].map((line) => line.split(" "));
 
 const BACKUP_WORDS: Readonly<Record<string, readonly string[]>> = {
@@ -207,7 +209,8 @@ async function compareSources(given: Given, observe: Observe): Promise<boolean> 
 
 describe("a setting as a flag, a variable and a key of the configuration file", () => {
   for (const field of configurable(startSettings)) {
-    it(`has the same effect on raft start: --${field.flag}`, async () => {
+    const skip = /^(?:store|sql-)/.test(field.flag) && lacksSqlite;
+    it(`has the same effect on raft start: --${field.flag}`, { skip }, async () => {
       for (const line of START_LINES) {
         const base = line.filter((word) => word.split("=")[0] !== `--${field.flag}`);
         let hasEffect = false;
