@@ -24,6 +24,11 @@ function read(path: string): string | null {
   }
 }
 
+/** The ids of the child processes that the main thread of a process has started. */
+export function childrenOf(pid: number): number[] {
+  return read(`/proc/${pid}/task/${pid}/children`)?.match(/\d+/g)?.map(Number) ?? [];
+}
+
 /** CPU seconds used by all threads of a process; null if it has exited. */
 export function processorSeconds(pid: number): number | null {
   const stat = read(`/proc/${pid}/stat`);

@@ -1,0 +1,138 @@
+/**
+ * Compares the SQL store with dqlite and PostgreSQL, each with three nodes and durable commits.
+ *
+ * Usage: bun scripts/measure_sql.ts [--binary dist/raft] [--systems raft,dqlite,postgres]
+ *   [--loads insert,read,interactive,batch] [--rounds 3] [--seconds 3] [--in-flight 64]
+ *   or:  bun scripts/measure_sql.ts [--binary dist/raft] --data MIB | --transaction MIB
+ *
+ * The systems alternate, with a new cluster in each round. Each load has a warm-up of one second.
+ * "interactive" is a transaction of five statements in seven round trips, and "batch" is the same
+ * in one (for dqlite, also in seven). dqlite allows one writer, so its writes use one connection.
+ * PostgreSQL's failover includes no failure detection. Only this project confirms its leadership
+ * with a quorum before a read.
+ *
+ * --data and --transaction measure the snapshots, restarts and memory of the SQL store, after
+ * writing that much data in small transactions or in one.
+ *
+ * The comparison needs the Debian packages wrk, gcc, libdqlite-dev and postgresql.
+ */
+import assert from "node:assert/strict";
+import { chmodSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import process from "node:process";
+import { exitOnSignal } from "./bench/exit_on_signal.ts";
+import { type Figures, mediansOf } from "./bench/figures.ts";
+import { describeMachine } from "./bench/machine.ts";
+import { printRow } from "./bench/print_row.ts";
+import { measureLargeData } from "./bench/sql/large_data.ts";
+import {
+  KEYS,
+  retry,
+  type SqlSystem,
+  startDqlite,
+  startOwn,
+  startPostgres,
+  startSqlCluster,
+} from "./bench/sql/sql_systems.ts";
+import { readOptionalNumber, readOptions, readWholeNumber, refuse } from "./command_line.ts";
+
+const values = readOptions(import.meta.url, {
+  "binary": { type: "string", default: "dist/raft" },
+  "systems": { type: "string", default: "raft,dqlite,postgres" },
+  "loads": { type: "string", default: "insert,read,interactive,batch" },
+  "rounds": { type: "string", default: "3" },
+  "seconds": { type: "string", default: "3" },
+  "in-flight": { type: "string", default: "64" },
+  "data": { type: "string" },
+  "transaction": { type: "string" },
+});
+const binary = resolve(values.binary);
+const seconds = readWholeNumber(values, "seconds");
+const inFlight = readWholeNumber(values, "in-flight");
+
+function choose<T>(option: "systems" | "loads", choices: Record<string, T>): [string, T][] {
+  return values[option].split(",").map((name) => [
+    name,
+    choices[name] ?? refuse(`--${option}: expected ${Object.keys(choices)}, not "${name}"`),
+  ]);
+}
+
+const INSERT = `INSERT INTO events (account, body) VALUES (:key, '${"x".repeat(100)}')`;
+const READ = "SELECT balance FROM accounts WHERE id = :key";
+const UPDATE = "UPDATE accounts SET balance = balance + 1 WHERE id = :key";
+const TRANSACTION = ["BEGIN", READ, UPDATE, INSERT, UPDATE, INSERT, "COMMIT"];
+
+const loads = choose<{ statements: string[]; isBatch?: boolean }>("loads", {
+  insert: { statements: [INSERT] },
+  read: { statements: [READ] },
+  interactive: { statements: TRANSACTION },
+  batch: { statements: TRANSACTION, isBatch: true },
+});
+const systems = choose<typeof startDqlite>("systems", {
+  raft: () => startOwn(binary),
+  dqlite: startDqlite,
+  postgres: startPostgres,
+});
+
+async function measure(system: SqlSystem): Promise<Figures> {
+  const { execute, serial } = system;
+  await execute(`CREATE TABLE events (id ${serial} PRIMARY KEY, account INTEGER, body TEXT)`);
+  await execute("CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER)");
+  await execute(
+    `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${KEYS})
+     INSERT INTO accounts SELECT i, 0 FROM n`,
+  );
+  const figures: Record<string, number> = {};
+  const expected = { inserts: 0, updates: 0 };
+  for (const [name, load] of loads) {
+    for (const duration of [1, seconds]) {
+      const [count, elapsed] = await system.load({ ...load, inFlight, seconds: duration });
+      expected.inserts += count! * load.statements.filter((sql) => sql === INSERT).length;
+      expected.updates += count! * load.statements.filter((sql) => sql === UPDATE).length;
+      figures[name] = count! / elapsed!;
+    }
+  }
+  const startMs = performance.now();
+  await system.killLeader();
+  await retry("a write", () => execute("INSERT INTO events (account) VALUES (0)"));
+  figures["failover"] = performance.now() - startMs;
+  const inserts = await execute("SELECT count(body) FROM events");
+  const updates = await execute("SELECT sum(balance) FROM accounts");
+  assert.deepEqual({ inserts, updates }, expected, "The new leader must have every commit");
+  return figures;
+}
+
+async function compare(folder: string): Promise<void> {
+  const results = new Map<string, Figures[]>();
+  printRow("transactions/s", ...loads.map(([name]) => name), "failover ms");
+  for (let round = 1; round <= readWholeNumber(values, "rounds"); round += 1) {
+    for (const [name, start] of systems) {
+      const system = await start(mkdtempSync(join(folder, name)));
+      const figures = await measure(system).finally(system.stop);
+      printRow(`${name}, round ${round}`, ...Object.values(figures));
+      results.set(name, [...results.get(name) ?? [], figures]);
+    }
+    systems.push(systems.shift()!);
+  }
+  for (const [name, all] of results) printRow(`${name}, median`, ...Object.values(mediansOf(all)));
+}
+
+const folder = mkdtempSync(join(tmpdir(), "raft-sql-"));
+// PostgreSQL may run as another user.
+chmodSync(folder, 0o711);
+process.env["TMPDIR"] = folder;
+exitOnSignal();
+process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
+console.log(JSON.stringify(describeMachine()));
+const mebibytes = readOptionalNumber(values, "transaction") ?? readOptionalNumber(values, "data");
+if (mebibytes === undefined) await compare(folder);
+else {
+  const cluster = await startSqlCluster(binary);
+  const isOneTransaction = values.transaction !== undefined;
+  await measureLargeData(cluster, { mebibytes, isOneTransaction }).catch((error) => {
+    cluster.base.showLogs();
+    throw error;
+  });
+  await cluster.base.dispose();
+}
