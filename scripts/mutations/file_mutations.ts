@@ -9,7 +9,7 @@ export const fileMutations: readonly Mutation[] = [
   {
     name: "mark_checksum_ignored",
     fault: "A node resumes from a mark without verifying its checksum.",
-    file: "src/core/driver/apply/state_mark.ts",
+    file: "src/core/driver/persistent/state_mark.ts",
     find: "decodeChecked(MAGIC, bytes)",
     replace: "{ formatVersion: 1, message: bytes.slice(32) }",
     simulator: "files",
@@ -17,7 +17,7 @@ export const fileMutations: readonly Mutation[] = [
   {
     name: "mark_of_other_cluster",
     fault: "A node resumes from the files of another cluster.",
-    file: "src/core/driver/apply/state_mark.ts",
+    file: "src/core/driver/persistent/state_mark.ts",
     find: "meta.clusterId !== identity.clusterId",
     replace: "false",
     simulator: "files",
@@ -25,7 +25,7 @@ export const fileMutations: readonly Mutation[] = [
   {
     name: "mark_of_other_directory",
     fault: "A node resumes from the files of another data directory.",
-    file: "src/core/driver/apply/state_mark.ts",
+    file: "src/core/driver/persistent/state_mark.ts",
     find: "meta.snapshotId !== identity.instanceId",
     replace: "false",
     simulator: "files",
@@ -33,7 +33,7 @@ export const fileMutations: readonly Mutation[] = [
   {
     name: "mark_below_snapshot",
     fault: "A node resumes from files that are older than its snapshot.",
-    file: "src/core/driver/apply/state_mark.ts",
+    file: "src/core/driver/persistent/state_mark.ts",
     find: "index < snapshot.lastIncludedIndex",
     replace: "false",
     simulator: "files",
@@ -41,7 +41,7 @@ export const fileMutations: readonly Mutation[] = [
   {
     name: "mark_beyond_log",
     fault: "A node resumes from files that are ahead of its log.",
-    file: "src/core/driver/apply/state_mark.ts",
+    file: "src/core/driver/persistent/state_mark.ts",
     find: "return isInLog ?",
     replace: "return isInLog || index > log.lastIndex ?",
     simulator: "files",
@@ -49,7 +49,7 @@ export const fileMutations: readonly Mutation[] = [
   {
     name: "mark_term_ignored",
     fault: "A node resumes although its log has another term at the mark.",
-    file: "src/core/driver/apply/state_mark.ts",
+    file: "src/core/driver/persistent/state_mark.ts",
     find: "termAt(log, index) === term",
     replace: "true",
     simulator: "files",
@@ -57,7 +57,7 @@ export const fileMutations: readonly Mutation[] = [
   {
     name: "diverged_files_resumed",
     fault: "A node resumes from files whose state has diverged.",
-    file: "src/core/driver/apply/state_mark.ts",
+    file: "src/core/driver/persistent/state_mark.ts",
     find: "identity.deviatesSince > 0",
     replace: "false",
     simulator: "files",
@@ -65,7 +65,7 @@ export const fileMutations: readonly Mutation[] = [
   {
     name: "incomplete_files_resumed",
     fault: "A node resumes from files that it had begun to replace.",
-    file: "src/core/driver/apply/persistent_state.ts",
+    file: "src/core/driver/persistent/persistent_state.ts",
     find: "await this.#files.isComplete()",
     replace: "await this.#files.exist()",
     simulator: "files",

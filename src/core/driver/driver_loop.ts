@@ -36,7 +36,7 @@ import { ApplyLag } from "./apply/apply_lag.ts";
 import { type ApplyListener, ApplyLoop } from "./apply/apply_loop.ts";
 import { positionOf } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
-import { rebuildingError, StateKeeper } from "./apply/state_keeper.ts";
+import { rebuildingError, StateKeeper } from "./state_keeper.ts";
 import { StuckNodes } from "./apply/stuck_nodes.ts";
 import { ClusterClock } from "./cluster_clock.ts";
 import type { DriverOptions } from "./driver_options.ts";

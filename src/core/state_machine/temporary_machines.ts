@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { detectRuntime } from "../../base/runtime/detect.ts";
+import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 import { closeMachine, hasLifecycle, openMachine } from "./machine_lifecycle.ts";
 import { isPersistent, type PersistentStateMachine } from "./persistent_state_machine.ts";
@@ -12,6 +12,7 @@ import type { StateMachine } from "./state_machine.ts";
 
 export class TemporaryMachines {
   readonly #files: TemporaryFiles;
+  readonly #loadRuntime: () => Promise<Runtime>;
   /** The directory of each open state machine, or null if it needs none. */
   readonly #open = new Map<StateMachine, string | null>();
   /** The last save of each open persistent state machine. */
@@ -19,14 +20,16 @@ export class TemporaryMachines {
   /** The persistent state machines that use `context.files`, and so can run on a simulated disk. */
   readonly fileUsers: WeakSet<StateMachine> = new WeakSet();
 
-  constructor(files: TemporaryFiles) {
+  /** `loadRuntime` is called only for a persistent state machine. */
+  constructor(files: TemporaryFiles, loadRuntime: () => Promise<Runtime>) {
+    this.#loadRuntime = loadRuntime;
     this.#files = files;
   }
 
   /** Does nothing if the state machine is already open. Returns its argument. */
   async open<Machine extends StateMachine>(machine: Machine): Promise<Machine> {
     if (!isPersistent(machine) || this.#open.has(machine)) return this.openNow(machine);
-    const { files, clock } = await detectRuntime();
+    const { files, clock } = await this.#loadRuntime();
     const { fileUsers } = this;
     const dataPath = this.#files.makeDirectory();
     this.#open.set(machine, dataPath);

@@ -7,7 +7,7 @@ import { TYPED_FORMAT } from "../../base/types.ts";
 import type { BlackBox } from "../../core/black_box/black_box.ts";
 import { Consensus } from "../../core/consensus/consensus.ts";
 import type { ConsensusOptions } from "../../core/consensus/state.ts";
-import type { PersistentState } from "../../core/driver/apply/persistent_state.ts";
+import type { PersistentState } from "../../core/driver/persistent/persistent_state.ts";
 import { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { DriverNode } from "../../core/driver/driver_options.ts";
 import type { AppliedPosition } from "../../core/driver/inbox.ts";

@@ -7,7 +7,7 @@ import type { Address } from "../../base/types.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { BlackBox } from "../../core/black_box/black_box.ts";
 import { NOTHING_APPLIED } from "../../core/driver/apply/apply_loop.ts";
-import { PersistentState } from "../../core/driver/apply/persistent_state.ts";
+import { PersistentState } from "../../core/driver/persistent/persistent_state.ts";
 import type { AppliedPosition } from "../../core/driver/inbox.ts";
 import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { DEDUPLICATION_LIMITS } from "../../core/state_machine/exactly_once/deduplication.ts";

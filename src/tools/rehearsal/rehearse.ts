@@ -117,7 +117,7 @@ const NAMES = [
  */
 export async function rehearse(options: RehearsalOptions): Promise<RehearsalReport> {
   checkRehearsal(options);
-  const machines = new TemporaryMachines(systemTemporaryFiles);
+  const machines = new TemporaryMachines(systemTemporaryFiles, detectRuntime);
   const spool = new Spool(systemTemporaryFiles);
   return await spool.scoped(() =>
     machines.closeAfter(() => rehearseWith(options, { machines, spool }))

@@ -4,6 +4,7 @@
  * node starts again, or when the run ends. A node opens a persistent state machine itself, on its
  * simulated disk.
  */
+import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 import type { NodeId } from "../../base/types.ts";
 import { hasLifecycle, UnfinishedCalls } from "../../core/state_machine/machine_lifecycle.ts";
@@ -17,7 +18,7 @@ export class NodeMachines {
   readonly #closing: Promise<void>[] = [];
 
   constructor(files: TemporaryFiles) {
-    this.#machines = new TemporaryMachines(files);
+    this.#machines = new TemporaryMachines(files, detectRuntime);
   }
 
   async openModel(model: StateMachine): Promise<void> {

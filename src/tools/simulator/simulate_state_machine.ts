@@ -4,7 +4,11 @@
  */
 import { checkNumber, checkObject, invalid } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
-import { detectMicrotaskDrain, detectTemporaryFiles } from "../../base/runtime/detect.ts";
+import {
+  detectMicrotaskDrain,
+  detectRuntime,
+  detectTemporaryFiles,
+} from "../../base/runtime/detect.ts";
 import { agendaOf, type EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
 import { isPersistent } from "../../core/state_machine/persistent_state_machine.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
@@ -166,7 +170,7 @@ export async function simulateStateMachine<Machine extends StateMachine, Effects
     createModel: options.createModel,
     check: (machine) => options.check?.(machine as Machine),
   };
-  const inspectors = new TemporaryMachines(files);
+  const inspectors = new TemporaryMachines(files, detectRuntime);
   await inspectors.closeAfter(async () => {
     for (const { inspector, name } of releases) {
       await inspectors.open(inspector);

@@ -124,18 +124,19 @@ export async function checkReopening(test: PersistentTest): Promise<void> {
 
 /** Repeats the run on a simulated disk, with `fault` at each of its disk calls in turn. */
 export async function checkFaults(test: PersistentTest, fault: "power" | "space"): Promise<void> {
-  for (let seed = 0, wasHit = true; wasHit; seed += 1) {
+  let wasHit = true;
+  for (let seed = 0; wasHit; seed += 1) {
     const world = new SimulatedWorld({ seed, onError: rethrowDefect });
     const host = world.addMachine("node", { writeBackChance: 0.3 });
     const runUntilEnd = async (work: (place: Place) => Promise<void>): Promise<void> => {
-      const { files, clock, process } = host.boot();
+      const { files, clock } = host.boot();
       let isOver = false;
       const ended = work({ files, clock, dataPath: DATA_PATH });
       ended.catch(() => {}).then(() => isOver = true);
       const untilMs = world.scheduler.nowMs + RUN_MS_MAX;
-      await world.scheduler.run({ untilMs, until: () => isOver || !process.alive });
+      await world.scheduler.run({ untilMs, until: () => isOver || host.runtime === null });
       assert.ok(
-        isOver || !process.alive,
+        isOver || host.runtime === null,
         "A call did not end: use context.files and context.clock",
       );
       host.crash("power_loss");

@@ -7,7 +7,7 @@ import { describe, it } from "node:test";
 import { isSameBytes, joinBytes } from "../../base/bytes.ts";
 import { checkBytes, describeValue } from "../../base/checks.ts";
 import { orElse } from "../../base/or_else.ts";
-import { detectTemporaryFiles } from "../../base/runtime/detect.ts";
+import { detectRuntime, detectTemporaryFiles } from "../../base/runtime/detect.ts";
 import { COMMANDS_AHEAD_MAX } from "../../core/state_machine/hooked_state_machine.ts";
 import { beginSnapshot, canonicalChunks } from "../../core/state_machine/machine_snapshot.ts";
 import {
@@ -97,7 +97,7 @@ export function stateMachineChecks(options: StateMachineContractOptions): StateM
       name: version === null ? name : `as version ${version} ${name}`,
       run: async () => {
         checkMachineTest(options);
-        const machines = new TemporaryMachines(await detectTemporaryFiles());
+        const machines = new TemporaryMachines(await detectTemporaryFiles(), detectRuntime);
         await machines.closeAfter(async () => {
           const inspector = await machines.open(options.createMachine());
           await body(new World(options, { version, machines, log: new Map(), inspector }));

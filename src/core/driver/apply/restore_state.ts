@@ -35,7 +35,7 @@ import type { AppliedPosition } from "../inbox.ts";
 import { Proposals } from "../requests/proposals.ts";
 import { TailCache } from "../tail_cache.ts";
 import { ApplyLoop, NOTHING_APPLIED } from "./apply_loop.ts";
-import type { MarkSource, PersistentState } from "./persistent_state.ts";
+import type { MarkSource, PersistentState } from "../persistent/persistent_state.ts";
 
 interface RestoreParts {
   readonly gate: CommandGate;

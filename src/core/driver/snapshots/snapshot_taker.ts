@@ -44,7 +44,7 @@ import type {
   StoredSnapshot,
 } from "../../storage/snapshots/snapshot_store.ts";
 import type { Index } from "../../../base/types.ts";
-import type { LogGrowth } from "../apply/state_mark.ts";
+import type { LogGrowth } from "../persistent/state_mark.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition, DriverView, Inbox } from "../inbox.ts";
 import { lastUnsentIndex } from "../log_contents.ts";

@@ -98,7 +98,7 @@ export class TappedObserver implements RaftObserver {
   }
 
   rebuilt(index: Index): void {
-    this.#guard(() => this.#watch.rebuilt(index));
+    this.#guard(() => this.#watch.rebuilt?.(index));
   }
 
   roleChanged(state: SoftState): void {

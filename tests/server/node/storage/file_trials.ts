@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import { joinBytes } from "../../../../src/base/bytes.ts";
-import { decodeMark, encodeMark } from "../../../../src/core/driver/apply/state_mark.ts";
+import { decodeMark, encodeMark } from "../../../../src/core/driver/persistent/state_mark.ts";
 import {
   readIdentity,
   writeIdentity,

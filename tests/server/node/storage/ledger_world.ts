@@ -55,10 +55,10 @@ export class LedgerWorld extends ClusterWorld {
   /** Cuts the power, runs `offline` on the node's host, and starts the node again. */
   async restart(
     node = this.node(1),
-    offline?: (runtime: SimulatedRuntime) => Promise<unknown>,
+    offline: ((runtime: SimulatedRuntime) => Promise<unknown>) | null = null,
   ): Promise<void> {
     this.cluster.crash(node, "power_loss");
-    if (offline !== undefined) {
+    if (offline !== null) {
       await this.result(offline(node.machine.boot()));
       node.machine.crash("kill");
     }

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { BadDataError, StorageError } from "../../../../src/base/errors.ts";
 import { STATE_REBUILDS_MAX, STATE_SAVE_INTERVAL_MS } from "../../../../src/base/limits.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
-import { decodeMark } from "../../../../src/core/driver/apply/state_mark.ts";
+import { decodeMark } from "../../../../src/core/driver/persistent/state_mark.ts";
 import { FileLedger } from "../../../kit/file_ledger.ts";
 import { FILES, LedgerWorld } from "./ledger_world.ts";
 

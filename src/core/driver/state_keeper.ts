@@ -8,26 +8,26 @@
  *
  * @module
  */
-import { OverloadedError } from "../../../base/errors.ts";
+import { OverloadedError } from "../../base/errors.ts";
 import {
   SPACE_RETRY_MS,
   SPACE_RETRY_MS_MAX,
   STATE_REBUILD_WINDOW_MS,
   STATE_REBUILDS_MAX,
   STATE_SAVE_INTERVAL_MS,
-} from "../../../base/limits.ts";
-import { pause } from "../../../base/runtime/pause.ts";
-import type { TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { StoredSnapshot } from "../../storage/snapshots/snapshot_store.ts";
-import { isShortage } from "../../storage/storage_errors.ts";
-import type { DriverOptions } from "../driver_options.ts";
-import type { AppliedPosition } from "../inbox.ts";
-import type { Proposals } from "../requests/proposals.ts";
-import type { SnapshotFaults } from "../snapshots/snapshot_faults.ts";
-import type { SnapshotTaker } from "../snapshots/snapshot_taker.ts";
-import { type ApplyLoop, NOTHING_APPLIED } from "./apply_loop.ts";
-import type { PersistentState } from "./persistent_state.ts";
-import { positionOf, replayLog } from "./restore_state.ts";
+} from "../../base/limits.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import type { TimerHandle } from "../../base/runtime/runtime.ts";
+import type { StoredSnapshot } from "../storage/snapshots/snapshot_store.ts";
+import { isShortage } from "../storage/storage_errors.ts";
+import type { DriverOptions } from "./driver_options.ts";
+import type { AppliedPosition } from "./inbox.ts";
+import type { Proposals } from "./requests/proposals.ts";
+import type { SnapshotFaults } from "./snapshots/snapshot_faults.ts";
+import type { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
+import { type ApplyLoop, NOTHING_APPLIED } from "./apply/apply_loop.ts";
+import type { PersistentState } from "./persistent/persistent_state.ts";
+import { positionOf, replayLog } from "./apply/restore_state.ts";
 
 interface KeptDriver {
   readonly applyLoop: ApplyLoop;
