@@ -27,6 +27,7 @@ const EXITS: Readonly<Record<string, ExitCode>> = {
   OUTCOME_UNKNOWN: ExitCode.unknownOutcome,
   QUEUE_TIMEOUT: ExitCode.noQuorum,
   UNAVAILABLE: ExitCode.noQuorum,
+  SQLITE_NOMEM: ExitCode.refused,
   SQLITE_FULL: ExitCode.refused,
 } satisfies Record<SqlFailure["code"], ExitCode>;
 
@@ -35,7 +36,7 @@ const STATEMENT_EXITS: readonly (readonly [RegExp, ExitCode])[] = [
   [/^SQLITE_CONSTRAINT/, ExitCode.condition],
   [/^SQLITE_(AUTH|READONLY|PERM)/, ExitCode.denied],
   [/^SQLITE_(CORRUPT|NOTADB|IOERR)/, ExitCode.badData],
-  [/^SQLITE_(TOOBIG|NOMEM)|TOO_LARGE$/, ExitCode.refused],
+  [/^SQLITE_TOOBIG|TOO_LARGE$/, ExitCode.refused],
 ];
 
 const CHECK_FIRST = "read the data to check whether the change was committed, before you repeat it";

@@ -43,6 +43,7 @@ export class StatementReader {
     }
     this.#rest += chunk;
     if (this.#isInStatement && !isEnd && !chunk.includes(";")) return [];
+    if (isEnd) checkLastComment(this.#rest);
     const statements: Statement[] = [];
     for (let span; (span = findStatement(this.#rest, 0)) !== null;) {
       this.#take(span.start);
@@ -65,6 +66,16 @@ export class StatementReader {
     this.#line += text.split("\n").length - 1;
     return text;
   }
+}
+
+/** Only LF ends a comment, so with CR line endings a comment would hide the rest of the input. */
+function checkLastComment(sql: string): void {
+  let end = 0;
+  for (let span; (span = findStatement(sql, end)) !== null;) end = span.end;
+  if (!/--.*\r\s*\S/.test(sql.slice(Math.max(end, sql.trimEnd().lastIndexOf("\n"))))) return;
+  throw new UsageError("A comment hides the rest of the input, because its lines end with CR", {
+    fix: ["save the script with LF or CRLF line endings"],
+  });
 }
 
 /** Yields the statements of each chunk without waiting for more input. */

@@ -11,6 +11,7 @@ import { SystemUserFiles } from "../../../../../src/base/runtime/shared/system_u
 import { sendCall } from "../../../../../src/client/proposer.ts";
 import { sqlStore } from "../../../../../src/server/sql/mod.ts";
 import { connectCluster } from "../../../../../src/tools/cli/cluster_client.ts";
+import { S3Mock } from "../../../../server/backup/s3_mock.ts";
 import type { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { runLine } from "../../run_line.ts";
@@ -43,7 +44,11 @@ class Bench {
       );
       throw new UnknownOutcomeError("The test dropped the reply");
     };
-    host.environment = { RAFT_TIMEOUT: "1m" };
+    host.environment = {
+      RAFT_TIMEOUT: "1m",
+      RAFT_S3_ACCESS_KEY_ID: "id",
+      RAFT_S3_SECRET_ACCESS_KEY: "secret",
+    };
     return await runLine(words, { host, cluster: cluster as unknown as FakeCluster })
       .finally(() => cluster.close());
   }
@@ -235,13 +240,19 @@ describe("raft sql export", () => {
     assert.deepEqual(prepareNative(database, "SELECT a FROM t").all(), [[7n]]);
     database.close();
     const expected = fs.readFileSync(file);
-    const backups = fs.mkdtempSync(`${bench.folder}/`);
     await bench.run(["snapshot", "save", snapshot]);
-    await bench.run(["backup", "run", backups]);
-    await bench.sql("DELETE FROM t");
-    for (const from of [snapshot, backups]) {
-      await bench.sql("export", file, "--overwrite", "--from", from);
-      assert.deepEqual(fs.readFileSync(file), expected);
+    const s3 = new S3Mock();
+    const bucket = ["s3://bucket/sql", "--s3-endpoint", await s3.start(), "--s3-region", "test"];
+    const backups = [[fs.mkdtempSync(`${bench.folder}/`)], bucket];
+    try {
+      for (const place of backups) await bench.run(["backup", "run", ...place]);
+      await bench.sql("DELETE FROM t");
+      for (const from of [[snapshot], ...backups]) {
+        await bench.sql("export", file, "--overwrite", "--from", ...from);
+        assert.deepEqual(fs.readFileSync(file), expected);
+      }
+    } finally {
+      await s3.close();
     }
     assert.deepEqual(await bench.failure("export", file), [10]);
     fs.writeFileSync(snapshot, fs.readFileSync(snapshot).fill(7, 9000, 9001));

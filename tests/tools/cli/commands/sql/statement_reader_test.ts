@@ -41,6 +41,13 @@ describe("readStatements", () => {
     }
   });
 
+  it("rejects CR line endings that would turn SQL into a comment", async () => {
+    await assert.rejects(read(Buffer.from("DELETE FROM t -- old\rWHERE a;\r"), 3), {
+      name: "UsageError",
+    });
+    assert.equal((await read(Buffer.from("SELECT '--\ra' -- b\r\n-- c\r\n"), 3)).length, 1);
+  });
+
   it("limits the length of an unfinished statement", () => {
     const reader = new StatementReader();
     reader.push("SELECT '");
