@@ -19,6 +19,7 @@
  * | `scenario NAME` | The following steps are a separate test, on new machines. |
  * | `needs PROGRAM…` | The scenario is skipped without these programs. |
  * | `package` | The scenario's programs can import the installed npm package. |
+ * | `install NAME@VERSION…` | They can also import these packages from the npm registry. |
  *
  * @module
  */
@@ -47,6 +48,7 @@ export interface FileStep {
 export interface Scenario {
   readonly name: string;
   readonly needs: string[];
+  readonly installs: string[];
   usesPackage: boolean;
   readonly steps: (CommandStep | FileStep)[];
 }
@@ -101,7 +103,7 @@ function stepsOfBlock(
 export function parseGuide(page: string): Scenario[] {
   const scenarios: Scenario[] = [];
   const begin = (name: string) =>
-    scenarios.push({ name, needs: [], usesPackage: false, steps: [] });
+    scenarios.push({ name, needs: [], installs: [], usesPackage: false, steps: [] });
   begin("");
   let pending: Directive | null = null;
   for (const [, name, rest = "", indent = "", language = "", body = ""] of page.matchAll(ELEMENT)) {
@@ -115,6 +117,7 @@ export function parseGuide(page: string): Scenario[] {
     else if (name === "run") scenario.steps.push({ ...parseConsole(rest)[0]!, output: null });
     else if (name === "scenario") begin(rest);
     else if (name === "needs") scenario.needs.push(...words);
+    else if (name === "install") scenario.installs.push(...words);
     else if (name === "package") scenario.usesPackage = true;
     else throw new Error(`Unknown or incomplete test directive: ${name} ${rest}`);
   }

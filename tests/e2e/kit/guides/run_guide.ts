@@ -7,9 +7,10 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { runCommand as runOnHost } from "../../../../scripts/test_runner/run_command.ts";
 import { elapse } from "../eventually.ts";
 import { createProject } from "../installed_package.ts";
 import { matchesInAnyOrder, matchesInOrder } from "./expected_output.ts";
@@ -65,6 +66,13 @@ export async function runScenario(scenario: Scenario): Promise<void> {
   const world = mkdtempSync(join(project?.path ?? tmpdir(), "guide-"));
   const machines = new GuideMachines(world, machinesOf(scenario));
   try {
+    if (scenario.installs.length > 0) {
+      // The machines have no internet access.
+      writeFileSync(join(world, "package.json"), `{ "private": true, "type": "module" }`);
+      const install = ["npm", "install", "--prefer-offline", ...scenario.installs];
+      const { code, output } = await runOnHost(install, { cwd: world });
+      assert.equal(code, 0, output);
+    }
     for (const [index, step] of scenario.steps.entries()) {
       if (step.kind === "file") await machines.save(step.machine, step.path, step.text);
       else await runCommand(machines, step, expectedExit(step, scenario.steps[index + 1]));
