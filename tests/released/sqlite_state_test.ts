@@ -9,7 +9,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { after, describe, it } from "node:test";
 import SqliteMachine from "./sqlite_state/machine.ts";
-import { decodeResponse, type Statement } from "./sqlite_state/request.ts";
+import { decodeResponse, encodeRequest, type Statement } from "./sqlite_state/request.ts";
 import { Raft, silentLogger } from "../../mod.ts";
 import { type Prng, rehearse, simulateStateMachine } from "../../src/tools/testing/mod.ts";
 import { stateMachineChecks } from "../../src/tools/testing/state_machine_contract.ts";
@@ -57,7 +57,9 @@ describe("a copy of the sqlite_state example", () => {
       });
       try {
         const { result } = await raft.client.propose(
-          request([TABLE], ["INSERT INTO t (v) VALUES (random())"], ["SELECT count(*) n FROM t"]),
+          encodeRequest([TABLE], ["INSERT INTO t (v) VALUES (random())"], [
+            "SELECT count(*) n FROM t",
+          ]),
         );
         assert.deepEqual(decodeResponse(result), {
           results: [{ changes: 0 }, { changes: 1 }, { rows: [{ n: count }] }],

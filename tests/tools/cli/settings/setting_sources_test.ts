@@ -280,6 +280,7 @@ describe("a setting as a flag, a variable and a key of the configuration file", 
       if (!("s3Endpoint" in command.options.shape) || command.name === "start") continue;
       const words = [
         ...command.name.split(" "),
+        ...command.name === "sql export" ? ["-", "--from"] : [],
         "s3://bucket/prefix",
         ...BACKUP_WORDS[command.name] ?? [],
       ];
