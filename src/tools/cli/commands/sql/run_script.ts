@@ -54,7 +54,8 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
   };
   try {
     reading: for await (const statements of input) {
-      for (let start = 0, end = 1; start < statements.length; start = end++) {
+      for (let end = 0; end < statements.length;) {
+        const start = end++;
         if (isQuit(statements[start]!)) break reading;
         // Outside a transaction, a lost response would not show which inserts were committed.
         if (stream.isInTransaction && isSmallInsert(statements[start]!)) {

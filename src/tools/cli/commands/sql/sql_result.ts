@@ -19,7 +19,7 @@ type Value =
 export interface StatementResult {
   readonly cols: readonly { readonly name: string }[];
   readonly rows: readonly (readonly Value[])[];
-  readonly affected_row_count: number;
+  readonly "affected_row_count": number;
 }
 
 /** A number that a JSON parser would round or reject becomes a string. */
