@@ -37,6 +37,8 @@ export class Connection {
   #hasResetTable = false;
   /** The value of `total_changes()` when the current stream received the connection. */
   earlierChanges = 0n;
+  /** True after the stream has run a `PRAGMA foreign_keys` that takes effect. */
+  hasSetForeignKeys = false;
 
   constructor(path: string) {
     // After the parent has ended, the path may belong to a new node.
@@ -85,6 +87,9 @@ export class Connection {
         this.#hasResetTable = false;
       }
     }
+    if (pragma?.name === "foreign_keys" && pragma.value !== null && !this.isInTransaction) {
+      this.hasSetForeignKeys = true;
+    }
     this.#setWritable(isWritable);
     this.#hasWritten ||= isWritable;
   }
@@ -103,6 +108,13 @@ export class Connection {
     return prepared.all()[0] ?? [];
   }
 
+  /** Runs a statement of the store without caching it. */
+  rows(sql: string, args: readonly SqlValue[] = []): SqlValue[][] {
+    return this.withPrepared({ sql, kind: "query" }, (prepared) => prepared.all(...args), {
+      isFresh: true,
+    });
+  }
+
   /** SQLite prepares with its cached schema, which another connection may have made outdated. */
   #refreshSchema(): void {
     this.row("SELECT 1 FROM main.sqlite_master LIMIT 0");
@@ -113,7 +125,7 @@ export class Connection {
    * @param options.isFresh Bypasses the cache. SQLite updates a cached statement only when it runs.
    */
   withPrepared<Result>(
-    { sql, kind }: Statement,
+    { sql, kind }: Pick<Statement, "sql" | "kind">,
     use: (prepared: NativeStatement) => Result,
     { boundBytes = 0, isFresh = false }: { boundBytes?: number; isFresh?: boolean },
   ): Result {

@@ -10,6 +10,7 @@ import {
 } from "../../../base/runtime/shared/node_sqlite.ts";
 import { bindArguments } from "./bind_arguments.ts";
 import type { Connection } from "./connection.ts";
+import { dropTable } from "./drop_table.ts";
 import type { Arguments } from "./requests.ts";
 import type { ResultEncoder } from "./result_encoder.ts";
 import { SqlError } from "./sql_error.ts";
@@ -80,7 +81,11 @@ export function runStatement(
     prepared.all(...args);
     return resultOf(NO_ROWS);
   };
-  return connection.withPrepared(statement, run, { boundBytes });
+  const execute = (): string => connection.withPrepared(statement, run, { boundBytes });
+  if (statement.head.startsWith("drop table ")) {
+    return dropTable(connection, statement.sql, execute);
+  }
+  return execute();
 }
 
 function lengthOf(value: unknown): number {

@@ -92,7 +92,7 @@ export function classify(sql: string): Statement {
     else if (word === "returning") hasReturning = true;
     else if ("?:@$#".includes(token[0]!)) variables.push(token);
     else if (verb === "vacuum" && word === "into") {
-      throw refusal("VACUUM INTO", "it writes another file. Use `raft sql export`");
+      throw refusal("VACUUM INTO", "it writes another file. Export the database instead");
     } else if (word.includes("dbpage") && unquote(word) === "sqlite_dbpage") {
       throw refusal("sqlite_dbpage", "it can corrupt the database");
     }

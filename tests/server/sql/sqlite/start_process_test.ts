@@ -205,6 +205,33 @@ describe("startSqliteProcess", () => {
     await child.expect([[counters, "3,2,2"]], { stream: 2 ** 40 });
   });
 
+  test("lets DROP TABLE change other tables only if the stream asks for it", async (child) => {
+    const create = [["CREATE TABLE t (a UNIQUE)"], ["INSERT INTO t VALUES (1)"]] as const;
+    await child.expect([
+      create[1],
+      [`CREATE TABLE 'c"' ('a"' REFERENCES T (a) ON DELETE CASCADE)`],
+      [`INSERT INTO 'c"' VALUES (1), (NULL)`],
+      ["DROP TABLE t"],
+      ["DROP TABLE t", "SQLITE_ERROR"],
+      ["PRAGMA foreign_keys", "1"],
+      ...create,
+      ["BEGIN"],
+      ["PRAGMA foreign_keys = ON"],
+      ["DROP TABLE t", "SQLITE_CONSTRAINT"],
+      ["CREATE TEMP TABLE t (a UNIQUE REFERENCES t (a) ON DELETE SET NULL)"],
+      create[1],
+      ['drop/**/table if exists "MAIN".[T]', "SQLITE_CONSTRAINT"],
+      ["DROP TABLE t"],
+      ["DELETE FROM t"],
+      ["DROP TABLE t"],
+      ["ROLLBACK"],
+      [`SELECT count(*) FROM 'c"'`, "2"],
+      ["PRAGMA foreign_keys = ON"],
+      ["DROP TABLE t"],
+      [`SELECT count(*) FROM 'c"'`, "1"],
+    ]);
+  });
+
   test("follows schema changes of another process", async (child, { start }) => {
     const other = start();
     const sql = "SELECT * FROM t";

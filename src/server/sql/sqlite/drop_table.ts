@@ -1,0 +1,55 @@
+/**
+ * Keeps `DROP TABLE` from changing the rows of other tables.
+ *
+ * With foreign keys on, SQLite first deletes the table's rows, which runs `ON DELETE` actions. A
+ * migration that rebuilds a table therefore turns foreign keys off. That has no effect inside a
+ * transaction, or if the driver sends each statement on a new stream.
+ *
+ * @module
+ */
+import type { Connection } from "./connection.ts";
+import { SqlError } from "./sql_error.ts";
+import { Tokenizer, unquote } from "./tokenizer.ts";
+
+/** Lists each foreign key with an action: its table, and a query for a row that uses the key. */
+const REFERENCES = `WITH target AS (
+    SELECT schema, name FROM pragma_table_list(?) WHERE schema = coalesce(lower(?), schema)
+    ORDER BY schema = 'main' LIMIT 1
+  )
+  SELECT child.name, format('SELECT 1 FROM %s."%w" WHERE %s LIMIT 1', child.schema, child.name,
+    group_concat(format('"%w" NOTNULL', link."from"), ' AND '))
+  FROM target, pragma_table_list child, pragma_foreign_key_list(child.name, child.schema) link
+  WHERE child.schema = target.schema AND child.name <> target.name
+    AND link."table" = target.name COLLATE NOCASE AND link.on_delete NOT IN ('NO ACTION', 'RESTRICT')
+  GROUP BY child.name, link.id`;
+
+/** @param drop Runs the statement `sql`. */
+export function dropTable(connection: Connection, sql: string, drop: () => string): string {
+  if (connection.hasSetForeignKeys || !connection.isWritable) return drop();
+  if (connection.isInTransaction) {
+    requireNoActions(connection, sql);
+    return drop();
+  }
+  connection.rows("PRAGMA foreign_keys = OFF");
+  try {
+    return drop();
+  } finally {
+    connection.rows("PRAGMA foreign_keys = ON");
+  }
+}
+
+function requireNoActions(connection: Connection, sql: string): void {
+  const tokenizer = new Tokenizer(sql);
+  const tokens = Array.from({ length: 7 }, () => tokenizer.next()).filter((token) => token !== "");
+  const table = unquote(tokens.at(-1)!);
+  const schema = tokens.at(-2) === "." ? unquote(tokens.at(-3)!) : null;
+  for (const [child, query] of connection.rows(REFERENCES, [table, schema])) {
+    if (connection.rows(query as string).length === 0) continue;
+    throw new SqlError(
+      "SQLITE_CONSTRAINT",
+      `Dropping "${table}" would delete or change rows of "${child}" through a foreign key. ` +
+        "To keep these rows, drop the table outside a transaction, or run " +
+        `PRAGMA foreign_keys = OFF before BEGIN. Otherwise, delete the rows of "${table}" first`,
+    );
+  }
+}
