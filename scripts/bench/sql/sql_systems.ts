@@ -163,6 +163,8 @@ export async function startPostgres(folder: string): Promise<SqlSystem> {
       const flags = ["-n", "-M", "prepared", "-c", inFlight, "-T", seconds, "-f", script];
       const report = await run(...tool("pgbench"), ...flags, at(primary));
       const count = Number(/actually processed: (\d+)/.exec(report)![1]);
+      // On a busy machine, connecting can take the whole duration.
+      if (count === 0) return [0, seconds];
       return [count, count / Number(/tps = ([\d.]+)/.exec(report)![1])];
     },
     // PostgreSQL does not detect the failure, so promote the most advanced standby immediately.
