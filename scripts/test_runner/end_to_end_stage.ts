@@ -28,6 +28,7 @@ const slowest = [
   ...[
     "guides",
     "agenda_kills",
+    "sql_operations",
     "examples",
     "strace_failure",
     "commands",

@@ -12,6 +12,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/node/storage/persistent_machine_test.ts",
   "tests/server/sql/sqlite/child_main_test.ts",
   "tests/server/sql/hrana_routes_test.ts",
+  "tests/server/sql/send_call_test.ts",
   "tests/tools/cli/cluster/health_advice_test.ts",
   "tests/tools/cli/commands/sql/sql_command_test.ts",
   "tests/tools/cli/settings/setting_sources_test.ts",
