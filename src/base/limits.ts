@@ -564,6 +564,9 @@ export const SNAPSHOT_REPLAY_MS = 5_000;
 
 /** A persistent state machine is saved this long after the first unsaved entry. */
 export const STATE_SAVE_INTERVAL_MS = 3_000;
+/** The disk of a persistent state machine counts as full if it has less free space than this. */
+export const STATE_FREE_BYTES_MIN: number = 16 * MIB;
+export const STATE_SPACE_CHECK_MS = 250;
 
 /** A node stops if its state machine's files are damaged more often than this within the window. */
 export const STATE_REBUILDS_MAX = 3;

@@ -64,6 +64,8 @@ export class LogWriter {
    * Each fsync is measured from its start, or from the end of the previous fsync if they overlap.
    */
   readonly durations = new DurationHistogram();
+  /** Set while the files of a persistent state machine cannot grow. It counts as a full log. */
+  stateShortage: LogShortage | null = null;
   readonly #options: LogWriterOptions;
   readonly #driver: Inbox;
   readonly #parts: WriterParts;
@@ -327,7 +329,7 @@ export class LogWriter {
   }
 
   get #shortage(): LogShortage | null {
-    return this.#options.log.shortage ?? null;
+    return this.#options.log.shortage ?? this.stateShortage;
   }
 }
 

@@ -12,9 +12,11 @@ import { OverloadedError } from "../../base/errors.ts";
 import {
   SPACE_RETRY_MS,
   SPACE_RETRY_MS_MAX,
+  STATE_FREE_BYTES_MIN,
   STATE_REBUILD_WINDOW_MS,
   STATE_REBUILDS_MAX,
   STATE_SAVE_INTERVAL_MS,
+  STATE_SPACE_CHECK_MS,
 } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
@@ -22,6 +24,7 @@ import type { StoredSnapshot } from "../storage/snapshots/snapshot_store.ts";
 import { isShortage } from "../storage/storage_errors.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { AppliedPosition } from "./inbox.ts";
+import type { LogWriter } from "./log_writer.ts";
 import type { Proposals } from "./requests/proposals.ts";
 import type { SnapshotFaults } from "./snapshots/snapshot_faults.ts";
 import type { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
@@ -34,6 +37,7 @@ interface KeptDriver {
   readonly taker: SnapshotTaker;
   readonly faults: SnapshotFaults;
   readonly proposals: Proposals;
+  readonly writer: LogWriter;
   readonly isLeader: boolean;
   transferLeadership(target: null): Promise<unknown>;
 }
@@ -63,6 +67,7 @@ export class StateKeeper {
     this.#state.source = () =>
       applyLoop.isReadable ? { ...applyLoop.position, ...taker.growth } : null;
     this.#state.onDamage = () => this.repairIfDamaged();
+    void this.#watchSpace();
     if (this.repairIfDamaged()) return;
     if (this.#state.resumed === null) this.#save();
     else void this.#verify();
@@ -91,6 +96,26 @@ export class StateKeeper {
     this.#stopping.abort();
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     if (failure !== null) this.#state.source = () => null;
+  }
+
+  /**
+   * The log preallocates its space, so it notices a full disk much later than the state machine's
+   * files do. A leader would keep its role although it cannot write.
+   */
+  async #watchSpace(): Promise<void> {
+    const { clock } = this.#options;
+    const { writer, taker } = this.#driver;
+    const { signal } = this.#stopping;
+    const reason = "the disk of the state machine's files is full";
+    const neededBytes = STATE_FREE_BYTES_MIN;
+    for (; !signal.aborted; await pause(STATE_SPACE_CHECK_MS, { clock, signal })) {
+      const freeBytes = await this.#state.freeBytes();
+      const isShort = freeBytes !== null && freeBytes < neededBytes;
+      if (signal.aborted || isShort === (writer.stateShortage !== null)) continue;
+      writer.stateShortage = isShort ? { reason, isDisk: true, neededBytes, freeBytes } : null;
+      writer.spaceChanged();
+      if (isShort) taker.reclaim();
+    }
   }
 
   /** A resumed start has read neither the files nor the snapshot. */

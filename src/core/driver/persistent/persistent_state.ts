@@ -72,6 +72,10 @@ export class PersistentState {
     return (this.#position?.index ?? 0) > this.#savedIndex;
   }
 
+  freeBytes(): Promise<number | null> {
+    return this.#files.files.freeBytes(this.#files.path).catch(() => null);
+  }
+
   /** Resumes from the files if that is safe. Otherwise the state machine has its initial state. */
   async open(): Promise<void> {
     const { logger, storage: { snapshots } } = this.#parts;

@@ -242,6 +242,19 @@ describe("A node with a persistent state machine", () => {
     });
   }
 
+  it("gives up leadership on a full disk, although the log still has space", async () => {
+    const world = new LedgerWorld({ nodeCount: 3 });
+    await world.write(1);
+    const full = world.cluster.leader!;
+    const { disk } = full.machine;
+    const isReported = () => full.running!.status().noteCodes?.includes("disk_full") === true;
+    disk.faults.capacityBytes = disk.usedBytes + 1_000_000;
+    await world.until(() => (world.cluster.leader ?? full) !== full, "another leader");
+    assert.ok(isReported());
+    disk.faults.capacityBytes = Infinity;
+    await world.until(() => !isReported(), "free space");
+  });
+
   it("resumes from a snapshot that the leader has sent", async () => {
     const world = new LedgerWorld({ nodeCount: 3, trailingEntries: 0, snapshotEvery: 2 });
     await world.write(1);

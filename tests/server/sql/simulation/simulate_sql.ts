@@ -21,6 +21,7 @@ import {
   type WorkloadOptions,
 } from "../../../../src/tools/simulator/clients/workload.ts";
 import { simulate } from "../../../../src/tools/simulator/simulation.ts";
+import { frameFaultKinds } from "../../../../src/tools/simulator/faults/fault_table.ts";
 import { drawPlan } from "../../../../src/tools/simulator/simulation_plan.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { pipelineOf, replyOf, StandIn } from "./stand_in.ts";
@@ -29,8 +30,10 @@ export function simulateSql(seed: number) {
   // Changes of several entries are slow to simulate, so the other runs use a small WAL instead.
   const pagesMax = seed % 4 === 0 ? 270 : 6;
   const options = { seed, durationMs: 12_000, clientCount: 4, witness: seed % 5 === 0 };
-  // A call has no deadline while its connection is alive, because TCP never drops a single frame.
-  const kinds = drawPlan(seed, options).faults.kinds.filter((kind) => kind !== "frame_loss");
+  // Calls have no request ids. They rely on TCP to deliver each frame once and in order.
+  const kinds = drawPlan(seed, options).faults.kinds.filter((kind) =>
+    !frameFaultKinds.includes(kind)
+  );
   return simulate({ ...options, kinds }, { drain, subject: () => sqlSubject(pagesMax) });
 }
 
