@@ -12,12 +12,13 @@ import {
   VERSION_PATHS,
 } from "../gateways/api/sql_requests.ts";
 import { cursorLines, pipelineOfCursor } from "./protocol/cursor.ts";
+import { IN_TRANSACTION } from "./protocol/pipeline.ts";
 import { decodeImport, FAILURE_STATUS, failureOf } from "./protocol/sql_call.ts";
 import { type CallSender, deliverCall } from "./send_call.ts";
 
 /** @throws {Problem} If there is no such route, or the body is not valid for it. */
 export async function serveHrana(
-  { method, path, body }: SqlRequest,
+  { method, path, body, client }: SqlRequest,
   sender: CallSender,
 ): Promise<SqlResponse> {
   const isCursor = path === "/v3/cursor";
@@ -39,6 +40,15 @@ export async function serveHrana(
   const reply = await deliverCall(sender, call);
   const failure = failureOf(reply);
   if (failure !== null) return sqlResponse(FAILURE_STATUS[failure.code] ?? 500, reply);
+  if (client?.isAbandoned) await rollBack(reply, sender);
   if (!isCursor) return sqlResponse(200, reply);
   return { status: 200, contentType: "application/x-ndjson", body: cursorLines(reply) };
+}
+
+/** Otherwise each queued transaction of a client that has died would block writes for a timeout. */
+async function rollBack(reply: Uint8Array, sender: CallSender): Promise<void> {
+  const { baton } = JSON.parse(new TextDecoder().decode(reply)) as { baton: string | null };
+  if (!baton?.endsWith(IN_TRANSACTION)) return;
+  const close = JSON.stringify({ baton, requests: [{ type: "close" }] });
+  await deliverCall(sender, new TextEncoder().encode(close));
 }

@@ -71,7 +71,7 @@ export class ApiConnection implements Holder, WatchConnection {
   /** The clients that have sent a request, by `keyOf`. */
   readonly #clients = new Map<string, AdmittedClient>();
   #isClosed = false;
-  /** The latest lock request. It needs the cluster after a disconnect, to leave the lock's queue. */
+  /** The latest lock or SQL request. It needs the cluster after a disconnect, to release its lock. */
   #waiting: Promise<void> | null = null;
   /** Closes the connection of a rejected client that does not complete a request in time. */
   #refusedTimer: TimerHandle | null = null;
@@ -148,9 +148,8 @@ export class ApiConnection implements Holder, WatchConnection {
       const handled = header !== null && BEARER.test(header)
         ? this.#handleWithToken(exchange, header.replace(BEARER, ""))
         : handleRequest(exchange, this.#context);
-      if (exchange.method === "POST" && exchange.path.startsWith("/v1/locks/")) {
-        this.#waiting = handled;
-      }
+      const mayLock = this.#context.sqlRoutes !== null || exchange.path.startsWith("/v1/locks/");
+      if (exchange.method === "POST" && mayLock) this.#waiting = handled;
       return;
     }
     this.#isProbe = true;

@@ -85,7 +85,8 @@ export async function handleRequest(
     if (isSql) {
       if (context.sqlRoutes === null) throw problemOf(noSqlStoreError()).with({ status: 501 });
       checkBodyIsPlain(exchange);
-      const reply = await context.sqlRoutes({ method, path, body: await exchange.body() }, cluster);
+      const request = { method, path, body: await exchange.body(), client: exchange };
+      const reply = await context.sqlRoutes(request, cluster);
       return exchange.respond(reply.status, reply.contentType, reply.body);
     }
     const { found, key } = findRoute(exchange, responseHeaders);

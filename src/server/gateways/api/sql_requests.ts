@@ -13,6 +13,7 @@ export interface SqlRequest {
   readonly method: string;
   readonly path: string;
   readonly body: Uint8Array;
+  readonly client?: { readonly isAbandoned: boolean };
 }
 
 export interface SqlResponse {

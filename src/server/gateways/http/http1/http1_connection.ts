@@ -208,6 +208,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   /** Repeats, because a handler can mark its request as endless at any time. */
   #checkHalfClosed(): void {
+    if (this.#exchange !== null) this.#exchange.isAbandoned = true;
     if (this.#exchange?.isEndless) this.#exchange.halfClosed();
     if (this.#isClosed) return;
     const { clock } = this.#options;

@@ -83,6 +83,8 @@ export class Http1Exchange implements HttpExchange {
   readonly #builder: ByteBuilder;
   readonly #body = new RequestBody();
   #listener: ExchangeListener = NO_LISTENER;
+  /** True if the client has disconnected or closed its sending side, which look the same. */
+  isAbandoned = false;
   #state: ResponseState = "waits";
   #endsConnection = false;
   #moreHeaders: Readonly<Record<string, string>> = {};
@@ -233,6 +235,7 @@ export class Http1Exchange implements HttpExchange {
 
   /** Abandons the exchange after a disconnect or an invalid request. Sends nothing. */
   cancelled(reason: string): void {
+    this.isAbandoned = true;
     this.#body.fail(reason);
     if (this.#state === "is over") return;
     this.#state = "is over";
