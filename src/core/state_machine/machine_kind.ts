@@ -6,17 +6,14 @@
 import { isSameBytes, joinBytes } from "../../base/bytes.ts";
 import { MachineKind } from "../../base/types.ts";
 import { decodeKvCommand } from "../wire/messages/kv_request_decoder.ts";
-import type { ByteSource } from "./byte_source.ts";
 import { KEY_VALUE_FORMAT } from "./key_value/key_value_snapshot.ts";
 import { KeyValueStore } from "./key_value/key_value_store.ts";
 import { isServed } from "./leader_service.ts";
 import { initialStateOf } from "./machine_reuse.ts";
 import { startsWithFrame } from "./snapshot_frames.ts";
+import { hasSqlMagic } from "./sql_magic.ts";
 import type { StateMachine } from "./state_machine.ts";
 import { encodeKvQuery } from "../wire/messages/kv_codec.ts";
-
-/** The SQL store's snapshots and commands start with these bytes. */
-const SQL_MAGIC = new TextEncoder().encode("RSQL");
 
 const kinds = new WeakMap<StateMachine, MachineKind>();
 
@@ -40,15 +37,6 @@ export function kindOfSnapshot(head: Uint8Array): MachineKind {
 export function kindOfCommand(bytes: Uint8Array): MachineKind {
   if (hasSqlMagic(bytes)) return MachineKind.sql;
   return isKeyValueCommand(bytes) ? MachineKind.keyValue : MachineKind.custom;
-}
-
-/** `source` must be at the state machine's own bytes, and stays there. */
-export async function isSqlSnapshot(source: ByteSource): Promise<boolean> {
-  return hasSqlMagic(await source.peek(SQL_MAGIC.length));
-}
-
-export function hasSqlMagic(bytes: Uint8Array): boolean {
-  return isSameBytes(bytes.subarray(0, SQL_MAGIC.length), SQL_MAGIC);
 }
 
 export function isKeyValueCommand(bytes: Uint8Array): boolean {

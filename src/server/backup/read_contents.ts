@@ -15,7 +15,7 @@ import {
   type KeyValueSummary,
   readKeyValueSummary,
 } from "../../core/state_machine/key_value/key_value_snapshot.ts";
-import { isSqlSnapshot } from "../../core/state_machine/machine_kind.ts";
+import { isSqlSnapshot } from "../../core/state_machine/sql_magic.ts";
 import { readSnapshotState } from "../../core/storage/snapshots/snapshot_file.ts";
 
 export interface SnapshotContents {

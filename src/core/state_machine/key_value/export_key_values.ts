@@ -9,7 +9,7 @@ import { ByteSource } from "../byte_source.ts";
 import { DEDUPLICATION_LIMITS } from "../exactly_once/deduplication.ts";
 import { restoreDeduplication } from "../exactly_once/deduplication_snapshot.ts";
 import { SESSIONS_FORMAT } from "../exactly_once/session_snapshot.ts";
-import { isSqlSnapshot } from "../machine_kind.ts";
+import { isSqlSnapshot } from "../sql_magic.ts";
 import { badSnapshot, readSnapshotFrames } from "../snapshot_frames.ts";
 import { onlySqlError } from "../state_machine_advice.ts";
 import { HISTORY_FORMAT } from "./key_value_history_snapshot.ts";

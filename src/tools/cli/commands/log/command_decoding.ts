@@ -17,7 +17,7 @@ import {
   readSessionCommandId,
   SessionControl,
 } from "../../../../core/state_machine/exactly_once/command_id.ts";
-import { hasSqlMagic } from "../../../../core/state_machine/machine_kind.ts";
+import { hasSqlMagic } from "../../../../core/state_machine/sql_magic.ts";
 import type { StoredEntry } from "../../../../core/storage/inspection/log_walk.ts";
 import {
   type Configuration,
