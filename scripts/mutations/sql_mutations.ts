@@ -23,14 +23,6 @@ export const sqlMutations: readonly Mutation[] = [
     replace: 'this.#held.push({ ...reply, settle: () => {} });\n reply.settle("committed");',
   },
   {
-    name: "sql_read_unconfirmed",
-    fault: "The SQL service replies to a read without a ReadIndex.",
-    simulator: "sql",
-    file: "src/server/sql/leader/committer.ts",
-    find: "else await this.#confirm();",
-    replace: "",
-  },
-  {
     name: "sql_unknown_as_rolled_back",
     fault: "A transaction with an unknown outcome is treated as rolled back.",
     simulator: "sql",

@@ -9,6 +9,7 @@
  * @module
  */
 import { RaftError, RefusedError } from "../../../base/errors.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
@@ -21,6 +22,8 @@ import { EMPTY_WAL, framesBetween } from "./wal_reader.ts";
 import { Watchdog } from "./watchdog.ts";
 
 const CHECKPOINT_BYTES = 32 * 1024 * 1024;
+/** A larger database is served while its check continues. */
+const CHECK_WAIT_MS = 50;
 const START_TIMEOUT_MS = 30_000;
 
 /** After these errors, a discarded request can start again, possibly on another leader. */
@@ -79,10 +82,12 @@ export class OpenDatabase {
   }
 
   async #open(): Promise<void> {
+    const { host: { clock }, machine } = this.#parts;
+    const checked = Promise.race([machine.checkFiles(), sleep(clock, CHECK_WAIT_MS)]);
     await new Promise<void>((written, failed) => {
       this.#startFlush(this.#files.flush({ written }).catch(failed));
     });
-    const { clock } = this.#parts.host;
+    await checked;
     const { pool } = this.scheduler;
     const timer = clock.setTimer(() => this.end(), START_TIMEOUT_MS);
     // An empty checkpoint proves that SQLite runs, and creates the WAL before any reader starts.

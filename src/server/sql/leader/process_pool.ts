@@ -25,8 +25,6 @@ export interface Worker<Task> {
   /** When the first task started, or the process became idle. */
   sinceMs: number;
   hasReported: boolean;
-  /** True if the process may have changed the WAL or its index. */
-  hasWritten: boolean;
   isKilled: boolean;
   /** The task for which the process was killed, and the reason. */
   culprit: { readonly task: Task; readonly failure: SqlFailure } | null;
@@ -50,16 +48,18 @@ export class ProcessPool<Task> {
     this.#path = databasePath;
     this.#listener = listener;
     this.writer = this.#start("writes");
-    this.writer.hasWritten = true;
   }
 
   /** Returns a process that can run a read soon, or null. */
-  reader(purpose: "reads" | "streams", mustBeIdle: boolean): Worker<Task> | null {
+  reader(
+    purpose: "reads" | "streams",
+    { mustBeIdle, except }: { mustBeIdle: boolean; except: Worker<Task> | undefined },
+  ): Worker<Task> | null {
     const tasksMax = mustBeIdle ? 1 : TASKS_PER_PROCESS_MAX;
     let fallback: Worker<Task> | null = null;
     for (const worker of this.workers) {
       if (worker === this.writer || worker.isKilled || this.isStalled(worker)) continue;
-      if (worker.tasks.length >= tasksMax) continue;
+      if (worker === except || worker.tasks.length >= tasksMax) continue;
       if (worker.purpose === purpose) return worker;
       fallback = worker;
     }
@@ -111,7 +111,6 @@ export class ProcessPool<Task> {
       tasks: [],
       sinceMs: clock.nowMs(),
       hasReported: false,
-      hasWritten: false,
       isKilled: false,
       culprit: null,
     };

@@ -10,7 +10,7 @@
 import { Fifo } from "../../../base/collections/fifo.ts";
 import { probablyWrites } from "../protocol/pipeline.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
-import { PAGE_BYTES, STREAMS_MAX } from "../protocol/sql_limits.ts";
+import { CALLS_PENDING_BYTES_MAX, PAGE_BYTES, STREAMS_MAX } from "../protocol/sql_limits.ts";
 import type { SqlReport, SqlTask, WalPosition } from "../protocol/sql_process.ts";
 import type { Committer } from "./committer.ts";
 import {
@@ -53,6 +53,8 @@ export class Scheduler {
   #writingWorker: Worker<Task> | null = null;
   /** While set, the lock is not granted. It is called when the lock is free. */
   #paused: (() => void) | null = null;
+  /** The size of the results that wait in the committer. */
+  #heldBytes = 0;
   #isStopped = false;
   /** The reason why the cluster has rejected the last change, if a retry would not help. */
   #writeFailure: SqlFailure | null = null;
@@ -93,10 +95,13 @@ export class Scheduler {
       this.writeQueue.delete(waiter);
       this.#grantLock(waiter);
     }
-    while (this.readQueue.size > 0) {
+    while (this.readQueue.size > 0 && this.#heldBytes < CALLS_PENDING_BYTES_MAX) {
       const waiter = this.readQueue.first!;
       const { call } = waiter;
-      const worker = this.pool.reader(call.pipeline.closes ? "reads" : "streams", call.wasMoved);
+      const worker = this.pool.reader(call.pipeline.closes ? "reads" : "streams", {
+        mustBeIdle: call.wasMoved,
+        except: this.#lockHolder?.worker,
+      });
       if (worker === null) break;
       this.readQueue.delete(waiter);
       const stream = this.#open(call, worker);
@@ -134,10 +139,16 @@ export class Scheduler {
     this.#send({ call: null, stream, mayWrite }, { type: "drop", stream: stream.number });
   }
 
+  /** True if the death of the process can leave the WAL or its index in an unknown state. */
+  mayBeWriting(worker: Worker<Task>): boolean {
+    return worker === this.pool.writer || worker === this.#lockHolder?.worker ||
+      worker.tasks.some(({ mayWrite }) => mayWrite);
+  }
+
   /** Stops the running task of the process, which fails with `failure`. */
   abort(worker: Worker<Task>, failure: SqlFailure): void {
     worker.culprit ??= { task: worker.tasks[0]!, failure };
-    if (worker.hasWritten) this.#owner.restart();
+    if (this.mayBeWriting(worker)) this.#owner.restart();
     else this.pool.kill(worker);
   }
 
@@ -161,10 +172,16 @@ export class Scheduler {
   }
 
   #open(call: Call, worker: Worker<Task>): Stream | null {
-    const isAllowed = call.pipeline.closes || this.streams.open.size < STREAMS_MAX;
-    if (isAllowed) return this.streams.create(call, worker);
-    call.reply(TOO_MANY_STREAMS);
-    return null;
+    if (!call.pipeline.closes && this.streams.open.size >= STREAMS_MAX) {
+      const { host: { clock }, limits } = this.#parts;
+      const abandoned = this.streams.longestIdle(clock.nowMs() - limits.idleTimeoutMs);
+      if (abandoned === null) {
+        call.reply(TOO_MANY_STREAMS);
+        return null;
+      }
+      this.drop(abandoned);
+    }
+    return this.streams.create(call, worker);
   }
 
   #grantLock({ call, stream: suspended }: Waiter): void {
@@ -187,7 +204,6 @@ export class Scheduler {
   #send(task: Task & { readonly stream: Stream }, message: SqlTask): void {
     const { worker } = task.stream;
     if (task.mayWrite) {
-      worker.hasWritten = true;
       this.#writingWorker = worker;
       this.#writingCount += 1;
     }
@@ -198,6 +214,7 @@ export class Scheduler {
     const { call, stream, mayWrite } = task;
     // SQLite has rebuilt the WAL's index after a crash, so the position no longer counts commits.
     if (report.position.commits === 0 && report.position.frames > 0) this.#owner.restart();
+    if (reportsCorruption(report)) void this.#parts.machine.checkFiles();
     const before = mayWrite ? this.written : report.position;
     if (mayWrite) {
       this.#writingCount -= 1;
@@ -237,14 +254,16 @@ export class Scheduler {
       call.reply(this.streams.respond(stream, report));
     };
     // The first reply of a write transaction has confirmed its view, and its last reply will again.
-    const isInside = isSameState && report.stream === "writing";
+    const isInside = isSameState && report.stream === "writing" && call.pipeline.isSingle;
     if (isInside && committer.isCommitted(position)) return respond();
     const isTooLarge = framesBetween(before, position) * PAGE_BYTES > limits.transactionBytes;
     if (isTooLarge) this.#owner.restart();
+    this.#heldBytes += report.body.length;
     committer.hold(position, {
       from: before.commits,
       to: position.commits,
       settle: (outcome) => {
+        this.#heldBytes -= report.body.length;
         if (outcome === "committed") respond();
         else if (outcome === "unknown") call.reply(OUTCOME_UNKNOWN);
         else if (isTooLarge) call.reply(transactionTooLarge(limits));
@@ -264,7 +283,7 @@ export class Scheduler {
       }
     }
     // The process may have left a transaction in the WAL that the WAL's index does not show.
-    if (worker.hasWritten) this.#owner.restart();
+    if (this.mayBeWriting(worker)) this.#owner.restart();
     for (const stream of this.streams.open.values()) {
       if (stream.worker === worker) this.streams.remove(stream);
     }
@@ -288,4 +307,10 @@ export class Scheduler {
       settle: (outcome) => outcome === "discarded" ? discard() : call.reply(OUTCOME_UNKNOWN),
     });
   }
+}
+
+/** Decodes only short results that contain a capital Q, because this runs for every request. */
+function reportsCorruption({ body }: SqlReport): boolean {
+  return body.length < PAGE_BYTES && body.includes(0x51) &&
+    /"SQLITE_(?:CORRUPT|NOTADB|IOERR)/.test(new TextDecoder().decode(body));
 }

@@ -85,6 +85,16 @@ export class Streams {
     return joinBytes([responseStart(stream.baton), report.body, RESPONSE_END]);
   }
 
+  /** Considers only the streams whose last reply was before `beforeMs`. */
+  longestIdle(beforeMs: number): Stream | null {
+    let found: Stream | null = null;
+    for (const stream of this.open.values()) {
+      const isIdle = stream.state === "idle" && stream.baton !== null;
+      if (isIdle && stream.repliedMs < (found?.repliedMs ?? beforeMs)) found = stream;
+    }
+    return found;
+  }
+
   remove(stream: Stream): void {
     stream.state = "closed";
     this.open.delete(stream.secret);

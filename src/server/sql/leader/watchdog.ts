@@ -98,7 +98,8 @@ export class Watchdog {
       this.#scheduler.drop(stream!);
       readQueue.add({ call, stream: null });
     }
-    const isNeeded = worker.hasWritten || worker.tasks.some(({ call }) => call !== null) ||
+    const isNeeded = this.#scheduler.mayBeWriting(worker) ||
+      worker.tasks.some(({ call }) => call !== null) ||
       [...streams.open.values()].some((stream) => stream.worker === worker);
     if (!isNeeded) pool.kill(worker);
   }

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { nextTurn } from "../../../base/runtime/next_turn.ts";
+import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
 import type { File, FileSystem } from "../../../base/runtime/runtime.ts";
 import type { PersistentContext } from "../../../core/state_machine/persistent_state_machine.ts";
 import { replaceFile } from "../../../core/storage/directory/replace_file.ts";
@@ -48,6 +48,7 @@ export class PageFiles {
   /** The states that the record may describe after a crash. */
   #saved: PageState[] = [];
   #flushing: PageState | null = null;
+  #verifying: Promise<void> | null = null;
   #unsyncedBytes = 0;
   #isClosed = false;
 
@@ -132,6 +133,22 @@ export class PageFiles {
     const bytes = this.journal.read(page);
     if (bytes !== page.content) this.#verify(number, bytes, page.checksum);
     return bytes;
+  }
+
+  /** Reads all pages in the background. Concurrent callers share one pass. */
+  async verify(): Promise<void> {
+    try {
+      await (this.#verifying ??= this.#readAll());
+    } finally {
+      this.#verifying = null;
+    }
+  }
+
+  async #readAll(): Promise<void> {
+    for (let first = 1; first <= this.state.pageCount && !this.#isClosed; first += SLICE_PAGES) {
+      this.readRange(this.state, first, SLICE_PAGES);
+      await sleep(this.context.clock, 1);
+    }
   }
 
   /** Returns a copy of the state that stays readable until `closeView`. */

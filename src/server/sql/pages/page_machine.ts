@@ -5,7 +5,6 @@
  * @module
  */
 import { InvalidRequestError } from "../../../base/errors.ts";
-import { sleep } from "../../../base/runtime/next_turn.ts";
 import type {
   PersistentContext,
   PersistentStateMachine,
@@ -18,7 +17,7 @@ import {
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { emptyDatabase } from "./database_header.ts";
 import { decodePartHeader, pageChecksum, type PartHeader, patchedPages } from "./page_change.ts";
-import { PageFiles, SLICE_PAGES } from "./page_files.ts";
+import { PageFiles } from "./page_files.ts";
 import type { JournalPage } from "./page_journal.ts";
 import { restoreInto, snapshotOf } from "./page_snapshot.ts";
 
@@ -114,12 +113,14 @@ export class PageMachine implements PersistentStateMachine {
     return this.files.save(mark);
   }
 
-  async verifyFiles(): Promise<void> {
+  verifyFiles(): Promise<void> {
+    return this.files.verify();
+  }
+
+  /** SQLite reads the file without our checksums, so the leader also checks it. Never rejects. */
+  checkFiles(): Promise<void> {
     const { files } = this;
-    for (let first = 1; first <= files.state.pageCount && !files.isClosed; first += SLICE_PAGES) {
-      files.readRange(files.state, first, SLICE_PAGES);
-      await sleep(files.context.clock, 1);
-    }
+    return files.verify().catch((error) => files.context.reportDamage(error));
   }
 
   async closeFiles(): Promise<void> {

@@ -19,6 +19,8 @@ export interface Pipeline {
   readonly baton: string | null;
   /** True if the stream ends with this request. */
   readonly closes: boolean;
+  /** True if the request runs at most one statement. */
+  readonly isSingle: boolean;
   /** The text of each statement. It is empty if it is unknown, or may contain several statements. */
   readonly statements: readonly string[];
 }
@@ -55,7 +57,8 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
       stored.set(request?.sql_id, stored.has(request?.sql_id) ? "" : request?.sql);
     }
   }
-  return { baton, closes, statements };
+  const isSingle = statements.length <= 1 && !requests.some((one) => one?.type === "sequence");
+  return { baton, closes, isSingle, statements };
 }
 
 /** A guess that saves a round trip to a process. A wrong guess affects only the waiting time. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { LeadershipLostError, RefusedError } from "../../../../src/base/errors.ts";
+import { LeadershipLostError, NoQuorumError, RefusedError } from "../../../../src/base/errors.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import {
   type ServiceCaller,
@@ -92,6 +92,38 @@ describe("the SQL service", () => {
     assert.deepEqual(await list(), [2]);
   });
 
+  it("keeps a transaction alive while another stream's read is stopped", async () => {
+    const { host, send, run, list } = await started();
+    await run("INSERT 1; close", await run("SELECT"));
+    const endless = send("SELECT forever");
+    await host.advance(4_000);
+    const open = await run("BEGIN; INSERT 2");
+    await host.run(endless);
+    await run("COMMIT; close", open);
+    const late = await run("BEGIN; INSERT 3", await run("SELECT"));
+    void send("SELECT forever");
+    await run("COMMIT; close", late);
+    assert.deepEqual(await list(), [1, 2, 3]);
+  });
+
+  it("returns no read that a quorum has not confirmed", async () => {
+    for (const [first, next] of [["SELECT", "SELECT"], ["BEGIN", "COMMIT; SELECT; BEGIN"]]) {
+      const { node, run } = await started();
+      const open = await run(first!);
+      node.confirm = () => Promise.reject(new NoQuorumError("Partitioned"));
+      assert.equal((await run(next!, open)).code, "STREAM_EXPIRED");
+    }
+  });
+
+  it("checks the file when it opens the database", async () => {
+    const { host, standIn } = await started();
+    await host.advance(1_000);
+    host.host.disk.corrupt({ path: "data/database", offset: 999, mask: 1 });
+    for (const process of standIn.processes) process.kill();
+    await host.advance(1_000);
+    assert.notEqual(host.damage.length, 0);
+  });
+
   it("accepts a baton once, and only from its owner", async () => {
     const { run } = await started();
     const open = await run("BEGIN");
@@ -106,6 +138,8 @@ describe("the SQL service", () => {
     const { host, send, run, list } = await started();
     await host.run(Promise.all(Array.from({ length: STREAMS_MAX }, () => send("SELECT"))));
     assert.equal((await run("SELECT")).code, "TOO_MANY_STREAMS");
+    await host.advance(LIMITS.idleTimeoutMs + 1);
+    assert.equal((await run("SELECT")).code, undefined);
     assert.equal((await run("INSERT 1 21; close")).code, "TRANSACTION_TOO_LARGE");
     assert.deepEqual(await list(), []);
   });
