@@ -4,14 +4,19 @@
  *
  * @module
  */
+import { isTooComplex } from "./json_shape.ts";
+
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
+
+const ROW_START = '{"type":"row","row":';
 
 /** JSON text can express infinity and negative zero, but `JSON.stringify` loses them. */
 const MARKED_NUMBER = /\{"\\u0000":"(-?1e999|-0\.0)"\}/g;
 
 /** Returns null unless the body is a JSON object. The leader validates the batch. */
 export function pipelineOfCursor(body: Uint8Array): Uint8Array | null {
+  if (isTooComplex(body)) return null;
   try {
     const { baton = null, batch } = JSON.parse(decoder.decode(body));
     return encoder.encode(stringify({ baton, requests: [{ type: "batch", batch }] }));
@@ -21,16 +26,26 @@ export function pipelineOfCursor(body: Uint8Array): Uint8Array | null {
 }
 
 export function cursorLines(reply: Uint8Array): string {
-  const { results: [{ response, error }], ...head } = JSON.parse(decoder.decode(reply));
+  // The rows stay text, because parsing a large result would block the node. The patterns here
+  // cannot match inside a string, where quotes are escaped.
+  const [start, ...parts] = decoder.decode(reply).split('"rows":[');
+  const tables: string[] = [];
+  let outline = start!;
+  for (const part of parts) {
+    const end = part.indexOf('],"affected_row_count"');
+    outline += `"table":${tables.length}${part.slice(end + 1)}`;
+    tables.push(part.slice(0, end).replaceAll('],[{"type"', `]}\n${ROW_START}[{"type"`));
+  }
+  const { results: [{ response, error }], ...head } = JSON.parse(outline);
   const lines = [stringify(head)];
   if (response === undefined) lines.push(stringify({ type: "error", error }));
   const { "step_results": results = [], "step_errors": errors } = response?.result ?? {};
   for (const [step, result] of results.entries()) {
     if (errors[step]) lines.push(stringify({ type: "step_error", step, error: errors[step] }));
     if (result === null) continue;
-    const { cols, rows, ...counts } = result;
+    const { cols, table, ...counts } = result;
     lines.push(stringify({ type: "step_begin", step, cols }));
-    for (const row of rows) lines.push(stringify({ type: "row", row }));
+    if (tables[table] !== "") lines.push(`${ROW_START}${tables[table]}}`);
     lines.push(stringify({ type: "step_end", ...counts }));
   }
   return `${lines.join("\n")}\n`;

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { isTooComplex } from "./json_shape.ts";
 
 /** A baton ends with this text if its stream is in a transaction. */
 export const IN_TRANSACTION = ".t";
@@ -29,6 +30,7 @@ type Json = { readonly [key: string]: Json } | null | undefined;
 
 /** Returns null if the call is not a JSON object with a list of requests. */
 export function readPipeline(call: Uint8Array): Pipeline | null {
+  if (isTooComplex(call)) return null;
   let body: { readonly baton?: unknown; readonly requests?: unknown } | null;
   try {
     body = JSON.parse(decoder.decode(call));
