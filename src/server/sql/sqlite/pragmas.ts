@@ -27,6 +27,8 @@ const IGNORED = setOf(`busy_timeout cache_size cache_spill checkpoint_fullfsync 
   soft_heap_limit synchronous temp_store threads wal_autocheckpoint`);
 const READ_ONLY = setOf("hard_heap_limit max_page_count schema_version writable_schema");
 const ALLOWED = [REPORTS, STREAM_SETTINGS, STORED_SETTINGS, MAINTENANCE, IGNORED];
+/** Only the store runs checkpoints. This is SQLite's result for an empty WAL. */
+const NO_CHECKPOINT = "SELECT 0 AS busy, 0 AS log, 0 AS checkpointed";
 
 export interface Pragma {
   readonly name: string;
@@ -52,6 +54,10 @@ export function checkPragma(tokens: readonly string[]): Pragma {
     if (/^[?:@$]/.test(rest[0]!)) throw new SqlError("SQLITE_ERROR", "A pragma has no parameters");
     if (!IGNORED.has(name)) value = unquote(rest.join("").replace(/^\+/, ""));
   }
+  if (name === "wal_checkpoint") {
+    return { name, value: null, sql: NO_CHECKPOINT, writes: false, changesConnection: false };
+  }
+  if (name === "writable_schema" && /^(0|off|no|false|reset)$/i.test(value ?? "")) value = null;
   if (!ALLOWED.some((names) => names.has(name)) && !(value === null && READ_ONLY.has(name))) {
     throw refusal(`PRAGMA ${name}`, "it is unknown, or unsafe in a replicated database");
   }

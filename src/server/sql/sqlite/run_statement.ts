@@ -79,6 +79,7 @@ export function runStatement(
     }
     // `run` would stop at the first of the empty rows that `PRAGMA incremental_vacuum` returns.
     prepared.all(...args);
+    if (statement.pragma?.name === "auto_vacuum") applyAutoVacuum(connection);
     return resultOf(NO_ROWS);
   };
   const execute = (): string => connection.withPrepared(statement, run, { boundBytes });
@@ -86,6 +87,12 @@ export function runStatement(
     return dropTable(connection, statement.sql, execute);
   }
   return execute();
+}
+
+/** SQLite enables `auto_vacuum` at once only in a new file, but an empty store already has a page. */
+function applyAutoVacuum(connection: Connection): void {
+  if (connection.isInTransaction || connection.row("PRAGMA page_count")[0] !== 1n) return;
+  connection.rows("VACUUM");
 }
 
 function lengthOf(value: unknown): number {

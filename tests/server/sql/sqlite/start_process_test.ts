@@ -138,8 +138,7 @@ describe("startSqliteProcess", () => {
   test("changes the database file only in a checkpoint task", async (child, { path }) => {
     const file = readFileSync(path);
     const refused = [
-      "PRAGMA wal_checkpoint",
-      '\ufeff;/**/pragma--\n"main".[WAL_checkpoint](TRUNCATE)',
+      '\ufeff;/**/pragma--\n"main".[WRITABLE_schema](1)',
       "EXPLAIN QUERY PLAN PRAGMA wal_autocheckpoint = 1",
       "PRAGMA writable_schema = ON",
       "PRAGMA temp_store_directory = '.'",
@@ -159,6 +158,8 @@ describe("startSqliteProcess", () => {
       ["PRAGMA page_size = 512", "4096"],
       ["VACUUM"],
       ["INSERT INTO t VALUES (zeroblob(2200000))"],
+      ['PRAGMA "main".[WAL_checkpoint](TRUNCATE)', "0,0,0"],
+      ["PRAGMA writable_schema = OFF", "0"],
     ]);
     assert.ok(file.equals(readFileSync(path)));
     assert.equal(readdirSync(dirname(path)).length, 3);
@@ -230,6 +231,11 @@ describe("startSqliteProcess", () => {
       ["DROP TABLE t"],
       [`SELECT count(*) FROM 'c"'`, "1"],
     ]);
+  });
+
+  test("enables auto_vacuum in an empty database", async (child) => {
+    await child.expect([["DROP TABLE t"], ["VACUUM"], ["PRAGMA auto_vacuum = INCREMENTAL"]]);
+    await child.expect([["CREATE TABLE t (a)"], ["PRAGMA auto_vacuum", "2"]]);
   });
 
   test("follows schema changes of another process", async (child, { start }) => {
