@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { toBytes } from "../../../src/base/checks.ts";
+import { UnknownOutcomeError } from "../../../src/base/errors.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import {
   type LeaderHost,
@@ -10,7 +11,7 @@ import {
 } from "../../../src/core/state_machine/leader_service.ts";
 import { hasBaton, IN_TRANSACTION } from "../../../src/server/sql/protocol/pipeline.ts";
 import { failureOf } from "../../../src/server/sql/protocol/sql_call.ts";
-import { sendSqlCall } from "../../../src/server/sql/send_call.ts";
+import { deliverCall, sendSqlCall } from "../../../src/server/sql/send_call.ts";
 import { ClusterWorld } from "../node/cluster_world.ts";
 
 const callOf = (sql: string, baton: string | null = null): Uint8Array =>
@@ -96,6 +97,29 @@ for (const route of ["directly", "through a follower", "from a node"]) {
     });
   });
 }
+
+describe("a call whose reply is lost", () => {
+  it("is not sent again if its BEGIN may have failed", async () => {
+    const value = { type: "null" };
+    const cases = [
+      [{ sql: "BEGIN", args: [], named_args: [] }, "UNAVAILABLE"],
+      [{ sql: "BEGIN", args: [value] }, "OUTCOME_UNKNOWN"],
+      [{ sql: "BEGIN", named_args: [{ name: "a", value }] }, "OUTCOME_UNKNOWN"],
+      [{ sql_id: 1 }, "OUTCOME_UNKNOWN"],
+    ] as const;
+    const sender = { call: () => Promise.reject(new UnknownOutcomeError("lost")) };
+    for (const [stmt, code] of cases) {
+      const requests = [
+        { type: "store_sql", sql_id: 1, sql: "BEGIN" },
+        { type: "close_sql", sql_id: 1 },
+        { type: "execute", stmt },
+        { type: "execute", stmt: { sql: "INSERT INTO t VALUES (1)" } },
+      ];
+      const reply = await deliverCall(sender, toBytes(JSON.stringify({ requests })));
+      assert.equal(failureOf(reply)?.code, code, JSON.stringify(stmt));
+    }
+  });
+});
 
 describe("a node with a leader service", () => {
   it("finishes a transaction before it stops, and passes new calls on", async () => {

@@ -44,8 +44,8 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   let closes = false;
   const add = (step: Json): void => {
     const sql = step?.stmt?.sql ?? stored?.get(step?.stmt?.sql_id);
-    // A conditional BEGIN may not run, so it proves nothing about the next statement.
-    statements.push(typeof sql !== "string" || (step?.condition && BEGIN.test(sql)) ? "" : sql);
+    // A BEGIN that may be skipped or rejected proves nothing about the next statement.
+    statements.push(typeof sql !== "string" || (mayNotRun(step) && BEGIN.test(sql)) ? "" : sql);
   };
   for (const request of requests as Json[]) {
     const type: unknown = request?.type;
@@ -61,6 +61,11 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   }
   const isSingle = statements.length <= 1 && !requests.some((one) => one?.type === "sequence");
   return { baton, closes, isSingle, statements };
+}
+
+function mayNotRun(step: Json): boolean {
+  const { sql, args, named_args: namedArgs } = step?.stmt ?? {};
+  return Boolean(step?.condition || !sql || args?.length || namedArgs?.length);
 }
 
 /** A guess that saves a round trip to a process. A wrong guess affects only the waiting time. */
