@@ -564,6 +564,9 @@ export const SNAPSHOT_REPLAY_MS = 5_000;
 
 /** A persistent state machine is saved this long after the first unsaved entry. */
 export const STATE_SAVE_INTERVAL_MS = 3_000;
+
+/** The pause between two checks of a persistent state machine's files. */
+export const STATE_VERIFY_INTERVAL_MS = 3_600_000;
 /** The disk of a persistent state machine counts as full if it has less free space than this. */
 export const STATE_FREE_BYTES_MIN: number = 16 * MIB;
 export const STATE_SPACE_CHECK_MS = 250;

@@ -1,6 +1,6 @@
 /**
- * Maintains the files of a persistent state machine while the node runs. It saves them
- * periodically, verifies them after a resumed start, and rebuilds them if they are damaged.
+ * Maintains the files of a persistent state machine while the node runs. It saves and verifies
+ * them periodically, and rebuilds them if they are damaged.
  *
  * To the rest of the driver, a rebuild is a restore. It ends at the index at which it began, or at
  * a newer snapshot, so the applied index never decreases. The node votes and stores entries
@@ -17,6 +17,7 @@ import {
   STATE_REBUILDS_MAX,
   STATE_SAVE_INTERVAL_MS,
   STATE_SPACE_CHECK_MS,
+  STATE_VERIFY_INTERVAL_MS,
 } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
@@ -68,9 +69,12 @@ export class StateKeeper {
       applyLoop.isReadable ? { ...applyLoop.position, ...taker.growth } : null;
     this.#state.onDamage = () => this.repairIfDamaged();
     void this.#watchSpace();
-    if (this.repairIfDamaged()) return;
-    if (this.#state.resumed === null) this.#save();
-    else void this.#verify();
+    let firstCheck: Promise<void> | null = null;
+    if (!this.repairIfDamaged()) {
+      if (this.#state.resumed === null) this.#save();
+      else firstCheck = this.#verify();
+    }
+    void this.#verifyPeriodically(firstCheck);
   }
 
   /** Schedules a save. Call it after entries were applied. */
@@ -127,6 +131,16 @@ export class StateKeeper {
     this.#releaseSnapshots();
     const { signal } = this.#stopping;
     if (!signal.aborted && this.#state.damage === null) await faults.verifyNewest(signal);
+  }
+
+  /** With few writes, months can pass before a snapshot reads the files. */
+  async #verifyPeriodically(firstCheck: Promise<void> | null): Promise<void> {
+    const { signal } = this.#stopping;
+    await firstCheck;
+    while (!signal.aborted) {
+      await pause(STATE_VERIFY_INTERVAL_MS, { clock: this.#options.clock, signal });
+      if (!signal.aborted && this.#driver.applyLoop.isReadable) await this.#state.verify();
+    }
   }
 
   /** If the files are damaged, makes the state unreadable immediately, and returns true. */

@@ -53,9 +53,9 @@ export interface PersistentStateMachine extends StateMachine {
   saveState(mark: Uint8Array): Promise<void>;
 
   /**
-   * Checks the files in the background after a resumed start. Rejects if they are corrupt. Commands
-   * and saves continue meanwhile, but snapshots wait. The check should end early after
-   * `closeFiles`, and its result is then ignored.
+   * Checks the files in the background after a resumed start, and once an hour. Rejects if they are
+   * corrupt. Commands and saves continue meanwhile. Snapshots wait only for the check after the
+   * start. The check should end early after `closeFiles`, and its result is then ignored.
    */
   verifyFiles?(): Promise<void>;
 

@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, StorageError } from "../../../../src/base/errors.ts";
-import { STATE_REBUILDS_MAX, STATE_SAVE_INTERVAL_MS } from "../../../../src/base/limits.ts";
+import {
+  STATE_REBUILDS_MAX,
+  STATE_SAVE_INTERVAL_MS,
+  STATE_VERIFY_INTERVAL_MS,
+} from "../../../../src/base/limits.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import { decodeMark } from "../../../../src/core/driver/persistent/state_mark.ts";
 import { FileLedger } from "../../../kit/file_ledger.ts";
@@ -180,6 +184,21 @@ describe("A node with a persistent state machine", () => {
       });
     }
   }
+
+  it("finds damage in files that nothing reads", async () => {
+    const world = await savedWorld();
+    for (const opened of [2, 3]) {
+      world.corrupt(`${FILES}/entries`);
+      // A paused node saves the simulator an hour of heartbeats.
+      const { process } = world.node(1).machine.runtime!;
+      process.pause();
+      await world.pass(STATE_VERIFY_INTERVAL_MS);
+      process.resume();
+      await world.pass(1_000);
+      assert.equal(world.ledger().counts.opened, opened);
+      await world.check();
+    }
+  });
 
   it("stops if the files are damaged again and again", async () => {
     const world = await savedWorld();
