@@ -2,7 +2,7 @@
  * Runs a bank on three real nodes with the SQL store, and injects faults: kills of nodes and of
  * their child processes, pauses, partitions and full disks.
  *
- * Usage: bun scripts/sql_bank.ts [--for 20m] [--binary dist/raft] [--writers 6] [--pause 20ms]
+ * Usage: bun scripts/sql_bank.ts [--for 20m] [--binary dist/raft] [--writers 6] [--pause 5ms]
  *
  * Each client waits for --pause between its transactions. Exits with code 0 if all checks pass.
  * Prints the folder with the logs and the exported databases. Needs sqlite3, and root to mount a
@@ -24,6 +24,8 @@ import { readDuration, readOptions, readWholeNumber } from "./command_line.ts";
 
 const ACCOUNTS = 100;
 const BALANCE = 1000;
+/** The next fault must hit a cluster that is busy again. */
+const COMMITS_BETWEEN_FAULTS = 50;
 const RECOVERY_MS = 60_000;
 /** The errors that a fault may cause, and after which the transaction must be absent. */
 const RETRY_IS_SAFE = ["STREAM_EXPIRED", "UNAVAILABLE", "QUEUE_TIMEOUT", "SQLITE_FULL"];
@@ -33,7 +35,7 @@ const values = readOptions(import.meta.url, {
   for: { type: "string", default: "20m" },
   binary: { type: "string", default: "dist/raft" },
   writers: { type: "string", default: "6" },
-  pause: { type: "string", default: "20ms" },
+  pause: { type: "string", default: "5ms" },
 });
 const durationMs = readDuration(values, "for");
 const pauseMs = readDuration(values, "pause");
@@ -216,9 +218,9 @@ async function injectFaults(): Promise<void> {
     const look = async (): Promise<true | null> => {
       for (const { id, isRunning } of nodes) check(isRunning, `Node ${id} exited after "${name}"`);
       await cluster.start();
-      return acknowledged.size > before || null;
+      return acknowledged.size >= before + COMMITS_BETWEEN_FAULTS || null;
     };
-    await eventually({ what: `a commit after "${name}"`, withinMs: RECOVERY_MS, look });
+    await eventually({ what: `commits after "${name}"`, withinMs: RECOVERY_MS, look });
   }
 }
 
