@@ -19,9 +19,10 @@ import type { Catalogue, Command } from "./command.ts";
 
 /** By default, the help overview lists only these commands. */
 const COMMON: ReadonlySet<string> = new Set([
-  ...["start", "demo", "shell", "get", "put", "del", "undelete", "ls", "incr", "txn", "watch"],
+  ...["start", "demo", "shell", "get", "put", "del", "undelete", "ls", "txn", "watch"],
   ...["export", "import", "sql", "lock", "once", "elect", "wait healthy", "status", "health"],
-  ...["member ls", "member add", "member remove", "snapshot save", "snapshot restore", "doctor"],
+  ...["member ls", "member add", "member remove", "backup run", "backup restore", "doctor"],
+  ...["tls ca", "tls issue", "tls client", "access allow"],
 ]);
 
 type CommandFile = () => Promise<Readonly<Record<string, Command>>>;

@@ -29,6 +29,20 @@ const firstSteps: Examples = {
   "raft get greeting": "read it back",
 };
 
+/** `raft start` has dozens of flags, so its page opens with the ones that most clusters need. */
+const commonStartFlags: Rows = [
+  ["--id N", "Node id: a positive integer that never changes"],
+  ["--data DIR", "Data directory"],
+  ["--listen HOST:PORT", "Address for peers and clients"],
+  ["--bootstrap", "Create a single-node cluster"],
+  ["--peers 1=H:P,2=H:P,…", "Create a cluster with these members"],
+  ["--join HOST:PORT,…", "Join an existing cluster"],
+  ["--tls-dir DIR", "Enable mutual TLS with the certificates in DIR"],
+  ["--backup DIR|URL", "Write scheduled backups to a shared directory or S3"],
+  ["--http HOST:PORT", "Serve the web page, metrics and health checks"],
+  ["--api HOST:PORT", "Serve the HTTP API, or libSQL clients with --store sql"],
+];
+
 export const PRECEDENCE =
   "A flag overrides an environment variable, which overrides the --config file, which overrides " +
   "the default.";
@@ -110,6 +124,9 @@ function commandHelp(command: Command, style: Style): string {
     wrapText(`: ${command.summary}\n`, { width: style.width, used, indent: 2 }),
     `\n${wrap(`usage: ${usageLine(command)}`, { indent: 2, style })}\n`,
   ];
+  if (command.name === "start") {
+    parts.push(heading("Common flags", style), columns(commonStartFlags, style));
+  }
   for (const paragraph of command.description.split("\n\n")) {
     parts.push(`\n${wrapAll(paragraph, style)}\n`);
   }
@@ -154,7 +171,7 @@ async function overview(
     parts.push(heading(title, style), columns(rows, style));
   }
   parts.push(heading("FIRST STEPS", style), columns(Object.entries(firstSteps), style, true));
-  const others = `list all ${all.length} commands, including backups, leases, TLS and repair`;
+  const others = `list all ${all.length} commands, including leases, snapshots and repair`;
   const more = [
     ...(showsAll ? [] : [[`raft help ${ALL}`, others] as const]),
     ["raft help COMMAND", "description, flags and examples of a command"],

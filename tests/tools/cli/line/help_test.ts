@@ -39,6 +39,23 @@ describe("help", () => {
     );
   });
 
+  it("shows backups, TLS, access rules and SQL in the overview", async () => {
+    const page = await helpPage([], { catalogue, style });
+    for (const name of ["backup", "tls", "access", "sql"]) {
+      assert.ok(page.includes(`\n  ${name} `), name);
+    }
+    assert.doesNotMatch(page, /^ {2}(incr|snapshot) /m);
+  });
+
+  it("opens the page of start with ten flags that it describes again below", async () => {
+    const lines = (await helpPage(["start"], { catalogue, style })).split("\n");
+    const labels = (part: string[]): string[] =>
+      part.flatMap((line) => /^ {2}(--.+?) {2}/.exec(line)?.[1] ?? []);
+    const common = labels(lines.slice(0, 20));
+    assert.equal(common.length, 10);
+    for (const label of common) assert.ok(labels(lines.slice(20)).includes(label), label);
+  });
+
   it("omits hidden flags", async () => {
     const page = await helpPage(["start"], { catalogue, style });
     assert.equal(page.includes("stop-with-input"), false);
