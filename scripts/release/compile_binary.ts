@@ -5,6 +5,10 @@ import { basename, join } from "node:path";
 import process from "node:process";
 import { buildConstants, currentCommit } from "../build_constants.ts";
 
+/**
+ * Bun's experimental ahead-of-time compiler starts faster than bytecode. However, it cannot build
+ * for other platforms, and custom state machines would run without compilation.
+ */
 export const BINARY_FLAGS = ["--compile", "--minify", "--bytecode", "--format=esm", "--sourcemap"];
 
 export interface CrossTarget {

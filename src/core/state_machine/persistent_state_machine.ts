@@ -32,6 +32,20 @@ export interface PersistentContext {
  *
  * If `apply` throws a `FileError`, the node rebuilds the state, and applies the command again.
  * `openState` and `closeState` are not called.
+ *
+ * The node saves 3 seconds after it has applied an entry, with each snapshot, after a restore, and
+ * at a clean stop. The mark includes the sessions and the deduplication cache, so it can have many
+ * megabytes. With a database, apply commands inside an open transaction, and let `saveState` write
+ * the mark and commit. New code does not apply saved commands again.
+ *
+ * After `reportDamage`, a failed `verifyFiles` or a `FileError`, the node logs `state_damaged`,
+ * transfers leadership and rebuilds the files. It still votes meanwhile. The fourth time in 10
+ * minutes, it stops. If a save fails because the disk is full, the node logs `state_save_failed`
+ * and retries. After another error in `apply`, or a divergence, the next start rebuilds the files.
+ *
+ * `stateMachineContract` tests saving and reopening. If you use `context.files`, it also cuts the
+ * power at every disk call. The simulator supports no other file API. `File.write` and
+ * `File.readNow` are synchronous, so `apply` and `query` can use them.
  */
 export interface PersistentStateMachine extends StateMachine {
   /**

@@ -37,6 +37,7 @@ export interface OpenContext {
   /**
    * An empty directory that only this state machine uses. It is deleted after `closeState`, or at
    * the next start if the process crashes. On a node, it is `machine_state` in the data directory.
+   * In tests and rehearsals, it is in `TMPDIR`, and the simulator injects no faults into it.
    */
   readonly dataPath: string;
 }
@@ -126,6 +127,9 @@ export interface StateMachine {
    * from {@linkcode StateMachine.takeSnapshot}, but with different chunk boundaries. Use
    * {@linkcode joinChunks} to concatenate them. Throw an error if the bytes are not a snapshot of
    * this state machine.
+   *
+   * A follower can receive a snapshot while it still writes one of its own. If the state is in a
+   * file, restore into a new file, so that the unfinished snapshot can still read the old one.
    */
   restoreSnapshot(chunks: AsyncIterable<Uint8Array>, ...more: never[]): Promise<void>;
 
@@ -176,7 +180,8 @@ export interface StateMachine {
   /**
    * Releases the resources from `openState`. It is called once for each `openState`, also after a
    * failure, and must be synchronous. Unfinished snapshots and restores have ended before the call.
-   * You do not need to save anything, because the state is rebuilt at the next start.
+   * You do not need to save anything, because the state is rebuilt at the next start. If this
+   * method throws, `raft.stopped` reports the error.
    */
   closeState?(): void;
 

@@ -59,6 +59,24 @@ export let sharedPortOf: (port: RaftPort) => SharedPort;
 
 /**
  * A port that is shared by several nodes in one process. Each node belongs to a different cluster.
+ *
+ * The nodes share the address, node id, certificate, event loop, and the limits on connections and
+ * client memory. Half of the client connections are reserved in equal parts, so that the clients of
+ * one cluster cannot lock out the others. Everything else is separate, including the ports of the
+ * HTTP and etcd APIs. A node can stop and start again without affecting the others.
+ *
+ * A client without a `clusterName` reaches the unnamed cluster, if there is one. If the port has
+ * only one cluster, the CLI checks `--cluster` but ignores `RAFT_CLUSTER`, because that variable
+ * may have been set for `raft start`.
+ *
+ * Each cluster has these costs:
+ *
+ * - Its own connections and heartbeats. To reduce the idle load, raise `heartbeatMs` and
+ *   `electionTimeoutMs` together. Failover then takes longer.
+ * - A flight recorder that grows up to `blackBoxBytes` (4 MiB).
+ * - Log files that start at 1 MiB, and double up to `segmentBytes` (16 MiB). To use less disk
+ *   space, lower `segmentBytes` and `trailingBytes`.
+ *
  * @example
  * ```ts
  * import { KeyValueClient, Raft, RaftPort } from "raft";
