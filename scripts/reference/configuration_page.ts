@@ -25,8 +25,8 @@ const EXAMPLE_FILE = `{
 const INTRODUCTION = `# Configuration reference
 
 You can configure a node or a client with flags, environment variables or a JSON file. This page
-lists the [node settings](#node-settings) and the [global settings](#global-settings). For the flags
-of other commands, see the [CLI reference](cli.md).
+lists the variable and the file key of each setting. The [CLI reference](cli.md) has the descriptions
+and the defaults.
 
 ## Precedence
 
@@ -107,14 +107,14 @@ const UNITS: readonly (readonly string[])[] = [
   ["Path (`DIR`, `FILE`)", "A leading `~/` means the home directory", "`~/raft-data`"],
 ];
 
-/** `--config` has its own section, and is read before the other settings are resolved. */
-function isListed({ key }: SettingField): boolean {
-  return key !== "config";
+/** Omits `--config`, which has its own section, and the settings that exist only as flags. */
+function isListed({ key, environment, isConfigurable }: SettingField): boolean {
+  return key !== "config" && (environment !== null || isConfigurable === true);
 }
 
 export async function configurationPage(): Promise<string[]> {
   const start = await catalogue.find(({ name }) => name === "start")!.load();
-  const sections = flagSections(start).filter(({ fields }) => fields.some(isListed));
+  const nodeFields = flagSections(start).flatMap(({ fields }) => fields);
   const credentials = CREDENTIAL_VARIABLES.map((name) => `- \`${name}\``).join("\n");
   return [
     INTRODUCTION,
@@ -122,9 +122,9 @@ export async function configurationPage(): Promise<string[]> {
     table(["Type", "Format", "Examples"], UNITS),
     "## Node settings",
     "These settings apply to [`raft start`](cli.md#raft-start).",
-    ...sections.flatMap(({ topic, fields }) => [`### ${topic}`, settingTable(fields)]),
+    settingTable(nodeFields.filter(isListed)),
     "## Global settings",
-    "Every command accepts these settings.",
+    "Every command accepts these [global flags](cli.md#global-flags).",
     settingTable(shownFields(globalSettings).filter(isListed)),
     "## S3 credentials",
     "Credentials have no flag or file key. Put them in the file that `--s3-credentials` names, " +

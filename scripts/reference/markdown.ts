@@ -27,15 +27,15 @@ export function anchorOf(heading: string): string {
   return `#${heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-")}`;
 }
 
-/** A link to the section of a command. `page` is empty for a link inside the CLI reference. */
-export function commandLink(name: string, page = ""): string {
-  return `[\`raft ${name}\`](${page}${anchorOf(`raft ${name}`)})`;
+/** A link to the section of a command. */
+export function commandLink(name: string): string {
+  return `[\`raft ${name}\`](${anchorOf(`raft ${name}`)})`;
 }
 
-/** Formats flags and similar words as code, and links command names to `page`. */
-export function inline(text: string, page = ""): string {
+/** Formats flags and similar words as code, and links command names. */
+export function inline(text: string): string {
   return text.replace(COMMAND_OR_WORD, (word, name: string | undefined) => {
-    if (name !== undefined) return commandLink(name, page);
+    if (name !== undefined) return commandLink(name);
     const [, before, core = "", after] = WORD_PARTS.exec(word)!;
     return CODE_WORD.test(core) && !core.includes("`") ? `${before}\`${core}\`${after}` : word;
   });

@@ -7,8 +7,8 @@ import { flagLabel } from "../../src/tools/cli/line/help.ts";
 import type { SettingField } from "../../src/core/config/settings.ts";
 import { inline, table } from "./markdown.ts";
 
-function defaultOf({ defaultNote, defaultText }: SettingField, page = ""): string {
-  if (defaultNote !== undefined) return inline(defaultNote, page);
+function defaultOf({ defaultNote, defaultText }: SettingField): string {
+  if (defaultNote !== undefined) return inline(defaultNote);
   return defaultText === undefined ? "" : `\`${defaultText}\``;
 }
 
@@ -32,13 +32,11 @@ export function fieldTable(
 /** Settings with their variables and file keys, for the configuration reference. */
 export function settingTable(fields: readonly SettingField[]): string {
   return table(
-    ["Flag", "Variable", "File key", "Default", "Description"],
+    ["Flag", "Variable", "File key"],
     fields.map((field) => [
       `\`${flagLabel(field)}\``,
       field.environment === null ? "flag only" : `\`${field.environment}\``,
       field.isConfigurable ? `\`${field.fileKey}\`` : "flag only",
-      defaultOf(field, "cli.md") || (field.isSwitch ? "`false`" : "not set"),
-      inline(field.summary, "cli.md"),
     ]),
   );
 }

@@ -1,6 +1,6 @@
 /**
  * Tests the startup decision for every combination of `AXES`. `expectedFor` is an independent
- * implementation of the rules in docs/reference/failure-scenarios.md.
+ * implementation of the rules in decide_startup.ts.
  *
  * The cluster had servers 1 to 3, or servers 1 and 2 and witness 3. Node 1 is starting.
  */
