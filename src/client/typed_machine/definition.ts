@@ -68,13 +68,19 @@ export type EffectOutcome<Input, Result> =
 export interface EffectOptions<State, Outcome, Context> extends OperationOptions {
   /** Handles the outcome exactly once. It is a command's handler, and the same rules apply. */
   readonly outcome?: (state: State, outcome: Outcome, context: Context) => void;
-  /** The number of attempts after which a leader reports a failure. Default: no limit. */
+  /** The number of attempts before a failure. Each leader counts from 1. Default: no limit. */
   readonly attempts?: number;
   /** The maximum number of simultaneous attempts of this effect. Default: 16. */
   readonly concurrency?: number;
-  /** The time after which an attempt is aborted and counts as failed. Default: 60,000. */
+  /**
+   * The time after which an attempt is aborted and counts as failed. A function that ignores
+   * `signal` can overlap with later attempts. Default: 60,000.
+   */
   readonly timeoutMs?: number;
-  /** The delay before the first retry. It doubles with each retry, up to a minute. Default: 500. */
+  /**
+   * The delay before the first retry. It doubles with each retry, up to a minute, and has up to 25%
+   * of jitter. Default: 500.
+   */
   readonly backoffMs?: number;
   /** If true, the effect also runs in a restore drill. Default: false. */
   readonly runsInDrill?: boolean;

@@ -181,7 +181,16 @@ class MachineTest {
 
 /**
  * Runs a typed state machine on virtual time, without a cluster. It never calls the effect functions
- * of the definition.
+ * of the definition. `advance` waits up to one real second for each call of a replacement, and
+ * rejects if the replacement throws an `AssertionError`.
+ *
+ * The other testing tools treat timers and effects as follows:
+ *
+ * - `simulateStateMachine` also takes `effects`, but a replacement must not wait for real time or
+ *   I/O. A run lasts about 10 virtual seconds, so raise `durationMs` to reach later timers.
+ * - The contract tests advance the date by about a year, and report effects as failed.
+ * - A rehearsal replays the recorded timers and outcomes. It then fires up to 10,000 pending timers,
+ *   and warns if one fails only with the new release.
  *
  * @example
  * ```ts
