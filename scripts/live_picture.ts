@@ -1,6 +1,6 @@
 /**
- * Takes the README screenshot: the live page of `raft demo` after a minute of writes and a leader
- * kill. Needs chromium and pngquant. The page uses the system font, which was DejaVu Sans for the
+ * Takes the README screenshot: the live page of a healthy `raft demo` after a minute of
+ * writes. Needs chromium and pngquant. The page uses the system font, which was DejaVu Sans for the
  * checked-in picture.
  *
  * Usage: npm run build && bun scripts/live_picture.ts [--port 7238] [--file docs/live.png]
@@ -44,11 +44,14 @@ try {
     }
     await setTimeout(100);
   }
-  demo.write("kill leader\n");
-  await page.getByText(/^restart \d$/).waitFor();
+  await page.getByRole("heading", { name: "Healthy: node" }).waitFor();
   await page.waitForFunction("document.querySelectorAll('.flight').length > 4");
-  const { y, height } = (await page.getByRole("region", { name: "The last hour" }).boundingBox())!;
-  const clip = { x: 0, y: 0, width: SCREEN.viewport.width, height: y + height + 10 };
+  let bottom = 0;
+  for (const name of ["The last hour", "The cluster"]) {
+    const { y, height } = (await page.getByRole("region", { name }).boundingBox())!;
+    bottom = Math.max(bottom, y + height);
+  }
+  const clip = { x: 0, y: 0, width: SCREEN.viewport.width, height: bottom + 10 };
   // pngquant reduces the file to a third of its size.
   const input = await page.screenshot({ clip });
   const picture = execFileSync("pngquant", ["--nofs", "--strip", "--speed", "1", "-"], { input });
