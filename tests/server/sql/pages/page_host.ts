@@ -1,7 +1,10 @@
 /** Runs a page machine on one simulated host, without a cluster. */
 import { getUint32 } from "../../../../src/base/bytes.ts";
 import type { PageMachine } from "../../../../src/server/sql/pages/page_machine.ts";
-import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import {
+  type SimulatedRuntime,
+  SimulatedWorld,
+} from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 
 export const ENTRY = { index: 1, term: 1, logTimeMs: 0 };
@@ -19,7 +22,7 @@ export class PageHost {
     this.host = this.world.addMachine("host");
   }
 
-  get runtime() {
+  get runtime(): SimulatedRuntime {
     return this.host.runtime ?? this.host.boot();
   }
 

@@ -26,7 +26,7 @@ import { drawPlan } from "../../../../src/tools/simulator/simulation_plan.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { pipelineOf, replyOf, StandIn } from "./stand_in.ts";
 
-export function simulateSql(seed: number) {
+export function simulateSql(seed: number): ReturnType<typeof simulate> {
   // Changes of several entries are slow to simulate, so the other runs use a small WAL instead.
   const pagesMax = seed % 4 === 0 ? 270 : 6;
   const options = { seed, durationMs: 12_000, clientCount: 4, witness: seed % 5 === 0 };
