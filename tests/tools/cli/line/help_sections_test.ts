@@ -9,9 +9,9 @@ async function help(topic: string): Promise<string> {
 }
 
 describe("the flags of raft start", () => {
-  it("are each listed once, with --config first", async () => {
+  it("are each listed once after the ten common ones, with --config first", async () => {
     const page = await help("start");
-    const listed = Array.from(page.matchAll(/^ {2}--([\w-]+)/gm), ([, flag]) => flag);
+    const listed = Array.from(page.matchAll(/^ {2}--([\w-]+)/gm), ([, flag]) => flag).slice(10);
     assert.equal(listed[0], "config");
     for (const { flag } of shownFields(startSettings)) {
       assert.equal(listed.filter((other) => other === flag).length, 1, flag);
