@@ -9,6 +9,9 @@ const RESULT_CODES = ("OK ERROR INTERNAL PERM ABORT BUSY LOCKED NOMEM READONLY I
   "CORRUPT NOTFOUND FULL CANTOPEN PROTOCOL EMPTY SCHEMA TOOBIG CONSTRAINT MISMATCH MISUSE NOLFS " +
   "AUTH FORMAT RANGE NOTADB").split(" ");
 
+/** SQLite reports this extended code if the disk has no space to grow the `-shm` file. */
+const IOERR_SHMSIZE = 4874;
+
 export class SqlError extends Error {
   readonly code: string;
 
@@ -25,5 +28,6 @@ export function refusal(what: string, why: string): SqlError {
 export function codeOf(error: unknown): string {
   if (error instanceof SqlError) return error.code;
   const { errcode } = error as { readonly errcode?: number };
+  if (errcode === IOERR_SHMSIZE) return "SQLITE_FULL";
   return `SQLITE_${RESULT_CODES[(errcode || 1) & 0xff] ?? "ERROR"}`;
 }
