@@ -16,6 +16,9 @@ import type { AcceptedConnection } from "./stalled_connections.ts";
 
 export const LINGER_MS = 2_000;
 
+/** Silence is counted in ticks, so that a stall of this process counts as one tick at most. */
+const TICK_MS = 250;
+
 /** Incoming data extends the wait only up to this time. */
 const RECEIVING_MS_MAX = 30_000;
 
@@ -29,12 +32,13 @@ export class Linger {
   readonly #close: () => void;
   #timer: ReturnType<typeof setTimeout>;
   #waitedMs = 0;
+  #silentMs = 0;
 
   /** `accepted` is null for an outbound socket. */
   constructor(accepted: AcceptedConnection | null, close: () => void) {
     this.#accepted = accepted;
     this.#close = close;
-    this.#timer = setTimeout(() => this.#check(), LINGER_MS);
+    this.#timer = setTimeout(() => this.#check(), accepted === null ? LINGER_MS : TICK_MS);
   }
 
   cancel(): void {
@@ -44,10 +48,11 @@ export class Linger {
   #check(): void {
     const accepted = this.#accepted;
     if (accepted === null) return this.#close();
-    this.#waitedMs += LINGER_MS;
-    if (this.hasReceived && this.#waitedMs < RECEIVING_MS_MAX) {
-      this.hasReceived = false;
-      this.#timer = setTimeout(() => this.#check(), LINGER_MS);
+    this.#waitedMs += TICK_MS;
+    this.#silentMs = this.hasReceived ? 0 : this.#silentMs + TICK_MS;
+    this.hasReceived = false;
+    if (this.#silentMs < LINGER_MS && this.#waitedMs < RECEIVING_MS_MAX) {
+      this.#timer = setTimeout(() => this.#check(), TICK_MS);
     } else if (accepted.unsentBytes > 0 || accepted.writtenBytes > SMALL_BYTES) {
       accepted.isClosing = true;
     } else this.#close();

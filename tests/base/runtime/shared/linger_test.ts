@@ -105,6 +105,16 @@ describe("an accepted connection", () => {
     await Promise.all(cases.flatMap((one) => [readLate(false, one), readLate(true, one)]));
   });
 
+  it("does not count a stall of its own process as silence of the client", async () => {
+    const { socket, state } = await request(false, { bytes: 100, server: "closes" });
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1.1 * LINGER_MS);
+    // The timers that became due during the stall run first.
+    await elapse(50);
+    assert.equal(state.isClosed, false);
+    await eventually({ what: "the close", look: () => state.isClosed || null });
+    socket.destroy();
+  });
+
   it("is dropped if the client never reads", async () => {
     const all = await Promise.all(
       [false, true].map((isSecure) => request(isSecure, { bytes: LARGE_BYTES, server: "closes" })),
