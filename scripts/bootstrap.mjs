@@ -1,7 +1,7 @@
 /**
- * Installs the pinned dependencies if they are missing or differ from package-lock.json, then runs
- * the given TypeScript script on Bun. An up-to-date install is left alone, because reinstalling
- * would break other processes that run in this folder.
+ * Installs the pinned dependencies if they are missing or differ from package-lock.json, bundles
+ * the web pages, and then runs the given TypeScript script on Bun. An up-to-date install is left
+ * alone, because reinstalling would break other processes that run in this folder.
  *
  * Usage: node scripts/bootstrap.mjs SCRIPT [ARGUMENT…]
  *
@@ -56,6 +56,16 @@ function install() {
   }
 }
 
+/** The source imports the bundled pages, which are not committed. */
+function bundlePages() {
+  const options = { cwd: root, stdio: ["ignore", "ignore", 2] };
+  const { status } = spawnSync(bun, ["scripts/bundle_pages.ts"], options);
+  if (status !== 0) {
+    console.error("bootstrap: cannot bundle the web pages");
+    process.exit(status ?? 1);
+  }
+}
+
 /** Runs the script and exits with its exit code, or with 128 plus its signal number. */
 function run(script, scriptArguments) {
   const child = spawn(bun, [join(root, script), ...scriptArguments], {
@@ -84,5 +94,6 @@ if (script === undefined || !existsSync(join(root, script))) {
   process.exitCode = 2;
 } else {
   if (!isInstalled()) install();
+  bundlePages();
   run(script, scriptArguments);
 }

@@ -1,15 +1,12 @@
 /**
- * Bundles the pages in src/tools/browser into src/server/pages/generated. The result is checked in,
- * so that the pages also work from source. `npm run build` updates it.
+ * Bundles the pages in src/tools/browser into src/server/pages/generated. Git ignores the result.
+ * `npm ci` and every npm script of this project update it.
  *
- * Usage: npm run pages [-- --check]
- *
- * `--check` writes nothing and exits with code 1 if the checked-in files are out of date.
+ * Usage: npm run pages
  */
 import { Buffer } from "node:buffer";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { readOptions } from "./command_line.ts";
 import { bundlePage, type PageName, pages } from "./pages/bundle_page.ts";
@@ -22,22 +19,16 @@ function moduleOf(page: string): string {
     `export const page: string = ${JSON.stringify(page)};\n`;
 }
 
-const { check } = readOptions(import.meta.url, { check: { type: "boolean", default: false } });
+readOptions(import.meta.url, {});
 const sizes: string[] = [];
 for (const name of Object.keys(pages) as PageName[]) {
-  const path = `src/server/pages/generated/${name}_page.ts`;
-  const file = join(root, path);
+  const file = join(root, `src/server/pages/generated/${name}_page.ts`);
   const page = await bundlePage(name);
   sizes.push(`${name} ${(Buffer.byteLength(page) / 1024).toFixed(0)} KiB`);
   const text = moduleOf(page);
+  // An unchanged file keeps its modification time, so that the binary is not rebuilt.
   if (existsSync(file) && readFileSync(file, "utf8") === text) continue;
-  if (check) {
-    console.error(`${path} is not what src/tools/browser says: run npm run pages`);
-    process.exitCode = 1;
-  } else {
-    mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, text);
-    console.error(`pages: wrote ${path}`);
-  }
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, text);
 }
 console.log(`size: pages: ${sizes.join(", ")}`);

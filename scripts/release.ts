@@ -146,7 +146,7 @@ if (existsSync(out) && !existsSync(join(out, SUMS))) {
 process.once("SIGINT", () => process.exit(130));
 // Give generated files the same modes for every user. Copied files would keep the checkout's modes.
 process.umask(0o022);
-// If the committed pages are stale, rebuilding them changes the checkout and fails the check below.
+// --check runs this script without npm, in a clone that has no bundled pages yet.
 const bundled = spawnSync(process.execPath, ["scripts/bundle_pages.ts"], {
   cwd: root,
   stdio: ["ignore", 2, 2],

@@ -24,7 +24,7 @@ const entries = Object.keys(exports).filter((path) => !path.endsWith(".json"))
 
 /**
  * Starts a node with the built-in key-value store, and prints the value that it has written. It also
- * requests the metrics, which load a CommonJS dependency.
+ * requests the metrics, which load a CommonJS dependency, and the generated web pages.
  */
 const keyValueProgram = `
 import { KeyValueClient, Raft, RaftMonitor } from "raft";
@@ -40,8 +40,10 @@ await raft.ready("leader");
 const store = new KeyValueClient(raft);
 await store.put("greeting", "hello");
 console.log(await store.getText("greeting"));
-const metrics = await monitor.handle(new Request("http://localhost/metrics"));
-if (!metrics.ok) throw new Error(await metrics.text());
+for (const path of ["/metrics", "/", "/learn"]) {
+  const page = await monitor.handle(new Request("http://localhost" + path));
+  if (!page.ok) throw new Error(await page.text());
+}
 await raft.stop();
 `;
 
