@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
 /** Positions of utime and stime in /proc/PID/stat, counted after the process name. */
@@ -12,8 +11,6 @@ const KERNEL_FIELD = 12;
 /** USER_HZ, which is 100 on all current Linux systems. */
 const TICKS_PER_SECOND = 100;
 const KIB_PER_MIB = 1024;
-/** What IPv4 and TCP with timestamps add to a packet. */
-const PACKET_HEADER_BYTES = 52;
 
 function read(path: string): string | null {
   try {
@@ -54,21 +51,6 @@ export function memoryMebibytes(pid: number): { readonly now: number; readonly m
 /** Anonymous resident memory (RssAnon), which excludes pages of the executable. */
 export function anonMebibytes(pid: number): number {
   return Number(/^RssAnon:\s+(\d+)/m.exec(read(`/proc/${pid}/status`) ?? "")?.[1]) / KIB_PER_MIB;
-}
-
-/** Bytes that a process has written to storage, counted in whole pages. */
-export function writtenBytes(pid: number): number {
-  return Number(/^write_bytes: (\d+)/m.exec(read(`/proc/${pid}/io`) ?? "")?.[1]);
-}
-
-/** IP bytes sent and received on the open connections of a process. Needs `ss`. */
-export function trafficBytes(pid: number): number {
-  const sockets = execFileSync("ss", ["-tinpOH", "src", "127.0.0.1"], { encoding: "utf8" })
-    .split("\n").filter((line) => line.includes(`pid=${pid},`)).join(" ");
-  const sum = (pattern: RegExp): number =>
-    [...sockets.matchAll(pattern)].reduce((total, [, count]) => total + Number(count), 0);
-  return sum(/ bytes_(?:sent|received):(\d+)/g) +
-    PACKET_HEADER_BYTES * sum(/ segs_(?:in|out):(\d+)/g);
 }
 
 /** The total busy time of all CPUs of the machine. */
