@@ -1,14 +1,43 @@
 /**
  * Raft for Node, Deno and Bun: a replicated log and state machine.
  *
- * {@linkcode Raft} runs a node inside your application and serves clients. {@linkcode RaftClient}
- * and {@linkcode KeyValueClient} connect to a cluster from another process.
+ * Most applications need only these names:
  *
- * A {@linkcode Runtime} provides all access to the network, files, the clock and random numbers. By
- * default, the library uses the built-in implementation for Node, Deno or Bun. You can also supply
- * your own.
+ * | Name | Purpose |
+ * | --- | --- |
+ * | {@linkcode Raft} | Runs a node inside your application. |
+ * | {@linkcode RaftClient} | Connects to a cluster from another process. |
+ * | {@linkcode KeyValueClient} | Reads, writes and watches keys through a node or a client. |
+ * | {@linkcode defineStateMachine} | Replicates your own typed state instead of keys. |
+ * | {@linkcode acquireLock}, {@linkcode runOnce}, {@linkcode campaign} | Locks, jobs and elections. |
+ * | {@linkcode RaftMonitor} | Serves metrics, probes and the live web page. |
+ * | {@linkcode RaftError} | The base class of errors. `applied` reports if a write took effect. |
  *
- * @example A custom state machine, which must be deterministic and must not read the system clock
+ * @example Start a node, and write a key
+ * ```ts
+ * import { mkdtemp, rm } from "node:fs/promises";
+ * import { tmpdir } from "node:os";
+ * import { join } from "node:path";
+ * import { KeyValueClient, Raft } from "raft";
+ *
+ * const dataPath = await mkdtemp(join(tmpdir(), "raft-"));
+ * const raft = await Raft.start({
+ *   nodeId: 1,
+ *   dataPath,
+ *   listen: "127.0.0.1:0",
+ *   formation: { kind: "bootstrap" },
+ * });
+ * await raft.ready("leader");
+ *
+ * const store = new KeyValueClient(raft);
+ * await store.put("greeting", "hello");
+ * console.log(await store.getText("greeting")); // hello
+ *
+ * await raft.stop();
+ * await rm(dataPath, { recursive: true });
+ * ```
+ *
+ * @example Advanced: a state machine on bytes, which must be deterministic
  * ```ts
  * import { mkdtemp, rm } from "node:fs/promises";
  * import { tmpdir } from "node:os";
@@ -52,27 +81,6 @@
  * const response = await raft.query(new Uint8Array());
  * console.log(new TextDecoder().decode(response.result)); // 7
  *
- * await raft.stop();
- * await rm(dataPath, { recursive: true });
- * ```
- *
- * @example Custom log storage
- * ```ts
- * import { mkdtemp, rm } from "node:fs/promises";
- * import { tmpdir } from "node:os";
- * import { join } from "node:path";
- * import { MemoryLog, Raft } from "raft";
- *
- * const dataPath = await mkdtemp(join(tmpdir(), "raft-"));
- * const raft = await Raft.start({
- *   nodeId: 1,
- *   dataPath,
- *   listen: { host: "127.0.0.1", port: 0 },
- *   formation: { kind: "bootstrap" },
- *   // MemoryLog is not durable. Never restart this node on the same data directory.
- *   openLog: async () => new MemoryLog(),
- * });
- * await raft.ready("leader");
  * await raft.stop();
  * await rm(dataPath, { recursive: true });
  * ```

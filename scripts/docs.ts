@@ -3,8 +3,9 @@
  *
  * Usage: npm run docs
  *
- * `deno doc` does not list names in a useful order, so this script adds a table of names by topic
- * to each entry point's introduction. The table omits deprecated and hidden names.
+ * `deno doc` does not list names in a useful order, so this script adds tables of names by topic to
+ * each entry point's introduction: first the names for applications, then the advanced ones, and
+ * then the deprecated ones.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -18,34 +19,40 @@ import { findFiles } from "./test_runner/find_files.ts";
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const target = join(root, "dist", "docs");
 
-/** Assigns a name to a topic by its source file. The first match wins. */
-const topics: readonly (readonly [topic: string, files: RegExp])[] = [
-  ["A node in your program", /^src\/(?:server\/(?:library|node)|core\/driver)\//],
+/** A pattern is matched against `PATH#NAME`. The first match in the two lists wins. */
+type Topic = readonly [title: string, pattern: RegExp];
+
+const APPLICATION_TOPICS: readonly Topic[] = [
+  ["Running a node", /#(?:Raft|StartOptions|ClusterFormation|RaftEvents|RaftStatus|TlsFiles)$/],
+  ["Connecting to a cluster", /#(?:RaftClient|(?:RaftClient|Request|Propose|Query)Options)$/],
+  ["Keys", /#(?:KeyValue(?:Client|Watch)|(?:Put|Read|List|Watch)Options|Transaction|KvChange)$/],
+  [
+    "Typed state machines",
+    /#(?:defineStateMachine|StateMachineDefinition|CommandContext|LiveQuery)$/,
+  ],
+  ["Locks, jobs and elections", /\/recipes\/.*#(?:[a-z]\w+|HeldLock|Leadership|KeptLease)$/],
+  ["Monitoring", /#(?:RaftMonitor|HealthVerdict|Logger)$/],
+  ["Backups and recovery", /#BackupOptions$|\/disaster_recovery\.ts/],
+  ["Common errors", /#(?:Raft|Handler|ConditionFailed|UnknownOutcome|NoQuorum|Denied)Error$/],
   ["The SQL store", /^src\/server\/sql\//],
-  ["Clients", /^src\/(?:client|core\/wire\/messages)\/(?!key_value|kv_)/],
-  ["Keys and values", /key_value|kv_messages/],
-  ["State machines of your own", /^src\/core\/state_machine\//],
-  ["Storage of your own", /^src\/core\/storage\//],
-  ["Errors", /^src\/base\/errors\.ts/],
-  ["Runtimes and log lines", /^src\/(?:base\/runtime|core\/observability)\//],
-  ["Words of the field", /^src\/base\/types\.ts/],
-  ["Contracts, as tests of your own parts", /_contract\.ts$/],
-  ["The simulator", /^src\/tools\/(?:simulator|testing)\/[^/]+$/],
-  ["Checkers and faults", /^src\/tools\/simulator\//],
+  [
+    "Testing a state machine",
+    /#(?:(?:test|simulate)StateMachine|rehearse)$|state_machine_contract/,
+  ],
 ];
 
-/** These names are listed first in their topic. */
-const essentials: readonly string[] = [
-  ...["Raft", "StartOptions", "RaftClient", "RaftClientOptions", "Session", "KeyValueClient"],
-  ...["StateMachine", "Log", "HardStateStore", "ObjectStore", "RaftError", "Runtime"],
-  ...[
-    "simulateStateMachine",
-    "simulate",
-    "SimulatedCluster",
-    "SimulatedWorld",
-    "SafetyCheckers",
-    "checkLinearizability",
-  ],
+const ADVANCED_TOPICS: readonly Topic[] = [
+  ["Other errors and their details", /Error$|\/(?:errors|reason_codes)\.ts|\/pending\//],
+  ["Node options, events and shared ports", /^src\/(?:server|core\/(?:driver|transport))\//],
+  ["Options and results of keys and locks", /key_value\/|kv_messages|\/recipes\//],
+  ["Details of typed state machines", /typed_machine|machine_agenda/],
+  ["Sessions, membership and status", /^src\/(?:client|core\/wire)\//],
+  ["State machines on bytes or files", /^src\/core\/state_machine\//],
+  ["Custom storage", /^src\/core\/storage\//],
+  ["Custom runtimes and loggers", /^src\/(?:base\/runtime|core\/observability)\//],
+  ["Contract tests for storage and runtimes", /_contract\.ts/],
+  ["Simulation, rehearsal and replay", /^src\/tools\//],
+  ["Basic types", /./],
 ];
 
 /** The names that an entry point exports, each with its source file. */
@@ -69,26 +76,41 @@ interface Name {
   readonly path: string;
 }
 
-function isHidden({ name, path }: Name): boolean {
+function docCommentOf({ name, path }: Name): string {
   const declared = new RegExp(`^export (?:abstract |async )?(?:type|\\w+) ${name}\\b`, "m");
   const text = readFileSync(join(root, path), "utf8");
   const before = text.slice(0, text.search(declared));
-  return before.endsWith("*/\n") &&
-    /@(?:deprecated|ignore|internal)/.test(before.slice(before.lastIndexOf("/**")));
+  return before.endsWith("*/\n") ? before.slice(before.lastIndexOf("/**")) : "";
 }
 
-/** The table of names by topic, as lines of a comment. */
-function printTable(names: readonly Name[]): string {
-  const current = names.filter((name) => !isHidden(name));
-  const rows = topics.map(([topic]) => {
-    const found = current
-      .filter(({ path }) => topics.find(([, files]) => files.test(path))?.[0] === topic)
-      .map(({ name }) => name);
-    const sorted = new Set([...essentials.filter((name) => found.includes(name)), ...found]);
-    const links = [...sorted].map((name) => `{@linkcode ${name}}`);
-    return links.length === 0 ? "" : ` * | ${topic} | ${links.join(", ")} |\n`;
-  });
-  return ` * | for | look at |\n * | --- | --- |\n${rows.join("")} *\n`;
+/** The tables of names by topic, as lines of a comment. */
+function printTables(names: readonly Name[]): string {
+  const hidden = names.filter((name) => /@(?:deprecated|ignore|internal)/.test(docCommentOf(name)));
+  const topicOf = ({ name, path }: Name): Topic | undefined =>
+    [...APPLICATION_TOPICS, ...ADVANCED_TOPICS].find(([, pattern]) =>
+      pattern.test(`${path}#${name}`)
+    );
+  const table = (heading: string, topics: readonly Topic[]): string[] => {
+    const rows = topics.flatMap((topic) => {
+      const links = names.filter((name) => !hidden.includes(name) && topicOf(name) === topic)
+        .map(({ name }) => `{@linkcode ${name}}`);
+      return links.length === 0 ? [] : [`| ${topic[0]} | ${links.join(", ")} |`];
+    });
+    return rows.length === 0
+      ? []
+      : [heading, "", "| Topic | Names |", "| --- | --- |", ...rows, ""];
+  };
+  const hiddenNames = hidden.map(({ name }) => `\`${name}\``).join(", ");
+  return [
+    ...table("## For applications", APPLICATION_TOPICS),
+    ...table("## Advanced", ADVANCED_TOPICS),
+    ...(hidden.length === 0 ? [] : [
+      "## Deprecated or internal",
+      "",
+      `These names still work, but new code should not use them: ${hiddenNames}.`,
+      "",
+    ]),
+  ].map((line) => ` * ${line}\n`).join("");
 }
 
 /** Replaces "." in the import examples that Deno generates with the real module name. */
@@ -115,10 +137,10 @@ function writePages(entries: readonly string[], page: Page): boolean {
   const folder = mkdtempSync(join(tmpdir(), "raft-docs-"));
   const [introduction = ""] = readFileSync(join(root, entries[0]!), "utf8").split("*/");
   const [opening, ...examples] = introduction.split(/(?= \* @)/);
-  const table = printTable(entries.flatMap(exportedNames));
+  const tables = printTables(entries.flatMap(exportedNames));
   const exported = entries.map((entry) => `export * from "${pathToFileURL(join(root, entry))}";\n`);
   const more = page.more === undefined ? "" : ` * ${page.more}\n *\n`;
-  const text = `${opening}${more}${table}${examples.join("")}*/\n${exported.join("")}`;
+  const text = `${opening}${more}${tables}${examples.join("")}*/\n${exported.join("")}`;
   writeFileSync(join(folder, "mod.ts"), text);
   // Stub out the dependencies, which need no documentation.
   const imports = { "capnp-ts": "data:text/javascript,", "sorted-btree": "data:text/javascript," };
@@ -150,7 +172,7 @@ const isClean = writePages(["mod.ts"], {
   name: "raft",
   target,
   more: "[raft/sql](sql/index.html) has the SQL store. " +
-    "[raft/testing](testing/index.html) has the simulator, and the tests of parts of your own.",
+    "[raft/testing](testing/index.html) has the simulator and the contract tests.",
 }) && writePages(["src/tools/testing/mod.ts", ...suites], {
   name: "raft/testing",
   target: join(target, "testing"),
