@@ -40,7 +40,7 @@ describeInBrowser("the live page of raft demo", (test) => {
 
     // Select the node by id, because on a busy machine the leader may have changed.
     demo.write(`kill ${leader}\n`);
-    await headline(new RegExp(`Degraded: node ${leader} is down`));
+    await headline(new RegExp(`Degraded: node ${leader} is unreachable`));
     demo.write(`restart ${leader}\n`);
     await headline(healthy);
 

@@ -8,6 +8,7 @@ import { incidentPage } from "../../../src/server/pages/incident_page.ts";
 import { killedLeaderFile, reportOf, ReportWorld } from "../incident/report/report_world.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
+import { screenshot } from "./kit/screens.ts";
 
 const killed = await reportOf(await killedLeaderFile());
 const timeOf = (wanted: string): number =>
@@ -15,10 +16,10 @@ const timeOf = (wanted: string): number =>
 
 function open(
   browser: Browser,
-  story: IncidentReport,
+  report: IncidentReport,
   options: OpenOptions = {},
 ): Promise<OpenedPage> {
-  return openPage(browser, "incident", { ...options, fill: (text) => incidentPage(story, text) });
+  return openPage(browser, "incident", { ...options, fill: (text) => incidentPage(report, text) });
 }
 
 function isAt(page: Page, atMs: number): Promise<void> {
@@ -33,7 +34,8 @@ describeInBrowser("the page of an incident", (test) => {
   test("the incident page opens at the fault, steps forward to the election, and creates a link to that moment", async (browser) => {
     const { page, close } = await open(browser, killed);
     await page.locator(".summary", { hasText: "node 1, the leader, ended without a" }).waitFor();
-    await shows(page, "There is no leader. Node 1: down.");
+    await shows(page, "There is no leader. Node 1: unreachable.");
+    await page.getByText("All events").click();
     await page.getByRole("button", { name: /started an election in term 3/ }).click();
     await page.keyboard.press("ArrowRight");
     await shows(page, "is the leader in term 3");
@@ -47,15 +49,26 @@ describeInBrowser("the page of an incident", (test) => {
     await close();
   });
 
+  test("the incident page shows the headline and each event of the main episode once", async (browser) => {
+    const { page, close } = await open(browser, killed);
+    const text = await page.locator("main").innerText();
+    const { sentences } = killed.episodes.find(({ isMain }) => isMain)!;
+    for (const sentence of [killed.headline, ...sentences]) {
+      assert.equal(text.split(sentence).length - 1, 1, sentence);
+    }
+    await close();
+  });
+
   test("the incident page shows the summary, the timeline and the cluster without scrolling", async (browser) => {
     const world = await ReportWorld.open({ nodeCount: 7 });
     for (let count = 0; count < 4; count += 1) {
       world.cluster.crash(world.cluster.leader!, "kill");
       await world.pass(1_500);
     }
-    for (const story of [killed, await reportOf(await world.save())]) {
-      const { page, close } = await open(browser, story);
+    for (const report of [killed, await reportOf(await world.save())]) {
+      const { page, close } = await open(browser, report);
       await page.locator(".ring .node").first().waitFor();
+      await screenshot(page, `incident_${report.nodes.length}`);
       const { y: bottom } = (await page.locator(".time").boundingBox())!;
       assert.ok(bottom < 720);
       for (

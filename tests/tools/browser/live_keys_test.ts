@@ -16,6 +16,8 @@ import { SCREENS, screenshot } from "./kit/screens.ts";
 const TOKEN = "a-token-of-many-characters";
 const MARKUP = `<img src=x onerror="document.title='run'"><script>document.title='run'<\\script>`;
 
+const JSON_VALUE = '{"id":9007199254740993,"2":[],"1":["a, \\"b\\": {c}"]}';
+
 /** Each key's value is "value" followed by its position in this list. */
 const HOSTILE: readonly (string | Uint8Array)[] = [
   MARKUP,
@@ -62,6 +64,8 @@ async function serve(): Promise<Served> {
   await store.put("settings/banner", '{\n  "text": "Closed on Monday"\n}');
   await store.delete("settings/banner");
   await store.put("settings/banner", MARKUP, { lifetime: { type: "ttl", ttlMs: 9_000_000 } });
+  await store.put("settings/json", JSON_VALUE);
+  await store.put("settings/escaped", "a\r\n");
   const lock = await acquireLock(store, "zone/deploy", { value: MARKUP, ttlMs: 600_000 });
   await runOnce(store, "zone/report", { withinMs: 3_600_000, value: "worker-1" }, () => {});
   return {
@@ -164,7 +168,7 @@ describeInBrowser("the key browser", (test) => {
       }
       assert.deepEqual(values, new Set(HOSTILE.map((_, at) => `value ${at}`)));
 
-      await page.goto(page.url().replace("prefix=hostile/", "key=settings/banner"));
+      await page.goto(page.url().replace("prefix=hostile%2F", "key=settings/banner"));
       assert.equal(await value.innerText(), MARKUP);
       await page.getByText("2 h", { exact: true }).waitFor();
       const history = await page.locator(".history td").allInnerTexts();
@@ -174,6 +178,49 @@ describeInBrowser("the key browser", (test) => {
       await close();
     });
   }
+
+  test("removes the token from the URL, and keeps it across a reload", async (browser) => {
+    const { page, close } = await open(browser, `token=${TOKEN}&view=keys`);
+    await page.getByRole("link", { name: "orders/" }).waitFor();
+    assert.equal(new URL(page.url()).hash, "#view=keys");
+    assert.ok(!(await page.content()).includes(TOKEN));
+    await page.reload();
+    await page.getByRole("link", { name: "orders/" }).waitFor();
+    await close();
+  });
+
+  test("indents JSON without changing its data, and copies only exact values", async (browser) => {
+    const { page, close } = await open(browser, `token=${TOKEN}&view=keys&key=settings/json`);
+    await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+    const key = page.getByRole("region", { name: "Key", exact: true });
+    assert.equal(
+      await key.locator("pre").innerText(),
+      '{\n  "id": 9007199254740993,\n  "2": [],\n  "1": [\n    "a, \\"b\\": {c}"\n  ]\n}',
+    );
+    await key.getByRole("button").click();
+    await key.getByText("Copied").waitFor();
+    assert.equal(await page.evaluate("navigator.clipboard.readText()"), JSON_VALUE);
+    await check(page, "json");
+    await page.goto(page.url().replace("json", "escaped"));
+    await key.getByText("a\\x0d").waitFor();
+    assert.equal(await key.getByRole("button").count(), 0);
+    await close();
+  });
+
+  test("shows the long revision of a restored cluster on one line", async (browser) => {
+    const fragment = `token=${TOKEN}&view=keys&key=settings/banner`;
+    const { page, close } = await open(browser, fragment, SCREENS[1]);
+    await page.getByRole("heading", { name: "History" }).waitFor();
+    const layout = await page.evaluate(`(() => {
+      const cell = document.querySelector(".history tbody th");
+      cell.innerHTML = "<span>1000000000042</span>";
+      const lines = cell.firstChild.getClientRects();
+      return { lines: lines.length, isClipped: lines[0].width > cell.clientWidth };
+    })()`);
+    assert.deepEqual(layout, { lines: 1, isClipped: false });
+    await check(page, "revision");
+    await close();
+  });
 
   test("asks for the token first, and passes the accessibility checks", async (browser) => {
     const { page, close } = await open(browser, "view=keys&key=settings/banner");

@@ -73,7 +73,7 @@ describeInBrowser("the overview", (test) => {
       assert.equal(line!.match(/M/g)!.length, 2);
 
       cluster.setDown([3]);
-      await page.getByRole("heading", { name: "Degraded: node 3 is down" }).waitFor();
+      await page.getByRole("heading", { name: "Degraded: node 3 is unreachable" }).waitFor();
       await screenshot(page, "overview_degraded");
       const first = page.locator(".members tbody tr").first();
       assert.match(await first.innerText(), /Node 3[^]*DOWN/);

@@ -10,7 +10,7 @@ describe("the status headline", () => {
   const cases: Record<string, [string, (cluster: MockCluster) => void]> = {
     "names the leader of a healthy cluster": ["Healthy: node 2 is the leader", () => {}],
     "reports an unreachable member": [
-      "Degraded: node 3 is down",
+      "Degraded: node 3 is unreachable",
       (cluster) => cluster.setDown([3]),
     ],
     "reports an election immediately after the leader fails": [

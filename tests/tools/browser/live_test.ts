@@ -43,7 +43,7 @@ function* failures(cluster: MockCluster): Generator<RegExp> {
   yield /Election in progress/;
   // Node 3 is at the bottom of the drawing.
   cluster.elect(3);
-  yield /Degraded: node.2 is down/;
+  yield /Degraded: node.2 is unreachable/;
   const isLarge = cluster.ids.length > 3;
   cluster.setDown(isLarge ? [1, 2] : [1]);
   yield /Degraded: nodes?.1/;
@@ -112,7 +112,7 @@ describeInBrowser("the live page", (test) => {
     cluster.elect(null);
     await page.getByRole("heading", { level: 1, name: "Election in progress" }).waitFor();
     cluster.elect(3);
-    await page.getByRole("heading", { name: "Degraded: node 2 is down" }).waitFor();
+    await page.getByRole("heading", { name: "Degraded: node 2 is unreachable" }).waitFor();
     await page.getByRole("button", { name: "Node 3: leader, term 9" }).waitFor();
     await page.getByRole("button", { name: "Copy: raft start --id 2" }).waitFor();
     cluster.setDown([]);

@@ -31,9 +31,9 @@ function situationOf(cluster: MockCluster): Situation {
 describe("the live page with a witness", () => {
   const risk = "the words of health";
   const cases: readonly (readonly [string, string, MockCluster])[] = [
-    ["warning", "node 2 is down", clusterOf({ risk, isCalled: true }, [2])],
+    ["warning", "node 2 is unreachable", clusterOf({ risk, isCalled: true }, [2])],
     ["warning", "the witness is active", clusterOf({ risk, isCalled: true })],
-    ["warning", "the witness is down", clusterOf({ risk }, [3])],
+    ["warning", "the witness is unreachable", clusterOf({ risk }, [3])],
     ["alarm", "the data has only one copy", clusterOf({ risk, hasOneCopy: true })],
   ];
   for (const [tone, but, cluster] of cases) {

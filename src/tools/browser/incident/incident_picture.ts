@@ -21,7 +21,7 @@ const [MESSAGES_MAX, SCANNED_MAX] = [48, 2_000];
 
 /** The label shown on a node while a fault of each kind lasts. */
 export const FAULTS: Readonly<Partial<Record<MomentKind, string>>> = {
-  "ended": "down",
+  "ended": "unreachable",
   "stopped": "stopped",
   "failed": "failed",
   "silent": "unreachable",

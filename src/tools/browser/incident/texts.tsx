@@ -4,38 +4,36 @@
  * @module
  */
 import type { JSX } from "preact";
-import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type IncidentReport, WEIGHTS } from "../../incident/report/report.ts";
 import { dayAndTime, timeOfDay } from "../../incident/report/wording.ts";
 import { Panel } from "../parts/panel.tsx";
 import { countUntil } from "../parts/count_until.ts";
 import type { Player } from "./use_player.ts";
 
-/** Shows the impact and its cause, followed by the episodes (groups of related events). */
+/**
+ * Shows the impact and its cause, followed by the events of the main episode. Each other episode
+ * (a group of related events) gets one sentence.
+ */
 export function Summary({ report, play }: Player): JSX.Element {
   const { startsAtMs, headline, verdict, episodes } = report;
-  const list = useRef<HTMLDivElement>(null);
-  useLayoutEffect(() => {
-    const main = list.current?.querySelector<HTMLElement>(".is-main");
-    if (main) list.current!.scrollTop = main.offsetTop;
-  }, [report]);
+  const mainFirst = episodes.toSorted((a, b) => Number(b.isMain) - Number(a.isMain));
   return useMemo(() => (
     <section class="summary panel" aria-label="Summary">
       <h2 class="headline">{headline}</h2>
       <p class="verdict">{verdict.slice(headline.length)}</p>
-      <div class="episodes" ref={list}>
-        {episodes.map((episode, key) => {
+      <div class="episodes">
+        {mainFirst.map((episode, key) => {
           const time = dayAndTime(startsAtMs + episode.span[0]);
           const start = () => {
             play(episode);
             document.querySelector(".timeline")!.scrollIntoView({ block: "nearest" });
           };
-          const classes = [
-            episode.weight >= WEIGHTS.trouble && "is-trouble",
-            episode.isMain && "is-main",
-          ];
+          const sentences = episode.isMain
+            ? episode.sentences.filter((sentence) => !verdict.includes(sentence))
+            : [episode.gist];
           return (
-            <article key={key} class={classes.filter(Boolean).join(" ")}>
+            <article key={key} class={episode.weight >= WEIGHTS.trouble ? "is-trouble" : ""}>
               <header>
                 <h3>{time}</h3>
                 <button type="button" aria-label={`Play this: ${time}`} onClick={start}>
@@ -43,9 +41,7 @@ export function Summary({ report, play }: Player): JSX.Element {
                 </button>
               </header>
               <ul>
-                {episode.sentences.map((sentence, key) => (
-                  <li key={key} class={sentence === episode.gist ? "gist" : ""}>{sentence}</li>
-                ))}
+                {sentences.map((sentence, key) => <li key={key}>{sentence}</li>)}
               </ul>
             </article>
           );
@@ -55,9 +51,10 @@ export function Summary({ report, play }: Player): JSX.Element {
   ), [report]);
 }
 
-/** Lists all events, and keeps the current one in view. */
+/** Lists all events on request, and keeps the current one in view. */
 export function EventList({ report: { moments, startsAtMs }, nowMs, seek }: Player): JSX.Element {
   const list = useRef<HTMLOListElement>(null);
+  const [isOpen, setOpen] = useState(false);
   const count = countUntil(moments, nowMs, ({ atMs }) => atMs);
   const currentMs = moments[count - 1]?.atMs;
   useLayoutEffect(() => {
@@ -67,26 +64,33 @@ export function EventList({ report: { moments, startsAtMs }, nowMs, seek }: Play
     const isInView = top >= 0 && top + (item?.offsetHeight ?? 0) <= all.clientHeight;
     // Scroll only the list, never the page.
     if (!isInView) all.scrollTop += top - all.clientHeight / 4;
-  }, [count]);
-  return useMemo(() => (
-    <Panel class="moments" title="Events">
-      <ol ref={list}>
-        {moments.map(({ atMs, weight, text }, key) => (
-          <li key={key}>
-            <button
-              type="button"
-              class={`weight-${weight}`}
-              aria-current={atMs === currentMs ? "time" : undefined}
-              tabIndex={key === Math.max(0, count - 1) ? 0 : -1}
-              onClick={() => seek(atMs)}
-            >
-              <time>{timeOfDay(startsAtMs + atMs)}</time> <span>{text}</span>
-            </button>
-          </li>
-        ))}
-      </ol>
-    </Panel>
-  ), [moments, count]);
+  }, [count, isOpen]);
+  return useMemo(
+    () => (
+      <details
+        class="moments panel"
+        onToggle={({ currentTarget }) => setOpen(currentTarget.open)}
+      >
+        <summary>All events ({moments.length})</summary>
+        <ol ref={list}>
+          {moments.map(({ atMs, weight, text }, key) => (
+            <li key={key}>
+              <button
+                type="button"
+                class={`weight-${weight}`}
+                aria-current={atMs === currentMs ? "time" : undefined}
+                tabIndex={key === Math.max(0, count - 1) ? 0 : -1}
+                onClick={() => seek(atMs)}
+              >
+                <time>{timeOfDay(startsAtMs + atMs)}</time> <span>{text}</span>
+              </button>
+            </li>
+          ))}
+        </ol>
+      </details>
+    ),
+    [moments, count],
+  );
 }
 
 /** Helps the user decide whether to share the file and how far to trust it. */

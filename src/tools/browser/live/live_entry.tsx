@@ -12,13 +12,15 @@ import { useFeed } from "./feed.ts";
 import { Headline } from "./headline.tsx";
 import { KeyView } from "./keys/key_view.tsx";
 import { LevelView } from "./keys/level_view.tsx";
+import type { KeysProps } from "./keys/loaded.tsx";
 import { LocksView } from "./keys/locks_view.tsx";
 import { Observer, type PageState } from "./observer.ts";
 import { Overview } from "./overview.tsx";
 import { RaftView } from "./raft_view.tsx";
-import { linkTo, type Route, useRoute } from "./route.ts";
+import { linkTo, useRoute } from "./route.ts";
 import { leaderOf, serverDown } from "./situation.ts";
 import { useTab } from "./tab.ts";
+import { useToken } from "./token.ts";
 import "../parts/theme.css";
 import "./live.css";
 
@@ -29,8 +31,8 @@ const VIEWS = new Map([["", "Overview"], ["raft", "Raft"], ["keys", "Keys"], [
 ]]);
 
 function Page(): JSX.Element {
-  const [route, setToken] = useRoute();
-  const { token } = route;
+  const [token, setToken] = useToken();
+  const route = useRoute();
   const observer = useMemo(() => new Observer(), []);
   const { newest, isSilent } = useFeed(token, (view) => observer.take(view));
   const headline = isSilent
@@ -45,7 +47,7 @@ function Page(): JSX.Element {
         <span>{newest?.view.clusterName}</span>
         <nav aria-label="Views">
           {[...VIEWS].map(([view, title]) => (
-            <a key={view} href={linkTo({ token, view })} aria-current={view === current && "page"}>
+            <a key={view} href={linkTo({ view })} aria-current={view === current && "page"}>
               {title}
             </a>
           ))}
@@ -62,20 +64,18 @@ function Page(): JSX.Element {
               meaning="This page retries automatically."
             />
           )
-          : <Cluster seen={newest} {...{ isSilent, route, setToken }} />}
+          : <Cluster seen={newest} {...{ isSilent, route, token, setToken }} />}
       </main>
     </>
   );
 }
 
-interface ClusterProps {
+interface ClusterProps extends KeysProps {
   readonly seen: PageState;
   readonly isSilent: boolean;
-  readonly route: Route;
-  readonly setToken: (token: string) => void;
 }
 
-function Cluster({ seen, isSilent, route, setToken }: ClusterProps): JSX.Element {
+function Cluster({ seen, isSilent, ...props }: ClusterProps): JSX.Element {
   const { view } = seen;
   const situation = isSilent
     ? serverDown(view, timeOf(view.atMs))
@@ -84,13 +84,13 @@ function Cluster({ seen, isSilent, route, setToken }: ClusterProps): JSX.Element
   return (
     <>
       <Headline {...situation} />
-      <div class={isSilent ? "content old" : "content"}>{contentOf(state, route, setToken)}</div>
+      <div class={isSilent ? "content old" : "content"}>{contentOf(state, props)}</div>
     </>
   );
 }
 
-function contentOf(state: PageState, route: Route, setToken: (token: string) => void): JSX.Element {
-  const props = { route, setToken };
+function contentOf(state: PageState, props: KeysProps): JSX.Element {
+  const { route, token, setToken } = props;
   switch (route.view) {
     case "raft":
       return <RaftView state={state} />;
@@ -99,7 +99,7 @@ function contentOf(state: PageState, route: Route, setToken: (token: string) => 
     case "locks":
       return <LocksView {...props} />;
     default:
-      return <Overview state={state} token={route.token} setToken={setToken} />;
+      return <Overview state={state} token={token} setToken={setToken} />;
   }
 }
 

@@ -94,7 +94,7 @@ function asWitness(node: DrawnNode, { isCalled }: LiveWitness, { status }: Known
 }
 
 function drawNode(
-  { id, isVoter, status, problem, lag }: LiveMember,
+  { id, isVoter, status, lag }: LiveMember,
   known: Known,
   { entriesPerBox, leader }: {
     readonly entriesPerBox: number;
@@ -120,7 +120,7 @@ function drawNode(
     id,
     isVoter,
     role: status?.role ?? "silent",
-    note: problem === null ? "" : "no contact",
+    note: "",
     term: last?.term ?? 0,
     votedFor: activity?.votedFor || null,
     timer: status === null ? null : activity?.electionTimer ?? null,

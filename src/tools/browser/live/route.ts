@@ -1,6 +1,5 @@
 /**
  * Stores the page's state in the URL fragment, so that links, reloads and the back button work.
- * Browsers never send the fragment to a server, so it can also hold the `--http-token` token.
  *
  * @module
  */
@@ -8,7 +7,6 @@ import { useEffect, useState } from "preact/hooks";
 
 /** A field that the fragment lacks is "". */
 export interface Route {
-  readonly token: string;
   readonly view: string;
   /** `prefix`, `after` and `key` are ids of keys (see `KeyLink`). */
   readonly prefix: string;
@@ -18,21 +16,17 @@ export interface Route {
   readonly before: string;
 }
 
-export function useRoute(): [Route, (token: string) => void] {
+export function useRoute(): Route {
   const [route, setRoute] = useState(readRoute);
   useEffect(() => {
     const update = () => setRoute(readRoute());
     addEventListener("hashchange", update);
     return () => removeEventListener("hashchange", update);
   }, []);
-  const setToken = (token: string) => {
-    history.replaceState(null, "", linkTo({ ...route, token }));
-    setRoute(readRoute());
-  };
-  return [route, setToken];
+  return route;
 }
 
-export function linkTo(route: Partial<Route> & Pick<Route, "token">): string {
+export function linkTo(route: Partial<Route>): string {
   return `#${new URLSearchParams(Object.entries(route).filter(([, value]) => value !== ""))}`;
 }
 
@@ -40,7 +34,6 @@ function readRoute(): Route {
   const fields = new URLSearchParams(location.hash.slice(1));
   const field = (name: keyof Route) => fields.get(name) ?? "";
   return {
-    token: field("token"),
     view: field("view"),
     prefix: field("prefix"),
     after: field("after"),

@@ -177,16 +177,15 @@ function toleranceText(failures: number | null): string {
 }
 
 /** The findings that can appear in a headline, each with its singular and plural text. */
-const PREDICATES: readonly (readonly [FindingCode, string, string])[] = [
-  ["member_down", "is down", "are down"],
-  ["member_unreachable", "is unreachable", "are unreachable"],
-  ["member_disconnected", "is cut off", "are cut off"],
-  ["unreachable_from_client", "is unreachable from here", "are unreachable from here"],
+const PREDICATES: readonly (readonly [readonly FindingCode[], string, string])[] = [
+  [["member_down", "member_unreachable"], "is unreachable", "are unreachable"],
+  [["member_disconnected"], "is cut off", "are cut off"],
+  [["unreachable_from_client"], "is unreachable from here", "are unreachable from here"],
 ];
 
 /** The findings that mean that a member does not do its work, each with the member's label. */
 const FAILURES: ReadonlyMap<FindingCode, string> = new Map([
-  ["member_down", "down"],
+  ["member_down", "unreachable"],
   ["member_unreachable", "unreachable"],
   ["member_disconnected", "cut off"],
   ["member_not_following", "not following"],
@@ -208,12 +207,12 @@ export function failureOf({ id, status }: LiveMember, { health }: LiveView): str
 
 /** Describes the most severe finding of a cluster that still accepts writes. */
 function problemText({ health: { findings }, witness }: LiveView): string {
-  const nodesWith = (code: FindingCode): number[] =>
-    findings.filter((one) => one.code === code).flatMap(({ nodes }) => nodes);
+  const nodesWith = (...codes: FindingCode[]): number[] =>
+    findings.filter(({ code }) => codes.includes(code)).flatMap(({ nodes }) => nodes);
   if (nodesWith("one_copy").length > 0) return "the data has only one copy";
   if (findings[0]!.severity === "critical") return "there is an alarm";
-  for (const [code, one, several] of PREDICATES) {
-    const nodes = nodesWith(code);
+  for (const [codes, one, several] of PREDICATES) {
+    const nodes = nodesWith(...codes).sort((a, b) => a - b);
     if (nodes.length === 0) continue;
     if (nodes.length > NAMED_MAX) return `${nodes.length} nodes ${several}`;
     if (nodes.length > 1) return `${nodesOf(nodes)} ${several}`;

@@ -13,20 +13,28 @@ interface CommandProps {
 }
 
 export function Command({ text, copied = text }: CommandProps): JSX.Element {
+  return (
+    <div class="command">
+      <code>{text}</code>
+      <CopyButton text={copied} label={`Copy: ${text}`} />
+    </div>
+  );
+}
+
+export function CopyButton(
+  { text, label }: { readonly text: string; readonly label: string },
+): JSX.Element {
   const [isCopied, setCopied] = useState(false);
   useEffect(() => {
     if (!isCopied) return;
     const timer = setTimeout(() => setCopied(false), 2000);
     return () => clearTimeout(timer);
   }, [isCopied]);
-  const copy = async () => setCopied(await copyText(copied));
+  const copy = async () => setCopied(await copyText(text));
   return (
-    <div class="command">
-      <code>{text}</code>
-      <button type="button" class="quiet" aria-label={`Copy: ${text}`} onClick={copy}>
-        {isCopied ? "Copied" : "Copy"}
-      </button>
-    </div>
+    <button type="button" class="quiet" aria-label={label} onClick={copy}>
+      {isCopied ? "Copied" : "Copy"}
+    </button>
   );
 }
 

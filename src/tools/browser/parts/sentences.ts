@@ -34,12 +34,13 @@ export function lastLineOf({ role, note, term, duty }: DrawnNode): string {
 export function nodeSentence(node: DrawnNode): string {
   const { id, role, note, votedFor } = node;
   const last = lastLineOf(node);
+  const label = roleLabel(node).toLowerCase();
   const voted = votedFor === id ? "voted for itself" : `voted for node ${votedFor}`;
   return [
-    `Node ${id}: ${roleLabel(node).toLowerCase()}`,
+    `Node ${id}: ${label}`,
     last,
     votedFor === null || role === "silent" ? "" : voted,
-    note === last ? "" : note,
+    note === last || note === label ? "" : note,
   ].filter((part) => part !== "").join(", ");
 }
 

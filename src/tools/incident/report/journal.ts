@@ -30,7 +30,7 @@ const EVENTS: ReadonlyMap<string, Notice> = new Map([
   ["witness_filling", [trouble, "warned that the witness is running out of space"]],
   ["witness_full", [fault, "ran out of witness storage for new entries"]],
   ["one_copy", [trouble, "warned that only one server has the latest data"]],
-  ["voter_replaced", [notable, "began to replace a voter that was down"]],
+  ["voter_replaced", [notable, "began to replace an unreachable voter"]],
   ["spare_promoted", [notable, "began to promote a spare (a standby node) to voter"]],
   ["backup_failed", [trouble, "could not write a backup"]],
   ["backup_conflict", [trouble, "warned that the backups of two clusters conflict"]],
@@ -41,7 +41,7 @@ const OUTCOMES: ReadonlyMap<string, Notice> = new Map([
   ["proposal no_room", [trouble, "rejected writes because too few nodes had free space"]],
   ["proposal overloaded", [trouble, "rejected writes because too many were waiting to commit"]],
   ["transfer timed_out", [trouble, "aborted a leadership transfer that timed out"]],
-  ["transfer target_down", [notable, "rejected a leadership transfer to a node that was down"]],
+  ["transfer target_down", [notable, "rejected a leadership transfer to an unreachable node"]],
 ]);
 
 /** Nodes that join this soon after the bootstrap count as part of the initial setup. */

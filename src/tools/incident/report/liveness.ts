@@ -208,8 +208,8 @@ export class Liveness implements Analyzer {
     const isStarting = aliveMs === null || (!isDown && node.role === "unknown");
     if (isStarting && how !== "none" && bootstrapMs !== null) return null;
     if (aliveMs === null) {
-      const state = isDown ? "down" : "unreachable";
-      const text = `Node ${node.id} was already ${state} when it first appears in the recording.`;
+      const text =
+        `Node ${node.id} was already unreachable when it first appears in the recording.`;
       return { ...about, atMs: noticedMs, text };
     }
     const who = labelOf(node);
@@ -231,10 +231,10 @@ export class Liveness implements Analyzer {
       ? `${who} became unreachable. It has no recording of that time, so the cause may be its ` +
         "machine, a pause or the network."
       : hasRestarted
-      ? `${who} went down without a clean shutdown: its process ended, or its machine failed.`
+      ? `${who} became unreachable without a clean shutdown: its process ended, or its machine failed.`
       : isSilent
       ? `${who} became unreachable, and later ${refused}.`
-      : `${who} went down: ${refused}.`;
+      : `${who} became unreachable: ${refused}.`;
     if (isPrompt) return { ...about, atMs: first.atMs, text };
     const isDated = (hasRestarted && absent.isAliveCurrent) ||
       noticedMs - aliveMs <= electionTimeoutMs;

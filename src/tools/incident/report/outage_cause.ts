@@ -21,13 +21,13 @@ import { listOf, named } from "./wording.ts";
 export interface Cause {
   readonly code: OutageCause;
   readonly nodes: readonly NodeId[];
-  /** A clause for the outage headline, such as "node 1 was down". Empty if the cause is unknown. */
+  /** A clause for the outage headline, such as "node 1 was unreachable". Empty if unknown. */
   readonly text: string;
 }
 
 /** The singular and plural phrase for each condition. */
 const PREDICATES: Readonly<Record<Condition, readonly [string, string]>> = {
-  "down": ["was down", "were down"],
+  "down": ["was unreachable", "were unreachable"],
   "stopped": ["was shut down", "were shut down"],
   "unreachable": ["was unreachable", "were unreachable"],
   "paused": ["was paused or stalled", "were paused or stalled"],
@@ -68,7 +68,12 @@ export function causeOf(
 
 function lostQuorum(interval: Interval, moments: readonly Moment[]): Cause {
   const { span, members: { witness }, faults, cuts } = interval;
-  const conditions = new Map(faults.map(({ nodes, condition }) => [nodes[0]!, condition!]));
+  // Conditions with the same phrase share one clause.
+  const conditions = new Map(
+    faults.map(({ nodes, condition }) =>
+      [nodes[0]!, condition === "down" ? "unreachable" : condition!] as const
+    ),
+  );
   const clauses = [...new Set(conditions.values())].map((condition) => {
     const ids = [...conditions.keys()].filter((id) => conditions.get(id) === condition);
     const servers = ids.filter((id) => id !== witness);

@@ -44,7 +44,7 @@ const cases: readonly Case[] = [{
   },
   faults: ["ended 1"],
   patterns: [
-    /^Writes were interrupted for .* ms: node 1, the leader, was down\.$/,
+    /^Writes were interrupted for .* ms: node 1, the leader, was unreachable\.$/,
     /^The process of node 1, the leader, ended without a clean .* restarted 1\.0 s later/,
     /term 3 because the process of its leader, node 1, had ended\. It became .* the vote of node/,
     /^Writes resumed with node \d as the leader/,

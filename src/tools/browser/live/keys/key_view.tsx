@@ -5,9 +5,11 @@
  */
 import type { JSX } from "preact";
 import type { LiveItem, LiveKey, ShownValue } from "../../../../core/wire/messages/live_keys.ts";
+import { CopyButton } from "../../parts/command.tsx";
 import { Panel } from "../../parts/panel.tsx";
 import { durationOf, sizeOf } from "../quantities.ts";
 import { linkTo, type Route } from "../route.ts";
+import { formatJson } from "./format_json.ts";
 import { type KeysProps, Loaded } from "./loaded.tsx";
 import { Trail } from "./navigation.tsx";
 
@@ -15,11 +17,11 @@ const REMOVALS = { delete: "deleted", expire: "expired" } as const;
 
 export function KeyView(props: KeysProps): JSX.Element {
   const { route } = props;
-  const { token, key, before } = route;
+  const { key, before } = route;
   const render = (document: LiveKey) => (
     <div class="halves">
       <section class="panel" aria-label="Key">
-        <Trail trail={document.trail} token={token} />
+        <Trail trail={document.trail} />
         <h2 class="name title" tabIndex={0}>{document.name}</h2>
         {document.item === null
           ? <p class="none">This key does not exist.</p>
@@ -61,9 +63,14 @@ function Item(item: LiveItem): JSX.Element {
 
 function Value({ text, bytes, isTruncated, isBinary }: ShownValue): JSX.Element {
   if (bytes === 0) return <i>empty value</i>;
+  // An escaped byte makes the text longer. A copy of such a text would not be the stored value.
+  const isExact = !isTruncated && new TextEncoder().encode(text).length === bytes;
   return (
     <>
-      <pre class="name stored" tabIndex={0}>{text}</pre>
+      <div class="copyable">
+        <pre class="name stored" tabIndex={0}>{formatJson(text)}</pre>
+        {isExact && <CopyButton text={text} label="Copy the value" />}
+      </div>
       {isBinary && <small>Not valid UTF-8. Bytes that are not text are shown as \xNN.</small>}
       {isTruncated && <small>Only the start of this {sizeOf(bytes)} value is shown.</small>}
     </>

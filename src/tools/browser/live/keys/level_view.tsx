@@ -13,10 +13,10 @@ const FOLDER = "M1 3h5l2 2h7v8H1Z";
 const FILE = "M3.5 1.5h6l3 3v10h-9Z";
 
 export function LevelView(props: KeysProps): JSX.Element {
-  const { token, view, prefix, after } = props.route;
+  const { view, prefix, after } = props.route;
   const render = ({ trail, entries, more }: LiveLevel) => (
     <section class="panel" aria-label="Keys">
-      <Trail trail={trail} token={token} />
+      <Trail trail={trail} />
       {entries.length === 0
         ? <p class="none">{prefix + after === "" ? "The store is empty." : "No key matches."}</p>
         : (
@@ -28,15 +28,15 @@ export function LevelView(props: KeysProps): JSX.Element {
                 </svg>
                 <Name
                   text={label}
-                  href={linkTo({ token, view, [isPrefix ? "prefix" : "key"]: id })}
+                  href={linkTo({ view, [isPrefix ? "prefix" : "key"]: id })}
                 />
               </li>
             ))}
           </ul>
         )}
       <p class="row pages">
-        {after !== "" && <a href={linkTo({ token, view, prefix })}>First page</a>}
-        {more && <a href={linkTo({ token, view, prefix, after: entries.at(-1)!.id })}>Next page</a>}
+        {after !== "" && <a href={linkTo({ view, prefix })}>First page</a>}
+        {more && <a href={linkTo({ view, prefix, after: entries.at(-1)!.id })}>Next page</a>}
       </p>
     </section>
   );

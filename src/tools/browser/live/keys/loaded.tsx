@@ -16,6 +16,7 @@ import "./keys.css";
 
 export interface KeysProps {
   readonly route: Route;
+  readonly token: string;
   readonly setToken: (token: string) => void;
 }
 
@@ -37,9 +38,8 @@ interface Result<Document> {
 const TIMEOUT_MS = 20_000;
 
 export function Loaded<Document extends object>(
-  { route, setToken, path, fields, render }: LoadedProps<Document>,
+  { route, token, setToken, path, fields, render }: LoadedProps<Document>,
 ): JSX.Element {
-  const { token } = route;
   const address = `${path}?${new URLSearchParams(fields)}`;
   const [attempt, setAttempt] = useState(0);
   const request = JSON.stringify([address, token, attempt]);
@@ -93,7 +93,7 @@ async function fetchDocument<Document>(
 }
 
 function Failure(
-  { failure: { code, message, readable = [] }, route: { token, view } }: {
+  { failure: { code, message, readable = [] }, route: { view } }: {
     readonly failure: KeysFailure;
     readonly route: Route;
   },
@@ -107,7 +107,7 @@ function Failure(
           <ul>
             {readable.map(({ id, label }) => (
               <li key={id}>
-                <Name text={label} href={linkTo({ token, view, prefix: id })} />
+                <Name text={label} href={linkTo({ view, prefix: id })} />
               </li>
             ))}
           </ul>

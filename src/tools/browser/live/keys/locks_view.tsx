@@ -14,7 +14,7 @@ import { type KeysProps, Loaded } from "./loaded.tsx";
 import { Name } from "./navigation.tsx";
 
 export function LocksView(props: KeysProps): JSX.Element {
-  const { token, prefix } = props.route;
+  const { prefix } = props.route;
   const render = ({ locks, jobs, scannedKeys, isComplete }: LiveLocks) => (
     <>
       {!isComplete && (
@@ -26,14 +26,14 @@ export function LocksView(props: KeysProps): JSX.Element {
       <div class="halves">
         <Panel title="Locks and elections">
           <Table columns={["Name", "Holder", "Waiting"]} empty="No lock is held.">
-            {locks.map(({ name, holder, token: fencing, expiresInMs, waiters }) => (
+            {locks.map(({ name, holder, token, expiresInMs, waiters }) => (
               <tr key={name.id}>
                 <th scope="row">
-                  <Name text={name.label} href={linkTo({ token, view: "keys", prefix: name.id })} />
+                  <Name text={name.label} href={linkTo({ view: "keys", prefix: name.id })} />
                 </th>
                 <td>
                   <Name text={holder} />
-                  <small>token {fencing}, lease expires in {durationOf(expiresInMs)}</small>
+                  <small>token {token}, lease expires in {durationOf(expiresInMs)}</small>
                 </td>
                 <td>{waiters}</td>
               </tr>
@@ -45,7 +45,7 @@ export function LocksView(props: KeysProps): JSX.Element {
             {jobs.map(({ name, state, by, startedMs, attempts, failures }) => (
               <tr key={name.id}>
                 <th scope="row">
-                  <Name text={name.label} href={linkTo({ token, view: "keys", key: name.id })} />
+                  <Name text={name.label} href={linkTo({ view: "keys", key: name.id })} />
                 </th>
                 <td>
                   <Name text={by} />

@@ -16,14 +16,12 @@ export function Name(
   return href === undefined ? name : <a href={href}>{name}</a>;
 }
 
-export function Trail(
-  { trail, token }: { readonly trail: readonly KeyLink[]; readonly token: string },
-): JSX.Element {
+export function Trail({ trail }: { readonly trail: readonly KeyLink[] }): JSX.Element {
   return (
     <nav class="trail" aria-label="Prefix">
-      <a href={linkTo({ token, view: "keys" })}>All keys</a>
+      <a href={linkTo({ view: "keys" })}>All keys</a>
       {trail.map(({ id, label }) => (
-        <Name key={id} text={label} href={linkTo({ token, view: "keys", prefix: id })} />
+        <Name key={id} text={label} href={linkTo({ view: "keys", prefix: id })} />
       ))}
     </nav>
   );
@@ -33,7 +31,7 @@ export function PrefixForm({ route }: { readonly route: Route }): JSX.Element {
   const [prefix, setPrefix] = useState(route.prefix);
   const submit = (event: Event) => {
     event.preventDefault();
-    location.hash = linkTo({ token: route.token, view: route.view, prefix });
+    location.hash = linkTo({ view: route.view, prefix });
   };
   return (
     <form class="row" role="search" onSubmit={submit}>
