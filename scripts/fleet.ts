@@ -157,7 +157,7 @@ class Fleet {
 async function awaitHealth(fleet: Fleet, client: RaftClient, gone: number): Promise<void> {
   const look = async (): Promise<string | null> => {
     await elapse(250);
-    for (const { name, isRunning } of fleet.machines) assert.ok(isRunning, `${name} has ended`);
+    for (const { name, isRunning } of fleet.machines) assert.ok(isRunning, `${name} has exited`);
     const { members, isJoint } = await client.members();
     const isComplete = !isJoint && members.length === fleet.machines.size &&
       members.every(({ id, reachable }) => reachable && id !== gone) &&
@@ -165,7 +165,7 @@ async function awaitHealth(fleet: Fleet, client: RaftClient, gone: number): Prom
     const names = members.map(({ id, voter }) => `${id}${voter ? "" : " (spare)"}`);
     return isComplete ? names.join(", ") : null;
   };
-  const members = await eventually({ what: "a member on each machine, and no other", look });
+  const members = await eventually({ what: "exactly one member per machine", look });
   assertExit(await runRaft(["wait", "healthy", "--voters", `${VOTERS}`, "-e", NAME]), 0);
   log(`  healthy: ${members}`);
 }
@@ -192,10 +192,10 @@ async function runScenario(fleet: Fleet): Promise<void> {
   const corrupted = fleet.at(voter.address);
   await corrupted.corrupt();
   corrupted.start();
-  log(`${corrupted.name} (voter ${voter.id}) has rubbish in every file`);
+  log(`${corrupted.name} (voter ${voter.id}) has corrupt data in every file`);
   await awaitHealth(fleet, client, voter.id);
   const leader = await client.leader();
-  log(`${fleet.at(leader.address).name} (leader ${leader.id}) is gone for good`);
+  log(`${fleet.at(leader.address).name} (leader ${leader.id}) is permanently destroyed`);
   await fleet.remove(fleet.at(leader.address));
   await awaitHealth(fleet, client, leader.id);
   await writer.stop();
@@ -225,7 +225,7 @@ if (process.pid !== 1 || process.env[INSIDE] === undefined) {
     stdio: "inherit",
     env: { ...process.env, [INSIDE]: "1" },
   });
-  if (error !== undefined) refuse(`want unshare, of util-linux: ${error.message}`);
+  if (error !== undefined) refuse(`requires unshare from util-linux: ${error.message}`);
   process.exit(status ?? 1);
 }
 // PID 1 has no default signal handlers.

@@ -48,16 +48,18 @@ interface TargetRun {
 function fuzzedTargets(): readonly (typeof targets)[number][] {
   const names = values.target?.split(",");
   const unknown = names?.find((name) => targets.every((target) => target.name !== name));
-  if (unknown !== undefined) refuse(`--target: there is none "${unknown}", see --list`);
+  if (unknown !== undefined) refuse(`--target: unknown target "${unknown}", see --list`);
   return targets.filter(({ name }) => names?.includes(name) ?? true);
 }
 
 /** Prints a failure, with the command to replay it and the line for its regression test. */
 function printFault({ target, seed, number, input, error }: Fault): void {
-  console.log(`\n${target}: input ${number} of seed ${seed}, ${input.length} bytes when small`);
+  console.log(
+    `\n${target}: input ${number} of seed ${seed}, ${input.length} bytes after shrinking`,
+  );
   console.log(error.stack ?? String(error));
-  console.log(`again:   npm run fuzz -- --target ${target} --seed ${seed} --input ${number}`);
-  console.log(`to keep: ["${target}", "${Buffer.from(input).toString("base64")}"],`);
+  console.log(`replay: npm run fuzz -- --target ${target} --seed ${seed} --input ${number}`);
+  console.log(`regression case: ["${target}", "${Buffer.from(input).toString("base64")}"],`);
 }
 
 async function takeTurn(run: TargetRun, seed: number, untilMs: number): Promise<void> {
@@ -97,13 +99,15 @@ if (only === undefined) {
   }
   for (const { fuzzer, count, slowestMs, slowest, fault } of all) {
     const found = fault === null ? "" : ", FAILED";
-    const slow = `${BATCH_SIZE} from ${slowest} on took ${Math.round(slowestMs)} ms`;
+    const slow = `batch of ${BATCH_SIZE} started at input ${slowest} and took ${
+      Math.round(slowestMs)
+    } ms`;
     console.log(`${fuzzer.target.name}: ${count} inputs, the slowest ${slow}${found}`);
   }
 } else {
   for (const run of all) {
     run.fault = await run.fuzzer.run({ seed, first: only, count: 1 });
-    if (run.fault === null) console.log(`${run.fuzzer.target.name}: nothing wrong`);
+    if (run.fault === null) console.log(`${run.fuzzer.target.name}: no failure`);
     else printFault(run.fault);
   }
 }

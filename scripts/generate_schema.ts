@@ -101,7 +101,7 @@ function main(): void {
       console.log(`wrote ${name}`);
     }
   }
-  if (check && process.exitCode !== 1) console.log("The generated code fits the schema");
+  if (check && process.exitCode !== 1) console.log("The generated code matches the schema");
 }
 
 try {

@@ -88,10 +88,10 @@ const kinds: Readonly<Record<string, Kind>> = {
   "partition": {
     skip: false,
     prepare: ({ cluster, node, note }) => async () => {
-      note(`node ${node.id} is cut off from the other nodes; what is sent meanwhile comes later`);
+      note(`node ${node.id} is cut off from the other nodes; its messages are delayed`);
       cluster.isolate(node);
       await elapse(FAULT_MS);
-      note("the network is whole again");
+      note("the partition ends");
       cluster.heal();
     },
   },
@@ -106,10 +106,10 @@ const kinds: Readonly<Record<string, Kind>> = {
       mount(context, node.dataPath, 32);
       return async () => {
         freeze(below, true);
-        note(`the disk of node ${node.id} stops`);
+        note(`the disk of node ${node.id} stalls`);
         await elapse(FAULT_MS);
         freeze(below, false);
-        note(`the disk of node ${node.id} goes on`);
+        note(`the disk of node ${node.id} resumes`);
       };
     },
   },
@@ -121,16 +121,16 @@ const kinds: Readonly<Record<string, Kind>> = {
       return async () => {
         const { store } = await cluster.client();
         disk.fill();
-        note(`the disk of node ${node.id} is filled; puts of 64 KiB use up what its log has left`);
+        note(`the disk of node ${node.id} is filled; puts of 64 KiB use up the preallocated log`);
         const look = async (): Promise<true | null> => {
           await store.put("large", "v".repeat(64 * 1024)).catch(() => {});
           return node.log.includes("No space left for the log") || null;
         };
-        await eventually({ what: `node ${node.id} to have no room`, look });
-        note(`node ${node.id} logs that it has no room`);
+        await eventually({ what: `node ${node.id} to report a full disk`, look });
+        note(`node ${node.id} logs that its disk is full`);
         await elapse(FAULT_MS);
         disk.free();
-        note(`the disk of node ${node.id} has room again`);
+        note(`the disk of node ${node.id} has free space again`);
       };
     },
   },
@@ -146,7 +146,7 @@ const kinds: Readonly<Record<string, Kind>> = {
         const jump = isSecond ? "-10m" : "+1h";
         writeFileSync(`${path}.new`, jump);
         renameSync(`${path}.new`, path);
-        note(`the time of day of node ${node.id} jumps by ${jump}`);
+        note(`the wall clock of node ${node.id} jumps by ${jump}`);
         await elapse(FAULT_MS);
       };
     },
@@ -169,7 +169,7 @@ async function record(kind: string, number: number): Promise<boolean> {
     // The second recording targets a follower, except for killed-leader.
     const leader = isSecond && kind !== "killed-leader" ? cluster.others(node)[0]! : node;
     await cluster.lead(leader);
-    note(`node ${leader.id} leads, by a transfer if another one did; two clients begin to write`);
+    note(`node ${leader.id} is the leader; two clients begin to write`);
     const { store } = await cluster.client();
     const writer = new KeyWriter(store, { prefix: "key/", count: 2, pauseMs: 40 });
     await elapse(CALM_MS);
@@ -178,7 +178,9 @@ async function record(kind: string, number: number): Promise<boolean> {
     await writer.stop();
     const { acknowledged, refused, unknown } = writer;
     note(
-      `node ${(await cluster.leader()).id} leads; ${acknowledged.size} writes were acknowledged, ` +
+      `node ${
+        (await cluster.leader()).id
+      } is the leader; ${acknowledged.size} writes were acknowledged, ` +
         `${refused.size} refused, ${unknown.size} of unknown outcome`,
     );
     const data = node.isRunning ? [] : ["--data", node.dataPath];
@@ -218,7 +220,7 @@ process.on("exit", () => {
 
 const todo = wanted.flatMap((kind) => {
   const { skip } = kinds[kind]!;
-  if (skip !== false) console.log(`${kind}: left out, as it ${skip}`);
+  if (skip !== false) console.log(`${kind}: skipped because it ${skip}`);
   return skip === false ? [1, 2].map((number) => ({ kind, number })) : [];
 });
 await Promise.all(Array.from({ length: atOnce }, async () => {

@@ -28,7 +28,7 @@ const browser = await launchBrowser();
 const demo = startRaft(["demo", "--script", "-", "--port", port]);
 try {
   const [, link] = await eventually({
-    what: "the demo to tell its story",
+    what: "the demo to finish its introduction",
     look() {
       if (!demo.isRunning) throw new Error(Buffer.concat(demo.output.stderr).toString());
       return /(http:\S+)[^]*shrink/.exec(Buffer.concat(demo.output.stdout).toString());

@@ -99,7 +99,7 @@ async function measure(system: SqlSystem): Promise<Figures> {
   figures["failover"] = performance.now() - startMs;
   const inserts = await execute("SELECT count(body) FROM events");
   const updates = await execute("SELECT sum(balance) FROM accounts");
-  assert.deepEqual({ inserts, updates }, expected, "The new leader must have every commit");
+  assert.deepEqual({ inserts, updates }, expected, "The new leader is missing a commit");
   return figures;
 }
 

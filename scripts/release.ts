@@ -62,7 +62,7 @@ function readKinds(only: string | undefined): string[] {
   for (const kind of kinds) {
     const tool = tools[kind];
     if (tool === undefined || !spawnSync(tool, ["--version"]).error) continue;
-    refuse(`Cannot run ${tool}, which makes ${kind}: install it, or name other kinds by --only`);
+    refuse(`Cannot run ${tool}, which builds ${kind}: install it, or skip that with --only`);
   }
   return [...new Set(kinds)];
 }
@@ -91,7 +91,9 @@ async function make(kinds: readonly string[], out: string): Promise<void> {
     }
     writeFileSync(join(folder, SUMS), sumsOf(folder));
     const now = currentCommit(root);
-    if (now !== commit) throw new Error(`Files changed meanwhile: ${now}, expected ${commit}`);
+    if (now !== commit) {
+      throw new Error(`The checkout changed during the build: ${now}, expected ${commit}`);
+    }
     rmSync(out, { recursive: true, force: true });
     renameSync(folder, out);
   } finally {
@@ -158,7 +160,7 @@ if (bundled.status !== 0) {
 // --check compares with a clone, so even a draft must not have uncommitted changes.
 const reasons = values.draft ? (values.check ? checkClean(root) : []) : checkReady(root);
 if (reasons.length > 0) {
-  if (!values.draft) reasons.push("With --draft it is made for a try");
+  if (!values.draft) reasons.push("Pass --draft to build a test release anyway");
   console.error(reasons.join("\n"));
   process.exit(1);
 }
@@ -166,8 +168,8 @@ try {
   await make(kinds, out);
   console.error(`${readFileSync(join(out, SUMS), "utf8")}release: ${out}`);
   const lines = values.check ? differences(kinds, out) : [];
-  for (const line of lines) console.error(`release: Made differently the second time: ${line}`);
-  if (values.check && lines.length === 0) console.error("release: made twice, with the same bytes");
+  for (const line of lines) console.error(`release: The second build differs: ${line}`);
+  if (values.check && lines.length === 0) console.error("release: both builds are identical");
   process.exitCode = lines.length === 0 ? 0 : 1;
 } catch (error) {
   console.error(`release: ${error instanceof Error ? error.message : error}`);

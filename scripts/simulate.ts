@@ -216,7 +216,7 @@ async function runCluster(seed: number): Promise<Outcome> {
     hooks: { drain, tracer: trace?.tracer },
     shrinkRunsMax: values.faults === undefined ? SHRINK_RUNS_MAX : 0,
   });
-  if (outcome === null) throw new Error("a run ended that nobody stopped");
+  if (outcome === null) throw new Error("The simulation ended without a result");
   const { result, report, failure } = outcome;
   const lines = report !== null
     ? [...describePlan(report.plan), `trace ${report.traceHash}`]
@@ -234,7 +234,7 @@ function printSummary(seconds: number): void {
   const perCpu = cpuHours === 0 ? 0 : summary.virtualHours / cpuHours;
   const events = cpuHours === 0 ? 0 : summary.events / (cpuHours * 3600);
   console.log(
-    `${Math.round(events)} events a second and ${perCpu.toFixed(1)} virtual hours an hour of ` +
+    `${Math.round(events)} events per second and ${perCpu.toFixed(1)} virtual hours per hour of ` +
       `processor time; this run took ${seconds.toFixed(1)} s`,
   );
 }

@@ -135,7 +135,9 @@ class OpenPrograms {
     });
     const { length: locks } = programs.#locks;
     const { length: watches } = programs.#watches;
-    console.log(`open of the older raft: a load, a lease, locks: ${locks}, watches: ${watches}`);
+    console.log(
+      `running clients of the older release: a load, a lease, locks: ${locks}, watches: ${watches}`,
+    );
     return programs;
   }
 
@@ -205,7 +207,7 @@ async function roll(
 async function formatIs(format: number): Promise<void> {
   const look = async () => (await cluster.status()).format === format || null;
   await eventually({ what: `the data to have format ${format}`, look });
-  console.log(`the data have format ${format}`);
+  console.log(`the data has format ${format}`);
 }
 
 /** Asserts that the older binary can neither open upgraded data nor join the cluster. */
@@ -242,9 +244,9 @@ async function upgradeToWitness(programs: OpenPrograms, flagsOf: FlagsOf): Promi
   await witness.start();
   const waitPattern = new RegExp(`^.*\\bnode ${last.id}\\b.*upgrade.*$`, "im");
   const line = await eventually({
-    what: "the witness to say for whom it waits",
+    what: "the witness to report the node that it waits for",
     look: () => {
-      assert(witness.isRunning, `The witness has ended: ${witness.log}`);
+      assert(witness.isRunning, `The witness has exited: ${witness.log}`);
       return waitPattern.exec(witness.log)?.[0] ?? null;
     },
   });
@@ -258,7 +260,7 @@ async function upgradeToWitness(programs: OpenPrograms, flagsOf: FlagsOf): Promi
   assertExit(await cluster.run(["member", "remove", String(last.id)]), 0);
   assertExit(await cluster.run(["wait", "healthy", "--voters", "3", "-t", "60s"]), 0);
   await programs.use();
-  console.log("killing the leader: the witness has the vote that it takes");
+  console.log("killing the leader: the election needs the witness's vote");
   const leader = await cluster.leader();
   await leader.kill();
   await programs.use();
@@ -287,7 +289,7 @@ try {
     console.log("upgrading, with --hold-format");
     await roll(programs, raftCommand, { flagsOf: (node) => ["--hold-format", ...etcdFlags(node)] });
     await formatIs(olderFormat);
-    console.log("going back");
+    console.log("rolling back");
     await roll(programs, older, { flagsOf: etcdFlags });
     console.log("upgrading");
     await roll(programs, raftCommand, { flagsOf: etcdFlags });
@@ -301,8 +303,8 @@ try {
   assert.deepEqual([...writer.refused, ...writer.unknown], [], "writes have failed");
   assert.match((await runOlder(["export"])).stdout, /open\/count/);
   const verified = await runOlder(["bench", "get", "--verify", acknowledged]);
-  console.log(`${writer.acknowledged.size} acknowledged writes are there, and none has failed`);
-  console.log(`of the older client: ${verified.stdout.trim()}`);
+  console.log(`${writer.acknowledged.size} acknowledged writes exist, and no write failed`);
+  console.log(`the older client's writes: ${verified.stdout.trim()}`);
 } catch (error) {
   cluster.showLogs();
   throw error;

@@ -138,13 +138,21 @@ function storeAfterPut(valueByte: number): KeyValueStore {
 
 /** Throws if a change in the product has made a patch ineffective, or has disabled another part. */
 function checkParts({ without }: Variant, { machine, gate }: Applier): void {
-  assert.equal(gate.resultCount > 0, without !== "deduplication", "use of deduplication");
+  assert.equal(
+    gate.resultCount > 0,
+    without !== "deduplication",
+    "Deduplication does not match the variant",
+  );
   if (!(machine instanceof KeyValueStore)) return;
-  assert.equal(machine.history.bytes > 0, without !== "history", "use of the history");
+  assert.equal(
+    machine.history.bytes > 0,
+    without !== "history",
+    "The history does not match the variant",
+  );
   const [one, other] = [storeAfterPut(1), storeAfterPut(2)];
   const isHashed = one.stateHash().value !== other.stateHash().value ||
     one.lastDigest !== other.lastDigest;
-  assert.equal(isHashed, without !== "state hash", "use of the state hash");
+  assert.equal(isHashed, without !== "state hash", "The state hash does not match the variant");
 }
 
 const { variant, warmUpPuts, puts }: Trial = JSON.parse(process.argv[2]!);

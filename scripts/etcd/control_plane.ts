@@ -93,7 +93,7 @@ export class ControlPlane {
       withinMs: READY_MS_MAX,
       look: async () => {
         const answer = this.run("get", "--raw", "/readyz");
-        assert.ok(server.isRunning, "The API server has ended");
+        assert.ok(server.isRunning, "The API server has exited");
         return (await answer.ended).code === 0 || null;
       },
     });

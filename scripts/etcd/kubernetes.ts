@@ -51,7 +51,7 @@ function namesOf({ output }: OwnProcess): ReadonlySet<string> {
 /** Waits until a running `kubectl` has printed more than `count` names. */
 async function exceeds(command: OwnProcess, count: number): Promise<void> {
   const look = () => namesOf(command).size > count || null;
-  await eventually({ what: `kubectl to name more than ${count} objects`, look });
+  await eventually({ what: `kubectl to list more than ${count} objects`, look });
 }
 
 /** Checks that pods follow a deployment as it is created, scaled and deleted. */
@@ -87,18 +87,18 @@ async function write(kubernetes: ControlPlane, nodes: readonly EtcdNode[]): Prom
   const isWatched = async (name: string): Promise<void> => {
     await kubernetes.kubectl("create", "configmap", name);
     const look = () => namesOf(watch).has(`configmap/${name}`) || null;
-    await eventually({ what: `a watch to tell "${name}"`, look });
+    await eventually({ what: `a watch to report "${name}"`, look });
   };
   await isWatched("first");
   const writer = kubernetes.run("create", "-f", path);
   await exceeds(writer, OBJECTS / 4);
   if (nodes.length > 0) {
     const killed = await killLeader(nodes);
-    log(`the node at ${killed}, which led the other two, was killed`);
+    log(`the leader at ${killed} was killed`);
     const killedMs = performance.now();
     // Wait for two more objects, because one response may already have been in flight.
     await exceeds(writer, namesOf(writer).size + 1);
-    log(`writes went on after ${Math.round(performance.now() - killedMs)} ms`);
+    log(`writes resumed after ${Math.round(performance.now() - killedMs)} ms`);
   }
   await writer.ended;
 

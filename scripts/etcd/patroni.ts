@@ -217,7 +217,7 @@ async function onThreeNodes(): Promise<void> {
     assert.match(control(first, "show-config"), /ttl: 31/);
 
     if (nodes.length > 0) {
-      log(`the node at ${await killLeader(nodes)}, which led the other two, was killed`);
+      log(`the Raft leader at ${await killLeader(nodes)} was killed`);
     }
     control(first, "switchover", "--force", "--master", "one");
     await second.leads();
@@ -267,9 +267,9 @@ async function onTwoMachines(): Promise<void> {
 
       first.kill();
       await one.kill();
-      log("the witness is back; the machine of the primary, whose node led, was killed");
+      log("the witness restarted; the machine with the primary and the Raft leader was killed");
       await (await cluster.client()).store.put("alive", "yes");
-      log("the other node takes writes");
+      log("the other node accepts writes");
       await second.leads();
       const isPromoted = () => second.sql("select pg_is_in_recovery()") === "f" || null;
       await eventually({ what: "the promotion", look: isPromoted });

@@ -30,6 +30,6 @@ export function violationsOf({ acknowledged, listed, watched }: WrittenObjects):
   const missed = [...listed].filter((name) => !watched.has(name));
   return [
     ...lost.map((name) => `${name} was acknowledged and is lost`),
-    ...missed.map((name) => `${name} is there, and no watch told it`),
+    ...missed.map((name) => `${name} exists, but no watch reported it`),
   ];
 }

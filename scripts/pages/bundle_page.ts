@@ -65,7 +65,7 @@ export async function bundlePage(name: PageName): Promise<string> {
     `<style>${style}</style>`,
     "</head>",
     "<body>",
-    "<noscript>This page draws with JavaScript, which is switched off here.</noscript>",
+    "<noscript>This page needs JavaScript, which is disabled in this browser.</noscript>",
     `<script>${script}</script>`,
     "</body>",
     "</html>",

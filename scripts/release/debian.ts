@@ -58,11 +58,11 @@ function filesOf(release: Release, maintainer: string): Record<string, string | 
     "usr/share/fish/vendor_completions.d/raft.fish": print("completion", "fish"),
     "usr/share/lintian/overrides/raft": read("scripts/release/debian/lintian-overrides"),
     "usr/share/doc/raft/copyright": `${read("LICENSE")}\n` +
-      "LICENSES.txt beside this file has the terms of what the executable has inside.\n",
+      "LICENSES.txt beside this file has the licenses of the bundled dependencies.\n",
     "usr/share/doc/raft/LICENSES.txt": release.licenses(),
     "usr/share/doc/raft/changelog":
       `raft (${debianVersion(release)}) unstable; urgency=medium\n\n` +
-      `  * CHANGELOG.md says what is new.\n\n -- ${maintainer}  ${date}\n`,
+      `  * CHANGELOG.md lists the changes.\n\n -- ${maintainer}  ${date}\n`,
     ...Object.fromEntries(
       pages.trim().split("\n").map((
         path,

@@ -25,7 +25,7 @@ export function fetchRuntime(
   const found = `sha512-${createHash("sha512").update(readFileSync(file)).digest("base64")}`;
   if (found !== integrity) {
     throw new Error(
-      `${wanted} is not what package-lock.json names: ${found}, expected ${integrity}`,
+      `${wanted} does not match its checksum in package-lock.json: ${found}, expected ${integrity}`,
     );
   }
   runTool(["tar", "-xzf", file], { cwd: folder });

@@ -27,15 +27,17 @@ export function checkReady(root: string): string[] {
   const heading = `## ${version}`;
   const changelog = readFileSync(join(root, "CHANGELOG.md"), "utf8").split("\n");
   if (!changelog.some((line) => line === heading || line.startsWith(`${heading} `))) {
-    reasons.push(`CHANGELOG.md has no "${heading}": write what is new in it`);
+    reasons.push(`CHANGELOG.md has no "${heading}": add that section`);
   }
   const tag = `v${version}`;
   const here = git(root, "tag", "--points-at", "HEAD", "v*");
   const others = here.filter((name) => name !== tag);
   if (others.length > 0) {
-    reasons.push(`This commit has the tag ${others.join(", ")}, and package.json ${version}`);
+    reasons.push(
+      `This commit has the tag ${others.join(", ")}, but package.json has version ${version}`,
+    );
   } else if (here.length === 0 && git(root, "tag", "--list", tag).length > 0) {
-    reasons.push(`${version} is released: ${tag} names another commit; raise the version`);
+    reasons.push(`${version} is released: ${tag} names another commit; increase the version`);
   }
   return reasons;
 }

@@ -58,7 +58,7 @@ export function signForMacos(file: Buffer, name: string): Buffer {
   }
   const [command, text, link] = ["signature", "__TEXT", "__LINKEDIT"].map((key) => found.get(key));
   if (command === undefined || text === undefined || link === undefined) {
-    throw new Error("Cannot sign this file: it has no place for a signature");
+    throw new Error("Cannot sign this file: it has no reserved space for a signature");
   }
   const codeBytes = file.readUInt32LE(command + 8);
   const code = Buffer.from(file.subarray(0, codeBytes));

@@ -59,7 +59,7 @@ for (const Machine of [MinimalMachine, MinimalStore]) {
 }
 
 describe("MinimalStore in a node", () => {
-  it("receives the puts instead of the inherited store", () => {
+  it("handles puts itself, bypassing the key-value store that it extends", () => {
     const store = new MinimalStore();
     const gate = new CommandGate(store);
     const payload = encodeCommandPayload(makeRequestId(1, new Uint8Array(10)), putOf(1, "a"));

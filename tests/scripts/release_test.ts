@@ -58,7 +58,10 @@ describe("A release", () => {
     git("tag", "v1.3.0");
     const [changelog, tag] = checkReady(root);
     assert.match(`${changelog}`, /^CHANGELOG\.md has no "## 1\.2"/);
-    assert.match(`${tag}`, /^This commit has the tag v1\.3\.0, and package\.json 1\.2$/);
+    assert.match(
+      `${tag}`,
+      /^This commit has the tag v1\.3\.0, but package\.json has version 1\.2$/,
+    );
   });
 
   const needsTar = { skip: needsTool("tar", "gzip") };

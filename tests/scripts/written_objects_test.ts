@@ -16,7 +16,7 @@ describe("violationsOf", () => {
     const objects = { acknowledged: new Set([a]), listed: new Set([b]), watched: new Set([a]) };
     assert.deepEqual(violationsOf(objects), [
       "configmap/a was acknowledged and is lost",
-      "configmap/b is there, and no watch told it",
+      "configmap/b exists, but no watch reported it",
     ]);
   });
 

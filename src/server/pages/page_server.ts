@@ -78,7 +78,7 @@ function hostFields(header: string | null, tls: Credentials): Pick<PageRequest, 
   const host = (header ?? "").replace(/:\d+$/, "");
   if (/^(?:localhost|\d+(?:\.\d+){3}|\[[\da-f:.]+\])$/i.test(host)) return {};
   const problem = tls.facts === null
-    ? "the names in the node's certificate are unknown, so use its IP address"
+    ? "the node cannot read the host names in its certificate, so open the page by IP address"
     : hostProblem(tls.facts.own, `${host}:443`);
   return problem === null ? {} : { hostProblem: problem };
 }

@@ -11,7 +11,7 @@ import { SCREENS, screenshot } from "./kit/screens.ts";
 describe("the key figures", () => {
   const valuesOf = (view: LiveView) => figuresOf(view).map(({ value, tone }) => [value, tone]);
 
-  it("follow the health findings", () => {
+  it("are highlighted according to the health findings", () => {
     const view = new MockCluster().view();
     const findings = ([["store_full", "critical"], ["backup_late", "warning"]] as const)
       .map(([code, severity]) => ({ code, severity, nodes: [], message: "", actions: [] }));
@@ -85,7 +85,7 @@ describeInBrowser("the overview", (test) => {
     });
   }
 
-  test("marks a node that responds but is cut off, accessibly", async (browser) => {
+  test("marks a node that responds but is cut off, and passes the accessibility checks", async (browser) => {
     const cluster = new MockCluster({ members: 5 });
     const { page, close } = await open(browser, cluster);
     cluster.split([[1, 2, 3, 5], [4]]);

@@ -46,7 +46,7 @@ export function parseKeyText(text: string): Uint8Array {
       if (position % 2 === 0) return encoder.encode(part);
       if (part === "\\") {
         throw new InvalidRequestError(
-          "Cannot read the name: write a backslash as \\\\, and any other byte as \\xNN",
+          "Invalid escape in the key: write a backslash as \\\\, and any other byte as \\xNN",
         );
       }
       return part === "\\\\" ? encoder.encode("\\") : Uint8Array.of(parseInt(part.slice(2), 16));

@@ -36,7 +36,10 @@ export class Script {
     const startMs = this.#tape.nowMs;
     while (!what(this.#tape.facts())) {
       this.#tape.step(1);
-      assert(this.#tape.nowMs < startMs + TIMEOUT_MS, () => `never so: ${what}`);
+      assert(
+        this.#tape.nowMs < startMs + TIMEOUT_MS,
+        () => `the scenario timed out waiting for ${what}`,
+      );
     }
     return this;
   }
@@ -47,7 +50,7 @@ export class Script {
       picture.nodes.some((node) => node.id === id && node.role === role);
     const startMs = this.#tape.nowMs;
     while (!is("leader")(this.#tape.facts())) {
-      assert(this.#tape.nowMs < startMs + TIMEOUT_MS, () => `nobody elects node ${id}`);
+      assert(this.#tape.nowMs < startMs + TIMEOUT_MS, () => `node ${id} was not elected in time`);
       if (is("candidate")(this.#tape.facts())) this.#tape.step(1);
       else this.act({ type: "expire", node: id });
     }

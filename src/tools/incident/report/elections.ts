@@ -122,7 +122,7 @@ export class Elections implements Analyzer {
         this.#election(now.term).candidates.set(node.id, { atMs: nowMs, reason, votes: new Map() });
         // A single successful pre-vote round is a normal part of the election, so do not report it.
         if (view.preVote?.count === 1) view.preVote = null;
-        this.#endPreVote(node, view, "Then a majority agreed.");
+        this.#endPreVote(node, view, "A majority then granted its pre-vote.");
       }
     }
     if (now.leaderId === null) return;
@@ -277,7 +277,7 @@ export class Elections implements Analyzer {
       const refused = refusers.length === 0 ? "" : `; ${named(refusers)} refused`;
       const end = won?.by === id
         ? `It became leader ${lasting(Math.max(0, won.atMs - atMs))} later, with ${got}`
-        : `The recording does not show a win. It received ${got}`;
+        : `The recording does not show that it won. It received ${got}`;
       const text = `Node ${id} started an election in term ${term}${why}. ${end}${refused}.`;
       context.report({ kind: "term", atMs, nodes: [id], weight: reason.weight, text });
     }

@@ -220,11 +220,11 @@ export class Hosts implements Analyzer {
       : ["disk_full", `The disk of n${full.who.slice(1)} was full`];
     host.isDirectoryGone = false;
     const recovery = condition === "directory_gone"
-      ? "The directory was back, and the node could store entries again"
+      ? "The directory was available, and the node could store entries again"
       : "The node could store entries again";
     const end = hasSpace
       ? `${recovery} ${later}`
-      : `That had not changed ${later}, where the node's recorded events end`;
+      : `That had not changed ${later}, when the node's recording ended`;
     this.#context.report({
       kind: "disk_full",
       condition,

@@ -23,7 +23,7 @@ const EVENTS: ReadonlyMap<string, Notice> = new Map([
   ["directory_back", [notable, "reported that its data directory is available again"]],
   ["snapshot_failed", [trouble, "could not take a snapshot"]],
   ["quota", [trouble, "warned that the store is near its quota or has reached it"]],
-  ["limit", [notable, "reached one of its limits"]],
+  ["limit", [notable, "reached a resource limit"]],
   ["other_code", [trouble, "found that the nodes run different state machines"]],
   ["witness_called", [notable, "activated the witness in place of a server"]],
   ["witness_at_rest", [detail, "made the witness idle again"]],

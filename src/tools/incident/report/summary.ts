@@ -17,7 +17,7 @@ import {
   type Span,
   WEIGHTS,
 } from "./report.ts";
-import { capital, durationOf, lasting, named } from "./wording.ts";
+import { durationOf, lasting, named } from "./wording.ts";
 
 /** The limit on events listed for one episode. */
 const LISTED_MAX = 6;
@@ -213,13 +213,13 @@ function limitsOf(context: Context, recorded: readonly Span[]): string[] {
     absent.length > 0 &&
     `There is no recording of ${named(absent)}. The report shows what the other nodes received.`,
     ...partial.map(({ id, runs }) =>
-      `The recording of node ${id} lacks ${lasting(recordedMs - lengthOf(runs))} that other ` +
+      `The recording of node ${id} is missing ${lasting(recordedMs - lengthOf(runs))} that other ` +
       "nodes recorded."
     ),
     gapsMs > MISSING_MS &&
     `No node recorded events for ${lasting(gapsMs)} in total, in ` +
       `${counted(recorded.length - 1, "gap")}.`,
     context.droppedCount > 0 &&
-    `${capital(counted(context.droppedCount, "minor event"))} are left out.`,
+    `The report omits ${counted(context.droppedCount, "minor event")}.`,
   ].filter((sentence) => sentence !== false);
 }

@@ -12,7 +12,7 @@ import { fc } from "../../../kit/fast_check.ts";
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 describe("the names of keys", () => {
-  it("survive a URL and identify the exact bytes", () => {
+  it("decode to the same bytes after a round trip through a URL", () => {
     const parts = fc.constantFrom("\\", "\\#", "x41", "/", " ", "+", "%", "\ufeff", "é", "\n");
     const texts = fc.array(parts).map((all) => bytesOf(all.join("")));
     const names = new KeyNames();

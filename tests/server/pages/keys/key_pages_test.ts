@@ -159,7 +159,7 @@ describe("access to the key browser", () => {
     assert.notEqual(await changes(), null);
   });
 
-  it("is not opened by a witness, which has no copy of the rules", async () => {
+  it("is still restricted on a witness, which has no copy of the access rules", async () => {
     const world = await PagesWorld.open({ witness: true });
     assert.deepEqual(await world.codes(WITH_TOKEN), ["ok"]);
     await world.allow({ name: "http-token", may: "read", prefix: "web/" });
