@@ -40,7 +40,7 @@ export interface BrowserPagesOptions {
   readonly view: (isTrusted: boolean, seen: number) => Promise<LiveView | null>;
   readonly load: () => LiveLoad;
   /** Returns what the node is waiting for before it can start, or null. */
-  readonly waiting?: () => string | null;
+  readonly waitReason?: () => string | null;
   /** Returns the client with which keys are read, or null while the node is starting. */
   readonly client: () => Proposer | null;
 }
@@ -103,7 +103,7 @@ export class BrowserPages {
     const isTrusted = refusal === null;
     const seen = Number(new URLSearchParams(request.query).get("after"));
     const view = await this.#options.view(isTrusted, seen) ??
-      startingView(clock.wallMs(), this.#options.waiting?.() ?? STARTING);
+      startingView(clock.wallMs(), this.#options.waitReason?.() ?? STARTING);
     const withheld: Withheld = !isTrusted
       ? {
         events: null,
@@ -155,7 +155,7 @@ export class BrowserPages {
       const machine = runsSql ? "the SQL store" : "a custom state machine";
       return { code: "no_store", message: `This cluster runs ${machine}, so it has no keys` };
     }
-    const reason = view === null ? this.#options.waiting?.() ?? STARTING : "no server responds";
+    const reason = view === null ? this.#options.waitReason?.() ?? STARTING : "no server responds";
     return { code: "unavailable", message: `Cannot read the keys: ${reason}` };
   }
 }

@@ -60,7 +60,7 @@ export async function openClusterPages(
   const server = await servePages(wanted, {
     network,
     clock,
-    answer: async (path, request) =>
+    respond: async (path, request) =>
       await pages.respond(path, request) ?? {
         status: 404,
         contentType: TEXT_TYPE,

@@ -15,7 +15,7 @@ import {
   WRONG_METHOD,
 } from "./page_server.ts";
 
-interface FetchOptions extends Pick<PageServerOptions, "answer"> {
+interface FetchOptions extends Pick<PageServerOptions, "respond"> {
   /** Empty, or a path without a trailing slash. */
   readonly basePath: string;
 }
@@ -27,7 +27,7 @@ export async function fetchPage(request: Request, options: FetchOptions): Promis
   return new Response(body, { status: page.status, headers });
 }
 
-async function pageFor(request: Request, { answer, basePath }: FetchOptions): Promise<Page> {
+async function pageFor(request: Request, { respond, basePath }: FetchOptions): Promise<Page> {
   if (request.method !== "GET" && request.method !== "HEAD") return WRONG_METHOD;
   const { pathname, search } = new URL(request.url);
   // The live page uses relative URLs, which need the trailing slash.
@@ -39,7 +39,7 @@ async function pageFor(request: Request, { answer, basePath }: FetchOptions): Pr
     return { status: 404, contentType: TEXT_TYPE, body };
   }
   const authorization = authorizationOf((name) => request.headers.get(name));
-  return await answer(pathname.slice(basePath.length), {
+  return await respond(pathname.slice(basePath.length), {
     authorization,
     query: search.slice(1),
     ...originFields((name) => request.headers.get(name)),

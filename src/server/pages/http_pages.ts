@@ -92,7 +92,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   let waiting: string | null = null;
   let [hasStopped, isUninitialized, isFollowed] = [false, false, false];
   const pages = new NodePages({
-    waiting: () => waiting,
+    waitReason: () => waiting,
     guard,
     hasStopped: () => hasStopped,
     isUninitialized: () => isUninitialized,
@@ -103,7 +103,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   let watcher: ClusterWatcher | null = null;
   const history = new LoadHistory(clock);
   const browserPages = new BrowserPages({
-    waiting: () => waiting,
+    waitReason: () => waiting,
     // Cache the token, because each open browser tab sends several requests per second.
     guard: new PageGuard(readToken && cacheFor(TOKEN_MS, { read: readToken, clock })),
     clock,
@@ -111,13 +111,13 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
     load: () => history.read(),
     client: () => node?.client ?? null,
   });
-  const answer = async (path: string, request: PageRequest): Promise<Page> =>
+  const respond = async (path: string, request: PageRequest): Promise<Page> =>
     await browserPages.respond(path, request) ?? await pages.respond(path, request);
   const server = listen === undefined ? null : await NamedListener.open(parseAddress(listen), {
     routes: network.routes,
     clock,
     logger,
-    open: (at) => servePages(at, { network, clock, answer, tls }),
+    open: (at) => servePages(at, { network, clock, respond, tls }),
   });
   const scheme = tls === undefined ? "http" : "https";
   if (server !== null) {
@@ -147,7 +147,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
       detach(STOPPED);
       hasStopped = true;
     },
-    fetch: (request) => fetchPage(request, { answer, basePath }),
+    fetch: (request) => fetchPage(request, { respond, basePath }),
     async close() {
       watcher?.close();
       history.pause();

@@ -44,7 +44,7 @@ export interface NodePagesOptions {
   /** Returns null while the node is starting. */
   readonly readings: () => NodeReadings | null;
   /** Returns what the node is waiting for before it can start, or null. */
-  readonly waiting?: () => string | null;
+  readonly waitReason?: () => string | null;
   /**
    * Returns true while the node waits for the first bootstrap or a restore, and knows no existing
    * cluster.
@@ -72,7 +72,7 @@ export class NodePages {
       case "/metrics":
         return await this.#metricsPage();
       case "/health":
-        return healthPage(this.#probed);
+        return healthPage(this.#probedNode);
       case "/readyz":
         return this.#stoppedPage() ?? this.#readinessPage();
       case "/livez":
@@ -93,10 +93,10 @@ export class NodePages {
   }
 
   get #starting(): string {
-    return this.#options.waiting?.() ?? STARTING;
+    return this.#options.waitReason?.() ?? STARTING;
   }
 
-  get #probed(): ProbedNode {
+  get #probedNode(): ProbedNode {
     return this.#options.readings() ?? this.#starting;
   }
 
@@ -109,7 +109,7 @@ export class NodePages {
   }
 
   #readinessPage(): HttpResponse {
-    const node = this.#probed;
+    const node = this.#probedNode;
     const isWaiting = typeof node === "string" && this.#options.isUninitialized?.();
     return isWaiting ? probePage(null) : readinessPage(node);
   }

@@ -3,11 +3,11 @@
 export const NO_TOKEN = "This page requires a token or an operator certificate: start the node " +
   "with --http-token FILE, or with --http-tls (in a program: the options token and tls)";
 
-export function operatorWanted(reason: string): string {
+export function operatorRequiredMessage(reason: string): string {
   return `This page requires an operator certificate: ${reason}`;
 }
 
-export const TOKEN_WANTED =
+export const TOKEN_REQUIRED =
   "This page requires the token from --http-token, in the header Authorization: Bearer TOKEN";
 
 export const PLAIN_TOKEN_FIX = "enable HTTPS (--http-tls), listen on a loopback address, or pass " +
@@ -19,11 +19,14 @@ export const TOKEN_NAME = "http-token";
 export const CROSS_ORIGIN = "A page on another origin may not read keys";
 
 /** `problem` is the reason why the request's certificate was not accepted. */
-export function keysWanted(takesToken: boolean, problem: string | undefined): string {
+export function credentialsRequiredMessage(
+  takesToken: boolean,
+  problem: string | undefined,
+): string {
   if (takesToken) {
     return problem === undefined
-      ? TOKEN_WANTED
-      : `${TOKEN_WANTED}, or a client certificate: ${problem}`;
+      ? TOKEN_REQUIRED
+      : `${TOKEN_REQUIRED}, or a client certificate: ${problem}`;
   }
   return problem === undefined
     ? "Keys require a token or a client certificate: start the node with --http-token FILE, " +
@@ -31,7 +34,7 @@ export function keysWanted(takesToken: boolean, problem: string | undefined): st
     : `Keys require a client certificate: ${problem}`;
 }
 
-export function keysDenied(names: readonly string[]): string {
+export function keysDeniedMessage(names: readonly string[]): string {
   const who = names.map((name) => JSON.stringify(name)).join(" or ");
   return `No access rule allows ${who} to read this. An operator can add a rule with: ` +
     "raft access allow NAME read PREFIX";

@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { NO_TOKEN, operatorWanted, TOKEN_WANTED } from "./page_advice.ts";
+import { NO_TOKEN, operatorRequiredMessage, TOKEN_REQUIRED } from "./page_advice.ts";
 import { counted } from "../../base/counted.ts";
 import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
@@ -45,10 +45,10 @@ export class PageGuard {
   /** Returns the 401 or 403 response for an unauthorized request, or null. */
   async refusal(request: PageRequest): Promise<HttpResponse | null> {
     const { certificate } = request;
-    const objection = certificate === undefined ? NO_TOKEN : objectionTo(certificate);
+    const objection = certificate === undefined ? NO_TOKEN : rejectionReason(certificate);
     if (objection === null || await this.hasToken(request)) return null;
     if (!this.takesToken) return { status: 403, contentType: TEXT_TYPE, body: `${objection}\n` };
-    const reasons = certificate === undefined ? [TOKEN_WANTED] : [TOKEN_WANTED, objection];
+    const reasons = certificate === undefined ? [TOKEN_REQUIRED] : [TOKEN_REQUIRED, objection];
     return { status: 401, contentType: TEXT_TYPE, body: `${reasons.join("\n")}\n` };
   }
 
@@ -80,11 +80,11 @@ export function cacheFor(
 }
 
 /** Returns the reason why a certificate does not grant access, or null if it does. */
-function objectionTo(certificate: NonNullable<PageRequest["certificate"]>): string | null {
-  if ("reason" in certificate) return operatorWanted(certificate.reason);
+function rejectionReason(certificate: NonNullable<PageRequest["certificate"]>): string | null {
+  if ("reason" in certificate) return operatorRequiredMessage(certificate.reason);
   const { name, role } = callerOf(certificate)!;
   if (role === null || role === "operator") return null;
-  return operatorWanted(`the certificate of "${name}" has the role ${role}`);
+  return operatorRequiredMessage(`the certificate of "${name}" has the role ${role}`);
 }
 
 function textOf(bytes: Uint8Array): string {

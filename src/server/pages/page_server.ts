@@ -93,7 +93,7 @@ export interface PageServerOptions {
   readonly network: Network;
   readonly clock: Clock;
   /** Handles a GET or HEAD request. `path` excludes the query string. */
-  readonly answer: (path: string, request: PageRequest) => Promise<Page>;
+  readonly respond: (path: string, request: PageRequest) => Promise<Page>;
   /** The TLS credentials, reloaded for each connection. Default: plain HTTP. */
   readonly tls?: Credentials | undefined;
 }
@@ -185,7 +185,7 @@ class PageConnection implements ByteStreamHandler {
   #http: Http1Connection | null = null;
   /** The idle timer, which runs until the next request arrives. */
   #timer: TimerHandle | null = null;
-  #forgetExpiry: () => void = () => {};
+  #cancelExpiry: () => void = () => {};
 
   constructor(stream: ByteStream, options: PageConnectionOptions) {
     this.#stream = stream;
@@ -232,7 +232,7 @@ class PageConnection implements ByteStreamHandler {
     const { certificate } = this.#stream;
     if (certificate) {
       const expired = (): void => http.dismiss(expiryReason(certificate));
-      this.#forgetExpiry = afterExpiry(certificate, { clock, expired });
+      this.#cancelExpiry = afterExpiry(certificate, { clock, expired });
       onDistrust(this.#stream, (reason) => http.dismiss(reason));
     }
     return http;
@@ -251,7 +251,7 @@ class PageConnection implements ByteStreamHandler {
     this.hasResponded = true;
     // Start the idle timer first, because the response lets a pipelined request proceed at once.
     this.#awaitRequest();
-    if (!this.#isKept(exchange, page)) this.#http!.dismissSoon();
+    if (!this.#isKeepAlive(exchange, page)) this.#http!.dismissSoon();
     exchange.addHeaders(this.#headersOf(page));
     exchange.respond(page.status, page.contentType, page.body);
   }
@@ -267,7 +267,7 @@ class PageConnection implements ByteStreamHandler {
     const authorization = authorizationOf((name) => exchange.header(name));
     const certificate = refusal ? { reason: refusal } : this.#stream.certificate;
     try {
-      return await this.#options.answer(path, {
+      return await this.#options.respond(path, {
         authorization,
         query,
         ...certificate && { certificate },
@@ -279,7 +279,7 @@ class PageConnection implements ByteStreamHandler {
     }
   }
 
-  #isKept(exchange: Http1Exchange, page: Page): boolean {
+  #isKeepAlive(exchange: Http1Exchange, page: Page): boolean {
     // Request bodies are not read, so do not reuse a connection after a request with a body.
     const hasBody = exchange.header("content-length") ?? exchange.header("transfer-encoding");
     if (hasBody !== null || page === WRONG_METHOD || !exchange.isKeptAlive) return false;
@@ -310,6 +310,6 @@ class PageConnection implements ByteStreamHandler {
   #leave(): void {
     this.#options.connections.delete(this);
     this.#stopTimer();
-    this.#forgetExpiry();
+    this.#cancelExpiry();
   }
 }

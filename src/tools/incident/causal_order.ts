@@ -102,7 +102,7 @@ class Cursor {
   /** Number of merged turns in each run. Shared by all cursors. */
   readonly #doneCounts: Map<Run, number>;
   readonly #offsets: ReadonlyMap<Run, number>;
-  readonly #later: Run[];
+  readonly #remainingRuns: Run[];
   run: Run | undefined;
   #turn = 0;
   #arrival = 0;
@@ -114,7 +114,7 @@ class Cursor {
   ) {
     this.#doneCounts = shared.doneCounts;
     this.#offsets = shared.offsets;
-    this.#later = [...runs];
+    this.#remainingRuns = [...runs];
     this.#nextRun();
   }
 
@@ -173,7 +173,7 @@ class Cursor {
   }
 
   #nextRun(): void {
-    this.run = this.#later.shift();
+    this.run = this.#remainingRuns.shift();
     this.#turn = 0;
     this.#arrival = 0;
     this.#offsetMs = this.run === undefined ? 0 : this.#offsets.get(this.run) ?? 0;

@@ -117,7 +117,7 @@ interface RunProgress {
   readonly track: number;
   readonly turns: Generator<StoredTurn>;
   turnsCount: number;
-  sendingsCount: number;
+  sendsCount: number;
   arrivalsCount: number;
 }
 
@@ -128,14 +128,14 @@ function* linesOf(
   const pseudonyms = new Pseudonyms();
   const hide = (one: Stored): Stored =>
     Array.isArray(one) ? one : pseudonyms.hide(decodeStored(one));
-  const counts = { turnsCount: 0, sendingsCount: 0, arrivalsCount: 0 };
+  const counts = { turnsCount: 0, sendsCount: 0, arrivalsCount: 0 };
   const progress = new Map<Run, RunProgress>(
     tracks.flatMap((runs, track) =>
       runs.map((run) => [run, { track, turns: run.turns(), ...counts }] as const)
     ),
   );
   const firstMs = order[0]!.timesMs[0]!;
-  let sendingsCount = 0;
+  let sendsCount = 0;
   for (const run of order) {
     const written = progress.get(run)!;
     const turn = written.turnsCount++;
@@ -143,10 +143,10 @@ function* linesOf(
     // The inputs of a turn precede its outputs, so arrivals come first.
     while (run.arrivals[written.arrivalsCount]?.turn === turn) {
       const { cause } = run.arrivals[written.arrivalsCount++]!;
-      causes.push(cause === null ? 0 : sendingsCount + 1 - cause.number);
+      causes.push(cause === null ? 0 : sendsCount + 1 - cause.number);
     }
-    while (run.sends[written.sendingsCount]?.turn === turn) {
-      run.sends[written.sendingsCount++]!.number = sendingsCount += 1;
+    while (run.sends[written.sendsCount]?.turn === turn) {
+      run.sends[written.sendsCount++]!.number = sendsCount += 1;
     }
     const stored: (Stored | RunEnd)[] = (written.turns.next().value as StoredTurn).stored.map(hide);
     if (written.turnsCount === run.timesMs.length) stored.push({ type: "end" });

@@ -107,7 +107,7 @@ class ReplayedCore {
       return record.type === "begin" ? this.#begin(record) : this.#step(record);
     } catch (error) {
       const today = error instanceof Error ? error.message : String(error);
-      return this.#found("breaks", { recorded: "", today });
+      return this.#finding("breaks", { recorded: "", today });
     }
   }
 
@@ -117,7 +117,7 @@ class ReplayedCore {
       this.#tally.checkpointsCount += 1;
       const own: unknown = JSON.parse(jsonOf(this.#core.checkpoint()));
       const difference = differenceOf(checkpoint, own);
-      if (difference !== null) found = this.#found("differs", difference);
+      if (difference !== null) found = this.#finding("differs", difference);
     }
     // If the core matches the checkpoint, keep it instead of restoring it from the checkpoint.
     // Otherwise a field that is missing from checkpoints could hide a difference.
@@ -145,7 +145,7 @@ class ReplayedCore {
         return null;
       case "broke":
         if (record.at === "effects") core.takeEffects();
-        return this.#found("mended", { recorded: "an invariant violation", today: "no failure" });
+        return this.#finding("mended", { recorded: "an invariant violation", today: "no failure" });
       case "end":
         this.#core = null;
         return null;
@@ -176,13 +176,13 @@ class ReplayedCore {
     }
     const [was, is] = [recorded[index], today[index]];
     const isSameType = (was as BoxRecord).type === is!.type;
-    return this.#found("differs", {
+    return this.#finding("differs", {
       recorded: isSameType ? `${is!.type}: ${differenceOf(was, is)!.recorded}` : jsonOf(was),
       today: isSameType ? `${is!.type}: ${differenceOf(was, is)!.today}` : jsonOf(is),
     });
   }
 
-  #found(kind: Found["kind"], sides: Pick<Found, "recorded" | "today">): Found {
+  #finding(kind: Found["kind"], sides: Pick<Found, "recorded" | "today">): Found {
     this.#core = null;
     return { kind, inputs: this.#inputs.map(jsonOf), ...sides };
   }

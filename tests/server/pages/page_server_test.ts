@@ -70,7 +70,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     server = await servePages(ANY_PORT, {
       ...runtime,
       ...options,
-      answer: (path, { query }) => {
+      respond: (path, { query }) => {
         paths.push(path);
         if (path === "/held") return new Promise(() => asked());
         if (path === "/broken") return Promise.reject(new Error("it broke"));
@@ -187,14 +187,14 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     for (const answer of held) assert.equal(await answer, "");
     server = await servePages({ host: HOST, port: server.port }, {
       ...runtime,
-      answer: () => Promise.reject(new Error("nobody asks")),
+      respond: () => Promise.reject(new Error("nobody asks")),
     });
   });
 
   it("fails with the address in the error if the port is in use", async () => {
-    const answer = () => Promise.reject(new Error("nobody asks"));
+    const respond = () => Promise.reject(new Error("nobody asks"));
     const taken = { host: HOST, port: server.port };
-    const error = await rejectionOf(servePages(taken, { ...runtime, answer }), NetworkError);
+    const error = await rejectionOf(servePages(taken, { ...runtime, respond }), NetworkError);
     assert.equal(error.code, "EADDRINUSE");
     assert.match(error.message, new RegExp(`Cannot listen on "127.0.0.1:${server.port}"`));
   });
@@ -210,7 +210,7 @@ describe("servePages with TLS", () => {
     server = await servePages(ANY_PORT, {
       ...runtime,
       tls: credentialsOf(() => latest),
-      answer: (_, { certificate }) =>
+      respond: (_, { certificate }) =>
         Promise.resolve({
           status: 200,
           contentType: "text/plain",
@@ -268,7 +268,7 @@ describe("a connection of servePages", () => {
     await servePages(ANY_PORT, {
       network: { listen, connect: () => assert.fail("nobody dials") },
       clock,
-      answer: () => new Promise((resolve) => waiting.push(resolve)),
+      respond: () => new Promise((resolve) => waiting.push(resolve)),
     });
     const send = (text: string): void => stream.receive(new TextEncoder().encode(text));
     const answer = async (): Promise<string> => {

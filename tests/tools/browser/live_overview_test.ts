@@ -79,7 +79,7 @@ describeInBrowser("the overview", (test) => {
       assert.match(await first.innerText(), /Node 3[^]*DOWN/);
       await assertOnScreen(page, first);
       const red = await styleOf(page, ".members tbody tr", "backgroundColor");
-      assert.equal(await styleOf(page, ".node.silent .body", "fill"), red);
+      assert.equal(await styleOf(page, ".node.unreachable .body", "fill"), red);
       assert.equal(await page.evaluate("document.documentElement.scrollWidth"), viewport.width);
       await close();
     });

@@ -3,9 +3,9 @@ import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
 import { missingTexts } from "../../../src/tools/browser/live/missing_logs.ts";
 import {
-  atCluster,
   type Situation,
   situationOf as situationIn,
+  withEndpoints,
 } from "../../../src/tools/browser/live/situation.ts";
 import { gridOf } from "../../../src/tools/browser/parts/log_grid.ts";
 import type { Picture } from "../../../src/tools/browser/parts/picture.ts";
@@ -13,10 +13,13 @@ import type { LiveWitness } from "../../../src/core/wire/messages/live_view.ts";
 import { MockCluster } from "./kit/live_views.ts";
 
 /** Node 1 leads, and node 3 is the witness. */
-function clusterOf(witness: Partial<LiveWitness>, silent: readonly number[] = []): MockCluster {
+function clusterOf(
+  witness: Partial<LiveWitness>,
+  unreachable: readonly number[] = [],
+): MockCluster {
   const cluster = new MockCluster({ leader: 1, entriesPerSecond: 0 });
   cluster.witness(witness);
-  cluster.setDown(silent);
+  cluster.setDown(unreachable);
   return cluster;
 }
 
@@ -73,8 +76,8 @@ describe("the live page with a witness", () => {
   });
 
   it("points suggested commands at a server if one is reachable", () => {
-    const command = (silent: readonly number[]): string =>
-      atCluster("raft watch", clusterOf({ id: 1 }, silent).view());
+    const command = (unreachable: readonly number[]): string =>
+      withEndpoints("raft watch", clusterOf({ id: 1 }, unreachable).view());
     assert.equal(command([]), "raft watch -e 10.0.0.2:7238");
     assert.equal(command([2, 3]), "raft watch -e 10.0.0.1:7238");
   });

@@ -39,9 +39,9 @@ export class ChangeFeed {
   readonly #clock: Clock;
   #changes: readonly LiveChange[] = [];
   /** All changes up to this revision have been read or skipped. */
-  #readTo: Index = 0;
+  #lastReadRevision: Index = 0;
   /** The number of revisions that the next poll reads. Halved if a poll reaches the byte limit. */
-  #span = REVISIONS_MAX;
+  #revisionsPerPoll = REVISIONS_MAX;
   #isPolling = false;
   #polledMs = -Infinity;
 
@@ -65,10 +65,14 @@ export class ChangeFeed {
       const options = { consistency: "stale", timeoutMs: TIMEOUT_MS } as const;
       const { revision, keptFrom } = await this.#store.history(options);
       // The revision can go backwards after the cluster is restored from a backup.
-      if (revision < this.#readTo) this.#readTo = 0;
-      if (revision > this.#readTo && revision >= keptFrom) {
-        const from = Math.max(keptFrom, this.#readTo + 1, revision - this.#span + 1);
-        this.#readTo = await this.#read(from, revision);
+      if (revision < this.#lastReadRevision) this.#lastReadRevision = 0;
+      if (revision > this.#lastReadRevision && revision >= keptFrom) {
+        const from = Math.max(
+          keptFrom,
+          this.#lastReadRevision + 1,
+          revision - this.#revisionsPerPoll + 1,
+        );
+        this.#lastReadRevision = await this.#read(from, revision);
       }
     } catch {
       // The next poll may reach a node that responds.
@@ -98,8 +102,10 @@ export class ChangeFeed {
     } finally {
       this.#clock.clearTimer(timer);
     }
-    const span = bytes >= READ_BYTES_MAX ? Math.ceil(this.#span / 2) : 2 * this.#span;
-    this.#span = Math.min(REVISIONS_MAX, span);
+    const span = bytes >= READ_BYTES_MAX
+      ? Math.ceil(this.#revisionsPerPoll / 2)
+      : 2 * this.#revisionsPerPoll;
+    this.#revisionsPerPoll = Math.min(REVISIONS_MAX, span);
     this.#changes = [...this.#changes, ...read].slice(-CHANGES_MAX);
     // If a limit was reached in the middle of a revision, skip the rest of that revision.
     return Math.max(watch.revision, read.at(-1)?.revision ?? 0);

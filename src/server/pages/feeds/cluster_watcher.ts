@@ -82,9 +82,9 @@ export class ClusterWatcher {
   #intervalMs = POLL_MS;
   /** The last log index seen at the previous poll. */
   #lastIndex = Infinity;
-  #wantedMs = 0;
+  #lastRequestMs = 0;
   /** The time of the last request from a viewer that may see events and keys. */
-  #trustedMs = -Infinity;
+  #lastTrustedRequestMs = -Infinity;
   /** The requests that are waiting for the next view. */
   #waiting: (() => void)[] = [];
   #publishedMs = 0;
@@ -108,17 +108,17 @@ export class ClusterWatcher {
    */
   async view(isTrusted: boolean, seen = 0): Promise<LiveView> {
     const { clock } = this.#options;
-    this.#wantedMs = clock.nowMs();
-    if (isTrusted) this.#trustedMs = this.#wantedMs;
+    this.#lastRequestMs = clock.nowMs();
+    if (isTrusted) this.#lastTrustedRequestMs = this.#lastRequestMs;
     if (this.#timer === null) {
       this.#staleViewId = this.#viewId;
-      this.#publishedMs = this.#wantedMs;
+      this.#publishedMs = this.#lastRequestMs;
       this.#poll();
     }
     if (this.#viewId === seen || this.#viewId === this.#staleViewId) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
-    return this.#view ??= this.#draw(clock.nowMs());
+    return this.#view ??= this.#buildView(clock.nowMs());
   }
 
   /** Stops polling. The next call to `view` starts it again. */
@@ -132,14 +132,14 @@ export class ClusterWatcher {
 
   #poll(): void {
     const { clock } = this.#options;
-    if (clock.nowMs() - this.#wantedMs > WATCHED_MS) return this.close();
+    if (clock.nowMs() - this.#lastRequestMs > WATCHED_MS) return this.close();
     this.#polledMs = clock.nowMs();
     const isLate = this.#polledMs - this.#publishedMs >= this.#intervalMs + LATE_MS;
     this.#intervalMs = this.#isBusy() ? BUSY_POLL_MS : POLL_MS;
-    this.#pollIn(this.#intervalMs);
+    this.#schedulePoll(this.#intervalMs);
     this.#requestAll();
     this.#events.follow([...this.#targets.keys()].filter((address) => this.#isUp(address)));
-    const isTrusted = clock.nowMs() - this.#trustedMs <= WATCHED_MS;
+    const isTrusted = clock.nowMs() - this.#lastTrustedRequestMs <= WATCHED_MS;
     if (isTrusted && this.#hasStore) void this.#changes.poll();
     if (!this.#isAwaited || isLate) this.#publish();
   }
@@ -152,7 +152,7 @@ export class ClusterWatcher {
     return entries >= BUSY_ENTRIES_MIN;
   }
 
-  #pollIn(durationMs: number): void {
+  #schedulePoll(durationMs: number): void {
     const { clock } = this.#options;
     this.#timer = clock.setTimer(() => this.#poll(), durationMs);
     clock.unref?.(this.#timer);
@@ -163,7 +163,7 @@ export class ClusterWatcher {
     const { clock } = this.#options;
     if (this.#timer === null) return;
     clock.clearTimer(this.#timer);
-    this.#pollIn(Math.max(0, this.#polledMs + EVENT_POLL_MS - clock.nowMs()));
+    this.#schedulePoll(Math.max(0, this.#polledMs + EVENT_POLL_MS - clock.nowMs()));
   }
 
   #requestAll(): void {
@@ -274,7 +274,7 @@ export class ClusterWatcher {
     return server?.version.includes("+") === false && server.activity?.usage?.store !== null;
   }
 
-  #draw(nowMs: number): LiveView {
+  #buildView(nowMs: number): LiveView {
     const { clock, servedBy } = this.#options;
     const newest = this.#newest;
     const members = newest?.members ?? [];
@@ -296,7 +296,7 @@ export class ClusterWatcher {
       servedBy,
       endpoints: members.length === 0 ? this.#seeds : members.map(({ address }) => address),
       members: members.map((member) => ({
-        ...this.#drawMember(member, nowMs),
+        ...this.#buildMember(member, nowMs),
         lag: leader === undefined ? null : lagOf(member.id, leader),
       })).sort((a, b) => a.id - b.id),
       ...(witness && { witness }),
@@ -327,7 +327,7 @@ export class ClusterWatcher {
     );
   }
 
-  #drawMember(
+  #buildMember(
     { id, address, voter: isVoter }: StatusMember,
     nowMs: number,
   ): Omit<LiveMember, "lag"> {

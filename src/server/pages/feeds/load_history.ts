@@ -48,7 +48,7 @@ export class LoadHistory {
 
   follow(client: Client): void {
     this.pause();
-    this.#readIn(FIRST_MS, client);
+    this.#scheduleRead(FIRST_MS, client);
   }
 
   /** Stops sampling, but keeps the samples. The pause appears as a gap. */
@@ -58,12 +58,12 @@ export class LoadHistory {
     if (this.#previous !== null) this.#previous = { ...this.#previous, leader: null };
   }
 
-  #readIn(delayMs: number, client: Client): void {
+  #scheduleRead(delayMs: number, client: Client): void {
     const timer = this.#clock.setTimer(async () => {
       const leader = await leaderStatus(client).catch(() => null);
       if (this.#timer !== timer) return;
       this.#add({ atMs: this.#clock.nowMs(), leader });
-      this.#readIn(INTERVAL_MS, client);
+      this.#scheduleRead(INTERVAL_MS, client);
     }, delayMs);
     this.#clock.unref?.(timer);
     this.#timer = timer;

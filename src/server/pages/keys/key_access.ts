@@ -11,7 +11,7 @@ import type { Caller } from "../../../core/wire/messages/hello.ts";
 import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
 import { rulesFor } from "../../../core/state_machine/key_value/key_value_rules.ts";
 import { callerOf, isOfNode } from "../../node/clients/caller.ts";
-import { CROSS_ORIGIN, keysWanted, TOKEN_NAME } from "../page_advice.ts";
+import { credentialsRequiredMessage, CROSS_ORIGIN, TOKEN_NAME } from "../page_advice.ts";
 import type { PageGuard } from "../page_guard.ts";
 import type { PageRequest } from "../page_server.ts";
 
@@ -36,7 +36,7 @@ export async function viewerOf(request: PageRequest, guard: PageGuard): Promise<
     const caller = callerOf(certificate)!;
     callers.push(isOfNode(certificate, []) ? { ...caller, role: "operator" } : caller);
   }
-  const refusal = callers.length > 0 ? null : keysWanted(guard.takesToken, problem);
+  const refusal = callers.length > 0 ? null : credentialsRequiredMessage(guard.takesToken, problem);
   return { callers, hasToken, refusal };
 }
 

@@ -14,7 +14,7 @@ import type {
   LiveLevel,
   LiveLocks,
 } from "../../../core/wire/messages/live_keys.ts";
-import { keysDenied } from "../page_advice.ts";
+import { keysDeniedMessage } from "../page_advice.ts";
 import type { PageGuard } from "../page_guard.ts";
 import type { PageRequest } from "../page_server.ts";
 import { isCovered, readablePrefixes, type Viewer, viewerOf } from "./key_access.ts";
@@ -110,7 +110,7 @@ export class KeyPages {
     );
     if (!isCovered(name, readable)) {
       const links = new Map(readable.map((one) => names.linkTo(one)).map((one) => [one.id, one]));
-      const message = keysDenied(viewer.callers.map((caller) => caller.name));
+      const message = keysDeniedMessage(viewer.callers.map((caller) => caller.name));
       return { code: "denied", message, readable: [...links.values()] };
     }
     const reader = { store, names, options };

@@ -41,9 +41,9 @@ const ROLES: Readonly<Record<NodeState["role"], DrawnRole>> = {
   candidate: "candidate",
   preCandidate: "candidate",
   follower: "follower",
-  down: "silent",
-  silent: "silent",
-  unknown: "silent",
+  down: "unreachable",
+  silent: "unreachable",
+  unknown: "unreachable",
 };
 
 /** The time to draw. Each message stays in flight for at least `shownMs`. */
@@ -115,13 +115,13 @@ function nodeOf(
     lastIndex,
     commitIndex,
     entries,
-    role: isPaused ? "silent" : role === "follower" && !isVoter ? "learner" : ROLES[role],
+    role: isPaused ? "unreachable" : role === "follower" && !isVoter ? "learner" : ROLES[role],
     note: fault === undefined ? gapNote : FAULTS[fault.kind]!,
     votedFor: isDecided ? null : votedFor || null,
     timer: null,
     firstIndex: baseIndex + 1,
     ...(members?.witness === id &&
-      { duty: !isVoter ? "no vote" : lastIndex > baseIndex ? "active" : "idle" }),
+      { witnessState: !isVoter ? "no vote" : lastIndex > baseIndex ? "active" : "idle" }),
   };
 }
 

@@ -12,7 +12,7 @@ import {
   type Span,
   WEIGHTS,
 } from "../../incident/report/report.ts";
-import { durationOf, lasting, timeOfDay } from "../../incident/report/wording.ts";
+import { durationOf, durationText, timeOfDay } from "../../incident/report/wording.ts";
 import { Panel } from "../parts/panel.tsx";
 import { termClass } from "../parts/term_class.ts";
 import { useWidth } from "../parts/use_width.ts";
@@ -82,7 +82,7 @@ function barsOfNode({ id, states, runs }: ReportNode, { report }: Player, y: num
     .map(({ kind, atMs, untilMs = atMs, weight }) => ({
       span: [atMs, untilMs] as const,
       look: weight >= WEIGHTS.trouble ? "fault" : "notable",
-      labels: [`${FAULTS[kind]}, ${lasting(untilMs - atMs)}`, FAULTS[kind]!],
+      labels: [`${FAULTS[kind]}, ${durationText(untilMs - atMs)}`, FAULTS[kind]!],
     }));
   return [
     ...[...roles, ...unrecorded].map((bar) => ({ ...bar, y, height: ROLE_PX })),
@@ -102,7 +102,7 @@ function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.E
     return { span: outage.span, y: 20, height: FAULT_PX, look, labels: labels };
   });
   const gaps = axis.gaps.map((span) => {
-    const long = lasting(span[1] - span[0]);
+    const long = durationText(span[1] - span[0]);
     return { span, y: 0, height: footY, look: "gap", labels: [`${long} not recorded`, long] };
   });
   const marks = report.moments.filter(({ atMs }) => x(atMs) >= LABEL_PX && x(atMs) <= width)

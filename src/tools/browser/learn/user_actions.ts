@@ -46,7 +46,7 @@ function isMember({ facts, node }: LearnSession): boolean {
 }
 
 function isHealed({ facts }: LearnSession): boolean {
-  const running = facts.picture.nodes.filter(({ role }) => role !== "silent");
+  const running = facts.picture.nodes.filter(({ role }) => role !== "unreachable");
   return running.every(({ id, reaches }) =>
     running.every((other) => other.id === id || reaches.includes(other.id))
   );

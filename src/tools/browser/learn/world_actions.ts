@@ -44,7 +44,7 @@ function applyAction(cluster: WorldCluster, action: Action): string {
       return "The network is healed";
     case "slow": {
       const { node, factor } = action;
-      cluster.slowness.set(node, factor);
+      cluster.delayFactors.set(node, factor);
       const speed = factor === 1 ? "the normal time" : `${factor} times as long`;
       return `Messages to and from node ${node} take ${speed}`;
     }

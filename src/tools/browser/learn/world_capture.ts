@@ -41,7 +41,7 @@ export function captureNode(
   return {
     drawn: {
       id,
-      role: isMember ? roleOf(role, isVoter) : "silent",
+      role: isMember ? roleOf(role, isVoter) : "unreachable",
       note: noteOf(cluster, node, isMember),
       // The term and the vote are persisted before any other node can observe them.
       term: storage.currentTerm,
@@ -67,7 +67,7 @@ function hasVote({ voters, votersOld }: Configuration, id: NodeId): boolean {
 }
 
 function roleOf(role: Role | null, isVoter: boolean): DrawnRole {
-  if (role === null) return "silent";
+  if (role === null) return "unreachable";
   if (role === "preCandidate") return "candidate";
   return role === "follower" && !isVoter ? "learner" : role;
 }
@@ -75,7 +75,7 @@ function roleOf(role: Role | null, isVoter: boolean): DrawnRole {
 function noteOf(cluster: WorldCluster, node: CoreNode, isMember: boolean): string {
   if (!node.isUp) return cluster.removed.has(node.id) ? "removed" : "killed";
   if (!isMember) return node.log.length === 0 ? "not a member" : "removed";
-  const factor = cluster.slowness.get(node.id) ?? 1;
+  const factor = cluster.delayFactors.get(node.id) ?? 1;
   return factor === 1 ? "" : `${factor} times slower`;
 }
 

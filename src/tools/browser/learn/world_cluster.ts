@@ -40,8 +40,8 @@ type NextStep =
 export class WorldCluster extends CoreCluster {
   nowMs = 0;
   /** The nodes that have processed an input since `WorldRun` last recorded a frame. */
-  readonly touched = new Set<NodeId>();
-  readonly slowness = new Map<NodeId, number>();
+  readonly changedNodes = new Set<NodeId>();
+  readonly delayFactors = new Map<NodeId, number>();
   /** The nodes that stopped after learning that they were removed. */
   readonly removed = new Set<NodeId>();
   /** Lost messages, kept for drawing until the time at which they would have arrived. */
@@ -126,7 +126,7 @@ export class WorldCluster extends CoreCluster {
   /** The message is lost if the link is cut or the receiver is down. */
   override sent(node: CoreNode, to: NodeId, message: Message): void {
     const from = node.id;
-    const factor = Math.max(this.slowness.get(from) ?? 1, this.slowness.get(to) ?? 1);
+    const factor = Math.max(this.delayFactors.get(from) ?? 1, this.delayFactors.get(to) ?? 1);
     // Messages on one connection arrive in the order in which they were sent.
     const arrivesMs = this.#onLink(from, to).reduce(
       (laterMs, one) => Math.max(laterMs, one.arrivesMs + worldSettings.spacingMs * factor),
@@ -161,7 +161,7 @@ export class WorldCluster extends CoreCluster {
   }
 
   override stepped(node: CoreNode, input: Input): void {
-    this.touched.add(node.id);
+    this.changedNodes.add(node.id);
     super.stepped(node, input);
   }
 
@@ -175,7 +175,7 @@ export class WorldCluster extends CoreCluster {
 
   #stopRemoved(id: NodeId): void {
     this.removed.add(id);
-    this.touched.add(id);
+    this.changedNodes.add(id);
     this.crash(id);
   }
 

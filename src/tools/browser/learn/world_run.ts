@@ -145,13 +145,13 @@ export class WorldRun {
     const last = this.#frames.at(-1);
     const captures = [...cluster.nodes.values()].map((node, position) => {
       const before = last?.captures[position];
-      if (before !== undefined && !isAction && !cluster.touched.has(node.id)) return before;
+      if (before !== undefined && !isAction && !cluster.changedNodes.has(node.id)) return before;
       const capture = captureNode(cluster, node, before);
       const text = before === undefined ? null : describeChange(before, capture, this.nowMs);
       if (text !== null) this.#addEvent(text);
       return capture;
     });
-    cluster.touched.clear();
+    cluster.changedNodes.clear();
     const { committed } = cluster.checker;
     let configuration = last?.configuration ?? cluster.node(1).core.configuration;
     for (let position = last?.committed ?? 0; position < committed.length; position += 1) {

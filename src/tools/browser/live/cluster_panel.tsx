@@ -8,7 +8,7 @@ import { Panel } from "../parts/panel.tsx";
 import { Ring } from "../parts/ring.tsx";
 import { NodeDetails } from "./node_details.tsx";
 import type { PageState } from "./observer.ts";
-import { atCluster } from "./situation.ts";
+import { withEndpoints } from "./situation.ts";
 
 interface ClusterPanelProps {
   readonly state: PageState;
@@ -20,7 +20,7 @@ export function ClusterPanel(
   { state: { view, picture }, selected, setSelected }: ClusterPanelProps,
 ): JSX.Element {
   return (
-    <Panel title="The cluster" command={atCluster("raft status", view)} class="cluster">
+    <Panel title="The cluster" command={withEndpoints("raft status", view)} class="cluster">
       <Ring
         picture={picture}
         selected={selected}

@@ -10,12 +10,12 @@ import { followView } from "./follow_view.ts";
 export interface Feed<T> {
   readonly newest: T | null;
   /** True if the last request to the server failed. */
-  readonly isSilent: boolean;
+  readonly isUnreachable: boolean;
 }
 
 /** Polls `/live`. `take` converts each response to the value that is rendered. */
 export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> {
-  const [feed, setFeed] = useState<Feed<T>>({ newest: null, isSilent: false });
+  const [feed, setFeed] = useState<Feed<T>>({ newest: null, isUnreachable: false });
   useEffect(() => {
     const end = new AbortController();
     void followView({
@@ -25,9 +25,9 @@ export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> 
       signal: end.signal,
       untilVisible,
       onView: (view) => {
-        if (!end.signal.aborted) setFeed({ newest: take(view), isSilent: false });
+        if (!end.signal.aborted) setFeed({ newest: take(view), isUnreachable: false });
       },
-      onError: () => setFeed(({ newest }) => ({ newest, isSilent: true })),
+      onError: () => setFeed(({ newest }) => ({ newest, isUnreachable: true })),
     });
     return () => end.abort();
   }, [token]);

@@ -34,11 +34,11 @@ function Page(): JSX.Element {
   const [token, setToken] = useToken();
   const route = useRoute();
   const observer = useMemo(() => new Observer(), []);
-  const { newest, isSilent } = useFeed(token, (view) => observer.take(view));
-  const headline = isSilent
+  const { newest, isUnreachable } = useFeed(token, (view) => observer.take(view));
+  const headline = isUnreachable
     ? "The server of this page is unreachable"
     : newest?.situation.headline ?? "Connecting to the cluster";
-  useTab(headline, isSilent ? "waiting" : newest?.situation.tone ?? "waiting");
+  useTab(headline, isUnreachable ? "waiting" : newest?.situation.tone ?? "waiting");
   const current = VIEWS.has(route.view) ? route.view : "";
   return (
     <>
@@ -64,7 +64,7 @@ function Page(): JSX.Element {
               meaning="This page retries automatically."
             />
           )
-          : <Cluster seen={newest} {...{ isSilent, route, token, setToken }} />}
+          : <Cluster seen={newest} {...{ isUnreachable, route, token, setToken }} />}
       </main>
     </>
   );
@@ -72,19 +72,19 @@ function Page(): JSX.Element {
 
 interface ClusterProps extends KeysProps {
   readonly seen: PageState;
-  readonly isSilent: boolean;
+  readonly isUnreachable: boolean;
 }
 
-function Cluster({ seen, isSilent, ...props }: ClusterProps): JSX.Element {
+function Cluster({ seen, isUnreachable, ...props }: ClusterProps): JSX.Element {
   const { view } = seen;
-  const situation = isSilent
+  const situation = isUnreachable
     ? serverDown(view, timeOf(view.atMs))
     : { ...seen.situation, meaning: `${seen.situation.meaning} ${termText(view)}` };
   const state = { ...seen, situation };
   return (
     <>
       <Headline {...situation} />
-      <div class={isSilent ? "content old" : "content"}>{contentOf(state, props)}</div>
+      <div class={isUnreachable ? "content old" : "content"}>{contentOf(state, props)}</div>
     </>
   );
 }

@@ -25,7 +25,7 @@ type Known = Pick<LiveMember, "status" | "activity">;
 
 export class LivePicture {
   readonly #known = new Map<number, Known>();
-  readonly #counted = new Map<number, number>();
+  readonly #messageCounts = new Map<number, number>();
   readonly #drawnMs = new Map<string, number>();
   #messages: readonly DrawnMessage[] = [];
 
@@ -49,10 +49,10 @@ export class LivePicture {
   #newMessages(member: LiveMember, view: LiveView, nowMs: number): DrawnMessage[] {
     const { id, activity, ageMs } = member;
     if (activity === null || member.status === null) return [];
-    const before = this.#counted.get(id) ?? 0;
+    const before = this.#messageCounts.get(id) ?? 0;
     // A node resets its message counter if it has not been polled for a while.
     const counted = activity.messageCount < before ? 0 : before;
-    this.#counted.set(id, activity.messageCount);
+    this.#messageCounts.set(id, activity.messageCount);
     return activity.messages.filter(({ number }) => number > counted).flatMap((message) => {
       const { to } = message;
       const kind = message.agrees === null ? message.kind : "answer";
@@ -88,7 +88,7 @@ function asWitness(node: DrawnNode, { isCalled }: LiveWitness, { status }: Known
   const stores = status !== null && status.lastIndex >= status.firstIndex;
   return {
     ...node,
-    duty: !node.isVoter ? "no vote" : isCalled ? "active" : "idle",
+    witnessState: !node.isVoter ? "no vote" : isCalled ? "active" : "idle",
     entries: stores ? node.entries.filter(({ index }) => index >= node.firstIndex) : [],
   };
 }
@@ -119,7 +119,7 @@ function drawNode(
   return {
     id,
     isVoter,
-    role: status?.role ?? "silent",
+    role: status?.role ?? "unreachable",
     note: "",
     term: last?.term ?? 0,
     votedFor: activity?.votedFor || null,

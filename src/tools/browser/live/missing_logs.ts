@@ -5,7 +5,7 @@
  */
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import type { Picture } from "../parts/picture.ts";
-import { capital } from "../../incident/report/wording.ts";
+import { capitalize } from "../../incident/report/wording.ts";
 import { nodesOf } from "../parts/sentences.ts";
 
 interface Reason {
@@ -46,6 +46,6 @@ export function missingTexts(view: LiveView, { nodes }: Pick<Picture, "nodes">):
       .map(({ id }) => id);
     return ids.length === 0
       ? []
-      : `${capital(nodesOf(ids))} ${reason.texts[ids.length === 1 ? 0 : 1]}.`;
+      : `${capitalize(nodesOf(ids))} ${reason.texts[ids.length === 1 ? 0 : 1]}.`;
   });
 }

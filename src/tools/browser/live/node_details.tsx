@@ -7,7 +7,7 @@ import type { JSX } from "preact";
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { Command } from "../parts/command.tsx";
 import { listOf } from "../../incident/report/wording.ts";
-import { atCluster } from "./situation.ts";
+import { withEndpoints } from "./situation.ts";
 import "./node_details.css";
 
 export function NodeDetails(
@@ -40,7 +40,7 @@ export function NodeDetails(
       {commandsFor(member, view).map(([text, command]) => (
         <div key={command}>
           <p>{text}</p>
-          <Command text={atCluster(command, view)} />
+          <Command text={withEndpoints(command, view)} />
         </div>
       ))}
     </section>

@@ -12,7 +12,7 @@ import { Notes, Problems } from "./headline.tsx";
 import { LastHour } from "./last_hour.tsx";
 import { Members } from "./members.tsx";
 import type { PageState } from "./observer.ts";
-import { atCluster, otherNotes } from "./situation.ts";
+import { otherNotes, withEndpoints } from "./situation.ts";
 import "./overview.css";
 
 interface OverviewProps {
@@ -24,14 +24,17 @@ interface OverviewProps {
 export function Overview({ state, token, setToken }: OverviewProps): JSX.Element {
   const { view, situation } = state;
   const [selected, setSelected] = useState<number | null>(null);
-  const [follow, watch] = [atCluster("raft events --follow", view), atCluster("raft watch", view)];
+  const [follow, watch] = [
+    withEndpoints("raft events --follow", view),
+    withEndpoints("raft watch", view),
+  ];
   return (
     <div class="overview">
       <dl class="figures">
         {figuresOf(view).map((figure) => <Tile key={figure.title} {...figure} />)}
       </dl>
       <div class="stack">
-        <Members view={view} command={atCluster("raft member ls", view)} />
+        <Members view={view} command={withEndpoints("raft member ls", view)} />
         <Problems {...situation} />
         <Notes notes={otherNotes(view)} />
         <LastHour />

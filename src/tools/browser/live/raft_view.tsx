@@ -10,7 +10,7 @@ import { Notes, Problems } from "./headline.tsx";
 import { LiveLogs } from "./live_logs.tsx";
 import { Numbers } from "./numbers.tsx";
 import type { PageState } from "./observer.ts";
-import { atCluster, otherNotes } from "./situation.ts";
+import { otherNotes, withEndpoints } from "./situation.ts";
 
 export function RaftView({ state }: { readonly state: PageState }): JSX.Element {
   const { view, picture, samples, entriesPerBox, situation } = state;
@@ -24,7 +24,7 @@ export function RaftView({ state }: { readonly state: PageState }): JSX.Element 
         <LiveLogs {...{ view, picture, entriesPerBox }} />
         <Problems {...situation} />
         <Notes notes={otherNotes(view)} />
-        <Numbers samples={samples} selected={selected} command={atCluster("raft top", view)} />
+        <Numbers samples={samples} selected={selected} command={withEndpoints("raft top", view)} />
       </div>
     </div>
   );

@@ -10,7 +10,7 @@ import type {
   HealthFinding,
 } from "../../../core/wire/messages/health_verdict.ts";
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
-import { capital } from "../../incident/report/wording.ts";
+import { capitalize } from "../../incident/report/wording.ts";
 import { nodesOf } from "../parts/sentences.ts";
 import { flagsText, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
 
@@ -76,7 +76,7 @@ export function serverDown(view: LiveView, time: string): Situation {
     ? { text: "If the demo has ended, start a new one and open its link", command: "raft demo" }
     : {
       text: "Check the cluster from a terminal",
-      command: atCluster("raft status", { ...view, endpoints }),
+      command: withEndpoints("raft status", { ...view, endpoints }),
     };
   return {
     tone: "waiting",
@@ -158,7 +158,7 @@ function summaryOf(view: LiveView): Summary {
     const headline = has("no_quorum")
       ? "No quorum: writes are unavailable"
       : "Writes are unavailable";
-    return { tone: "alarm", headline, meaning: `${capital(cause.message)}.` };
+    return { tone: "alarm", headline, meaning: `${capitalize(cause.message)}.` };
   }
   const meaning = toleranceText(health.failuresTolerated);
   if (health.status === "healthy") {
@@ -230,15 +230,15 @@ function problemOf(finding: HealthFinding, view: LiveView): Problem {
     ? demoRemedies(finding)
     : [...named, ...actions.map((action) => remedyOf(action, view))];
   // One node can have several findings with the same code, so the key includes the message.
-  return { key: `${code} ${nodes.join()} ${message}`, what: capital(message), remedies };
+  return { key: `${code} ${nodes.join()} ${message}`, what: capitalize(message), remedies };
 }
 
 function remedyOf({ code, text, command }: HealthAction, view: LiveView): Remedy {
   // These two commands work on a data directory, and take no endpoints.
   const isLocal = code === "start_node" || code === "recover_cluster";
   return {
-    text: capital(text),
-    command: command === null || isLocal ? command : atCluster(command, view),
+    text: capitalize(text),
+    command: command === null || isLocal ? command : withEndpoints(command, view),
   };
 }
 
@@ -269,7 +269,7 @@ const DEFAULT_ENDPOINT = "127.0.0.1:7238";
  * Adds `-e ENDPOINT` to a command, preferring a responding server to the witness. One endpoint is
  * enough, because the client learns the other members from it.
  */
-export function atCluster(command: string, { endpoints, members, witness }: LiveView): string {
+export function withEndpoints(command: string, { endpoints, members, witness }: LiveView): string {
   const responds = (address: string) =>
     members.some((member) => member.address === address && member.status !== null);
   const witnessAddress = members.find(({ id }) => id === witness?.id)?.address;

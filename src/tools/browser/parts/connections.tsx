@@ -51,7 +51,7 @@ export function Connections(
 ): JSX.Element {
   const { centers, sides } = layout;
   const partition = sides.map((side) => side.nodes.join()).join("|");
-  const reachable = nodes.filter(({ role }) => role !== "silent");
+  const reachable = nodes.filter(({ role }) => role !== "unreachable");
   const pairs = reachable.flatMap((one, i) =>
     reachable.slice(i + 1).filter((other) => isConnected(nodes, one.id, other.id))
       .map((other) => [one, other] as const)

@@ -8,7 +8,7 @@ import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 /** True if the focused element handles this key itself. */
-function isTaken({ key, target }: KeyboardEvent): boolean {
+function isHandledByTarget({ key, target }: KeyboardEvent): boolean {
   if (!(target instanceof Element)) return false;
   if (target.matches("input[type=text]")) return true;
   if (target.matches("select")) return !/^[a-z]$/i.test(key);
@@ -30,7 +30,7 @@ export function useKeys(effectOf: KeyEffects): [boolean, (isOn: boolean) => void
     if (!isOn) return;
     const listen = (event: KeyboardEvent) => {
       if (event.defaultPrevented || event.ctrlKey || event.altKey || event.metaKey) return;
-      const effect = isTaken(event) ? undefined : newest.current(event.key);
+      const effect = isHandledByTarget(event) ? undefined : newest.current(event.key);
       if (effect === undefined) return;
       event.preventDefault();
       if (!event.repeat || event.key.startsWith("Arrow")) effect();

@@ -54,9 +54,11 @@ export function gridOf(nodes: readonly DrawnNode[], columnsMax: number): LogGrid
   const terms = new Map(reference?.entries.map(({ index, term }) => [index, term]));
   const rows = nodes.map((node) => {
     const entries = new Map(node.entries.map((entry) => [entry.index, entry]));
-    const wantedIndex = (node.duty ?? "active") === "active" ? reference?.lastIndex ?? 0 : 0;
+    const wantedIndex = (node.witnessState ?? "active") === "active"
+      ? reference?.lastIndex ?? 0
+      : 0;
     const stateAt = (index: number): CellState => {
-      if (index < node.firstIndex) return node.duty === undefined ? "snapshot" : "none";
+      if (index < node.firstIndex) return node.witnessState === undefined ? "snapshot" : "none";
       if (index > node.lastIndex) return index <= wantedIndex ? "missing" : "none";
       const term = entries.get(index)?.term;
       if (index <= node.commitIndex) return "committed";

@@ -60,8 +60,17 @@ export function Logs(
 
 /** The last entry identifies the whole log (Log Matching, §5.3). */
 function logKey(node: DrawnNode): string {
-  const { id, role, duty, firstIndex, lastIndex, commitIndex, entries } = node;
-  return [id, role, duty, firstIndex, lastIndex, commitIndex, entries.length, entries.at(-1)?.term]
+  const { id, role, witnessState, firstIndex, lastIndex, commitIndex, entries } = node;
+  return [
+    id,
+    role,
+    witnessState,
+    firstIndex,
+    lastIndex,
+    commitIndex,
+    entries.length,
+    entries.at(-1)?.term,
+  ]
     .join();
 }
 

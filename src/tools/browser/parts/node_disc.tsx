@@ -30,19 +30,19 @@ const LETTER_WIDTH = 0.56;
 export function NodeDisc(
   { node, nodes, center: { x, y }, radius, isSelected, isTabStop }: NodeDiscProps,
 ): JSX.Element {
-  const { id, role, term, duty } = node;
+  const { id, role, term, witnessState } = node;
   const votes = nodes.filter((other) => other.isVoter)
     .map((other) => other.votedFor === id && other.term === term);
   const sentence = nodeSentence(node);
   const isSmall = radius < RADIUS_SMALL_PX;
   return useMemo(() => {
     const last = lastLineOf(node);
-    const sizeMax = duty !== undefined ? 18 : isSmall ? 14.5 : 13;
+    const sizeMax = witnessState !== undefined ? 18 : isSmall ? 14.5 : 13;
     const size = Math.min(sizeMax, LINE_WIDTH_MAX / LETTER_WIDTH / last.length);
     const length = last.length * size * LETTER_WIDTH + 10;
     return (
       <g
-        class={`node ${role} ${isSmall ? "small" : ""}${duty ? " witness" : ""}`}
+        class={`node ${role} ${isSmall ? "small" : ""}${witnessState ? " witness" : ""}`}
         data-node={id}
         role="button"
         tabindex={isTabStop ? 0 : -1}
@@ -53,7 +53,7 @@ export function NodeDisc(
         <g style={{ transform: `scale(${radius / 50})` }}>
           <circle class="mark" r="64" />
           <circle class="track" r="56.5" />
-          {bodies[duty !== undefined && role === "learner" ? "follower" : role]}
+          {bodies[witnessState !== undefined && role === "learner" ? "follower" : role]}
           <text class="id" y="-14" font-size={Math.min(26, 110 / `${id}`.length)}>{id}</text>{" "}
           <text class="role" y="6">{roleLabel(node)}</text>
           {last.startsWith("term") && (
@@ -103,5 +103,5 @@ const bodies: Readonly<Record<DrawnNode["role"], JSX.Element>> = {
   candidate: <path class="body" d="M-24-42h48L49 0 24 42h-48L-49 0Z" />,
   follower: <circle class="body" r="50" />,
   learner: <rect class="body" x="-40" y="-40" width="80" height="80" rx="14" />,
-  silent: <circle class="body" r="50" />,
+  unreachable: <circle class="body" r="50" />,
 };

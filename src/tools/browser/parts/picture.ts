@@ -5,8 +5,8 @@
  * @module
  */
 
-/** `silent` means that the node is unreachable. */
-export type DrawnRole = "leader" | "candidate" | "follower" | "learner" | "silent";
+/** `unreachable` means that the node is unreachable. */
+export type DrawnRole = "leader" | "candidate" | "follower" | "learner" | "unreachable";
 
 export interface DrawnEntry {
   readonly index: number;
@@ -16,7 +16,7 @@ export interface DrawnEntry {
 }
 
 /** An `idle` witness receives no entries. An `active` one stores entries in place of a server. */
-export type DrawnDuty = "idle" | "active" | "no vote";
+export type DrawnWitnessState = "idle" | "active" | "no vote";
 
 export interface DrawnNode {
   readonly id: number;
@@ -30,7 +30,7 @@ export interface DrawnNode {
   readonly timer: { readonly leftMs: number; readonly durationMs: number } | null;
   readonly isVoter: boolean;
   /** The state of a witness. Undefined for a server. */
-  readonly duty?: DrawnDuty;
+  readonly witnessState?: DrawnWitnessState;
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly commitIndex: number;
@@ -72,7 +72,7 @@ export function leaderOf({ nodes }: Pick<Picture, "nodes">): DrawnNode | undefin
  * directly or through other nodes.
  */
 export function sidesOf({ nodes }: Pick<Picture, "nodes">): number[][] {
-  const reachable = nodes.filter(({ role }) => role !== "silent");
+  const reachable = nodes.filter(({ role }) => role !== "unreachable");
   const sides: number[][] = [];
   const seen = new Set<number>();
   for (const { id } of reachable) {

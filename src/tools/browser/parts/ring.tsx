@@ -73,7 +73,7 @@ export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Eleme
 
 /** Returns the properties of a node that affect the layout. */
 function shapeOf({ id, role, isVoter, reaches }: DrawnNode): unknown {
-  return [id, isVoter, role === "silent" || reaches];
+  return [id, isVoter, role === "unreachable" || reaches];
 }
 
 function nodeAt(target: EventTarget | null): SVGGElement | null {

@@ -64,8 +64,11 @@ const RADIUS_WANTED_PX = 36;
 /** The radius of a witness relative to the radius of a server. */
 const WITNESS_SHARE = 0.72;
 
-export function radiusOf({ duty }: DrawnNode, { radius }: Pick<RingLayout, "radius">): number {
-  return duty === undefined ? radius : WITNESS_SHARE * radius;
+export function radiusOf(
+  { witnessState }: DrawnNode,
+  { radius }: Pick<RingLayout, "radius">,
+): number {
+  return witnessState === undefined ? radius : WITNESS_SHARE * radius;
 }
 
 type Points = ReadonlyMap<number, Point>;
@@ -81,8 +84,8 @@ export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayo
     nodes.filter(({ id, isVoter }) => isVoter && ids.includes(id)).length;
   const allVotes = votesOf(nodes.map(({ id }) => id));
   // An unreachable node belongs to no side, so it is placed in a group of its own.
-  const silent = nodes.filter(({ role }) => role === "silent").map(({ id }) => [id]);
-  const groups = [...sides, ...silent].sort(([a], [b]) => a! - b!);
+  const unreachable = nodes.filter(({ role }) => role === "unreachable").map(({ id }) => [id]);
+  const groups = [...sides, ...unreachable].sort(([a], [b]) => a! - b!);
   const fitted = spreads.flatMap((spread) => placeGroups(nodes, groups, spread))
     .map((points) => fit(points, width, height - VOTES_PX));
   const apart = fitted.filter((one) => gapOf(one, groups) >= GAP_PX);
@@ -127,7 +130,7 @@ function placeGroups(
     for (const id of group) angles.set(id, 2 * Math.PI * slot++ / slots);
     slot += along;
   }
-  const least = leastTurn(nodes, angles);
+  const least = bestRotation(nodes, angles);
   return turns.map((degrees) => {
     const turn = least + degrees * Math.PI / 180;
     return new Map(groups.flatMap((group) => {
@@ -142,7 +145,7 @@ function placeGroups(
 }
 
 /** Returns the rotation that keeps the nodes closest to their positions without a partition. */
-function leastTurn(nodes: readonly DrawnNode[], angles: ReadonlyMap<number, number>): number {
+function bestRotation(nodes: readonly DrawnNode[], angles: ReadonlyMap<number, number>): number {
   let [x, y] = [0, 0];
   nodes.forEach(({ id }, i) => {
     const point = pointAt(angleOf(i, nodes.length) - angles.get(id)!);

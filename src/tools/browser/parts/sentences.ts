@@ -11,23 +11,27 @@ const roleLabels: Readonly<Record<DrawnRole, string>> = {
   candidate: "Candidate",
   follower: "Follower",
   learner: "Learner",
-  silent: "Unreachable",
+  unreachable: "Unreachable",
 };
 
-export function roleLabel({ role, duty }: Pick<DrawnNode, "role" | "duty">): string {
+export function roleLabel(
+  { role, witnessState }: Pick<DrawnNode, "role" | "witnessState">,
+): string {
   const showsRole = role === "leader" || role === "candidate";
-  return duty === undefined || showsRole ? roleLabels[role] : "Witness";
+  return witnessState === undefined || showsRole ? roleLabels[role] : "Witness";
 }
 
 /** The maximum number of characters that fit in the last text line of a drawn node. */
 const CHARACTERS_MAX = 10;
 
 /** Returns the term, the state of a witness, or the reason why the node is unreachable. */
-export function lastLineOf({ role, note, term, duty }: DrawnNode): string {
-  if (duty !== undefined && (role === "follower" || role === "learner")) return duty;
-  if (role === "silent" && note !== "" && note.length <= CHARACTERS_MAX) return note;
+export function lastLineOf({ role, note, term, witnessState }: DrawnNode): string {
+  if (witnessState !== undefined && (role === "follower" || role === "learner")) {
+    return witnessState;
+  }
+  if (role === "unreachable" && note !== "" && note.length <= CHARACTERS_MAX) return note;
   // The term is unknown if the node has never responded.
-  return role === "silent" && term === 0 ? "" : `term ${term}`;
+  return role === "unreachable" && term === 0 ? "" : `term ${term}`;
 }
 
 /** Starts with the node's visible text, so that voice control users can select the node by it. */
@@ -39,7 +43,7 @@ export function nodeSentence(node: DrawnNode): string {
   return [
     `Node ${id}: ${label}`,
     last,
-    votedFor === null || role === "silent" ? "" : voted,
+    votedFor === null || role === "unreachable" ? "" : voted,
     note === last || note === label ? "" : note,
   ].filter((part) => part !== "").join(", ");
 }

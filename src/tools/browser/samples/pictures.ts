@@ -17,7 +17,7 @@ function node(id: number, terms: string, { role, ...details }: NodeDetails): Dra
     text: i > 0 && terms[i] === terms[i - 1] ? texts[i % 4]! : texts[0]!,
   }));
   const lastIndex = first + entries.length - 1;
-  const isTimed = role !== "leader" && role !== "silent";
+  const isTimed = role !== "leader" && role !== "unreachable";
   return {
     id,
     role,
@@ -61,7 +61,7 @@ const nodes: Readonly<Record<string, readonly DrawnNode[]>> = {
     node(5, "11223", { role: "follower" }),
   ],
   election: [
-    node(1, "11223", { role: "silent", note: "killed" }),
+    node(1, "11223", { role: "unreachable", note: "killed" }),
     node(2, "11223", { role: "follower", term: 4, votedFor: 4 }),
     node(3, "11223", { role: "candidate", term: 4, votedFor: 3 }),
     node(4, "11223", { role: "candidate", term: 4, votedFor: 4 }),
@@ -89,7 +89,7 @@ const nodes: Readonly<Record<string, readonly DrawnNode[]>> = {
   ],
   "three, one paused": [
     ...row(2, "1112", 2),
-    node(3, "11", { role: "silent", note: "paused" }),
+    node(3, "11", { role: "unreachable", note: "paused" }),
   ],
   "nine with long logs": row(9, "111223344556677889", 2).map((one) => ({
     ...one,

@@ -9,7 +9,7 @@ import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { Context } from "./context.ts";
 import { type Cut, type Moment, WEIGHTS } from "./report.ts";
-import { capital, lasting, named } from "./wording.ts";
+import { capitalize, durationText, nodesText } from "./wording.ts";
 
 /** A series of consecutive messages from one node to another that were all lost or delayed. */
 export interface Blockage {
@@ -18,13 +18,13 @@ export interface Blockage {
   readonly fromMs: number;
   untilMs: number;
   /** True if the sender was the leader when the blockage began. */
-  readonly isOfLeader: boolean;
+  readonly isFromLeader: boolean;
   count: number;
   lostCount: number;
   /** The longest delay among the messages that arrived. */
-  heldMs: number;
+  longestDelayMs: number;
   /** True if messages in the opposite direction were delivered during the blockage. */
-  worksBack: boolean;
+  isReverseWorking: boolean;
   /** True if a later message arrived without delay, which proves that the blockage ended. */
   isOver: boolean;
 }
@@ -66,10 +66,10 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
   const links = [...new Map(blockages.map((one) => [`${one.from} to ${one.to}`, one])).values()];
   const nodes = [...new Set(links.flatMap(({ from, to }) => [from, to]))];
   const lostCount = blockages.reduce((sum, one) => sum + one.lostCount, 0);
-  const heldMs = blockages.reduce((most, one) => Math.max(most, one.heldMs), 0);
+  const heldMs = blockages.reduce((most, one) => Math.max(most, one.longestDelayMs), 0);
   const about = { atMs: fromMs, untilMs, nodes };
   const where = links.length > 2
-    ? `between ${named(nodes)}`
+    ? `between ${nodesText(nodes)}`
     : links.map(({ from, to }) => `from node ${from} to node ${to}`).join(" and ");
   // Treat a long delay of several messages as a partition. The sender was not paused, because it
   // kept sending, and a pause of the receiver would have been detected after this long.
@@ -81,7 +81,8 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
       kind: "held_up",
       weight: heldMs >= context.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable,
       clause: `messages ${where} were delayed`,
-      text: `Messages ${where} were delayed by up to ${lasting(heldMs)}. The network was slow, ` +
+      text:
+        `Messages ${where} were delayed by up to ${durationText(heldMs)}. The network was slow, ` +
         "or a node was too busy to send or receive them.",
     });
     return [];
@@ -92,8 +93,8 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
     return [];
   }
   const isOver = blockages.some((one) => one.isOver);
-  const long = `for ${lasting(untilMs - fromMs)}${isOver ? "" : " or longer"}`;
-  const leaders = blockages.filter((one) => one.isOfLeader && one.fromMs < fromMs + LEADER_MS);
+  const long = `for ${durationText(untilMs - fromMs)}${isOver ? "" : " or longer"}`;
+  const leaders = blockages.filter((one) => one.isFromLeader && one.fromMs < fromMs + LEADER_MS);
   const wording = { long, leaderId: leaders[0]?.from };
   // A one-way partition later blocks the other direction too, because a node closes a connection
   // that gets no responses and cannot open a new one.
@@ -108,7 +109,7 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
   }`;
   context.report({ ...about, ...details, weight: WEIGHTS.fault, text });
   if (isOver) {
-    const text = `The network between ${named(nodes)} recovered.`;
+    const text = `The network between ${nodesText(nodes)} recovered.`;
     context.report({ kind: "recovered", atMs: untilMs, nodes, weight: WEIGHTS.detail, text });
   }
   return links.map(({ from, to }) => ({ from, to, span: [fromMs, untilMs] }));
@@ -124,25 +125,29 @@ function describe(
   const sides = sidesOf(links);
   if (sides === null) {
     const nodes = new Set(links.flatMap(({ from, to }) => [from, to]));
-    const clause = `the network between ${named(nodes)} was partitioned`;
-    return { kind: "cut_off", clause, text: `${capital(clause)} ${long}.` };
+    const clause = `the network between ${nodesText(nodes)} was partitioned`;
+    return { kind: "cut_off", clause, text: `${capitalize(clause)} ${long}.` };
   }
   const [few, many] = sides;
   const name = (side: readonly NodeId[]): string =>
-    side.length === 1 && side[0] === leaderId ? `${named(side)}, the leader,` : named(side);
+    side.length === 1 && side[0] === leaderId ? `${nodesText(side)}, the leader,` : nodesText(side);
   const nodes = few.length < many.length ? few : [...few, ...many];
   const outCount = links.filter(({ from }) => few.includes(from)).length;
   if (outCount > 0 && outCount < links.length) {
-    const clause = `${name(few)} ${few.length === 1 ? "was" : "were"} cut off from ${named(many)}`;
-    const text = `${capital(clause)} ${long}, in both directions, and kept running.`;
+    const clause = `${name(few)} ${few.length === 1 ? "was" : "were"} cut off from ${
+      nodesText(many)
+    }`;
+    const text = `${capitalize(clause)} ${long}, in both directions, and kept running.`;
     return { kind: "cut_off", nodes, clause: `${clause} by a network partition`, text };
   }
   const [senders, receivers] = outCount > 0 ? [few, many] : [many, few];
-  const clause = `no message from ${name(senders)} reached ${named(receivers)}`;
-  const isOneWay = links.some(({ worksBack }) => worksBack);
+  const clause = `no message from ${name(senders)} reached ${nodesText(receivers)}`;
+  const isOneWay = links.some(({ isReverseWorking }) => isReverseWorking);
   const text = isOneWay
     ? `The network worked in one direction only: ${clause} ${long}.`
-    : `${capital(clause)} ${long}. The recording does not show whether the other direction worked.`;
+    : `${
+      capitalize(clause)
+    } ${long}. The recording does not show whether the other direction worked.`;
   return { kind: isOneWay ? "one_way" : "cut_off", nodes, clause, text };
 }
 

@@ -51,12 +51,12 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
       }
       const node = context.node(nodeId);
       context.nowMs = atMs;
-      context.isStanding = false;
+      context.isInitialState = false;
       for (const record of records) {
         checkRecord(record, atMs);
         if (record.type === "begin") {
           const { heartbeatMs, electionTimeoutMs } = record;
-          Object.assign(context, { isStanding: true, heartbeatMs, electionTimeoutMs });
+          Object.assign(context, { isInitialState: true, heartbeatMs, electionTimeoutMs });
         } else if (isMark(record, context)) {
           for (const sampler of [links.messages, context.logs, context.states]) sampler.mark();
         }
@@ -96,9 +96,9 @@ const MARKED_INPUTS: ReadonlySet<string> = new Set([
   ...["storageStalled", "storageRoom", "transferLeadership", "connectionLost", "leaderSilent"],
 ]);
 
-function isMark(record: IncidentRecord, { isStanding }: Context): boolean {
+function isMark(record: IncidentRecord, { isInitialState }: Context): boolean {
   if (record.type === "input") return MARKED_INPUTS.has(record.input.type);
-  if (record.type === "role" || record.type === "members") return !isStanding;
+  if (record.type === "role" || record.type === "members") return !isInitialState;
   const { type } = record;
   return type === "end" || type === "clock" || type === "truncated" || type === "installed";
 }

@@ -20,39 +20,41 @@ export function checkRecord(record: IncidentRecord, atMs: number): void {
 function isValid(one: IncidentRecord): boolean {
   switch (one.type) {
     case "begin":
-      return are(one.heartbeatMs, one.electionTimeoutMs) && Number.isFinite(one.wallMs);
+      return areNumbers(one.heartbeatMs, one.electionTimeoutMs) && Number.isFinite(one.wallMs);
     case "role":
-      return ROLES.includes(one.role) && are(one.term, one.votedFor, one.leaderId ?? 0);
+      return ROLES.includes(one.role) && areNumbers(one.term, one.votedFor, one.leaderId ?? 0);
     case "log":
-      return are(one.baseIndex, one.lastIndex, one.commitIndex) &&
-        isListOf(one.termRuns, (run) => are(run?.term, run?.firstIndex));
+      return areNumbers(one.baseIndex, one.lastIndex, one.commitIndex) &&
+        isListOf(one.termRuns, (run) => areNumbers(run?.term, run?.firstIndex));
     case "members": {
       const { voters, votersOld, learners, witness = 0 } = one.configuration ?? {};
-      return are(one.index, witness) &&
-        [voters, votersOld, learners].every((list) => isListOf(list, (member) => are(member?.id)));
+      return areNumbers(one.index, witness) &&
+        [voters, votersOld, learners].every((list) =>
+          isListOf(list, (member) => areNumbers(member?.id))
+        );
     }
     case "effects":
-      return are(one.commitIndex, one.lastIndex, one.durableIndex) &&
+      return areNumbers(one.commitIndex, one.lastIndex, one.durableIndex) &&
         isListOf(one.timers, (change) => isWord(change?.timer));
     case "send":
-      return are(one.send.to) && (one.send.type === "snapshot" || one.send.type === "base" ||
+      return areNumbers(one.send.to) && (one.send.type === "snapshot" || one.send.type === "base" ||
         isValidMessage(one.send.message));
     case "input": {
       const { input } = one;
-      if (input.type === "message") return are(input.from) && isValidMessage(input.message);
-      if (input.type === "transferLeadership") return are(input.target ?? 0);
+      if (input.type === "message") return areNumbers(input.from) && isValidMessage(input.message);
+      if (input.type === "transferLeadership") return areNumbers(input.target ?? 0);
       const hasPeer = ["sent", "connectionLost", "peerReached", "peerGone"].includes(input.type);
-      return !hasPeer || are((input as { readonly peer: unknown }).peer);
+      return !hasPeer || areNumbers((input as { readonly peer: unknown }).peer);
     }
     case "truncated":
-      return are(one.lastIndexKept);
+      return areNumbers(one.lastIndexKept);
     case "installed":
-      return are(one.index);
+      return areNumbers(one.index);
     case "outcome":
       return isWord(one.result);
     case "event":
       return [one.event, one.code ?? "", one.systemCode ?? ""].every(isWord) &&
-        are(...[one.peer, one.node, one.index].filter((field) => field !== undefined)) &&
+        areNumbers(...[one.peer, one.node, one.index].filter((field) => field !== undefined)) &&
         (one.recovery === undefined || isValidRecovery(one.recovery));
     case "clock":
       return Number.isFinite(one.jumpMs) && Number.isFinite(one.wallMs);
@@ -63,16 +65,17 @@ function isValid(one: IncidentRecord): boolean {
 
 function isValidRecovery(recovery: unknown): boolean {
   const { event, clusterId, nodeId, index, timeMs } = Object(recovery);
-  return RECOVERY_EVENTS.includes(event) && isWord(clusterId) && are(nodeId, index, timeMs) &&
+  return RECOVERY_EVENTS.includes(event) && isWord(clusterId) &&
+    areNumbers(nodeId, index, timeMs) &&
     timeMs < WALL_MS_MAX;
 }
 
 function isValidMessage(message: unknown): boolean {
   const { type, term, prevLogIndex = 0, leaderCommit = 0, matchIndex = 0 } = Object(message);
-  return isWord(type) && are(term, prevLogIndex, leaderCommit, matchIndex);
+  return isWord(type) && areNumbers(term, prevLogIndex, leaderCommit, matchIndex);
 }
 
-function are(...numbers: readonly unknown[]): boolean {
+function areNumbers(...numbers: readonly unknown[]): boolean {
   return numbers.every((one) => typeof one === "number" && one >= 0 && one < 2 ** 53);
 }
 

@@ -20,7 +20,7 @@ import type { Index, NodeId, Term, TermRun } from "../../../base/types.ts";
 import { damaged, type IncidentRecord } from "../incident_file.ts";
 import type { LogState, Members, Moment, NodeState, Span } from "./report.ts";
 import { Downsampler } from "./downsampler.ts";
-import { lasting } from "./wording.ts";
+import { durationText } from "./wording.ts";
 
 export interface Analyzer {
   visit(record: IncidentRecord, node: NodeView): void;
@@ -109,7 +109,7 @@ interface Repeated {
 export class Context {
   nowMs = 0;
   /** True during the records that begin a section. They describe existing state, not changes. */
-  isStanding = false;
+  isInitialState = false;
   heartbeatMs = 100;
   electionTimeoutMs = 1_000;
   /** Null if the recording does not include the bootstrap. */
@@ -138,7 +138,7 @@ export class Context {
 
   /** Adds an event to the timeline. Events may be added in any order. */
   report(moment: Moment): void {
-    if (this.#moments.push(moment) >= 2 * TIMELINE_EVENTS_MAX) this.#dropLightest();
+    if (this.#moments.push(moment) >= 2 * TIMELINE_EVENTS_MAX) this.#dropLeastSevere();
   }
 
   /** Reports an event that concerns one node. The default time is now. */
@@ -173,7 +173,7 @@ export class Context {
   moments(): Moment[] {
     for (const repeated of this.#repeated.values()) this.#reportRepeated(repeated);
     this.#repeated.clear();
-    this.#dropLightest();
+    this.#dropLeastSevere();
     return this.#moments.toSorted((a, b) => a.atMs - b.atMs || b.weight - a.weight);
   }
 
@@ -266,11 +266,13 @@ export class Context {
 
   #reportRepeated({ first, untilMs, count }: Repeated): void {
     if (count === 1) return this.report(first);
-    const text = `${first.text} This happened ${count} times in ${lasting(untilMs - first.atMs)}.`;
+    const text = `${first.text} This happened ${count} times in ${
+      durationText(untilMs - first.atMs)
+    }.`;
     this.report({ ...first, untilMs, text });
   }
 
-  #dropLightest(): void {
+  #dropLeastSevere(): void {
     if (this.#moments.length <= TIMELINE_EVENTS_MAX) return;
     this.droppedCount += this.#moments.length - TIMELINE_EVENTS_MAX;
     this.#moments = this.#moments.sort((a, b) => b.weight - a.weight).slice(0, TIMELINE_EVENTS_MAX);

@@ -44,7 +44,7 @@ export class Downsampler<Thing> {
     }
     this.#sinceMarkCount += 1;
     this.#kept.push({ item, priority });
-    if (this.#kept.length >= 2 * this.#countMax + NEAR_COUNT) this.#thin(NEAR_COUNT);
+    if (this.#kept.length >= 2 * this.#countMax + NEAR_COUNT) this.#downsample(NEAR_COUNT);
   }
 
   /** Raises the priority of the items just before and after the current position. */
@@ -59,7 +59,7 @@ export class Downsampler<Thing> {
 
   /** Returns the retained items, in the order in which they were added. */
   take(): Thing[] {
-    this.#thin(0);
+    this.#downsample(0);
     return this.#kept.map(({ item }) => item);
   }
 
@@ -67,7 +67,7 @@ export class Downsampler<Thing> {
    * Drops the items with the lowest priority. The newest `sparedCount` items are exempt, because a
    * later mark may still raise their priority.
    */
-  #thin(sparedCount: number): void {
+  #downsample(sparedCount: number): void {
     const spared = this.#kept.splice(this.#kept.length - sparedCount);
     const ranks = Float64Array.from(this.#kept, ({ priority }) => priority).sort((a, b) => a - b);
     const least = ranks.at(-this.#countMax) ?? -1;

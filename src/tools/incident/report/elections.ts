@@ -11,7 +11,7 @@ import type { NodeId, Term } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
 import type { Analyzer, Context, NodeView } from "./context.ts";
 import { WEIGHTS } from "./report.ts";
-import { capital, lasting, named } from "./wording.ts";
+import { capitalize, durationText, nodesText } from "./wording.ts";
 
 /**
  * Limits the terms tracked at once. At the limit, the oldest term is reported and later votes for
@@ -41,7 +41,7 @@ interface Election {
   readonly candidates: Map<NodeId, Candidacy>;
   won: { readonly by: NodeId; readonly atMs: number } | null;
   /** The leadership transfer that the leader of this term started, if any. */
-  handover: { atMs: number; from: NodeId; to: NodeId; why: string; isAsked: boolean } | null;
+  handover: { atMs: number; from: NodeId; to: NodeId; why: string; isRequested: boolean } | null;
 }
 
 interface ElectionView {
@@ -51,7 +51,7 @@ interface ElectionView {
    */
   leader: { readonly id: NodeId; contactMs: number; isGone: boolean } | null;
   /** The time of the last request for this node to transfer its leadership. */
-  askedMs: number;
+  transferRequestedMs: number;
   /** The current series of pre-vote rounds, if any. */
   preVote: (Candidacy & { count: number; lastMs: number }) | null;
 }
@@ -74,7 +74,10 @@ export class Elections implements Analyzer {
     const { nowMs } = this.#context;
     let view = this.#views.get(node.id);
     if (view === undefined) {
-      this.#views.set(node.id, view = { leader: null, askedMs: -Infinity, preVote: null });
+      this.#views.set(
+        node.id,
+        view = { leader: null, transferRequestedMs: -Infinity, preVote: null },
+      );
     }
     if (record.type === "role") this.#role(node, view, record);
     else if (record.type === "send") {
@@ -83,13 +86,13 @@ export class Elections implements Analyzer {
     } else if (record.type === "input") {
       const { input } = record;
       if (input.type === "message") this.#arrive(node, view, input.from, input.message);
-      else if (input.type === "transferLeadership") view.askedMs = nowMs;
+      else if (input.type === "transferLeadership") view.transferRequestedMs = nowMs;
       else if (input.type === "peerGone" && view.leader?.id === input.peer) {
         view.leader.isGone = true;
       }
     } else if (record.type === "event" && record.event === "stopped") {
       for (const { handover } of this.#elections.values()) {
-        if (handover?.from !== node.id || !handover.isAsked) continue;
+        if (handover?.from !== node.id || !handover.isRequested) continue;
         if (nowMs - handover.atMs < STOPPING_MS) handover.why = "it was about to stop";
       }
     } else if (record.type === "end") {
@@ -113,8 +116,8 @@ export class Elections implements Analyzer {
   }
 
   #role(node: NodeView, view: ElectionView, now: RoleRecord): void {
-    const { nowMs, isStanding } = this.#context;
-    if (!isStanding) {
+    const { nowMs, isInitialState } = this.#context;
+    if (!isInitialState) {
       if (node.role === "leader" && now.role !== "leader") this.#stepDown(node, now);
       if (now.term > node.term && (now.role === "candidate" || now.role === "leader")) {
         const reason = this.#transferReason(node) ?? view.preVote?.reason ??
@@ -163,7 +166,7 @@ export class Elections implements Analyzer {
     if (leader.isGone) {
       return { text: `the process of its leader, node ${leader.id}, had ended`, weight };
     }
-    const silence = lasting(nowMs - leader.contactMs);
+    const silence = durationText(nowMs - leader.contactMs);
     return { text: `it had no message from its leader, node ${leader.id}, for ${silence}`, weight };
   }
 
@@ -177,17 +180,24 @@ export class Elections implements Analyzer {
       view.preVote.lastMs = nowMs;
     } else if (message.type === "timeoutNow") {
       const fault = faultOf(node) ?? (node.isFull ? "its disk was full" : null);
-      const isAsked = fault === null && nowMs - view.askedMs <= 2 * electionTimeoutMs;
+      const isRequested = fault === null &&
+        nowMs - view.transferRequestedMs <= 2 * electionTimeoutMs;
       const { witness, voters } = members.at(-1) ?? {};
       const why = fault ??
-        (isAsked
+        (isRequested
           ? "a transfer was requested"
           : witness === node.id
           ? "it is a witness"
           : voters?.includes(node.id) === false
           ? "it was no longer a voter"
           : "");
-      this.#election(message.term).handover ??= { atMs: nowMs, from: node.id, to, why, isAsked };
+      this.#election(message.term).handover ??= {
+        atMs: nowMs,
+        from: node.id,
+        to,
+        why,
+        isRequested,
+      };
     }
   }
 
@@ -231,7 +241,7 @@ export class Elections implements Analyzer {
     const hasNoQuorum = now.term === node.term && node.hasInput("quorum");
     const why = now.term > node.term ? `it learned of term ${now.term}${from}` : faultOf(node) ??
       (hasNoQuorum
-        ? `no majority had responded for ${lasting(context.electionTimeoutMs)}`
+        ? `no majority had responded for ${durationText(context.electionTimeoutMs)}`
         : "the members had changed");
     // The step-down is only a detail if a leadership transfer explains it. A leader with a disk or
     // state problem transfers leadership too, but that record may come later in this turn.
@@ -245,10 +255,10 @@ export class Elections implements Analyzer {
     if (view.preVote === null) return;
     const { atMs, lastMs, count, reason, votes } = view.preVote;
     view.preVote = null;
-    const often = count === 1 ? "" : ` ${counted(count, "time")} in ${lasting(lastMs - atMs)}`;
+    const often = count === 1 ? "" : ` ${counted(count, "time")} in ${durationText(lastMs - atMs)}`;
     const refusers = votersOf(votes, false);
     const answer = refusers.length > 0
-      ? ` ${capital(named(refusers))} refused.`
+      ? ` ${capitalize(nodesText(refusers))} refused.`
       : votes.size === 0
       ? " No node responded."
       : "";
@@ -273,10 +283,10 @@ export class Elections implements Analyzer {
       const [granters, refusers] = [votersOf(votes, true), votersOf(votes, false)];
       const got = granters.length === 0
         ? "no vote but its own"
-        : `the ${granters.length === 1 ? "vote" : "votes"} of ${named(granters)}`;
-      const refused = refusers.length === 0 ? "" : `; ${named(refusers)} refused`;
+        : `the ${granters.length === 1 ? "vote" : "votes"} of ${nodesText(granters)}`;
+      const refused = refusers.length === 0 ? "" : `; ${nodesText(refusers)} refused`;
       const end = won?.by === id
-        ? `It became leader ${lasting(Math.max(0, won.atMs - atMs))} later, with ${got}`
+        ? `It became leader ${durationText(Math.max(0, won.atMs - atMs))} later, with ${got}`
         : `The recording does not show that it won. It received ${got}`;
       const text = `Node ${id} started an election in term ${term}${why}. ${end}${refused}.`;
       context.report({ kind: "term", atMs, nodes: [id], weight: reason.weight, text });
@@ -291,7 +301,7 @@ export class Elections implements Analyzer {
     if (handover === null) return;
     const { atMs, from, to, why } = handover;
     const clause = `node ${from} transferred leadership to node ${to}`;
-    const text = `${capital(clause)}${why && ` because ${why}`}.`;
+    const text = `${capitalize(clause)}${why && ` because ${why}`}.`;
     const nodes = [from, to];
     context.report({ kind: "handover", atMs, nodes, weight: WEIGHTS.notable, clause, text });
   }

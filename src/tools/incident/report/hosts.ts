@@ -12,7 +12,7 @@ import type { IncidentHeader, IncidentRecord } from "../incident_file.ts";
 import { labelOf } from "./liveness.ts";
 import type { Analyzer, Context, NodeView } from "./context.ts";
 import { type Condition, WEIGHTS } from "./report.ts";
-import { lasting } from "./wording.ts";
+import { durationText } from "./wording.ts";
 
 /**
  * The threshold for reporting a timer delay or an fsync. It is raised to two heartbeat intervals if
@@ -29,7 +29,7 @@ const OFF_MS = 2_000;
 /** The start of a condition, and the node's label at that time. */
 interface Onset {
   readonly atMs: number;
-  readonly who: string;
+  readonly nodeLabel: string;
 }
 
 class Host {
@@ -74,7 +74,7 @@ export class Hosts implements Analyzer {
   }
 
   visit(record: IncidentRecord, node: NodeView): void {
-    const { nowMs, isStanding } = this.#context;
+    const { nowMs, isInitialState } = this.#context;
     let host = this.#hosts.get(node.id);
     if (host === undefined) this.#hosts.set(node.id, host = new Host());
     switch (record.type) {
@@ -85,13 +85,13 @@ export class Hosts implements Analyzer {
         else if (input.type === "durable") this.#endSync(node, host, true);
         else if (input.type === "storageRoom") this.#setFull(node, host, input.isFull);
         else if (input.type === "storageStalled") {
-          host.sync ??= { atMs: nowMs, who: labelOf(node) };
+          host.sync ??= { atMs: nowMs, nodeLabel: labelOf(node) };
           host.isStalled = true;
         }
         return;
       }
       case "role":
-        host.willStoreVote = !isStanding &&
+        host.willStoreVote = !isInitialState &&
           (record.term !== node.term || record.votedFor !== node.votedFor);
         return;
       case "effects":
@@ -117,7 +117,7 @@ export class Hosts implements Analyzer {
     }
   }
 
-  get #longMs(): number {
+  get #slowThresholdMs(): number {
     return Math.max(LONG_MS, 2 * this.#context.heartbeatMs);
   }
 
@@ -136,7 +136,7 @@ export class Hosts implements Analyzer {
     host.storesVote = host.willStoreVote;
     host.willStoreVote = false;
     if (effects.durableIndex < effects.lastIndex) {
-      host.sync ??= { atMs: nowMs, who: labelOf(node) };
+      host.sync ??= { atMs: nowMs, nodeLabel: labelOf(node) };
     } else if (!host.isStalled) host.sync = null;
   }
 
@@ -145,7 +145,10 @@ export class Hosts implements Analyzer {
     const context = this.#context;
     const { nowMs } = context;
     const { turnMs: atMs, dueMs } = host;
-    if (nowMs - atMs < this.#longMs || nowMs - Math.min(...dueMs.values()) < this.#longMs) return;
+    if (
+      nowMs - atMs < this.#slowThresholdMs ||
+      nowMs - Math.min(...dueMs.values()) < this.#slowThresholdMs
+    ) return;
     dueMs.clear();
     if (node.pauses.length < TIMELINE_RUNS_MAX) node.pauses.push([atMs, nowMs]);
     // Discard the pending fsync, because it may have finished at any time during the pause.
@@ -163,7 +166,7 @@ export class Hosts implements Analyzer {
       untilMs: nowMs,
       nodes: [node.id],
       weight: host.isStalled ? WEIGHTS.detail : isLong ? WEIGHTS.fault : WEIGHTS.notable,
-      text: `${labelOf(node)} was paused for ${lasting(nowMs - atMs)}: ${why}.`,
+      text: `${labelOf(node)} was paused for ${durationText(nowMs - atMs)}: ${why}.`,
     });
   }
 
@@ -174,15 +177,15 @@ export class Hosts implements Analyzer {
     host.isStalled = false;
     // The disk-full event already covers an fsync that waited for free space.
     if (sync === null || host.full !== null || fullMs >= sync.atMs) return;
-    if ((!isStalled && context.nowMs - sync.atMs < this.#longMs)) return;
+    if ((!isStalled && context.nowMs - sync.atMs < this.#slowThresholdMs)) return;
     const tookMs = context.nowMs - sync.atMs;
-    const disk = `The disk of n${sync.who.slice(1)}`;
+    const disk = `The disk of n${sync.nodeLabel.slice(1)}`;
     const about = { atMs: sync.atMs, untilMs: context.nowMs, nodes: [node.id] };
     const took = isDone
-      ? `a sync took ${lasting(tookMs)}`
-      : `a sync was still unfinished after ${lasting(tookMs)}, where the node's recorded ` +
+      ? `a sync took ${durationText(tookMs)}`
+      : `a sync was still unfinished after ${durationText(tookMs)}, where the node's recorded ` +
         "events end";
-    const cost = sync.who.includes("leader")
+    const cost = sync.nodeLabel.includes("leader")
       ? " A leader must sync a write before it acknowledges it."
       : "";
     if (isStalled) {
@@ -201,7 +204,7 @@ export class Hosts implements Analyzer {
 
   #setFull(node: NodeView, host: Host, isFull: boolean): void {
     const failedSync = host.isStalled ? host.sync : null;
-    if (isFull) host.full ??= failedSync ?? { atMs: this.#context.nowMs, who: labelOf(node) };
+    if (isFull) host.full ??= failedSync ?? { atMs: this.#context.nowMs, nodeLabel: labelOf(node) };
     else this.#endFull(node, host, true);
   }
 
@@ -211,13 +214,13 @@ export class Hosts implements Analyzer {
     host.full = null;
     const { nowMs } = this.#context;
     host.fullMs = nowMs;
-    const later = `${lasting(nowMs - full.atMs)} later`;
+    const later = `${durationText(nowMs - full.atMs)} later`;
     const isWitness = this.#context.members.at(-1)?.witness === node.id;
     const [condition, what]: [Condition, string] = host.isDirectoryGone
-      ? ["directory_gone", `The data directory of n${full.who.slice(1)} was missing`]
+      ? ["directory_gone", `The data directory of n${full.nodeLabel.slice(1)} was missing`]
       : isWitness
       ? ["no_space", `The witness, node ${node.id}, had no space for entries`]
-      : ["disk_full", `The disk of n${full.who.slice(1)} was full`];
+      : ["disk_full", `The disk of n${full.nodeLabel.slice(1)} was full`];
     host.isDirectoryGone = false;
     const recovery = condition === "directory_gone"
       ? "The directory was available, and the node could store entries again"
@@ -243,7 +246,7 @@ export class Hosts implements Analyzer {
 
   #jump({ id }: NodeView, jumpMs: number): void {
     this.#aheadMs.set(id, (this.#aheadMs.get(id) ?? 0) + jumpMs);
-    const by = `${jumpMs > 0 ? "forward" : "back"} by ${lasting(Math.abs(jumpMs))}`;
+    const by = `${jumpMs > 0 ? "forward" : "back"} by ${durationText(Math.abs(jumpMs))}`;
     const why = jumpMs > 0
       ? "its time was changed, or the machine was suspended"
       : "its time was changed";
@@ -264,7 +267,7 @@ export class Hosts implements Analyzer {
     if (!isChanged) return;
     this.#aheadMs.set(id, aheadMs);
     if (Math.abs(aheadMs) < OFF_MS || tracks.every((other) => other === id)) return;
-    const off = `${lasting(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
+    const off = `${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
     const text = `The clock of node ${id} was ${off} the times in this report. The timestamps in ` +
       "its log differ by that amount.";
     this.#context.report({ kind: "clock_off", atMs, nodes: [id], weight: WEIGHTS.notable, text });

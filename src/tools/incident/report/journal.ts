@@ -11,7 +11,7 @@ import type { Index, Member, NodeId } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
 import type { Analyzer, Context, NodeView } from "./context.ts";
 import { type Members, type MomentKind, WEIGHTS } from "./report.ts";
-import { named } from "./wording.ts";
+import { nodesText } from "./wording.ts";
 
 const { detail, notable, trouble, fault } = WEIGHTS;
 
@@ -51,7 +51,7 @@ export class Journal implements Analyzer {
   readonly #context: Context;
   #configurationIndex: Index = -1;
   /** The last configuration that was not joint. */
-  #settled: Members | null = null;
+  #lastStableMembers: Members | null = null;
 
   constructor(context: Context) {
     this.#context = context;
@@ -124,8 +124,8 @@ export class Journal implements Analyzer {
     if (context.members.length === TIMELINE_EVENTS_MAX) context.members.shift();
     context.members.push(now);
     if (votersOld.length > 0) return;
-    const before = this.#settled ?? now;
-    this.#settled = now;
+    const before = this.#lastStableMembers ?? now;
+    this.#lastStableMembers = now;
     const [all, allBefore] = [now, before].map((one) => [...one.voters, ...one.learners]);
     const removed = allBefore!.filter((id) => !all!.includes(id));
     const changes = ([
@@ -137,13 +137,13 @@ export class Journal implements Analyzer {
     if (changes.length === 0) return;
     const isForming = bootstrapMs !== null && atMs - bootstrapMs < FORMING_MS &&
       before.voters.every((id) => voters.includes(id)) && removed.length === 0;
-    const what = changes.map(([ids, did]) => `${named(ids)} ${did}`).join(", ");
+    const what = changes.map(([ids, did]) => `${nodesText(ids)} ${did}`).join(", ");
     context.report({
       kind: "members",
       atMs,
       nodes: changes.flatMap(([ids]) => ids),
       weight: isForming ? detail : notable,
-      text: `The members changed: ${what}. The voters were then ${named(voters)}.`,
+      text: `The members changed: ${what}. The voters were then ${nodesText(voters)}.`,
     });
   }
 }

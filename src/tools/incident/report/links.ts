@@ -24,18 +24,18 @@ const LATE_MS = 250;
 interface Link {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The send time of the latest timely message. `tookMs` is its latency. */
-  workedMs: number;
-  tookMs: number;
+  /** The send time of the latest timely message. `latencyMs` is its latency. */
+  lastTimelySendMs: number;
+  latencyMs: number;
   blockage: Blockage | null;
 }
 
 interface SentMessage {
-  readonly way: Link;
+  readonly link: Link;
   readonly message: [...ReportMessage];
-  /** The `workedMs` of the opposite link when this message was sent. */
-  readonly backWorkedMs: number;
-  readonly isOfLeader: boolean;
+  /** The `lastTimelySendMs` of the opposite link when this message was sent. */
+  readonly reverseTimelySendMs: number;
+  readonly isFromLeader: boolean;
 }
 
 export class Links implements Analyzer {
@@ -65,15 +65,15 @@ export class Links implements Analyzer {
     const link = this.#link(from, node.id);
     if (record.cause === 0) {
       // The send is not recorded, so estimate its time from the link's last latency.
-      const sentMs = Math.max(0, rounded(nowMs - link.tookMs));
-      return this.#keep([sentMs, from, node.id, kindOf(message), link.tookMs], message);
+      const sentMs = Math.max(0, rounded(nowMs - link.latencyMs));
+      return this.#keep([sentMs, from, node.id, kindOf(message), link.latencyMs], message);
     }
     const sent = this.#sends[record.cause - this.#firstNumber];
-    if (sent?.way !== link) return;
-    const tookMs = sent.message[4] = rounded(nowMs - sent.message[0]);
-    if (tookMs > this.#lateMs) return;
-    link.workedMs = sent.message[0];
-    link.tookMs = tookMs;
+    if (sent?.link !== link) return;
+    const latencyMs = sent.message[4] = rounded(nowMs - sent.message[0]);
+    if (latencyMs > this.#lateMs) return;
+    link.lastTimelySendMs = sent.message[0];
+    link.latencyMs = latencyMs;
   }
 
   finish(): void {
@@ -92,7 +92,7 @@ export class Links implements Analyzer {
     const known = this.#links.get(from)?.get(to);
     if (known !== undefined) return known;
     for (const id of [from, to]) this.#context.node(id);
-    const link = { from, to, workedMs: -Infinity, tookMs: 0.2, blockage: null };
+    const link = { from, to, lastTimelySendMs: -Infinity, latencyMs: 0.2, blockage: null };
     this.#links.set(from, (this.#links.get(from) ?? new Map()).set(to, link));
     return link;
   }
@@ -107,9 +107,9 @@ export class Links implements Analyzer {
     const isPaired = body !== null && !body.type.startsWith("installSnapshot");
     if (isPaired) this.#keep(message, body);
     const link = this.#link(node.id, send.to);
-    const backWorkedMs = this.#link(send.to, node.id).workedMs;
-    const isOfLeader = node.role === "leader";
-    this.#sends.push(isPaired ? { way: link, message, backWorkedMs, isOfLeader } : null);
+    const reverseTimelySendMs = this.#link(send.to, node.id).lastTimelySendMs;
+    const isFromLeader = node.role === "leader";
+    this.#sends.push(isPaired ? { link, message, reverseTimelySendMs, isFromLeader } : null);
     this.#classifyUntil(nowMs - ARRIVAL_MS_MAX);
   }
 
@@ -138,7 +138,7 @@ export class Links implements Analyzer {
     this.#first = 0;
   }
 
-  #classify({ way, message, backWorkedMs, isOfLeader }: SentMessage): void {
+  #classify({ link, message, reverseTimelySendMs, isFromLeader }: SentMessage): void {
     const context = this.#context;
     const [sentMs, from, to] = message;
     if (message[4] === "unknown") {
@@ -148,32 +148,32 @@ export class Links implements Analyzer {
     const fate = message[4];
     // End a blockage after a long time without messages. A link between two followers can be unused
     // for hours.
-    if (sentMs - (way.blockage?.untilMs ?? sentMs) > 3 * context.electionTimeoutMs) {
-      this.#unblock(way);
+    if (sentMs - (link.blockage?.untilMs ?? sentMs) > 3 * context.electionTimeoutMs) {
+      this.#unblock(link);
     }
     if (fate !== "lost" && fate <= this.#lateMs) {
-      if (way.blockage === null) return;
-      way.blockage.untilMs = Math.max(way.blockage.untilMs, sentMs);
-      way.blockage.isOver = true;
-      return this.#unblock(way);
+      if (link.blockage === null) return;
+      link.blockage.untilMs = Math.max(link.blockage.untilMs, sentMs);
+      link.blockage.isOver = true;
+      return this.#unblock(link);
     }
-    const blockage = way.blockage ??= {
+    const blockage = link.blockage ??= {
       from,
       to,
       fromMs: sentMs,
       untilMs: sentMs,
-      isOfLeader,
+      isFromLeader,
       count: 0,
       lostCount: 0,
-      heldMs: 0,
-      worksBack: false,
+      longestDelayMs: 0,
+      isReverseWorking: false,
       isOver: false,
     };
     blockage.untilMs = Math.max(blockage.untilMs, sentMs);
     blockage.count += 1;
     if (fate === "lost") blockage.lostCount += 1;
-    else blockage.heldMs = Math.max(blockage.heldMs, fate);
-    blockage.worksBack ||= backWorkedMs > blockage.fromMs + context.heartbeatMs;
+    else blockage.longestDelayMs = Math.max(blockage.longestDelayMs, fate);
+    blockage.isReverseWorking ||= reverseTimelySendMs > blockage.fromMs + context.heartbeatMs;
   }
 
   #unblock(link: Link): void {

@@ -15,7 +15,7 @@ import type { NodeId } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
 import type { Analyzer, Context, NodeView } from "./context.ts";
 import { type Moment, WEIGHTS } from "./report.ts";
-import { lasting, named } from "./wording.ts";
+import { durationText, nodesText } from "./wording.ts";
 
 /** The evidence about a node that is not recording, collected since its last known activity. */
 interface Absence {
@@ -25,16 +25,16 @@ interface Absence {
   readonly isAliveCurrent: boolean;
   /** The node's shutdown, if it recorded one. */
   readonly stop: Moment | null;
-  /** When a connection to the node was first closed (`cut`) and first refused (`gone`). */
-  cut: Observation | null;
-  gone: Observation | null;
-  finders: NodeId[];
+  /** When a connection to the node was first closed (`firstClose`) and first refused (`firstRefusal`). */
+  firstClose: Observation | null;
+  firstRefusal: Observation | null;
+  refusedNodeIds: NodeId[];
   /** The period in which other nodes repeatedly sent requests to the node. */
-  asked: [fromMs: number, untilMs: number] | null;
+  requestSpan: [fromMs: number, untilMs: number] | null;
   /** For each sender: since when its recording would have shown a response. */
   readonly waitingSince: Map<NodeId, number>;
   /** True if one sender has waited for a response for longer than an election timeout. */
-  isUnanswered: boolean;
+  hasTimedOut: boolean;
   /** When the node completed a handshake. A starting node does this before it begins to record. */
   reachedMs: number | null;
 }
@@ -77,7 +77,7 @@ export class Liveness implements Analyzer {
       if (record.event === "stopped") this.#stops.set(node.id, stopOf(node, record, nowMs));
       if (record.event !== "disconnected") return;
       const lost = this.#afterHandshake(record.peer ?? node.id);
-      if (lost !== null) lost.cut ??= { atMs: nowMs, by: node };
+      if (lost !== null) lost.firstClose ??= { atMs: nowMs, by: node };
     } else if (record.type === "send") {
       const { send } = record;
       if ("message" in send && send.message.type.endsWith("Request")) {
@@ -86,12 +86,12 @@ export class Liveness implements Analyzer {
     } else if (record.type === "input") {
       const { input, cause } = record;
       if (input.type === "message" && cause === 0) this.#onMessage(input.from, node);
-      const reached = input.type === "peerReached" ? this.#of(input.peer) : null;
+      const reached = input.type === "peerReached" ? this.#absenceOf(input.peer) : null;
       if (reached !== null && !isJustStopped(reached, nowMs)) reached.reachedMs ??= nowMs;
       const gone = input.type === "peerGone" ? this.#afterHandshake(input.peer) : null;
       if (gone === null) return;
-      gone.gone ??= { atMs: nowMs, by: node };
-      if (!gone.finders.includes(node.id)) gone.finders.push(node.id);
+      gone.firstRefusal ??= { atMs: nowMs, by: node };
+      if (!gone.refusedNodeIds.includes(node.id)) gone.refusedNodeIds.push(node.id);
     }
   }
 
@@ -103,7 +103,7 @@ export class Liveness implements Analyzer {
   }
 
   /** Returns or creates the absence of a node. Returns null if the node is recording. */
-  #of(id: NodeId): Absence | null {
+  #absenceOf(id: NodeId): Absence | null {
     if (this.#context.node(id).isRecording) return null;
     if (!this.#absences.has(id)) this.#absences.set(id, absence(null, null));
     const absent = this.#absences.get(id)!;
@@ -111,24 +111,24 @@ export class Liveness implements Analyzer {
     return isExpired ? this.#afterHandshake(id) : absent;
   }
 
-  /** Like `#of`, but first ends the current absence if the node has completed a handshake. */
+  /** Like `#absenceOf`, but first ends the current absence if the node has completed a handshake. */
   #afterHandshake(id: NodeId): Absence | null {
     const reachedMs = this.#absences.get(id)?.reachedMs ?? null;
     if (reachedMs !== null) {
       this.#evaluate(this.#context.node(id), "sign");
       this.#absences.set(id, absence(reachedMs, null));
     }
-    return this.#of(id);
+    return this.#absenceOf(id);
   }
 
   #onRequest(id: NodeId, sender: NodeView): void {
     const { nowMs, electionTimeoutMs } = this.#context;
-    const absent = this.#of(id);
+    const absent = this.#absenceOf(id);
     if (absent === null || absent.reachedMs !== null) return;
     // Start a new period after a long pause, because the senders' recordings can also have gaps.
-    const continues = absent.asked !== null &&
-      (nowMs - absent.asked[1] < 3 * electionTimeoutMs || absent.isUnanswered);
-    absent.asked = [continues ? absent.asked![0] : nowMs, nowMs];
+    const continues = absent.requestSpan !== null &&
+      (nowMs - absent.requestSpan[1] < 3 * electionTimeoutMs || absent.hasTimedOut);
+    absent.requestSpan = [continues ? absent.requestSpan![0] : nowMs, nowMs];
     // Only the sender receives the response, and only while it is running and recording.
     const sinceMs = absent.waitingSince.get(sender.id) ?? -Infinity;
     const listensSinceMs = Math.max(
@@ -136,12 +136,12 @@ export class Liveness implements Analyzer {
       sender.pauses.at(-1)?.[1] ?? 0,
     );
     if (!continues || sinceMs < listensSinceMs) absent.waitingSince.set(sender.id, nowMs);
-    else absent.isUnanswered ||= nowMs - sinceMs > electionTimeoutMs;
+    else absent.hasTimedOut ||= nowMs - sinceMs > electionTimeoutMs;
   }
 
   #onMessage(id: NodeId, listener: NodeView): void {
     const { nowMs } = this.#context;
-    const absent = this.#of(id);
+    const absent = this.#absenceOf(id);
     if (absent === null || isJustStopped(absent, nowMs)) return;
     this.#evaluate(this.#context.node(id), "sign");
     this.#absences.set(id, absence(nowMs, listener));
@@ -150,7 +150,7 @@ export class Liveness implements Analyzer {
   #begin(node: NodeView, { options }: BeginRecord): void {
     const context = this.#context;
     // Called for its side effect: it expires a handshake that is too old to belong to this start.
-    this.#of(node.id);
+    this.#absenceOf(node.id);
     const isMissed = this.#evaluate(node, options ? "start" : "sign");
     this.#absences.delete(node.id);
     if (!options) return;
@@ -172,11 +172,13 @@ export class Liveness implements Analyzer {
   #evaluate(node: NodeView, how: AbsenceEnd): boolean {
     const context = this.#context;
     const absent = this.#absences.get(node.id);
-    const moment = absent === undefined ? null : absent.stop ?? this.#missed(node, absent, how);
+    const moment = absent === undefined
+      ? null
+      : absent.stop ?? this.#describeAbsence(node, absent, how);
     if (moment === null) return false;
     const untilMs = how === "sign" ? absent!.reachedMs ?? context.nowMs : context.nowMs;
     const later = `${moment.provenFromMs === undefined ? "" : "up to "}${
-      lasting(untilMs - moment.atMs)
+      durationText(untilMs - moment.atMs)
     } later`;
     const end = {
       start: `It restarted ${later}.`,
@@ -189,20 +191,29 @@ export class Liveness implements Analyzer {
     return true;
   }
 
-  #missed(node: NodeView, absent: Absence, how: AbsenceEnd): Moment | null {
+  #describeAbsence(node: NodeView, absent: Absence, how: AbsenceEnd): Moment | null {
     const { electionTimeoutMs, bootstrapMs, nowMs } = this.#context;
-    const { aliveMs, cut, gone, finders, asked, isUnanswered: isSilent } = absent;
+    const {
+      aliveMs,
+      firstClose,
+      firstRefusal,
+      refusedNodeIds,
+      requestSpan,
+      hasTimedOut: isUnreachable,
+    } = absent;
     const hasRestarted = how === "start" && aliveMs !== null && node.runs.length > 0 &&
       node.role !== "down" && node.role !== "silent";
-    if (gone === null && !isSilent && !hasRestarted) return null;
-    const isDown = gone !== null || hasRestarted;
+    if (firstRefusal === null && !isUnreachable && !hasRestarted) return null;
+    const isDown = firstRefusal !== null || hasRestarted;
     const about = {
       kind: isDown ? "ended" : "silent",
       condition: isDown ? "down" : "unreachable",
       nodes: [node.id],
       weight: WEIGHTS.fault,
     } as const;
-    const noticedMs = Math.min(...[cut?.atMs, gone?.atMs, asked?.[0]].map((atMs) => atMs ?? nowMs));
+    const noticedMs = Math.min(
+      ...[firstClose?.atMs, firstRefusal?.atMs, requestSpan?.[0]].map((atMs) => atMs ?? nowMs),
+    );
     // Do not report a late start in a new cluster, because its nodes start one after another and
     // wait for each other. A node completes handshakes before it processes messages.
     const isStarting = aliveMs === null || (!isDown && node.role === "unknown");
@@ -213,14 +224,16 @@ export class Liveness implements Analyzer {
       return { ...about, atMs: noticedMs, text };
     }
     const who = labelOf(node);
-    const refused = `${named(finders)} found its port closed`;
-    const first = cut !== null && cut.atMs <= (gone?.atMs ?? Infinity) ? cut : gone;
+    const refused = `${nodesText(refusedNodeIds)} found its port closed`;
+    const first = firstClose !== null && firstClose.atMs <= (firstRefusal?.atMs ?? Infinity)
+      ? firstClose
+      : firstRefusal;
     // Connections close immediately if a process ends, but only much later if its host fails.
     const isPrompt = first !== null && isDown &&
-      (!isSilent || first.atMs - asked![0] < electionTimeoutMs) &&
-      (first === cut || first.by.hasRecorded(aliveMs, first.atMs)) &&
+      (!isUnreachable || first.atMs - requestSpan![0] < electionTimeoutMs) &&
+      (first === firstClose || first.by.hasRecorded(aliveMs, first.atMs)) &&
       this.#wasRunning(first, aliveMs);
-    if (isPrompt && gone !== null) {
+    if (isPrompt && firstRefusal !== null) {
       const text = node.runs.length === 0
         ? `The process of n${who.slice(1)} ended: ${refused}. The recording does not show ` +
           "whether it was stopped or killed."
@@ -232,7 +245,7 @@ export class Liveness implements Analyzer {
         "machine, a pause or the network."
       : hasRestarted
       ? `${who} became unreachable without a clean shutdown: its process ended, or its machine failed.`
-      : isSilent
+      : isUnreachable
       ? `${who} became unreachable, and later ${refused}.`
       : `${who} became unreachable: ${refused}.`;
     if (isPrompt) return { ...about, atMs: first.atMs, text };
@@ -240,7 +253,7 @@ export class Liveness implements Analyzer {
       noticedMs - aliveMs <= electionTimeoutMs;
     if (isDated) return { ...about, atMs: aliveMs, text };
     const caveat = `That happened at an unrecorded time in the next ${
-      lasting(noticedMs - aliveMs)
+      durationText(noticedMs - aliveMs)
     }.`;
     return { ...about, atMs: aliveMs, provenFromMs: noticedMs, text: `${text} ${caveat}` };
   }
@@ -265,12 +278,12 @@ function absence(aliveMs: number | null, source: NodeView | null): Absence {
     aliveMs,
     isAliveCurrent: aliveMs !== null && source !== null && !source.mayBeIdle(aliveMs),
     stop: null,
-    cut: null,
-    gone: null,
-    finders: [],
-    asked: null,
+    firstClose: null,
+    firstRefusal: null,
+    refusedNodeIds: [],
+    requestSpan: null,
     waitingSince: new Map(),
-    isUnanswered: false,
+    hasTimedOut: false,
     reachedMs: null,
   };
 }

@@ -16,7 +16,7 @@ import {
   spanOf,
 } from "./availability.ts";
 import type { Condition, Moment, OutageCause, Span } from "./report.ts";
-import { listOf, named } from "./wording.ts";
+import { listOf, nodesText } from "./wording.ts";
 
 export interface Cause {
   readonly code: OutageCause;
@@ -78,7 +78,7 @@ function lostQuorum(interval: Interval, moments: readonly Moment[]): Cause {
     const ids = [...conditions.keys()].filter((id) => conditions.get(id) === condition);
     const servers = ids.filter((id) => id !== witness);
     const subjects = [
-      ...(servers.length > 0 ? [named(servers)] : []),
+      ...(servers.length > 0 ? [nodesText(servers)] : []),
       ...(ids.includes(witness) ? [`the witness (node ${witness})`] : []),
     ];
     return `${listOf(subjects)} ${PREDICATES[condition][ids.length === 1 ? 0 : 1]}`;

@@ -23,7 +23,7 @@ import {
 } from "./availability.ts";
 import { type Cause, causeOf } from "./outage_cause.ts";
 import { type Outage, type Span, WEIGHTS } from "./report.ts";
-import { capital, durationOf, lasting, named } from "./wording.ts";
+import { capitalize, durationOf, durationText, nodesText } from "./wording.ts";
 
 /** The time between two proofs that the cluster could accept a write (see outages.ts). */
 export interface UnprovenPeriod {
@@ -135,20 +135,24 @@ function describe(part: Part, evidence: Evidence): Outage {
   const recorders = new Set(intervals.flatMap((one) => one.recorders));
   const unknown = new Set(unobserved.flatMap(unobservedVoters));
   const unobservedTime = certainty === "unconfirmed"
-    ? `${lasting(unobservedMs)} of that time`
-    : `another ${lasting(unobservedMs)}`;
+    ? `${durationText(unobservedMs)} of that time`
+    : `another ${durationText(unobservedMs)}`;
   const caveats = [
     !isConfirmed && unknown.size > 0 &&
-    `The recording has no events of ${named(unknown)} for ${unobservedTime}, so it cannot ` +
+    `The recording has no events of ${nodesText(unknown)} for ${unobservedTime}, so it cannot ` +
       "show whether writes succeeded there.",
     gap.length > 0 &&
-    `No node recorded the preceding ${lasting(lengthOf(gap.map((one) => one.span)))}, so the ` +
+    `No node recorded the preceding ${
+        durationText(lengthOf(gap.map((one) => one.span)))
+      }, so the ` +
       "outage may have begun in that time.",
     gap.length === 0 && !period.isStartProven &&
     "The recording does not show when the outage began.",
     !isLast && "The recording has a gap at the end of the outage.",
     mayBeShorter &&
-    `No node recorded ${lasting(lengthOf(unrecorded.map((one) => one.span)))} of the outage, ` +
+    `No node recorded ${
+        durationText(lengthOf(unrecorded.map((one) => one.span)))
+      } of the outage, ` +
       "so it may have been shorter: a crash can lose the last seconds of a recording.",
   ];
   const measure = { certainty, durationMs, isOngoing } as const;
@@ -159,7 +163,7 @@ function describe(part: Part, evidence: Evidence): Outage {
     cause: cause.code,
     nodes: cause.nodes,
     newLeaderId: isLast && isConfirmed ? period.newLeaderId : null,
-    headline: impactOf(measure, { isBrief, recorders }) + becauseOf(cause, certainty),
+    headline: impactOf(measure, { isBrief, recorders }) + causeClause(cause, certainty),
     caveats: caveats.filter((sentence) => sentence !== false),
   };
 }
@@ -185,7 +189,7 @@ function impactOf(
   const duration = durationOf(outage);
   if (outage.certainty === "unconfirmed") {
     const end = outage.isOngoing ? ", until the recording ended" : "";
-    return `${capital(named(recorders))} saw no write commit for ${duration}${end}`;
+    return `${capitalize(nodesText(recorders))} saw no write commit for ${duration}${end}`;
   }
   if (!outage.isOngoing) {
     return `Writes were ${isBrief ? "interrupted" : "unavailable"} for ${duration}`;
@@ -195,7 +199,7 @@ function impactOf(
     : `Writes were unavailable for ${duration} and had not resumed when the recording ended`;
 }
 
-function becauseOf({ code, text }: Cause, certainty: Outage["certainty"]): string {
+function causeClause({ code, text }: Cause, certainty: Outage["certainty"]): string {
   if (code === "unknown") return ". The recording does not show the cause.";
   const isProven = code === "quorum_lost" && certainty !== "unconfirmed";
   return `: ${text}${isProven ? ", so there was no quorum" : ""}.`;

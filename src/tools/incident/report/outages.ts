@@ -46,7 +46,7 @@ export class Outages implements Analyzer {
   visit(record: IncidentRecord, node: NodeView): void {
     const context = this.#context;
     const { nowMs } = context;
-    if (record.type === "log" && context.isStanding) {
+    if (record.type === "log" && context.isInitialState) {
       this.#commitIndex = Math.max(this.#commitIndex, record.commitIndex);
       // The first election of a new cluster is not an outage.
       if (node.isNew && node.starts.at(-1) === nowMs) return;

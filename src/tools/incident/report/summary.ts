@@ -17,7 +17,7 @@ import {
   type Span,
   WEIGHTS,
 } from "./report.ts";
-import { durationOf, lasting, named } from "./wording.ts";
+import { durationOf, durationText, nodesText } from "./wording.ts";
 
 /** The limit on events listed for one episode. */
 const LISTED_MAX = 6;
@@ -46,7 +46,7 @@ interface Ranked {
   readonly episode: Omit<Episode, "isMain">;
   readonly outage: Outage | undefined;
   /** The text of the episode's most serious event. */
-  readonly heaviest: string;
+  readonly mostSevereText: string;
 }
 
 /** Summarizes the timeline events, which must be in chronological order. */
@@ -69,7 +69,7 @@ export function summarize(
     ...recoveries.filter(({ atMs }) => atMs >= -RECENT_MS).map(({ text }) => text),
     ...impactOf(moments, facts),
     main !== undefined && main.outage === undefined && main.episode.weight >= WEIGHTS.trouble
-      ? main.heaviest
+      ? main.mostSevereText
       : "",
     moments.find(({ kind }) => kind === "alarm" || kind === "broke")?.text ?? "",
     ...recoveries.map(({ text }) => text),
@@ -104,10 +104,10 @@ function impactOf(moments: readonly Moment[], facts: Facts): string[] {
   if (outages.length > 0) return [...outageSentences(outages), rejection];
   if (rejection !== "") return [rejection];
   const recordedMs = lengthOf(recorded);
-  const subject = `The recording (${lasting(recordedMs)})`;
+  const subject = `The recording (${durationText(recordedMs)})`;
   if (!wasWritable) return [`${subject} does not show whether the cluster could accept writes.`];
   const gapsMs = context.nowMs - recordedMs;
-  const gaps = `An outage could have occurred in its gaps (${lasting(gapsMs)}).`;
+  const gaps = `An outage could have occurred in its gaps (${durationText(gapsMs)}).`;
   const hasGaps = gapsMs > context.electionTimeoutMs;
   return [`${subject} shows no interruption of writes.`, hasGaps ? gaps : ""];
 }
@@ -187,9 +187,9 @@ function episodeOf(group: readonly Moment[], facts: Facts): Ranked {
     moreCount > 0 && `The full event list (on the page, or in the JSON output) has ${moreCount} ` +
       "more.",
   ].filter((sentence) => sentence !== false);
-  const heaviest = listed[0]?.text ?? "";
-  const gist = outage?.headline ?? rejection?.text ?? heaviest;
-  return { episode: { span, weight, sentences, gist }, outage, heaviest };
+  const mostSevereText = listed[0]?.text ?? "";
+  const gist = outage?.headline ?? rejection?.text ?? mostSevereText;
+  return { episode: { span, weight, sentences, gist }, outage, mostSevereText };
 }
 
 function leadership({ nodes }: Context): string {
@@ -211,13 +211,17 @@ function limitsOf(context: Context, recorded: readonly Span[]): string[] {
   const gapsMs = context.nowMs - recordedMs;
   return [
     absent.length > 0 &&
-    `There is no recording of ${named(absent)}. The report shows what the other nodes received.`,
+    `There is no recording of ${
+      nodesText(absent)
+    }. The report shows what the other nodes received.`,
     ...partial.map(({ id, runs }) =>
-      `The recording of node ${id} is missing ${lasting(recordedMs - lengthOf(runs))} that other ` +
+      `The recording of node ${id} is missing ${
+        durationText(recordedMs - lengthOf(runs))
+      } that other ` +
       "nodes recorded."
     ),
     gapsMs > MISSING_MS &&
-    `No node recorded events for ${lasting(gapsMs)} in total, in ` +
+    `No node recorded events for ${durationText(gapsMs)} in total, in ` +
       `${counted(recorded.length - 1, "gap")}.`,
     context.droppedCount > 0 &&
     `The report omits ${counted(context.droppedCount, "minor event")}.`,

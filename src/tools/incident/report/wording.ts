@@ -7,7 +7,7 @@ import type { NodeId } from "../../../base/types.ts";
 import type { Outage } from "./report.ts";
 
 /** Formats a duration: "0.2 ms", "340 ms", "1.2 s", "5 min", "3.5 h". */
-export function lasting(ms: number): string {
+export function durationText(ms: number): string {
   if (ms < 9.95) return `${ms.toFixed(1)} ms`;
   if (ms < 999.5) return `${Math.round(ms)} ms`;
   if (ms < 120_000) return `${(ms / 1_000).toFixed(1)} s`;
@@ -25,7 +25,7 @@ const QUALIFIERS: Readonly<Record<Outage["certainty"], string>> = {
 
 /** Example: "at least 2.1 s". */
 export function durationOf(outage: Pick<Outage, "certainty" | "durationMs">): string {
-  return QUALIFIERS[outage.certainty] + lasting(outage.durationMs);
+  return QUALIFIERS[outage.certainty] + durationText(outage.durationMs);
 }
 
 /** Formats as "03:14:15.926", in UTC. */
@@ -39,7 +39,7 @@ export function dayAndTime(wallMs: number): string {
 }
 
 /** Formats node ids as "node 1" or "nodes 1, 2 and 3". */
-export function named(nodes: Iterable<NodeId>): string {
+export function nodesText(nodes: Iterable<NodeId>): string {
   const ids = [...nodes].sort((a, b) => a - b);
   return `${ids.length === 1 ? "node" : "nodes"} ${listOf(ids)}`;
 }
@@ -49,6 +49,6 @@ export function listOf(items: readonly (string | number)[]): string {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
 
-export function capital(text: string): string {
+export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -9,7 +9,7 @@ describe("requestHttp", () => {
     const host = "127.0.0.1";
     const server = await servePages({ host, port: 0 }, {
       ...await detectRuntime(),
-      answer: (_, { authorization }) =>
+      respond: (_, { authorization }) =>
         Promise.resolve({ status: 200, contentType: "text/plain", body: authorization }),
     });
     const headers = { authorization: "token" };

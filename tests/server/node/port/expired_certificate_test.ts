@@ -117,7 +117,7 @@ async function openPorts(authorities: readonly string[]) {
   const pages = await servePages({ host: HOST, port: 0 }, {
     ...runtime,
     tls: pagesTls,
-    answer: async (_, { certificate }) => {
+    respond: async (_, { certificate }) => {
       await pagesAsked();
       const body = "reason" in certificate! ? certificate.reason : "welcome";
       return { status: 200, contentType: "text/plain", body, isPolled: true };

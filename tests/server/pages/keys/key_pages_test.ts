@@ -111,12 +111,12 @@ describe("access to the key browser", () => {
 
   it("is refused to a page on another origin", async () => {
     const world = await PagesWorld.open();
-    const answer = async (path: string, request: PageRequest) =>
+    const respond = async (path: string, request: PageRequest) =>
       (await world.pages.respond(path, request))!;
     const statusWith = async (headers: Record<string, string>): Promise<number> => {
       const init = { headers: { ...headers, authorization: WITH_TOKEN.authorization } };
       const request = new Request("http://raft.test/live/keys", init);
-      return (await world.result(fetchPage(request, { answer, basePath: "" }))).status;
+      return (await world.result(fetchPage(request, { respond, basePath: "" }))).status;
     };
     assert.equal(await statusWith({ "sec-fetch-site": "same-origin" }), 200);
     assert.equal(await statusWith({ "sec-fetch-site": "same-site" }), 403);

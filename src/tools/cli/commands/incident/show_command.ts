@@ -81,8 +81,8 @@ async function serve(
     contentType: "text/plain",
     body: "Not found. The incident report is at /\n",
   };
-  const answer = (path: string) => Promise.resolve(path === "/" ? html(page) : missing);
-  const server = await servePages({ host: HOST, port }, { network, clock, answer });
+  const respond = (path: string) => Promise.resolve(path === "/" ? html(page) : missing);
+  const server = await servePages({ host: HOST, port }, { network, clock, respond });
   let release = (): void => {};
   const stopped = new Promise((stop) => release = onStopSignals(context, stop));
   try {
