@@ -106,9 +106,9 @@ class Autopilot {
     const { nodeId, clusterId, deviatesSince } = await readIdentity(runtime, dataPath);
     if (deviatesSince > 0) {
       throw new DeniedError(
-        `Node ${nodeId} is no longer a member, and its state has diverged from the other ` +
-          `nodes since index ${deviatesSince}: it does not rejoin automatically, because the ` +
-          "other nodes may be the incorrect ones",
+        `Node ${nodeId} is no longer a member, and its state has diverged from the other nodes ` +
+          `since index ${deviatesSince}: it does not rejoin automatically, because its state may ` +
+          "be the correct one",
         {
           fix: [
             `compare this node's data with the cluster's; if the cluster's is correct, move ` +
@@ -278,8 +278,8 @@ class Autopilot {
     // A read-only destination must not prevent the cluster from starting.
     await claimRevision(place.open(signal), { clusterName, revision }).catch((error) =>
       logger.warn(
-        "Cannot record this cluster's first revision at the backup destination: until it has a " +
-          "backup there, another restore may assign the same revisions",
+        "Cannot record this cluster's first revision at the backup destination: another restore " +
+          "may reuse the same revisions until this cluster has written a backup there",
         { event: "first_revision_not_recorded", revision, reason: reasonOf(error) },
       )
     );

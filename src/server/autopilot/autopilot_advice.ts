@@ -7,8 +7,8 @@ export const NO_QUORUM_FIX: string = "start a majority of the voters with their 
 
 /** Advice for a node that has lost its id and cannot determine which unreachable member it was. */
 export const LOST_ID_FIX =
-  "start the members that are down, and remove those that are permanently lost: raft member " +
-  "remove ID";
+  "start the unreachable members, and remove those that are permanently lost: raft member remove " +
+  "ID";
 
 /**
  * Advice for a node that has lost its id, if `--witness` does not match the member at its address.

@@ -39,7 +39,9 @@ export async function provision(options: AutopilotOptions): Promise<void> {
   const { clusterName, logger } = options;
   await withOutcome(options, null, async (outcome) => {
     if (outcome.action === "enroll") return await create(options, outcome);
-    if (outcome.action === "join") throw new Error("A node with discovery joins by enrolling");
+    if (outcome.action === "join") {
+      throw new Error('Unexpected startup action "join" for a node that uses discovery');
+    }
     const { founders: members, instanceId, restores, firstFormat } = outcome.own;
     const { id: nodeId } = members.find((member) => member.instanceId === instanceId)!;
     const founders = members.map(({ address }) => address).join(", ");
@@ -76,7 +78,9 @@ export async function provisionNamed(
   const wasForming = begun?.clusterId === deriveClusterId(clusterName, peers) &&
     begun.joinIndex === 0;
   return await withOutcome(options, wasForming ? begun : null, async (outcome) => {
-    if (outcome.action === "enroll") throw new Error("A node with an id does not enroll");
+    if (outcome.action === "enroll") {
+      throw new Error('Unexpected startup action "enroll" for a node that already has an id');
+    }
     const keepsIdentity = outcome.action === "join"
       ? ["", outcome.clusterId].includes(begun?.clusterId ?? "")
       : outcome.action === "bootstrap" && begun?.joinIndex === 0;

@@ -92,11 +92,15 @@ export class RestoreFollower {
     const reason = first === undefined ? "" : this.#reasonToStay(others);
     if (reason === null) return first!.clusterId;
     if (reason !== "" && reason !== this.#logged) {
-      this.#options.logger.warn("This witness has lost its servers, and sees another cluster", {
-        event: "witness_stays",
-        clusterId: first!.clusterId,
-        reason,
-      });
+      this.#options.logger.warn(
+        "The servers of this witness are unreachable, and it will not join the other cluster " +
+          "that it found",
+        {
+          event: "witness_stays",
+          clusterId: first!.clusterId,
+          reason,
+        },
+      );
     }
     this.#logged = reason;
     return null;
@@ -109,7 +113,7 @@ export class RestoreFollower {
     }
     const ownId = this.#identity.clusterId;
     if (!others.some(({ formerClusterIds }) => formerClusterIds?.includes(ownId))) {
-      return "that cluster does not report being restored from the witness's cluster; to join it " +
+      return "that cluster is not known to be a restore of the witness's cluster; to join it " +
         "anyway, stop the witness, move its data directory away, and start it again";
     }
     const leader = others.find(({ role }) => role === "leader") ?? others[0]!;

@@ -91,7 +91,7 @@ export async function selfRepair(
   }
   const damage = problems.find(({ kind, isHarmless }) => PROVEN.has(kind) && isHarmless !== true);
   const objection = damage === undefined
-    ? "no checksum failure confirms that the data is corrupt"
+    ? "no checksum has failed, so the data may not be corrupt"
     : await objectionTo(options, report);
   const aside = objection ?? await repair(options, { identity, damage: damage! });
   if (typeof aside !== "string") return aside;
@@ -115,7 +115,7 @@ async function objectionTo(
   const other = problems.find(({ kind }) => NEEDS_OPERATOR.has(kind));
   if (other !== undefined) return `this problem needs an operator: ${describe(other)}`;
   if ((identity?.deviatesSince ?? 0) > 0) {
-    return "this node's state has diverged, and the other nodes may be the incorrect ones";
+    return "this node's state has diverged from the other nodes, but it may be the correct state";
   }
   if (!canRejoin(identity) && find === null) {
     return "this node cannot rejoin under its id, and cannot get a new id without discovery";

@@ -74,11 +74,15 @@ export class StartupListing {
     );
     if (added === undefined) return;
     this.#newBackupAtMs = runtime.clock.nowMs();
-    logger.info("A running cluster has written a backup, so any wait for a restore starts again", {
-      event: "restore_wait_reset",
-      clusterId: added.clusterId,
-      file: added.file,
-    });
+    logger.info(
+      "A running cluster has written a new backup, so the delay before an automatic restore " +
+        "starts again",
+      {
+        event: "restore_wait_reset",
+        clusterId: added.clusterId,
+        file: added.file,
+      },
+    );
   }
 
   async #survey(): Promise<Listed> {

@@ -187,7 +187,7 @@ export class StartupLoop {
       case "refuse":
         throw listed?.error ?? refusalOf(decision.reason, this.#advise(decision.reason));
       case "resume":
-        throw new Error("An empty directory cannot resume");
+        throw new Error('Unexpected startup action "resume" for an empty data directory');
     }
   }
 
@@ -278,7 +278,9 @@ export class StartupLoop {
     const attempt = await admin.change(leader.address, change, clusterId);
     if (attempt.answer === null) return this.#wait(attempt.reason);
     const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
-    if (nodeId === undefined) return this.#wait("the leader has assigned no id");
+    if (nodeId === undefined) {
+      return this.#wait("the leader has not assigned an id to this node yet");
+    }
     logger.info("Node id assigned by the cluster", {
       event: "id_assigned",
       code: "id_assigned",

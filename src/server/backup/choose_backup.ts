@@ -74,7 +74,11 @@ export async function chooseBackup(
   ];
   if (latest.kind === "ambiguous") {
     const why = [ambiguityAdvice(place.name, latest.clusterIds)];
-    throw new RefusedError(`Cluster "${clusterName}" has no single latest backup`, why, { fix });
+    throw new RefusedError(
+      `Cluster "${clusterName}" has competing backups, so the latest one cannot be determined`,
+      why,
+      { fix },
+    );
   }
   throw new NotFoundError(
     `Every backup of cluster "${clusterName}" at ${place.name} is damaged or retired ` +

@@ -78,7 +78,7 @@ export function parseCredentials(text: string, path: string): S3Credentials {
   const chosen = hasDefault ? "default" : candidates[0] ?? NO_SECTION;
   if (chosen !== "default" && candidates.length > 1) {
     throw new UsageError(`Cannot use "${path}": it has several profiles, and none is [default]`, {
-      fix: ["rename the profile to use to [default], or copy it into a separate file"],
+      fix: ["rename the profile that you want to [default], or copy it into a separate file"],
     });
   }
   if (new Set(keyIdsOf(chosen)).size > 1) {

@@ -115,7 +115,7 @@ async function readToHeader(snapshot: OpenedSnapshot): Promise<SnapshotStream> {
   }
   while (true) {
     const next = await verified.next();
-    assert(!next.done, "a verified snapshot has a header");
+    assert(!next.done, "the verified snapshot has no header");
     const { bytes, meta } = next.value;
     head.push(bytes.slice());
     if (meta === null) continue;

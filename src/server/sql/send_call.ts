@@ -42,7 +42,7 @@ export function senderOf(target: Raft | RaftClient, options: RequestOptions): Ca
 export async function deliverCall(sender: CallSender, call: Uint8Array): Promise<Uint8Array> {
   if (call.length > SQL_REQUEST_BYTES_MAX) {
     const message = `The request has ${call.length} bytes, and the limit is ` +
-      `${SQL_REQUEST_BYTES_MAX}: split it into several requests of one transaction`;
+      `${SQL_REQUEST_BYTES_MAX}: send the statements in several requests within one transaction`;
     return encodeFailure({ code: "REQUEST_TOO_LARGE", message });
   }
   for (let attempt = 1;; attempt += 1) {

@@ -84,7 +84,7 @@ export class MachineCode {
    */
   static async of(name: string, factory: Factory): Promise<MachineCode> {
     const machine = await factory.make();
-    checkMethods(`what ${name} gives`, machine, METHODS);
+    checkMethods(`the result of ${name}`, machine, METHODS);
     const replica = {
       machine: await factory.machines.open(machine),
       gate: new CommandGate(machine),

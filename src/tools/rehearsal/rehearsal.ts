@@ -61,8 +61,8 @@ const ROUND_TRIP: Subject = {
     "canonicalState or stateHash to compare them",
 };
 const OLD_THROWS_FIX =
-  "this change is safe only if no node has applied this entry; the alarm of a stuck node reports " +
-  "whether any has";
+  "this change is safe only if no node has applied this entry; the alarm of a stuck node shows " +
+  "whether another node has applied it";
 
 const TIMER_WARNINGS_MAX = 5;
 
@@ -177,8 +177,8 @@ export class Rehearsal {
         message: "A pending timer would fail with the new code",
         ...findings.after(run.plan.steps, run.position),
         found: shown(error),
-        fix: "keep a definition of its command that accepts the stored input, and that works on " +
-          "the state of this version; a failed timer is not retried",
+        fix: "keep the timer's command defined; it must accept the stored input and work on the " +
+          "state of this version; a failed timer is not retried",
       });
     }
     if (run.failure === null) return true;

@@ -233,7 +233,7 @@ export class MachineChecker {
         if (!mark || !isSupported) return mark;
         const found = this.#queryAll(inst);
         if (!saved?.answers.every((result, pos) => agrees(result, found[pos]!))) {
-          damaged("they do not contain the state that was saved with their mark");
+          damaged("the files do not contain the state that was saved with their mark");
         }
         return mark;
       },

@@ -68,20 +68,26 @@ export class Prng implements Random {
   /** Returns a uniformly distributed integer from `min` to `max`, both inclusive. */
   range(min: number, max: number): number {
     const span = max - min + 1;
-    assert(Number.isSafeInteger(min) && Number.isSafeInteger(max), () => `range ${min} to ${max}`);
-    assert(span >= 1 && span <= TWO_TO_32, () => `range of 1 to 2^32 values: ${min} to ${max}`);
+    assert(Number.isSafeInteger(min) && Number.isSafeInteger(max), () =>
+      `the bounds ${min} and ` +
+      `${max} are not both safe integers`);
+    assert(span >= 1 && span <= TWO_TO_32, () =>
+      `the range ${min} to ${max} is empty or exceeds ` +
+      "2^32 values");
     return min + Math.floor(this.uint32() * span / TWO_TO_32);
   }
 
   /** Returns true with the given probability, from 0 (never) to 1 (always). */
   chance(probability: number): boolean {
-    assert(probability >= 0 && probability <= 1, () => `probability ${probability} is from 0 to 1`);
+    assert(probability >= 0 && probability <= 1, () =>
+      `probability ${probability} is not ` +
+      "between 0 and 1");
     return this.uint32() < probability * TWO_TO_32;
   }
 
   /** Returns a random element of `choices`, which must not be empty. */
   pick<Choice>(choices: readonly Choice[]): Choice {
-    assert(choices.length > 0, "pick needs a choice, got none");
+    assert(choices.length > 0, "cannot pick from an empty list");
     return choices[this.range(0, choices.length - 1)] as Choice;
   }
 

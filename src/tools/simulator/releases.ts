@@ -25,7 +25,7 @@ export class Release implements MachineVersions {
     this.name = name;
     this.create = create;
     this.inspector = create();
-    checkMethods(`what ${name} returned`, this.inspector, MACHINE_METHODS);
+    checkMethods(`the result of ${name}`, this.inspector, MACHINE_METHODS);
     this.#active = new ActiveVersion(this.inspector);
     this.oldest = this.#active.versions.oldest;
     this.newest = this.#active.versions.newest;

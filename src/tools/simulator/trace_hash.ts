@@ -31,7 +31,7 @@ export class TraceHash {
 
   /** Adds all 64 bits of a number. The number must not be NaN. */
   addNumber(value: number): void {
-    assert(!Number.isNaN(value), "a trace holds no NaN, whose bits differ between engines");
+    assert(!Number.isNaN(value), "cannot hash NaN, whose bits differ between engines");
     doubleView[0] = value;
     this.addWord(wordView[0] as number);
     this.addWord(wordView[1] as number);

@@ -231,7 +231,7 @@ export const networkContract: readonly ContractTest[] = [
       network.connect({ ...address, timeoutMs: 200 }),
       networkErrorWith("ETIMEDOUT"),
     );
-    assert.ok(clock.nowMs() - startMs >= 199, "connect gave up before its time");
+    assert.ok(clock.nowMs() - startMs >= 199, "connect failed before its timeout");
   }),
 
   contractTest("connect can be given up", async (harness) => {
@@ -323,7 +323,10 @@ export const streamEndContract: readonly ContractTest[] = [
     return withOnePair(harness, async ({ client, server }) => {
       server.stream.pause();
       client.stream.write(patternBytes(32 * MIB));
-      assert.ok(client.stream.writeBufferedBytes > 0, "the kernels took everything");
+      assert.ok(
+        client.stream.writeBufferedBytes > 0,
+        "the socket buffers accepted all the data, so no write is pending",
+      );
       client.stream.close();
       await client.ended();
       assert.equal(client.closedError, null);

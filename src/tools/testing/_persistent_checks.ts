@@ -96,7 +96,9 @@ function markOf(count: number): Uint8Array {
 }
 
 async function open(machine: PersistentStateMachine, place: Place): Promise<Uint8Array | null> {
-  const refused = Promise.reject(new Error("This test decides when the state is saved"));
+  const refused = Promise.reject(
+    new Error("Cannot request a save, because this test controls when the state is saved"),
+  );
   refused.catch(() => {});
   const reportDamage = (error: Error): never => {
     throw error;
@@ -137,7 +139,7 @@ export async function checkFaults(test: PersistentTest, fault: "power" | "space"
       await world.scheduler.run({ untilMs, until: () => isOver || host.runtime === null });
       assert.ok(
         isOver || host.runtime === null,
-        "A call did not end: use context.files and context.clock",
+        "A call never completed: use context.files and context.clock",
       );
       host.crash("power_loss");
       if (isOver) await ended;

@@ -42,7 +42,7 @@ async function verify(
 ): Promise<void> {
   const names = await store.list();
   assert.deepEqual(new Set(names), new Set(expected.keys()), "the names");
-  assert.equal(names.length, expected.size, "each name once");
+  assert.equal(names.length, expected.size, "a name is listed twice");
   for (const [name, bytes] of expected) {
     const found = await store.get(name);
     assert.ok(found !== null, `"${name}" is missing`);
@@ -105,7 +105,7 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
         await runMicrotasks(round);
         store = await world.restart(store);
         const found = await store.get("files");
-        assert.ok(found !== null, "the object is gone");
+        assert.ok(found !== null, "the object is missing");
         verifyBytes(found, found.length === before.length ? before : after, "files");
       }
       await store.close();
@@ -225,7 +225,7 @@ const nodeTests: readonly StoreTest<SnapshotWorld>[] = [
       store = await world.restart(store);
       const { length } = await store.list();
       count ||= length;
-      assert.equal(length, count, "each is as many objects");
+      assert.equal(length, count, "the number of objects changed between snapshots");
     }
     const snapshots = await openSnapshotObjects(clock, store);
     await verifyNewest(snapshots, 30);

@@ -367,8 +367,8 @@ async function openFilled(world: Pick<LogWorld, "open">, lastIndex: Index): Prom
   const log = await world.open();
   assert.ok(
     log.lastIndex <= lastIndex,
-    `open() gave a log with ${log.lastIndex} entries, want what the latest one left, also where ` +
-      "restart() had opened that",
+    `open() gave a log with ${log.lastIndex} entries, expected the entries of the most recent ` +
+      "log, even if restart() opened that log",
   );
   while (log.lastIndex < lastIndex) {
     const firstIndex = log.lastIndex + 1;
@@ -422,7 +422,7 @@ const suffixTests: readonly LogTest[] = [
     await Promise.all(steps);
     assert.equal(log.lastIndex, 13);
     log = await world.restart(log);
-    assert.equal(log.lastIndex, 13, "what was synced is there after a restart");
+    assert.equal(log.lastIndex, 13, "synced entries are missing after a restart");
     assert.deepEqual(await readTerms(log), [...Array(10).fill(1), 2, 2, 2]);
     await append(14, 1, 2);
     await log.close();

@@ -197,7 +197,7 @@ describe("selfRepair", () => {
       assert.match(await world.end(machine), /hard_state/);
       assert.match(
         reasonsOf(machine, REFUSAL),
-        /no checksum failure confirms that the data is corrupt/,
+        /no checksum has failed, so the data may not be corrupt/,
       );
     },
 

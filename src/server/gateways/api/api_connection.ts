@@ -141,7 +141,7 @@ export class ApiConnection implements Holder, WatchConnection {
   }
 
   #handle(exchange: HttpExchange): void {
-    assert(exchange instanceof Http1Exchange, "the API accepts only HTTP/1.1");
+    assert(exchange instanceof Http1Exchange, "the API received a request that is not HTTP/1.1");
     const probe = exchange.path.startsWith("/v1/") ? undefined : PROBES.get(exchange.path);
     if (probe === undefined || this.stream.refusalCode === "tls_required") {
       const header = this.#options.acceptsTokens ? exchange.header("authorization") : null;
@@ -187,7 +187,7 @@ export class ApiConnection implements Holder, WatchConnection {
       if (!hasToken) return unauthenticated(detail, ...fix);
     } else if (refusal === null) {
       if (hasToken && !certificate) {
-        return unauthenticated("A token requires HTTPS", SEND_TOKEN_FIX);
+        return unauthenticated("A bearer token can be sent only over HTTPS", SEND_TOKEN_FIX);
       }
     } else {
       const detail = refusalCode === "tls_required" ? "This port requires TLS" : refusal;
@@ -245,7 +245,9 @@ function keyOf(token: TokenClaims | null): string {
 }
 
 function sqlErrorPage(status: number, reason: string): HttpResponse {
-  const fix = status === 413 ? ["split it into several requests of one transaction"] : [];
+  const fix = status === 413
+    ? ["send the statements in several requests within one transaction"]
+    : [];
   return sqlErrorResponse(protocolProblem(status, reason).with({ fix }));
 }
 

@@ -48,7 +48,7 @@ export class ApiPort implements Gateway {
   }
 
   get address(): Address {
-    assert(this.#listener !== null, "a port that was opened listens");
+    assert(this.#listener !== null, "the port has no listener");
     return this.#listener.address;
   }
 

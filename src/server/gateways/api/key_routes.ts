@@ -260,7 +260,7 @@ const transact = route({
       delete call.responseHeaders["idempotent-replayed"];
       throw new Problem(
         "request_id_reused",
-        "The Idempotency-Key was used for a transaction that read other keys",
+        "The Idempotency-Key was already used for a transaction that read different keys",
       );
     }
     const json = transactionJson(sent, describeResult(sent, result, isWrite));
@@ -315,7 +315,9 @@ function expect<Type extends string>(bytes: Uint8Array, type: Type): ResultOf<Ty
       });
     case "keyNotFound":
       throw new Problem("not_found", "A put with keepValue or keepLifetime needs an existing key", {
-        fix: ["compare exists first, or specify the value and the lifetime"],
+        fix: [
+          "add a comparison that checks that the key exists, or specify the value and the lifetime",
+        ],
       });
     default:
       throw new Error(`Unexpected result of type "${result.type}", expected "${type}"`);

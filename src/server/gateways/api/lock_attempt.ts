@@ -154,7 +154,10 @@ export class LockAttempt {
     this.#mayDelete = false;
     // Throws if the lease has ended, which is the usual reason.
     await store.lease(leaseId, { limit: 1 });
-    throw new Problem("lock_not_acquired", "Another request has removed the lease from the queue");
+    throw new Problem(
+      "lock_not_acquired",
+      "Another request has removed this lease from the queue of the lock",
+    );
   }
 
   /** Waits until the predecessor or this entry is deleted. May return earlier. */
@@ -230,7 +233,7 @@ function cancelled(): Problem {
 }
 
 function halfClosed(): Problem {
-  const detail = "Cannot wait for the lock, because the client has closed its sending side";
+  const detail = "Cannot wait for the lock, because the client has half-closed the connection";
   const fix = ["keep both directions of the connection open until the response arrives"];
   return new Problem("invalid_request", detail, { applied: "unknown", fix });
 }
@@ -238,7 +241,7 @@ function halfClosed(): Problem {
 function stillQueued({ code, message }: Problem): Problem {
   return new Problem(code, message, {
     applied: "unknown",
-    why: ["the lease may still be in the queue of the lock, and can acquire it"],
+    why: ["the lease may still be in the queue, so it may acquire the lock later"],
     fix: ["repeat the request with the same lease on any node, or revoke the lease"],
   });
 }

@@ -14,7 +14,7 @@ import { DENIED_FIX, LEASE_FIX, REFUSED_FIX } from "./api_advice.ts";
 
 export const PROBLEM_TYPE = "application/problem+json";
 
-const RETRY = "retry on this or another node; send a write with the same Idempotency-Key";
+const RETRY = "retry on this or another node; for a write, reuse the same Idempotency-Key";
 
 /** Each row has the code, the HTTP status, the title, and the advice if the error has none. */
 const TABLE = [
@@ -58,7 +58,12 @@ const TABLE = [
   ["too_stale", 503, "The node's state is too old", "increase maxAge, or use another node"],
   ["shutdown", 503, "The node is not serving requests", RETRY],
   ["refused", 503, "Refused", REFUSED_FIX],
-  ["no_space", 507, "The quota or the disk is full", "delete keys, or increase the capacity"],
+  [
+    "no_space",
+    507,
+    "The quota or the disk is full",
+    "delete keys, raise the quota, or free disk space",
+  ],
 ] as const;
 
 export type ProblemCode = typeof TABLE[number][0];

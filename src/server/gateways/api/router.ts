@@ -180,5 +180,9 @@ function wrongMachine(machine: RouterContext["machine"]): Problem {
     keyValue: ["the key-value store", NO_CUSTOM_MACHINE_FIX],
     sql: ["the SQL store", "use a libSQL client, or POST /v2/pipeline"],
   } as const)[machine];
-  return new Problem("wrong_state_machine", `This cluster runs ${runs}`, { fix: [fix] });
+  return new Problem(
+    "wrong_state_machine",
+    `This route is not available, because the cluster runs ${runs}`,
+    { fix: [fix] },
+  );
 }

@@ -45,7 +45,10 @@ export class TokenVerifier {
     const { clock, cluster, isRevoked } = this.#options;
     const claims = await this.#claimsOf(token);
     if (claims === null) {
-      return unauthenticated("The token is damaged, or no trusted CA signed it", NEW_TOKEN_FIX);
+      return unauthenticated(
+        "The token is malformed, or was not signed by a trusted CA",
+        NEW_TOKEN_FIX,
+      );
     }
     const what = `The token of "${claims.name}"`;
     if (claims.cluster !== cluster) {

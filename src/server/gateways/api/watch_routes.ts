@@ -116,7 +116,8 @@ async function checkEventId(
 
 /** Without this error, the watch would skip all changes until the cluster reaches the id. */
 function unknownIdProblem(revision: Index): Problem {
-  const detail = `The Last-Event-ID is not from this cluster, which is at revision ${revision}`;
+  const detail = "The Last-Event-ID does not belong to this cluster's history, which ends at " +
+    `revision ${revision}`;
   return new Problem("compacted", detail, {
     why: ["the id is from another cluster, or the cluster was restored or created again"],
   });

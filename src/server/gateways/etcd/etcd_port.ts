@@ -72,7 +72,7 @@ export class EtcdPort implements Gateway {
   }
 
   get address(): Address {
-    assert(this.#listener !== null, "a port that was opened listens");
+    assert(this.#listener !== null, "the port has no listener");
     return this.#listener.address;
   }
 
@@ -87,7 +87,7 @@ export class EtcdPort implements Gateway {
   serve(node: ServingNode): void {
     this.#listener?.onExposed((address) => this.#port.warnOfNoTls(address));
     const { store } = node;
-    assert(store !== null, "the options allow the etcd API only with the key-value store");
+    assert(store !== null, "the etcd API was started without the key-value store");
     this.#gateway = new EtcdGateway({ ...node, store });
     this.#checkStorage(node.node);
   }

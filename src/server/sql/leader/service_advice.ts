@@ -16,8 +16,8 @@ export const NOT_A_PIPELINE: SqlFailure = {
 
 export const REQUEST_TOO_LARGE: SqlFailure = {
   code: "REQUEST_TOO_LARGE",
-  message: `The request is larger than ${formatSize(SQL_REQUEST_BYTES_MAX)}. ` +
-    "Send the statements in several requests of one transaction.",
+  message: `The request is larger than ${formatSize(SQL_REQUEST_BYTES_MAX)}. Send the statements ` +
+    "in several requests within one transaction.",
 };
 
 export const OVERLOADED: SqlFailure = {

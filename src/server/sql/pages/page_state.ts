@@ -60,7 +60,7 @@ export function decodeHeader(bytes: Uint8Array): { header: StateHeader; stagedCo
   }
   if (getUint32(bytes, 4) !== SQL_FORMAT) {
     throw new BadDataError("A newer release has written this SQL database", [
-      "upgrade this program",
+      "upgrade raft to that release or a later one",
     ]);
   }
   const header = {

@@ -57,7 +57,7 @@ export class Connection {
       PRAGMA foreign_keys = ON`);
     if (native.limits !== undefined) native.limits.length = VALUE_BYTES_MAX;
     const refuse = (): never => {
-      throw refusal("fts3_tokenizer()", "it uses memory addresses");
+      throw refusal("fts3_tokenizer()", "it gives access to raw memory addresses");
     };
     native.function("fts3_tokenizer", (_name) => refuse());
     native.function("fts3_tokenizer", (_name, _address) => refuse());

@@ -51,7 +51,9 @@ export function checkPragma(tokens: readonly string[]): Pragma {
     if (!isComplete || rest.length !== (rest[0] === "-" || rest[0] === "+" ? 2 : 1)) {
       throw new SqlError("SQLITE_ERROR", "Syntax error: expected PRAGMA name = value");
     }
-    if (/^[?:@$]/.test(rest[0]!)) throw new SqlError("SQLITE_ERROR", "A pragma has no parameters");
+    if (/^[?:@$]/.test(rest[0]!)) {
+      throw new SqlError("SQLITE_ERROR", "A PRAGMA statement cannot have bound parameters");
+    }
     if (!IGNORED.has(name)) value = unquote(rest.join("").replace(/^\+/, ""));
   }
   if (name === "wal_checkpoint") {

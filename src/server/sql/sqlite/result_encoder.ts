@@ -27,7 +27,9 @@ export class ResultEncoder {
       const steps = request.type === "batch" ? request.steps.length : 0;
       this.freeBytes -= REQUEST_BYTES + steps * STEP_BYTES;
     }
-    if (this.freeBytes < 0) throw new RangeError("Too many statements. Send them in several parts");
+    if (this.freeBytes < 0) {
+      throw new RangeError("Too many statements. Send them in several requests");
+    }
   }
 
   /** Stops reading at the first row that does not fit. */
@@ -52,7 +54,11 @@ export class ResultEncoder {
     try {
       return this.json({ message: (error as Error).message.slice(0, MESSAGE_LENGTH_MAX), code });
     } catch {
-      return JSON.stringify({ message: "The response has no space for this message", code });
+      return JSON.stringify({
+        message: "The error message was omitted, because the response is " +
+          "too large",
+        code,
+      });
     }
   }
 

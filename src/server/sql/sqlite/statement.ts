@@ -111,7 +111,9 @@ function kindOf(verb: string, isExplain: boolean): Kind {
   }
   const kind = KIND_OF_VERB.get(verb);
   if (kind === undefined) throw new SqlError("SQLITE_ERROR", `near "${verb}": syntax error`);
-  if (isExplain && kind === "pragma") throw refusal("EXPLAIN PRAGMA", "it can run the pragma");
+  if (isExplain && kind === "pragma") {
+    throw refusal("EXPLAIN PRAGMA", "SQLite may execute the pragma while it explains it");
+  }
   return isExplain ? "explain" : kind;
 }
 

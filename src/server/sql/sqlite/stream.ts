@@ -132,7 +132,10 @@ export class Stream {
     const bytes = this.#storedBytes + utf8Length(sql);
     if (this.#stored.size === STORED_SQL_MAX || bytes > STORED_SQL_BYTES_MAX) {
       const limit = `${STORED_SQL_MAX} SQL texts of ${STORED_SQL_BYTES_MAX / MIB} MiB in total`;
-      throw new SqlError("SQL_STORE_TOO_MANY", `A stream can store ${limit}. Close unused texts`);
+      throw new SqlError(
+        "SQL_STORE_TOO_MANY",
+        `A stream can store at most ${limit}. Release unused texts with close_sql`,
+      );
     }
     this.#stored.set(id, sql);
     this.#storedBytes = bytes;

@@ -76,15 +76,15 @@ export function needNotes({ version, neededBy, unknown, members }: MachineView):
   if (neededBy.length > 0) {
     const oldest = Math.min(...neededBy.map((id) => members.get(id)!.needed));
     notes.push(
-      `the log or snapshot of ${namedNodes(neededBy)} still requires the state machine code ` +
-        `from version ${oldest} on; before you delete that code, take a new snapshot: ` +
+      `the log or snapshot of ${namedNodes(neededBy)} still requires the code of state machine ` +
+        `version ${oldest} and later; before you delete that code, take a new snapshot: ` +
         `${snapshotFix(neededBy)}`,
     );
   }
   if (unknown.length > 0) {
     notes.push(
-      "cannot determine which state machine version is still required by " +
-        `${namedNodes(unknown)}: no response`,
+      `cannot determine which state machine version is still required by ${namedNodes(unknown)} ` +
+        "(unreachable)",
     );
   }
   const hasOlder = [...members.values()].some(({ oldest }) => oldest < version);

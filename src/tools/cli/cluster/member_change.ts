@@ -256,7 +256,7 @@ function quorumWithout(membership: Membership, id: NodeId): CommandFailure | nul
   if (up >= needed) return null;
   const error = new RefusedError(
     `Cannot drain node ${id} because the quorum would be lost: ${up} of the ` +
-      `${counted(others.length, "remaining voter")} would be up, and ${needed} ` +
+      `${counted(others.length, "remaining voter")} would be reachable, and ${needed} ` +
       `${isOrAre(needed)} needed`,
     [],
   );
@@ -284,10 +284,10 @@ function quorumWouldBeLost(
       ),
     ],
     fix: [
-      `start node ${ids} first; remove a node that is down only if it is permanently lost`,
+      `start node ${ids} first; remove an unreachable node only if it is permanently lost`,
       ...(forceCommand === undefined ? [] : [
-        "or force the change, if you mean it to be permanent; writes then stop until the " +
-        `unavailable voters are back: ${forceCommand}`,
+        "or, if the change is meant to be permanent, force it; writes then stop until enough " +
+        `voters are available again: ${forceCommand}`,
       ]),
     ],
     cause: error,
@@ -372,9 +372,8 @@ export function witnessNotes({ members, witness }: Membership, id: NodeId): stri
   if (length % 2 === 0) {
     return [`the witness becomes a voter, because ${length} voting servers remain`];
   }
-  const one = `one copy: from now on, only node ${
-    servers[0]!.id
-  } is guaranteed to have all the data`;
+  const one = `the data has only one copy: from now on, only node ${servers[0]!.id} is ` +
+    "guaranteed to have all the data";
   return [
     "the witness does not vote while the number of voting servers is odd",
     ...length === 1 ? [one] : [],

@@ -76,7 +76,7 @@ export const leave = declareCommand({
   examples: {
     "raft leave": "remove the node on this machine",
     "raft leave -e 10.0.0.3:7238": "remove the node at this address",
-    "raft leave 3": "remove node 3, even if it is down",
+    "raft leave 3": "remove node 3, even if it is unreachable",
   },
   arguments: settings({
     id: optional(

@@ -36,7 +36,7 @@ interface Selection {
 function selectKeys(flags: ListFlags): Selection {
   if (flags.separator === "") {
     throw new UsageError("Cannot use an empty --separator", {
-      fix: ["give the text that ends a level, such as / or :"],
+      fix: ["pass the text that separates the levels of a key, such as / or :"],
     });
   }
   const prefix = toBytes(flags.prefix);
@@ -154,7 +154,7 @@ class Listing {
     }
     if (this.last === undefined && match === undefined && prefix.includes("*")) {
       const command = commandHint(context, ["ls", flagWithValue("--match", prefix)]);
-      notes.push(`no key has this prefix; to use it as a pattern: ${command}`);
+      notes.push(`no key has this prefix; to use the text as a pattern: ${command}`);
     }
     return notes;
   }

@@ -417,8 +417,8 @@ export const drain = declareCommand({
     if (keepsVote) {
       const { leaderId: leader, configurationIndex } = membership;
       const why = isWitness
-        ? "the servers keep the quorum without it"
-        : "the witness keeps the quorum available";
+        ? "the servers form a quorum without it"
+        : "the other servers and the witness form a quorum";
       return {
         document: { id, leader, configurationIndex, keepsVote },
         text: `node ${id} is not the leader and keeps its vote: it is safe to stop, because ${why}`,

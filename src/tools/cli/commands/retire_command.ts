@@ -25,8 +25,8 @@ function describeMember({ id, address, status }: SideMember): string {
 
 function describeResult({ id, address, error, backupFailure }: RetiredMember): string {
   if (error !== null) return `node ${id} at ${address} is NOT retired: ${error.message}`;
-  const backups = backupFailure && ", but could not exclude its cluster's backups from --restore " +
-      `latest: ${backupFailure}`;
+  const backups = backupFailure && ", but --restore latest may still use its cluster's backups: " +
+      `${backupFailure}`;
   return `node ${id} at ${address} is retired${backups}`;
 }
 
@@ -62,8 +62,7 @@ export const recoverRetire = declareCommand({
     if (!/^[0-9a-f]{32}$/.test(clusterId)) {
       throw new UsageError(`Cannot retire "${clusterId}": expected an id of 32 hex digits`, {
         fix: [
-          "a name cannot identify one of two clusters that share it; see their ids with: " +
-          "raft status",
+          "two clusters can have the same name, so the id is required; to see the ids: raft status",
         ],
       });
     }

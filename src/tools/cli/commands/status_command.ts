@@ -290,9 +290,9 @@ export const health = declareCommand({
   description: "Shows whether the cluster accepts writes, how many more failures it survives, " +
     "and what to do.\n\nhealthy (exit 0): a majority confirms the leader, and every member " +
     "responds and follows it.\ndegraded (exit 4): the cluster has a quorum, but needs attention; " +
-    "for example, a member is down or behind, the voters are changing, or a backup is late." +
-    "\nno_quorum (exit 6): there is no leader or no majority, or every voter is stuck." +
-    "\nunknown (exit 5): no node responds.",
+    "for example, a member is unreachable or lagging, the voters are changing, or a backup is " +
+    "late.\nno_quorum (exit 6): there is no leader or no majority, or every voter is " +
+    "stuck.\nunknown (exit 5): no node responds.",
   examples: {
     "raft health && echo fine": "print fine only if the cluster is healthy",
     "raft health -o json": "print JSON, with a code for each problem",

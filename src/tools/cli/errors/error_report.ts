@@ -101,8 +101,8 @@ function networkAdvice(report: RequestReport | null): readonly string[] {
   const ids = leaderlessMajority(report?.observations ?? []).flatMap(({ id }) => id ?? []);
   if (ids.length < 2) return [];
   return [
-    `check that nodes ${listIds(ids, "and")} can reach each other: they are enough to ` +
-    "elect a leader",
+    `check that nodes ${listIds(ids, "and")} can reach each other: together they can elect a ` +
+    "leader",
   ];
 }
 
@@ -202,7 +202,8 @@ function noQuorum(error: Error, command: FailedCommand): Fields {
 /** Lists the nodes only if a missing voter or leader may have caused the backlog. */
 function overloaded(error: Error): Fields {
   const report = requestReportOf(error);
-  const sharedCode = "no_quorum (exit 6) is also the code for a node or client that is too busy";
+  const sharedCode = "a node or this client is overloaded, which is also reported as no_quorum " +
+    "(exit code 6)";
   return {
     exit: ExitCode.noQuorum,
     why: isSlow(report)

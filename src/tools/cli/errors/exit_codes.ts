@@ -104,7 +104,7 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
     retry: "yes",
     advice: [
       "find the unreachable nodes: raft status",
-      "start the missing nodes, then try again",
+      "start those nodes, then try again",
       "if a majority of the disks is permanently lost: raft help recover",
     ],
   },
@@ -157,8 +157,8 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
     retry: "no",
     advice: [
       "keys are limited to 64KiB and values to 8MiB",
-      "for raft member: first start the voters that are down; with --force, the cluster has no " +
-      "quorum until they are up",
+      "for raft member: first start the unreachable voters; with --force, the cluster has no " +
+      "quorum until they are reachable",
       "if a disk is full, free some space: a running node resumes automatically within seconds",
       "if a flag overrides the refusal, the error message names it",
     ],

@@ -86,8 +86,11 @@ export const keyValueModel: SequentialModel<KeyValueState, KeyValueInput, KeyVal
 
 function step(state: KeyValueState, call: Call): KeyValueState | null {
   const { input, output } = call;
-  assert(state.revision === null || state.revision <= state.revisionFloor, "the floor holds");
-  assert(state.value !== null || state.revision === null, "an absent key has no revision");
+  assert(
+    state.revision === null || state.revision <= state.revisionFloor,
+    "the revision is above revisionFloor",
+  );
+  assert(state.value !== null || state.revision === null, "an absent key has a revision");
   if (input.kind === "get") return output === null ? null : observe(state, output);
   if (output?.kind === "refused") return refuse(state, { input, current: output.current });
   if (output?.kind === "written") {
@@ -121,7 +124,7 @@ function refuse(
   refusal: { input: KeyValueInput; current: KeyValueSeen | undefined },
 ): KeyValueState | null {
   const { input, current } = refusal;
-  assert(input.kind !== "get", "a get is never refused");
+  assert(input.kind !== "get", "a get was refused");
   const seen = withSeen(state, current);
   if (seen === null) return null;
   const refused = input.kind === "increment"

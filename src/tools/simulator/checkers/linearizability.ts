@@ -60,7 +60,7 @@ export function checkLinearizability<State, Input, Output>(
   options: LinearizabilityOptions<State, Input, Output>,
 ): LinearizabilityReport {
   const { model, operations, stepsMax = STEPS_MAX_DEFAULT } = options;
-  assert(stepsMax > 0, () => `stepsMax ${stepsMax} is positive`);
+  assert(stepsMax > 0, () => `stepsMax ${stepsMax} is not positive`);
   const keys = new Map<string, Operation<Input, Output>[]>();
   for (const operation of operations) {
     const known = keys.get(operation.key) ?? [];
@@ -156,7 +156,7 @@ class KeyCheck<State, Input, Output> {
     }
     operations.sort((one, other) => one.callOrder - other.callOrder);
     const result = this.#search(operations);
-    assert(result.linearizable === false, "what is left of a violation is one");
+    assert(result.linearizable === false, "the minimized history is no longer a violation");
     const { model, operations: all } = this.#options;
     return describeCounterexample({ model, operations }, result, all.length);
   }
@@ -257,13 +257,13 @@ export class History<Input, Output> {
     this.#operations.set(callOrder, pending);
     let settled = false;
     const settle = () => {
-      assert(!settled, () => `an operation of "${call.client}" is settled once`);
+      assert(!settled, () => `an operation of "${call.client}" was settled twice`);
       settled = true;
     };
     return {
       returned: (output) => {
         settle();
-        assert(output !== null, "an answer is not null");
+        assert(output !== null, "the output of an operation is null");
         const returnOrder = this.#order++;
         const returnMs = this.#nowMs();
         this.#operations.set(callOrder, { ...pending, output, returnOrder, returnMs });
@@ -393,7 +393,7 @@ function sortedEvents<Input, Output>(operations: readonly Operation<Input, Outpu
   const events: { order: number; event: number }[] = [];
   operations.forEach((operation, index) => {
     if (operation.output === null) return;
-    assert(operation.returnOrder > operation.callOrder, "an operation returns after its call");
+    assert(operation.returnOrder > operation.callOrder, "an operation returned before its call");
     events.push({ order: operation.callOrder, event: callOf(index) });
     events.push({ order: operation.returnOrder, event: returnOf(index) });
   });
@@ -500,7 +500,7 @@ class Search<State, Input, Output> {
         this.#at = event;
         return operationOf(event);
       }
-      assert(event !== NONE, "an operation that is left has a return");
+      assert(event !== NONE, "a remaining operation has no return event");
       this.#unknownAt = 0;
       this.#orderMax = this.#call(operationOf(event)).returnOrder;
     }
@@ -526,7 +526,7 @@ class Search<State, Input, Output> {
   }
 
   #take(operation: number, next: State, isForced: boolean): void {
-    assert(this.#isTaken[operation] === false, () => `operation ${operation} is taken once`);
+    assert(this.#isTaken[operation] === false, () => `operation ${operation} was taken twice`);
     this.#stack.push({
       operation,
       state: this.#state,
@@ -570,7 +570,7 @@ class Search<State, Input, Output> {
   #undo(frame: Frame<State>): void {
     const { operation } = frame;
     this.#common = Math.min(this.#common, this.#stack.length);
-    assert(this.#isTaken[operation] === true, () => `operation ${operation} was taken`);
+    assert(this.#isTaken[operation] === true, () => `operation ${operation} was not taken`);
     this.#isTaken[operation] = false;
     this.#tried.toggle(operation);
     this.#state = frame.state;
@@ -592,7 +592,7 @@ function describeCounterexample<State, Input, Output>(
   total: number,
 ): string {
   const key = operations[0]?.key;
-  assert(key !== undefined, "a violation has operations");
+  assert(key !== undefined, "the violation has no operations");
   const lines = [
     `no order explains ${operations.length} of the ${counted(total, "operation")} on key "${key}"`,
   ];

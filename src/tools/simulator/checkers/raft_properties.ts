@@ -125,8 +125,8 @@ export class ElectionSafety {
   /** Records an election. Throws if another node was elected in the same term. */
   onLeader(observation: Pick<LeaderObservation, "nodeId" | "term">): void {
     const { nodeId, term } = observation;
-    assert(term > 0, () => `term ${term} is positive`);
-    assert(nodeId > 0, () => `nodeId ${nodeId} is positive`);
+    assert(term > 0, () => `term ${term} is not positive`);
+    assert(nodeId > 0, () => `nodeId ${nodeId} is not positive`);
     const known = this.#leaders.get(term) ?? nodeId;
     if (known !== nodeId) {
       throw new PropertyViolation(
@@ -157,7 +157,9 @@ export class LogMatching {
    */
   onAppended(observation: AppendObservation): void {
     const { index, term, nodeId } = observation;
-    assert(index > 0 && term > 0, () => `entry ${index} of term ${term} is an entry`);
+    assert(index > 0 && term > 0, () =>
+      `entry ${index} of term ${term} has an invalid index or ` +
+      "term");
     if (observation.previousTerm > term) {
       throw new PropertyViolation(
         LOG_MATCHING,
@@ -222,7 +224,7 @@ function checkPair(
 
 function entryAt(log: ObservedLog, index: Index): ObservedEntry {
   const entry = log.entries[index - log.lastIncludedIndex - 1];
-  assert(entry !== undefined, () => `index ${index} is in the log`);
+  assert(entry !== undefined, () => `index ${index} is not in the log`);
   return entry;
 }
 
@@ -231,7 +233,7 @@ function assertContiguous(nodeId: NodeId, log: ObservedLog): void {
     const expected = log.lastIncludedIndex + 1 + position;
     assert(
       entry.index === expected,
-      () => `node ${nodeId} has index ${entry.index} at ${expected}`,
+      () => `node ${nodeId} has index ${entry.index}, expected ${expected}`,
     );
   });
 }
@@ -279,7 +281,7 @@ export class LeaderCompleteness {
   onLeader(observation: LeaderObservation): void {
     const leader = elected(observation);
     this.#leaders.push(leader);
-    assert(leader.lastIndex >= leader.lastIncludedIndex, "a log ends behind its snapshot");
+    assert(leader.lastIndex >= leader.lastIncludedIndex, "the log ends before its snapshot");
     for (let index = leader.lastIncludedIndex + 1; index <= this.#committedMax; index++) {
       const entry = this.#committed.get(index);
       if (entry !== undefined) check(leader, index, entry);
@@ -292,7 +294,7 @@ export class LeaderCompleteness {
    */
   onCommitted(observation: CommitObservation): void {
     const { index, term, commitTerm } = observation;
-    assert(commitTerm >= term, () => `commitTerm ${commitTerm} is not below the entry's ${term}`);
+    assert(commitTerm >= term, () => `commitTerm ${commitTerm} is below the entry's term ${term}`);
     const entry = this.#committed.get(index) ?? { term, commitTerm };
     if (entry.term !== term) {
       throw new PropertyViolation(
@@ -364,8 +366,8 @@ export class StateMachineSafety {
   /** Resets a node's last applied index after the node starts or installs a snapshot. */
   onRestored(observation: RestoreObservation): void {
     const { nodeId, lastApplied } = observation;
-    assert(nodeId > 0, () => `nodeId ${nodeId} is positive`);
-    assert(lastApplied >= 0, () => `lastApplied ${lastApplied} is not negative`);
+    assert(nodeId > 0, () => `nodeId ${nodeId} is not positive`);
+    assert(lastApplied >= 0, () => `lastApplied ${lastApplied} is negative`);
     this.#lastApplied.set(nodeId, lastApplied);
   }
 
@@ -379,7 +381,7 @@ export class StateMachineSafety {
     if (index !== expected) {
       throw new PropertyViolation(
         STATE_MACHINE_SAFETY,
-        `node ${nodeId} applied index ${index} where ${expected} was next`,
+        `node ${nodeId} applied index ${index} instead of index ${expected}`,
       );
     }
     const known = this.#applied.get(index) ?? observation;
@@ -418,7 +420,7 @@ export class AcknowledgedDurability {
    */
   onAcknowledged(observation: AcknowledgeObservation): void {
     const { index, label } = observation;
-    assert(index > 0, () => `index ${index} is positive`);
+    assert(index > 0, () => `index ${index} is not positive`);
     this.#acknowledged.set(index, observation);
     this.#acknowledgedMax = Math.max(this.#acknowledgedMax, index);
     const applied = this.#payloads.get(index);

@@ -397,10 +397,8 @@ export function checkChange(before: ConfigurationAt, after: ConfigurationAt): vo
   if (overlaps) return;
   throw new PropertyViolation(
     "Configuration rule",
-    `a majority of nodes ${
-      describe(after)
-    } (index ${after.index}) need not share a node with one ` +
-      `of ${describe(before)} (index ${before.index})`,
+    `a majority of nodes ${describe(after)} (index ${after.index}) may not overlap with a ` +
+      `majority of ${describe(before)} (index ${before.index})`,
   );
 }
 

@@ -176,7 +176,7 @@ export class ReferenceStore {
         // A quota only rejects commands before they enter the log.
         return;
       default:
-        throw new TypeError(`No client sends a ${command.type}`);
+        throw new TypeError(`Unexpected command of type ${command.type}`);
     }
   }
 
@@ -315,7 +315,7 @@ export class ReferenceStore {
         return { type: "delete", revision, count: previous.length, previous: shown };
       }
       default:
-        throw new TypeError("No client takes such a step");
+        throw new TypeError("Unexpected transaction step");
     }
   }
 

@@ -335,7 +335,7 @@ function commandOf(key: string, input: KeyValueInput): KvCommand {
         returnPrevious: false,
       };
     case "get":
-      throw new TypeError("A get is no command");
+      throw new TypeError("Cannot encode a get as a command");
   }
 }
 
@@ -368,7 +368,7 @@ function outputOf(result: KvResult): KeyValueOutput {
     case "invalid":
       return { kind: "refused" };
     default:
-      throw new TypeError(`No client asked for a ${result.type}`);
+      throw new TypeError(`Unexpected result of type ${result.type}`);
   }
 }
 

@@ -99,7 +99,8 @@ export class NodeRules {
     if (index <= watch.coveredIndex || watch.termAt(index) !== term) return;
     throw new PropertyViolation(
       "Base rule",
-      `witness ${nodeId} stores a base for entry ${index} of term ${term}, which it holds`,
+      `witness ${nodeId} stores a base for entry ${index} of term ${term}, although its log ` +
+        "already has that entry",
     );
   }
 

@@ -175,7 +175,9 @@ export class NodeWatch implements RaftObserver {
       const { index, term, kind, timestampMs } = recordHeader(batch.bytes, offset);
       this.#checkLogTime(index, timestampMs);
       this.witnessFacts?.logTimeRule.onAppended({ index, term, timestampMs });
-      assert(index === this.lastIndex + 1, () => `entry ${index} follows ${this.lastIndex}`);
+      assert(index === this.lastIndex + 1, () =>
+        `entry ${index} does not follow entry ` +
+        `${this.lastIndex}`);
       const entry = {
         index,
         term,

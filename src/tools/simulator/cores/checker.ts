@@ -81,7 +81,7 @@ export class CoreChecker implements CoreObserver {
   startsEmpty(node: CoreNode, instanceId: InstanceId): void {
     assert(
       !this.needs(node) || this.hasRejoined(node.id, instanceId),
-      () => `node ${node.id} may be needed still`,
+      () => `node ${node.id} may still be needed`,
     );
     this.#terms.delete(node.id);
     for (const name of [...this.#votes.keys()]) {
@@ -128,7 +128,9 @@ export class CoreChecker implements CoreObserver {
     if (!isPreVote) {
       assert(
         message.term <= storage.currentTerm,
-        () => `node ${node.id} speaks in term ${message.term}, durable is ${storage.currentTerm}`,
+        () =>
+          `node ${node.id} sends a message in term ${message.term}, but its durable term is ` +
+          `${storage.currentTerm}`,
       );
     }
     if (message.type === "requestVoteResponse" && message.voteGranted && !isPreVote) {
@@ -174,7 +176,7 @@ export class CoreChecker implements CoreObserver {
       const known = this.committed[position];
       assert(
         known !== undefined && same(known, entry),
-        () => `node ${node.id} installs another log`,
+        () => `node ${node.id} installs a snapshot that differs from the committed log`,
       );
     });
   }
@@ -183,10 +185,12 @@ export class CoreChecker implements CoreObserver {
     // A node can commit and apply an entry in the same step.
     this.#checkCommit(node);
     const entry = node.log[index - 1]!;
-    assert(index <= this.committed.length, () => `node ${node.id} applies ${index}, not committed`);
+    assert(index <= this.committed.length, () =>
+      `node ${node.id} applies entry ${index}, which ` +
+      "is not committed");
     assert(
       same(entry, this.committed[index - 1]!),
-      () => `state machine safety: ${node.id} at ${index}`,
+      () => `state machine safety: node ${node.id} applies a different entry at index ${index}`,
     );
     const durable = node.durableEntry(index);
     assert(
@@ -199,13 +203,15 @@ export class CoreChecker implements CoreObserver {
   readEnded(node: CoreNode, outcome: ReadOutcome): void {
     const name = `${node.id}/${outcome.readId}`;
     const committed = this.#reads.get(name);
-    assert(committed !== undefined, () => `read ${name} ended twice, or was never asked for`);
+    assert(committed !== undefined, () => `read ${name} ended twice, or was never requested`);
     this.#reads.delete(name);
     if (outcome.readIndex === null) return;
     this.#witness.served(node);
     assert(
       outcome.readIndex >= committed,
-      () => `stale read ${name}: index ${outcome.readIndex}, committed before it ${committed}`,
+      () =>
+        `stale read ${name}: its index is ${outcome.readIndex}, but ${committed} was ` +
+        "committed before it began",
     );
   }
 
@@ -247,8 +253,8 @@ export class CoreChecker implements CoreObserver {
       assert(
         held !== undefined && own !== undefined && same(held, own),
         () =>
-          `match rule: leader ${leaderId} takes ${id} to hold ${matchIndex}@${own?.term}, ` +
-          `it holds term ${held?.term}`,
+          `match rule: leader ${leaderId} assumes that node ${id} holds ` +
+          `${matchIndex}@${own?.term}, but that entry has term ${held?.term}`,
       );
     }
   }
@@ -334,7 +340,9 @@ export class CoreChecker implements CoreObserver {
     this.#commitIndexes.set(node.id, after);
     for (let index = before + 1; index <= after; index += 1) {
       const entry = node.log[index - 1];
-      assert(entry !== undefined, () => `node ${node.id} commits ${index}, its log ends before`);
+      assert(entry !== undefined, () =>
+        `node ${node.id} commits index ${index}, which is past ` +
+        "the end of its log");
       const known = this.committed[index - 1];
       if (known === undefined) this.#commit(entry, core.term);
       else assert(same(known, entry), () => `node ${node.id} commits another entry at ${index}`);
@@ -352,7 +360,9 @@ export class CoreChecker implements CoreObserver {
   #checkQuorum(node: CoreNode, configuration: Configuration): void {
     const index = node.core.commitIndex;
     const entry = node.log[index - 1];
-    assert(entry !== undefined, () => `node ${node.id} commits ${index}, its log ends before`);
+    assert(entry !== undefined, () =>
+      `node ${node.id} commits index ${index}, which is past the ` +
+      "end of its log");
     const durable = hasQuorum(configuration, (id) => {
       const held = this.#nodes.get(id)?.durableEntry(index);
       return held !== undefined && same(held, entry);
@@ -373,7 +383,9 @@ function checkSuccession(before: Configuration, after: Configuration): void {
     () => `a joint configuration of ${namesOf(after.voters)} follows another one`,
   );
   const follows = isJoint ? namesOf(after.votersOld) : namesOf(after.voters);
-  assert(follows === from, () => `the voters ${follows} follow ${from} at once`);
+  assert(follows === from, () =>
+    `the voters ${follows} replace ${from} without a joint ` +
+    "configuration");
 }
 
 function namesOf(members: readonly { readonly id: NodeId }[]): string {

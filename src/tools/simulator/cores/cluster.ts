@@ -106,7 +106,7 @@ export class CoreCluster implements CoreObserver {
     }
     this.node(id).fire("election");
     this.stabilize();
-    assert(this.node(id).core.isLeader, () => `node ${id} does not lead`);
+    assert(this.node(id).core.isLeader, () => `node ${id} is not the leader`);
   }
 
   /** Returns the node's last log index. */
@@ -215,7 +215,10 @@ export class CoreCluster implements CoreObserver {
       for (const node of this.nodesUp) settle(node);
       if (this.inFlight.length === 0) break;
       delivered += this.inFlight.length;
-      assert(delivered <= STABILIZE_MESSAGES_MAX, "the messages never end");
+      assert(
+        delivered <= STABILIZE_MESSAGES_MAX,
+        "the cluster did not stabilize within the message limit",
+      );
       this.deliver();
     }
   }
@@ -270,7 +273,7 @@ export class CoreCluster implements CoreObserver {
     if (node.isUp) this.crash(id);
     this.checker.startsEmpty(node, instanceId);
     node.startEmpty(instanceId);
-    this.note(() => `${id} starts anew as ${node.instanceId}`);
+    this.note(() => `${id} starts with an empty disk as ${node.instanceId}`);
   }
 
   note(line: () => string): void {

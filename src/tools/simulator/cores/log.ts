@@ -46,7 +46,7 @@ export function snapshotOf(
   carried: IndexedConfiguration = { index: 0, configuration: configurationOf([1, 2, 3]) },
 ): CoreSnapshot {
   const last = terms[terms.length - 1];
-  assert(last !== undefined, "a snapshot of nothing");
+  assert(last !== undefined, "the snapshot has no entries");
   return {
     snapshotId: `${terms.length}@${last}`,
     lastIncludedIndex: terms.length,
@@ -121,7 +121,7 @@ export function configurationsOf(
 }
 
 export function sliceOf(firstIndex: Index, entries: readonly CoreEntry[]): EntriesSlice {
-  assert(entries.length > 0, () => `a slice at ${firstIndex} without entries`);
+  assert(entries.length > 0, () => `the slice at index ${firstIndex} has no entries`);
   const source: CoreEntriesSource = { firstIndex, entries };
   return {
     firstIndex,
@@ -145,7 +145,7 @@ export function entriesToAppend(
     const start = append.firstIndex - source.firstIndex;
     assert(
       start >= 0 && start + count === source.entries.length,
-      () => `cut ${start} of a message`,
+      () => `the entries from offset ${start} do not end with the message`,
     );
     return source.entries.slice(start);
   }

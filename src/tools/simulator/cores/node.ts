@@ -179,7 +179,7 @@ export class CoreNode {
 
   /** Throws if the node is down. */
   get core(): Consensus {
-    assert(this.#core !== null, () => `node ${this.id} is down`);
+    assert(this.#core !== null, () => `node ${this.id} is not running`);
     return this.#core;
   }
 
@@ -275,7 +275,7 @@ export class CoreNode {
   /** Stores and restores the oldest incoming snapshot. */
   stepReception(): void {
     const snapshot = this.receptions.shift();
-    assert(snapshot !== undefined, () => `node ${this.id} receives no snapshot`);
+    assert(snapshot !== undefined, () => `node ${this.id} is not receiving a snapshot`);
     const stored = this.storage.snapshot;
     if (stored === null || stored.lastIncludedIndex < snapshot.lastIncludedIndex) {
       this.storage.snapshot = snapshot;
@@ -286,7 +286,7 @@ export class CoreNode {
 
   takeSnapshot(): void {
     const index = this.appliedIndex;
-    assert(index > coveredIndex(this.storage), () => `nothing new at ${index}`);
+    assert(index > coveredIndex(this.storage), () => `a snapshot already covers index ${index}`);
     const entries = this.log.slice(0, index);
     const configuration = this.#configurations(entries).pop()!;
     this.storage.snapshot = {
@@ -304,7 +304,7 @@ export class CoreNode {
     const covered = coveredIndex(this.storage);
     assert(
       index <= covered,
-      () => `entries up to ${index} are compacted, covered up to ${covered}`,
+      () => `entries up to ${index} are compacted, but the snapshot ends at ${covered}`,
     );
     this.baseIndex = Math.max(this.baseIndex, index);
     this.storage.baseIndex = this.baseIndex;
@@ -342,7 +342,7 @@ export class CoreNode {
   }
 
   restart(): void {
-    assert(this.#core === null, () => `node ${this.id} is up`);
+    assert(this.#core === null, () => `node ${this.id} is already running`);
     assert(!this.isDestroyed, () => `node ${this.id} has lost its disk`);
     this.#mayHavePromised = this.#timing.promiseMs > 0;
     this.#core = this.#startCore();
@@ -351,7 +351,7 @@ export class CoreNode {
 
   /** Starts the node with an empty data directory. */
   startEmpty(instanceId: InstanceId): void {
-    assert(this.#core === null, () => `node ${this.id} is up`);
+    assert(this.#core === null, () => `node ${this.id} is already running`);
     this.instanceId = instanceId;
     this.isDestroyed = false;
     this.storage = emptyStorage();
@@ -452,7 +452,9 @@ export class CoreNode {
     const changes: StoredChange[] = [];
     for (const change of effects.logChanges) {
       if (change.type === "truncateSuffix") {
-        assert(change.lastIndexKept < this.log.length, () => `cut after ${change.lastIndexKept}`);
+        assert(change.lastIndexKept < this.log.length, () =>
+          "there is no entry to truncate " +
+          `after index ${change.lastIndexKept}`);
         this.log.length = change.lastIndexKept;
         changes.push({ type: "truncate", lastIndexKept: change.lastIndexKept });
         continue;
@@ -471,7 +473,9 @@ export class CoreNode {
         changes.push({ type: "append", entry });
         this.#observer?.appended(this, this.log.length);
       }
-      assert(this.log.length === change.append.lastIndex, () => `log ends at ${this.log.length}`);
+      assert(this.log.length === change.append.lastIndex, () =>
+        "the log ends at " +
+        `${this.log.length}, not at the last appended index`);
     }
     this.hasJoined ||= changes.length > 0 && this.#isIn(this.log);
     if (changes.length > 0) this.#unsynced.push({ sequence: effects.sequence, changes });
@@ -527,7 +531,9 @@ export class CoreNode {
   }
 
   #apply(appliableIndex: Index): void {
-    assert(appliableIndex > this.appliedIndex, () => `appliable ${appliableIndex} does not grow`);
+    assert(appliableIndex > this.appliedIndex, () =>
+      `appliableIndex ${appliableIndex} is not ` +
+      "above appliedIndex");
     while (this.appliedIndex < appliableIndex) {
       this.appliedIndex += 1;
       this.#observer?.applied(this, this.appliedIndex);

@@ -52,12 +52,14 @@ export class WitnessChecker {
     const { committed } = this.#history;
     assert(
       !isBase || committed[index - 1]?.term === term,
-      () => `base rule: the base ${index}@${term} is not among ${committed.length} committed`,
+      () =>
+        `base rule: the base ${index}@${term} is not among the ${committed.length} committed ` +
+        "entries",
     );
   }
 
   served(node: CoreNode): void {
-    assert(!node.isWitness, () => `witness rule: the witness ${node.id} takes a read`);
+    assert(!node.isWitness, () => `witness rule: the witness ${node.id} serves a read`);
   }
 
   /** Checks a leader's new entry. A witness may create only no-op entries. */
@@ -89,7 +91,7 @@ export class WitnessChecker {
     };
     assert(
       hasQuorumOfServers(target, has),
-      () => `change rule: servers that lack ${index} are to be a quorum with the witness`,
+      () => `change rule: servers that lack ${index} would form a quorum with the witness`,
     );
   }
 
@@ -133,7 +135,7 @@ export class WitnessChecker {
   #checkVote(before: Configuration, after: Configuration): void {
     const witness = after.witness!;
     const member = memberOf(after, witness);
-    assert(member !== null, () => `witness vote: the witness ${witness} is no member`);
+    assert(member !== null, () => `witness vote: the witness ${witness} is not a member`);
     const { length: servers } = votingServers(after);
     const hasVote = after.voters.includes(member);
     const isSame = memberOf(before, witness)?.instanceId === member.instanceId;
@@ -141,11 +143,11 @@ export class WitnessChecker {
     const stays = hasVote || after.learners.includes(member);
     assert(
       hasVote ? servers % 2 === 0 : servers % 2 === 1 || !hadVote || !stays,
-      () => `witness vote: it has ${hasVote ? "one" : "none"} beside ${servers} servers`,
+      () => `witness vote: the witness has ${hasVote ? "a" : "no"} vote with ${servers} servers`,
     );
     assert(
       !hasVote || hadVote || (isSame && this.#nodeOf(after, witness)?.hasJoined !== false),
-      () => `witness vote: node ${witness} gets one before it knows that it is a member`,
+      () => `witness vote: node ${witness} gets a vote before it knows that it is a member`,
     );
   }
 

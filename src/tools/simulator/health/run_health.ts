@@ -61,7 +61,10 @@ export async function runHealth(
       const replay = new HealthContext(seed, hooks);
       contexts.push(replay);
       await reachInstant(replay);
-      assert(replay.fleet.world.trace.digest() === traceHash, "a replay reaches the same instant");
+      assert(
+        replay.fleet.world.trace.digest() === traceHash,
+        "the replay has a different trace hash",
+      );
       count(`replays: ${claim.victims.length} destroyed`);
       await checkClaim(replay, claim);
     }

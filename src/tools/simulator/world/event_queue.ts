@@ -48,7 +48,7 @@ export class EventQueue {
 
   add(event: { callback: () => void; delayMs: number; owner: EventOwner | null }): ScheduledEvent {
     const delayMs = event.delayMs > 0 ? ceilToStep(event.delayMs) : 0;
-    assert(delayMs < Number.MAX_SAFE_INTEGER, () => `delayMs ${event.delayMs} is finite`);
+    assert(delayMs < Number.MAX_SAFE_INTEGER, () => `delayMs ${event.delayMs} is too large`);
     const added: ScheduledEvent = {
       timeMs: this.#nowMs + delayMs,
       sequence: this.#sequence,
@@ -61,7 +61,7 @@ export class EventQueue {
 
   /** Requeues an event that was taken earlier, to run at the current time. */
   addAgain(event: ScheduledEvent): void {
-    assert(event.timeMs <= this.#nowMs, () => `event of ${event.timeMs} ms is due`);
+    assert(event.timeMs <= this.#nowMs, () => `the event at ${event.timeMs} ms is not due yet`);
     event.timeMs = this.#nowMs;
     event.sequence = this.#sequence;
     this.#insert(event);
@@ -76,7 +76,7 @@ export class EventQueue {
       if (event === null || event.timeMs > untilMs) return null;
       this.#remove(event);
       if (event.callback === null) continue;
-      assert(event.timeMs >= this.#nowMs, () => `event of ${event.timeMs} ms is not in the past`);
+      assert(event.timeMs >= this.#nowMs, () => `event of ${event.timeMs} ms is in the past`);
       this.#nowMs = event.timeMs;
       return event;
     }
@@ -84,8 +84,8 @@ export class EventQueue {
 
   /** No pending event may be due before `timeMs`. */
   advance(timeMs: number): void {
-    assert(timeMs >= this.#nowMs, () => `time ${timeMs} ms is not before ${this.#nowMs} ms`);
-    assert((this.#next()?.timeMs ?? timeMs) >= timeMs, "no event is skipped");
+    assert(timeMs >= this.#nowMs, () => `time ${timeMs} ms is before ${this.#nowMs} ms`);
+    assert((this.#next()?.timeMs ?? timeMs) >= timeMs, "advancing the time would skip an event");
     this.#nowMs = timeMs;
   }
 

@@ -62,7 +62,9 @@ export class FrameSplitter {
         pass(available, false);
       } else if (length === "short") break;
       else if (length <= available) {
-        assert(length % 8 === 0 && length > 0, () => `frame of ${length} bytes is whole words`);
+        assert(length % 8 === 0 && length > 0, () =>
+          `frame length ${length} is not a positive ` +
+          "multiple of 8");
         pass(length, true);
       } else if (available < HELD_BYTES_MAX) break;
       else this.#passingBytes = length;

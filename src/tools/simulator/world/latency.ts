@@ -32,11 +32,11 @@ export function ceilToStep(timeMs: number): number {
 }
 
 export function drawLatencyMs(prng: Prng, latency: Latency): number {
-  assert(latency.minMs >= 0, () => `minMs ${latency.minMs} is not negative`);
-  assert(latency.minMs <= latency.typicalMs, "minMs is at most typicalMs");
+  assert(latency.minMs >= 0, () => `minMs ${latency.minMs} is negative`);
+  assert(latency.minMs <= latency.typicalMs, "minMs exceeds typicalMs");
   if (latency.typicalMs === 0 && latency.tailChance === 0) return 0;
   if (latency.tailChance > 0 && prng.chance(latency.tailChance)) {
-    assert(latency.typicalMs <= latency.tailMs, "typicalMs is at most tailMs");
+    assert(latency.typicalMs <= latency.tailMs, "typicalMs exceeds tailMs");
     return ceilToStep(latency.typicalMs + (latency.tailMs - latency.typicalMs) * prng.fraction());
   }
   return ceilToStep(latency.minMs + (latency.typicalMs - latency.minMs) * prng.fraction());

@@ -34,7 +34,7 @@ export class ClockSettings {
 
   /** Creates the clocks of a host. The monotonic clock starts at `originMs`. */
   constructor(scheduler: SimulatedScheduler, originMs: number) {
-    assert(originMs >= 0, () => `originMs ${originMs} is not negative`);
+    assert(originMs >= 0, () => `originMs ${originMs} is negative`);
     this.#scheduler = scheduler;
     this.#baseMs = originMs;
     this.#baseVirtualMs = scheduler.nowMs;
@@ -70,7 +70,7 @@ export class ClockSettings {
 
   /** Changes the speed of the monotonic clock from now on. The clock's value does not jump. */
   setRate(rate: number): void {
-    assert(rate > 0, () => `rate ${rate} is positive`);
+    assert(rate > 0, () => `rate ${rate} is not positive`);
     this.#baseMs = this.nowMs;
     this.#baseVirtualMs = this.#scheduler.nowMs;
     this.#rate = rate;
@@ -79,7 +79,7 @@ export class ClockSettings {
 
   /** Moves the wall clock forward by `byMs`, or backward if `byMs` is negative. */
   stepWall(byMs: number): void {
-    assert(Number.isFinite(byMs), () => `byMs ${byMs} is finite`);
+    assert(Number.isFinite(byMs), () => `byMs ${byMs} is not finite`);
     this.#wallOffsetMs += byMs;
   }
 }
@@ -123,7 +123,7 @@ export class SimulatedClock implements Clock {
 
   /** Calls `callback` once, after at least `delayMs` on the host's monotonic clock. */
   setTimer(callback: () => void, delayMs: number): TimerHandle {
-    assert(!Number.isNaN(delayMs), "delayMs is a number");
+    assert(!Number.isNaN(delayMs), "delayMs is NaN");
     const dueMs = this.nowMs() + Math.max(0, delayMs);
     const latenessMs = this.#settings.latenessMs * this.#prng.fraction();
     const timer = {} as SimulatedTimer;

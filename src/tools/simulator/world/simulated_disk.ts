@@ -91,7 +91,7 @@ export class SimulatedDisk {
 
   /** Holds all syncs and reads until `durationMs` has passed. */
   stall(durationMs: number): void {
-    assert(durationMs >= 0, () => `durationMs ${durationMs} is not negative`);
+    assert(durationMs >= 0, () => `durationMs ${durationMs} is negative`);
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, this.#scheduler.nowMs + durationMs);
   }
 
@@ -105,7 +105,7 @@ export class SimulatedDisk {
    */
   corrupt(rot: { path: string; offset: number; mask: number }): void {
     const inode = this.#names.file(rot.path);
-    assert(inode !== null, () => `file "${rot.path}" exists`);
+    assert(inode !== null, () => `file "${rot.path}" does not exist`);
     inode.corrupt(rot.offset, rot.mask);
   }
 
@@ -180,7 +180,9 @@ export class SimulatedDisk {
         }),
       reserve: (bytes) =>
         request("reserve", () => {
-          assert(inode.sizeBytes === 0, () => `"${path}" has ${inode.sizeBytes} bytes`);
+          assert(inode.sizeBytes === 0, () =>
+            `"${path}" is not empty: it has ${inode.sizeBytes} ` +
+            "bytes");
           const { capacityBytes } = this.faults;
           if (this.usedBytes + bytes > capacityBytes) return false;
           inode.truncate(bytes);

@@ -75,7 +75,7 @@ export class SimulatedInode {
 
   /** Writes only to the page cache. */
   write(bytes: Uint8Array, position: number): void {
-    assert(position >= 0, () => `position ${position} is not negative`);
+    assert(position >= 0, () => `position ${position} is negative`);
     const end = position + bytes.length;
     let zero: boolean | null = null;
     for (let at = position; at < end;) {
@@ -94,7 +94,7 @@ export class SimulatedInode {
   }
 
   read(target: Uint8Array, position: number): number {
-    assert(position >= 0, () => `position ${position} is not negative`);
+    assert(position >= 0, () => `position ${position} is negative`);
     const end = Math.min(position + target.length, this.#sizeBytes);
     for (let at = position; at < end;) {
       const page = Math.floor(at / PAGE_BYTES);
@@ -112,7 +112,7 @@ export class SimulatedInode {
   }
 
   truncate(sizeBytes: number): void {
-    assert(sizeBytes >= 0, () => `sizeBytes ${sizeBytes} is not negative`);
+    assert(sizeBytes >= 0, () => `sizeBytes ${sizeBytes} is negative`);
     if (sizeBytes < this.#sizeBytes) {
       const firstPage = Math.ceil(sizeBytes / PAGE_BYTES);
       const cut = (pages: Pages) => [...pages.keys()].filter((page) => page >= firstPage);
@@ -147,7 +147,7 @@ export class SimulatedInode {
       }
       this.#durableSizeBytes = done.sizeBytes;
     }
-    assert(!this.#batches.includes(batch), "a batch is completed once");
+    assert(!this.#batches.includes(batch), "the completed sync batch is still pending");
   }
 
   failSync(batch: SyncBatch): void {
@@ -252,9 +252,9 @@ export class SimulatedInode {
   corrupt(position: number, mask: number): void {
     assert(
       position < this.#sizeBytes,
-      () => `position ${position} is within ${this.#sizeBytes} bytes`,
+      () => `position ${position} is outside the file of ${this.#sizeBytes} bytes`,
     );
-    assert((mask & 0xff) !== 0, () => `mask ${mask} flips a bit`);
+    assert((mask & 0xff) !== 0, () => `mask ${mask} flips no bit`);
     const page = Math.floor(position / PAGE_BYTES);
     for (const pages of [this.#visible, this.#durable]) {
       const bytes = (pages.get(page) ?? new Uint8Array(PAGE_BYTES)).slice();
@@ -284,7 +284,7 @@ export class SimulatedInode {
     const offset = at - page * PAGE_BYTES;
     assert(
       offset >= 0 && offset + bytes.length <= PAGE_BYTES,
-      () => `offset ${offset} is in the page`,
+      () => `the write at offset ${offset} does not fit into the page`,
     );
     target.set(bytes, offset);
     const first = Math.floor(offset / SECTOR_BYTES);

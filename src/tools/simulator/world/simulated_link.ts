@@ -47,7 +47,7 @@ export class SimulatedLink {
 
   /** Packets that are already in transit are held too. */
   cut(): void {
-    assert(!this.#options.loopback, "the link of a host to itself is never cut");
+    assert(!this.#options.loopback, "cannot cut a loopback link");
     this.#cut = true;
   }
 
@@ -63,7 +63,7 @@ export class SimulatedLink {
 
   /** Holds new packets until `durationMs` has passed. */
   stall(durationMs: number): void {
-    assert(durationMs >= 0, () => `durationMs ${durationMs} is not negative`);
+    assert(durationMs >= 0, () => `durationMs ${durationMs} is negative`);
     const { nowMs } = this.#options.scheduler;
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, nowMs + durationMs);
   }
@@ -83,7 +83,7 @@ export class SimulatedLink {
   /** `arrivalMs` must be a result of {@linkcode drawArrivalMs}, or a later time. */
   send(packet: Packet, arrivalMs: number = this.drawArrivalMs()): void {
     const { nowMs } = this.#options.scheduler;
-    assert(arrivalMs >= nowMs, () => `arrival at ${arrivalMs} ms is not in the past`);
+    assert(arrivalMs >= nowMs, () => `arrival at ${arrivalMs} ms is in the past`);
     this.#send(packet, arrivalMs - nowMs);
   }
 

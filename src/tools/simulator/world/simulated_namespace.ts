@@ -217,7 +217,7 @@ export class SimulatedNamespace {
   }
 
   #change(changes: readonly NameChange[], removed?: SimulatedInode): void {
-    assert(changes.length > 0, "an operation changes a name");
+    assert(changes.length > 0, "the directory operation has no changes");
     for (const change of changes) apply(change.directory.visible, change);
     const unsynced = new Set(changes.map((change) => change.directory));
     this.#operations.push({ changes, unsynced, removed });

@@ -106,7 +106,7 @@ export class SimulatedNetwork {
   attach(hostName: string, owner: SimulatedProcess): Network {
     assert(
       !LOOPBACKS.has(hostName) && !WILDCARDS.has(hostName),
-      () => `host "${hostName}" has a name`,
+      () => `host name "${hostName}" is a loopback or wildcard address`,
     );
     const host = this.#hosts.get(hostName) ?? new Host(hostName);
     this.#hosts.set(hostName, host);
@@ -263,7 +263,7 @@ export class SimulatedNetwork {
   }
 
   #connect(host: Host, owner: SimulatedProcess, options: ConnectOptions): Promise<ByteStream> {
-    assert(options.timeoutMs > 0, () => `timeoutMs ${options.timeoutMs} is positive`);
+    assert(options.timeoutMs > 0, () => `timeoutMs ${options.timeoutMs} is not positive`);
     return new Promise((resolve, reject) => {
       if (!owner.alive) return;
       let settled = false;

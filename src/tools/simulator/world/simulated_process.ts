@@ -16,7 +16,7 @@ export class SimulatedCrashError extends Error {
 
   /** Creates the error. */
   constructor(processName: string) {
-    super(`Process "${processName}" is dead: this code runs no more`);
+    super(`Process "${processName}" has crashed, so its code must not continue`);
   }
 }
 
@@ -77,7 +77,7 @@ export class SimulatedProcess implements EventOwner {
 
   /** Cancels a scheduled event. Does nothing if the event has already run. */
   cancel(event: ScheduledEvent): void {
-    assert(event.owner === this, "a process cancels its own events");
+    assert(event.owner === this, "the cancelled event belongs to another process");
     event.callback = null;
   }
 
@@ -94,7 +94,7 @@ export class SimulatedProcess implements EventOwner {
 
   /** Registers `hook` to be called when the process crashes. */
   onCrash(hook: (kind: CrashKind) => void): void {
-    assert(this.#alive, () => `process "${this.name}" is alive`);
+    assert(this.#alive, () => `process "${this.name}" has crashed`);
     this.#crashHooks.push(hook);
   }
 
@@ -108,7 +108,7 @@ export class SimulatedProcess implements EventOwner {
 
   /** Suspends the process after its current event, like SIGSTOP. Events are held until `resume`. */
   pause(): void {
-    assert(this.#alive, () => `process "${this.name}" is alive`);
+    assert(this.#alive, () => `process "${this.name}" has crashed`);
     this.#paused = true;
   }
 
@@ -126,7 +126,7 @@ export class SimulatedProcess implements EventOwner {
 
   /** Returns true if the event may run now. Only the scheduler calls this method. */
   admit(event: ScheduledEvent): boolean {
-    assert(event.owner === this, "a process admits its own events");
+    assert(event.owner === this, "the admitted event belongs to another process");
     if (!this.#alive) return false;
     if (this.#paused) {
       this.#waiting.push(event);

@@ -89,7 +89,7 @@ export class SimulatedMachine {
    *   Default: `name`.
    */
   boot(hostName: string = this.name): SimulatedRuntime {
-    assert(this.runtime === null, () => `machine "${this.name}" runs nothing`);
+    assert(this.runtime === null, () => `machine "${this.name}" is already running`);
     this.#bootCount++;
     const { scheduler, network } = this.#world;
     const process = scheduler.createProcess(`${this.name} #${this.#bootCount}`);
@@ -107,7 +107,7 @@ export class SimulatedMachine {
   /** Crashes the current process, if there is one. */
   crash(kind: CrashKind): void {
     this.runtime?.process.crash(kind);
-    assert(this.runtime === null, () => `machine "${this.name}" runs nothing after a crash`);
+    assert(this.runtime === null, () => `machine "${this.name}" is still running after a crash`);
   }
 }
 
@@ -149,7 +149,7 @@ export class SimulatedWorld {
 
   /** Adds a host with a unique name. Call `boot` on the result to start a process. */
   addMachine(name: string, disk?: Partial<DiskFaults>): SimulatedMachine {
-    assert(!this.#machines.has(name), () => `machine "${name}" is new`);
+    assert(!this.#machines.has(name), () => `machine "${name}" already exists`);
     const machine = new SimulatedMachine({ world: this, name, disk: disk ?? {} });
     this.#machines.set(name, machine);
     return machine;

@@ -73,7 +73,7 @@ export class SimulatedScheduler {
   constructor(options: SimulatedSchedulerOptions = {}) {
     this.#options = options;
     this.#quietHops = options.quietHops ?? QUIET_HOPS_DEFAULT;
-    assert(this.#quietHops >= 0, () => `quietHops ${this.#quietHops} is not negative`);
+    assert(this.#quietHops >= 0, () => `quietHops ${this.#quietHops} is negative`);
   }
 
   /** Virtual milliseconds since the start of the run. */
@@ -104,13 +104,13 @@ export class SimulatedScheduler {
 
   /** Cancels an event that was returned by `schedule`. */
   cancel(event: ScheduledEvent): void {
-    assert(event.owner === null, "the world cancels its own events");
+    assert(event.owner === null, "the cancelled event belongs to a process");
     event.callback = null;
   }
 
   /** Runs events until a stop condition in `options` is met, or until no events are left. */
   async run(options: RunOptions = {}): Promise<RunEnd> {
-    assert(!this.#running, "run is not called from within a run");
+    assert(!this.#running, "run was called during another run");
     this.#running = true;
     const { drain } = this.#options;
     try {
@@ -190,7 +190,7 @@ export class SimulatedScheduler {
     if (owner !== null && !owner.admit(event)) return false;
     this.#count(event);
     const callback = event.callback;
-    assert(callback !== null, "an event that is due was not canceled");
+    assert(callback !== null, "a cancelled event became due");
     event.callback = null;
     try {
       callback();
@@ -210,7 +210,9 @@ export class SimulatedScheduler {
     this.#instantCount++;
     assert(
       this.#instantCount <= EVENTS_PER_INSTANT_MAX,
-      () => `time stands still at ${event.timeMs} ms: more than ${EVENTS_PER_INSTANT_MAX} events`,
+      () =>
+        `time does not advance at ${event.timeMs} ms: more than ${EVENTS_PER_INSTANT_MAX} ` +
+        "events",
     );
     const trace = this.#options.trace;
     if (trace === undefined) return;

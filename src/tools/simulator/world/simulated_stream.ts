@@ -122,13 +122,13 @@ export class SimulatedStream implements ByteStream {
   }
 
   join(peer: SimulatedStream): void {
-    assert(peer !== this, "a connection has two sides");
-    assert(this.#peer === null, "a stream is joined once");
+    assert(peer !== this, "a stream was connected to itself");
+    assert(this.#peer === null, "the stream is already connected");
     this.#peer = peer;
   }
 
   start(handler: ByteStreamHandler): void {
-    assert(this.#handler === null, "start is called exactly once");
+    assert(this.#handler === null, "start was called twice");
     this.#handler = handler;
     if (this.#end === null) this.#flushSoon(0);
     else this.#report();
@@ -202,7 +202,7 @@ export class SimulatedStream implements ByteStream {
   }
 
   crash(kind: CrashKind): void {
-    assert(!this.#options.owner.alive, "the process has died");
+    assert(!this.#options.owner.alive, "the process is still alive");
     if (this.#closed) return;
     if (kind === "kill") this.#sendFinOrRst();
     this.#release();
@@ -249,7 +249,7 @@ export class SimulatedStream implements ByteStream {
       break;
     }
     this.#waiting.splice(0, taken);
-    assert(this.#waitingBytes >= 0, () => `waitingBytes ${this.#waitingBytes} is not negative`);
+    assert(this.#waitingBytes >= 0, () => `waitingBytes ${this.#waitingBytes} is negative`);
     if (this.#waiting.length === 0 && this.#finWanted && !this.#finSent) this.#sendFin();
   }
 
@@ -381,7 +381,7 @@ export class SimulatedStream implements ByteStream {
       return;
     }
     const chunk = this.#takeChunk();
-    assert(chunk.length > 0, "a chunk holds bytes");
+    assert(chunk.length > 0, "the chunk is empty");
     this.#openWindow(chunk.length);
     if (this.#received.length > 0 || this.#finReceived) {
       this.#flushSoon(drawLatencyMs(this.#options.prng, this.#options.faults.loopbackLatency));
@@ -487,7 +487,7 @@ export class SimulatedStream implements ByteStream {
   #report(): void {
     const handler = this.#handler;
     const end = this.#end;
-    assert(handler !== null && end !== null, "an end is reported to a handler");
+    assert(handler !== null && end !== null, "the stream has no handler, or has not ended");
     this.#options.owner.schedule(() => handler.closed(end.error), 0);
   }
 }

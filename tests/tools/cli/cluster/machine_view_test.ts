@@ -41,7 +41,7 @@ describe("the versions of a state machine", () => {
     assert.match(text, /version 3 waits for node 3: .*raft member remove 3/);
     assert.match(
       text,
-      /of node 2 .* version 1 on; before you delete that code, take a new snapshot: raft snapshot trigger 2\n/,
+      /of node 2 .* version 1 and later; before you delete that code, take a new snapshot: raft snapshot trigger 2\n/,
     );
     assert.match(text, /cannot determine .* required by node 3/);
     const { needed, neededBy, unknown } = JSON.parse(await status(statuses, "--json")).machine;

@@ -323,7 +323,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     const ran = await runVirtualLine("drain 1", { cluster });
     assert.equal(ran.exit, 10);
     assert.match(ran.errors, /the quorum would be lost: nothing was changed/);
-    assert.match(ran.errors, /1 of the 2 remaining voters would be up, and 2 are needed/);
+    assert.match(ran.errors, /1 of the 2 remaining voters would be reachable, and 2 are needed/);
     assert.match(ran.errors, /node 2 at 127\.0\.0\.1:7248 is not connected to the leader/);
     assert.deepEqual([lastCall(ran, "transferLeadership"), lastCall(ran)], [undefined, undefined]);
   });

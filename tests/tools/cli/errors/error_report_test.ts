@@ -95,7 +95,7 @@ describe("reportError", () => {
       "2 of 3 voters are needed, 2 responded within 5s, but none of them is the leader",
     );
     assert.deepEqual(made.fix, [
-      "check that nodes 1 and 2 can reach each other: they are enough to elect a leader",
+      "check that nodes 1 and 2 can reach each other: together they can elect a leader",
       "start node 3, then try again",
     ]);
   });

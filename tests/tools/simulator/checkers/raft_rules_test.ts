@@ -320,14 +320,14 @@ describe("Configuration rule", () => {
 
   it("trap 34: detects a voter change that could elect two leaders", () => {
     const after = configurationAt(2, members(1, 2, 3));
-    assert.throws(() => checkChange(before, after), /nodes 1, 2, 3 \(index 2\) need not share/);
+    assert.throws(() => checkChange(before, after), /nodes 1, 2, 3 \(index 2\) may not overlap/);
   });
 
   it("trap 14: detects a voter whose data directory is different or unknown", () => {
     const [one, two, three] = members(1, 2, 3) as [Member, Member, Member];
     const of123 = configurationAt(1, [one, two, three]);
     const to = (instanceId: string) => configurationAt(2, [one, two, { ...three, instanceId }]);
-    assert.throws(() => checkChange(of123, to("other")), /need not share a node/);
+    assert.throws(() => checkChange(of123, to("other")), /may not overlap/);
     assert.throws(
       () => checkChange(of123, to("")),
       /voter 3 of index 2 is not bound to a data directory/,

@@ -133,8 +133,8 @@ test("state machine safety rejects a different entry, a gap and a repetition", (
   checker.onApplied({ nodeId: 2, ...entry(2) });
   assert.equal(checker.appliedAt(2)?.nodeId, 1);
   const property = "State Machine Safety";
-  violates(property, () => checker.onApplied({ nodeId: 1, ...entry(4) }), /4 where 3 was next/);
-  violates(property, () => checker.onApplied({ nodeId: 1, ...entry(2) }), /2 where 3 was next/);
+  violates(property, () => checker.onApplied({ nodeId: 1, ...entry(4) }), /4 instead of index 3/);
+  violates(property, () => checker.onApplied({ nodeId: 1, ...entry(2) }), /2 instead of index 3/);
   violates(
     property,
     () => checker.onApplied({ nodeId: 3, ...entry(1), payloadHash: "other" }),

@@ -20,7 +20,7 @@ describe("cores/checker", () => {
   it("detects a message in a term that is not durable", () => {
     const { checker, nodes } = settled();
     const send = () => checker.sent(nodes.get(2)!, 1, accepted({ term: 2 }));
-    assert.throws(send, /speaks in term 2, durable is 1/);
+    assert.throws(send, /sends a message in term 2, but its durable term is 1/);
   });
 
   it("detects a vote that is not durable, and a second vote", () => {
@@ -59,7 +59,10 @@ describe("cores/checker", () => {
     node.storage.entries.push(entry);
     cluster.checker.applied(node, 3);
     node.log.push(entry);
-    assert.throws(() => cluster.checker.applied(node, 4), /applies 4, not committed/);
+    assert.throws(
+      () => cluster.checker.applied(node, 4),
+      /applies entry 4, which is not committed/,
+    );
     node.log[2] = { ...entry, payload: "another" };
     assert.throws(() => cluster.checker.applied(node, 3), /state machine safety/);
   });
@@ -98,7 +101,7 @@ describe("cores/checker", () => {
     const node = cluster.node(2);
     cluster.checker.readIssued(node, 7);
     const end = (readIndex: number) => cluster.checker.readEnded(node, { readId: 7, readIndex });
-    assert.throws(() => end(2), /stale read 2\/7: index 2, committed before it 3/);
+    assert.throws(() => end(2), /stale read 2\/7: its index is 2, but 3 was committed/);
     assert.throws(() => end(3), /ended twice/);
   });
 

@@ -57,7 +57,7 @@ test("scheduler fails if events run forever without time advancing", async () =>
   const scheduler = new SimulatedScheduler({ quietHops: 0 });
   const again = () => void scheduler.schedule(again, 0);
   again();
-  await assert.rejects(scheduler.run(), /time stands still/);
+  await assert.rejects(scheduler.run(), /time does not advance/);
 });
 
 test("scheduler passes errors to onError and continues", async () => {

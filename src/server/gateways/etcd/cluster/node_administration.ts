@@ -71,6 +71,6 @@ export class NodeAdministration {
 export function administrationOf(
   { administration }: { readonly administration?: NodeAdministration | undefined },
 ): NodeAdministration {
-  assert(administration !== undefined, "a client that has connected has reached a node");
+  assert(administration !== undefined, "the client is not connected to a node");
   return administration;
 }

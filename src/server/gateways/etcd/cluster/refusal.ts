@@ -39,7 +39,10 @@ export function refusalOf(error: RaftError): EtcdError {
       // During a rolling upgrade, the leader may be too old to know this command. Report
       // "unavailable", so that clients retry.
       return isNewerCommand(error)
-        ? new EtcdError(GRPC_STATUS.unavailable, "etcdserver: the leader runs an older raft")
+        ? new EtcdError(
+          GRPC_STATUS.unavailable,
+          "etcdserver: the leader runs an older raft release that does not support this request",
+        )
         : invalidError(error.message);
     default:
       return new EtcdError(GRPC_STATUS.unknown, `etcdserver: ${error.message}`);

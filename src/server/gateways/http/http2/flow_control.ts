@@ -128,7 +128,7 @@ export class FlowControl<Stream extends ReceiveState> {
     if (!isStuck || this.#isRefusing) return;
     const streams = this.#streams.values();
     if (streams.some(({ hasEnded, isFinished }) => hasEnded && !isFinished)) return;
-    const reason = `Incomplete requests occupy ${this.#heldBytes} bytes of buffer space`;
+    const reason = `Incomplete requests use too much buffer space: ${this.#heldBytes} bytes`;
     this.#isRefusing = true;
     for (const stream of streams.toReversed()) {
       if (this.#heldBytes <= CLIENT_REQUEST_BYTES_MAX / 2) break;

@@ -347,7 +347,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     partial.chunks.push(bytes.slice(start, end));
     partial.bytes += end - start;
     if (partial.bytes > HTTP_HEADERS_BYTES_MAX) {
-      const reason = `Headers have more than ${HTTP_HEADERS_BYTES_MAX} bytes`;
+      const reason = `The headers have more than ${HTTP_HEADERS_BYTES_MAX} bytes`;
       throw new Http2Error(ErrorCode.enhanceYourCalm, reason, "http_headers");
     }
     if ((flags & Flag.endHeaders) === 0) return;
@@ -400,7 +400,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #refuseHeaders(id: number, isEnd: boolean, { bytes }: ReadBlock["headers"]): void {
     this.#countIdle();
-    this.#report("http_headers", `The headers of a request have ${bytes} bytes`);
+    this.#report("http_headers", `The request headers are too large: ${bytes} bytes`);
     this.sender.beginHeaders();
     this.sender.headers.writeHttpStart(431, "", null);
     this.sender.endHeaders(id, true);

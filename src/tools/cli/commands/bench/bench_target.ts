@@ -61,14 +61,14 @@ export function keyedPuts(value: Uint8Array): KeyedRequests {
   const put = { type: "put", key, value, condition: NO_CONDITION, returnPrevious: false } as const;
   const command = encodeKvCommand(put);
   const offsets: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
-  assert(readPlainPut(command, offsets), "a put without a condition is a plain one");
+  assert(readPlainPut(command, offsets), "the put template is not encoded as a plain put");
   return new KeyedRequests(command, offsets.keyStart);
 }
 
 export function keyedGets(): KeyedRequests {
   const query = encodeKvQuery({ type: "get", key: new Uint8Array(BENCH_KEY_BYTES) });
   const offsets: PlainGet = { keyStart: 0, keyEnd: 0 };
-  assert(readPlainGet(query, offsets), "a get is a plain one");
+  assert(readPlainGet(query, offsets), "the get template is not encoded as a plain get");
   return new KeyedRequests(query, offsets.keyStart);
 }
 

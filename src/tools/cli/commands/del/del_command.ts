@@ -86,8 +86,8 @@ async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedD
   } catch (cause) {
     if (!(cause instanceof FileError)) throw cause;
     const why =
-      "the keys are too large to be restored from the cluster's history of changes, and saving " +
-      `them to a file failed: ${cause.message}`;
+      "the keys do not fit into the cluster's history of changes, and saving them to a file " +
+      `failed: ${cause.message}`;
     // Proceed, because the user may be deleting keys to free a full disk.
     if (prefix.length > 0 || context.globals.yes) {
       context.warn(`warning: this deletion cannot be undone: ${why}`);
@@ -115,7 +115,8 @@ async function deleteSaved(
     saved.finish(revision).catch((error) => {
       if (!(error instanceof FileError)) throw error;
       context.warn(
-        `the file of deleted keys may miss writes made just before the deletion: ${error.message}`,
+        "the file of deleted keys may not include writes made just before the deletion: " +
+          `${error.message}`,
       );
     });
   const deleted = await send().catch(async (error) => {
@@ -163,8 +164,8 @@ function undoHint(
   const { path: file, hasLifetimes } = saved;
   const undo = undoCommand(context, saved.path);
   const lack = hasLifetimes ? "" : " (without expiry times, which older nodes do not report)";
-  const kept = `too large for the history: saved ${them} to ${file}, which is kept for ` +
-    `${DELETED_FILE_DAYS} days`;
+  const kept = `the deletion is too large to be undone from the history: saved ${them} to ` +
+    `${file}, which is kept for ${DELETED_FILE_DAYS} days`;
   return { lines: [kept + lack, `to restore ${them}: ${undo}`], fields: { undo, file } };
 }
 

@@ -287,8 +287,8 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
   if (!isComplete) {
     throw refuse(
       "the file is incomplete",
-      "if this is a copy, copy it again; if it is the original, there is nothing to restore, " +
-        "because raft del stopped before it deleted the keys",
+      "if this file is a copy, copy the original again; if it is the original, there is nothing " +
+        "to restore, because raft del stopped before it deleted the keys",
     );
   }
   async function* entries(): AsyncGenerator<KvCopiedEntry, void> {

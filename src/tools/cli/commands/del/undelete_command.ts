@@ -294,7 +294,7 @@ async function fromFile(
     withPlaces,
     dryRun,
     notes: [
-      ...(file.isExact ? [] : ["the file may miss writes made just before the deletion"]),
+      ...(file.isExact ? [] : ["the file may not include writes made just before the deletion"]),
       ...(hasGap || changes === null ? [HISTORY_GAP] : []),
       ...(file.hasLifetimes ? [] : [NO_LIFETIMES]),
     ],

@@ -90,14 +90,14 @@ export function quorumNotes(
   const isNeeded = !down.includes(witness) && 2 * (together - 1) <= all;
   if (!isNeeded) return ["the servers are a majority without the witness: writes continue"];
   const whom = `${plural(down.length, "node")} ${listIds(down, "and")}`;
-  return [`the witness is active: writes continue, and it stores them for ${whom}`];
+  return [`the witness is active: writes continue, and the witness stores them for ${whom}`];
 }
 
 function requireAlive(ids: readonly NodeId[], { nodes }: DemoEnv, verb: string): void {
   const dead = ids.filter((id) => nodes.stateOf(id) === "dead");
   if (dead.length === 0) return;
   throw new CommandFailure(
-    `cannot ${verb} ${listIds(ids, "and")}: ${subject(dead, ["is", "are"])} down`,
+    `cannot ${verb} ${listIds(ids, "and")}: ${subject(dead, ["is", "are"])} not running`,
     {
       exit: ExitCode.condition,
       fix: [`run this first: restart ${dead.join(" ")}`],
@@ -119,7 +119,7 @@ async function waitUntilUp(ids: readonly NodeId[], { nodes, cluster }: DemoEnv):
   const all = Promise.all(responses).then(() => null, () => [...pending][0]!);
   const failed = await Promise.race([all, ...exits]);
   if (failed === null) return;
-  throw new CommandFailure(`node ${failed} was started but does not respond`, {
+  throw new CommandFailure(`node ${failed} was started, but is unreachable`, {
     exit: ExitCode.failed,
     why: await nodes.lastLogLines(failed),
   });
@@ -147,7 +147,7 @@ const declarations: readonly FaultDeclaration[] = [
       "kill 2 3": "kill nodes 2 and 3; a three-node cluster loses its quorum",
     },
     outcome: (ids) =>
-      `${subject(ids, ["is", "are"])} down; "restart ${ids.join(" ")}" brings ` +
+      `${subject(ids, ["is", "are"])} now unreachable; "restart ${ids.join(" ")}" brings ` +
       `${ids.length === 1 ? "it" : "them"} back`,
     state: "dead",
     act: async (ids, { nodes }) => {

@@ -117,7 +117,7 @@ export class LocalCluster {
   /** Throws if the cluster has been stopped. */
   start(id: NodeId): void {
     if (this.#isStopped) throw new Error(`Cannot start node ${id}: the cluster was stopped`);
-    assert(!this.#children.has(id), () => `node ${id} runs already`);
+    assert(!this.#children.has(id), () => `node ${id} is already running`);
     const { host, certificates } = this.#options;
     const node = this.#node(id);
     const child = host.spawn({
@@ -266,7 +266,7 @@ export class LocalCluster {
 
   #child(id: NodeId): ChildProcess {
     const child = this.#children.get(id);
-    assert(child !== undefined, () => `node ${id} does not run`);
+    assert(child !== undefined, () => `node ${id} is not running`);
     return child;
   }
 

@@ -105,7 +105,7 @@ export async function checkCluster(
  * endpoint.
  */
 function noResponse(context: CommandContext, failed: readonly MemberStatus[]): Check {
-  const reasons = failed.map(({ address, error }) => error?.message ?? `${address}: no response`);
+  const reasons = failed.map(({ address, error }) => error?.message ?? `${address} is unreachable`);
   const message = `no endpoint responded: ${reasons.join("; ")}`;
   const named = context.resolved.find(({ field }) => field.flag === "endpoints");
   if (named?.source === "default") {
@@ -152,7 +152,7 @@ async function checkAddresses(
     const found = await cluster.status({ endpoint: declared, timeoutMs }).catch(() => null);
     if (found?.nodeId === nodeId) return [];
     return [
-      warning(`node ${nodeId}`, `the node does not respond at its advertised address ${declared}`, [
+      warning(`node ${nodeId}`, `the node is unreachable at its advertised address ${declared}`, [
         "if its --listen port differs from its port in --peers, restart it on the port in --peers",
         canCommit(verdict.findings)
           ? `if its address has changed: raft member set ${nodeId} --address ${address}`
@@ -184,7 +184,7 @@ function checkUnreachable(
       const lacks = failure!.code === "uninitialized" ? "id" : "data";
       return warning(name, `the node at ${address} has no ${lacks} yet: ${reason}`, []);
     }
-    return warning(name, `${address} does not respond: ${reason}`, ["check the address"]);
+    return warning(name, `${address} is unreachable: ${reason}`, ["check the address"]);
   }
   const message = found.code === "unreachable_from_client"
     ? `this client cannot reach ${address}, but the cluster is connected to it: ${reason}`

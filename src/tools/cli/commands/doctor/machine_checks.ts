@@ -117,7 +117,8 @@ function evaluateSync(times: readonly number[], isWitness: boolean): Check {
   if (isWitness && medianMs < SYNC_MS_LOW) {
     return warning(
       "disk sync",
-      `${text}: too fast for an SD card or ordinary disk, so it may only be writing to a cache`,
+      `${text}: too fast for an SD card or ordinary disk, so the disk may only be writing to its ` +
+        "cache",
       [
         "use another disk, unless this one has power-loss protection: writes can be lost if a " +
         "witness loses data that it has acknowledged",

@@ -11,8 +11,7 @@ import { type Check, ok, problem, warning } from "../checks/check.ts";
 
 const NAME = "revocation";
 
-const COPY_FIX =
-  `copy the ${REVOKED_FILE} of the CA's directory to the TLS directory of every node`;
+const COPY_FIX = `copy ${REVOKED_FILE} from the CA's directory to the TLS directory of every node`;
 
 type Reported = Pick<NodeStatus, "nodeId" | "revocations">;
 
@@ -28,7 +27,7 @@ export function checkRevocations(statuses: readonly Reported[], own: ReadonlySet
   if (first === undefined) return [];
   const lists = [...groups].map(([list, ids]) => `${namedNodes(ids)}: ${list}`).join("; ");
   const fix = statuses.some(({ revocations }) => revocations === undefined)
-    ? [COPY_FIX, "upgrade each node that has no support for revocation, and start it with TLS"]
+    ? [COPY_FIX, "upgrade each node that does not support revocation, and start it with TLS"]
     : [COPY_FIX];
   if (groups.size > 1) {
     const message =
@@ -36,12 +35,22 @@ export function checkRevocations(statuses: readonly Reported[], own: ReadonlySet
     return [problem(NAME, { message, fix })];
   }
   const local = describe({ count: own.size, digest: revocationDigest(own) });
-  if (own.size === 0 || local === first) return [ok(NAME, `the same revocation list on ${lists}`)];
-  const message = `this client has another revocation list than the nodes: ${local}; ${lists}`;
-  return [warning(NAME, message, [...fix, "if the client's list is the older one, replace it"])];
+  if (own.size === 0 || local === first) {
+    return [ok(NAME, `the revocation list is the same on ${lists}`)];
+  }
+  const message = "this client's revocation list differs from that of the nodes; client: " +
+    `${local}; ${lists}`;
+  return [
+    warning(NAME, message, [
+      ...fix,
+      "if the client's list is outdated, copy the CA's list to the client too",
+    ]),
+  ];
 }
 
 function describe(list: Reported["revocations"]): string {
-  if (list === undefined) return "no support for revocation";
-  return list.count === 0 ? "no ids" : `${counted(list.count, "id")} (digest ${list.digest})`;
+  if (list === undefined) return "revocation not supported";
+  return list.count === 0
+    ? "no revoked ids"
+    : `${counted(list.count, "id")} (digest ${list.digest})`;
 }

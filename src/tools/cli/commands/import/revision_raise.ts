@@ -21,8 +21,8 @@ import type { CommandContext } from "../../command.ts";
 import { commandHint } from "../../line/suggested_command.ts";
 
 const EARLIER_BACKUPS = "after such a large jump in revisions, restoring an earlier backup can " +
-  "make revisions and fencing tokens go backwards, unless you pass the last revision to raft " +
-  "snapshot restore --above";
+  "make revisions and fencing tokens go backwards; to prevent that, pass the last revision to " +
+  "raft snapshot restore --above";
 
 /** The revisions that the cluster's revision must exceed. */
 export interface OtherRevisions {
@@ -67,7 +67,7 @@ export async function raiseRevision(
   try {
     const proposed = cluster.propose(command, { timeoutMs: context.globals.timeoutMs });
     const { revision } = resultOf(await proposed.catch(explainNewerCommand), "history");
-    if (!isFarAbove(revision, above)) return kept("the store already had keys");
+    if (!isFarAbove(revision, above)) return kept("the store already had keys before the import");
     if (revision !== above + REVISION_LEAP) return [];
     const raised =
       `raised the revision to ${revision}, far above ${above}; earlier revisions are compacted`;

@@ -100,7 +100,7 @@ function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): C
       ...missing.map((box) => `  nothing from ${missingText(box)}`),
       ...(missing.some(({ isDown }) => isDown)
         ? [
-          "to include a node that is down, save again with --data and that node's data " +
+          "to include an unreachable node, save again with --data and that node's data " +
           "directory, or a copy of its black_box file",
         ]
         : []),
@@ -119,7 +119,7 @@ export const incidentSave = declareCommand({
   description: "Each node has a flight recorder (the black_box file in its data directory). It " +
     "keeps the last few minutes of activity, and keeps periods with faults for longer. This " +
     "command collects the recordings of all members into one file. It works without a leader. " +
-    "For a node that is down, --data reads the recording from disk; this needs no running node " +
+    "For an unreachable node, --data reads the recording from disk; this needs no running node " +
     "and changes nothing.\n\nThe file contains node ids, terms, log indexes, times, and the " +
     "number and size of writes. It contains no keys, values, paths or names. It contains " +
     "addresses only with --names. The format is gzip-compressed JSON lines.\n\nThe exit code is " +

@@ -208,7 +208,7 @@ export const lockBreak = declareCommand({
       text: `broke lock "${name}", which was held by ${slotText(holder)}`,
       notes: isGivenUp
         ? []
-        : ["the holder did not respond: its command may keep running for a while"],
+        : ["the lock holder did not respond: its command may keep running for a while"],
     };
   },
 });

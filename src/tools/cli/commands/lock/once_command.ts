@@ -101,9 +101,9 @@ function resultOf(
   );
   if (isOverdue) {
     report(
-      "warning: this run was skipped, although the hosts' clocks show that the last one started " +
-        "more than --within ago. Either the cluster's clock, which measures --within, stopped " +
-        "during an outage, or the clock of a host is wrong.",
+      "warning: this run was skipped, although the --within period has passed according to the " +
+        "hosts' clocks. The period is measured with the cluster's clock. Either that clock " +
+        "stopped during an outage, or the clock of a host is wrong.",
     );
   }
   report(`to run it again, first use: ${reset}`);

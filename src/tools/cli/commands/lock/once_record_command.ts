@@ -129,7 +129,7 @@ export const onceShow = declareCommand({
       `by:       ${by}`,
       `started:  ${started ?? "unknown"}`,
       `attempts: ${attempts}, of which ${failures} failed`,
-      `--within: ${isWithin ? "has not passed yet" : "has passed"}`,
+      `the --within period ${isWithin ? "has not passed yet" : "has passed"}`,
     ];
     return { document: summary, text: `${lines.join("\n")}\n` };
   },
@@ -163,11 +163,14 @@ export const onceReset = declareCommand({
       });
     }
     if (!await resetJob(keyValue, name, { state, timeoutMs: context.remainingMs() })) {
-      throw new CommandFailure(`job "${name}" has just changed: it was not reset`, {
-        exit: ExitCode.condition,
-        fix: [`check its state: ${commandHint(context, ["once show", word])}`],
-        isRetryable: true,
-      });
+      throw new CommandFailure(
+        `job "${name}" was not reset, because another client changed its record at the same time`,
+        {
+          exit: ExitCode.condition,
+          fix: [`check its state: ${commandHint(context, ["once show", word])}`],
+          isRetryable: true,
+        },
+      );
     }
     return {
       document: { name, reset: true },

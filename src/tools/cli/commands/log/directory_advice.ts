@@ -74,8 +74,8 @@ function noQuorumAdvice(path: string, { isAlone }: RepairPeers): string[] {
     `repair ${shellPath(path)} --truncate-tail`,
     "otherwise restore a backup, which loses all later writes: raft snapshot restore FILE " +
     "--data NEW_DIR --id N",
-    "if members were added that this directory does not list, and the cluster has a quorum, " +
-    "replace this node: raft member replace OLD NEW HOST:PORT",
+    "if this directory's member list is outdated and the cluster has a quorum, replace this " +
+    "node: raft member replace OLD NEW HOST:PORT",
   ];
 }
 

@@ -77,7 +77,7 @@ export async function prepareImport(
   } catch (cause) {
     const fix = FIXES[codeOf(cause)] ?? [
       "if the file is damaged, use a backup, or salvage its rows: sqlite3 FILE .recover",
-      "if its schema uses an application's own functions or collations, remove those uses first",
+      "if its schema uses custom functions or collations, remove them from the schema first",
     ];
     throw new BadDataError(`Cannot import "${file}": ${(cause as Error).message}`, fix, { cause });
   } finally {

@@ -21,8 +21,8 @@ import {
 const KEEPALIVE_MS = 1_000;
 
 const HELP = `end each statement with a semicolon; other commands: ${DOT_COMMANDS}, .reconnect`;
-const RECONNECT = "the connection was lost with its transaction, pragmas and temporary tables: " +
-  "type .reconnect to continue without them";
+const RECONNECT = "the connection was lost, so its transaction, pragmas and temporary tables " +
+  "were discarded: type .reconnect to continue without them";
 
 class Session {
   readonly #context: CommandContext;

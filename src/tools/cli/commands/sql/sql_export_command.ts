@@ -95,7 +95,9 @@ function exportTo(
       const stored = { io: place.open(signal), backup, path: `${place.name}/${backup.file}` };
       return await exportFile(withBackupFile(runtime, stored), stored.path);
     }
-    if (file !== undefined) throw new UsageError("--file needs a directory or a bucket in --from");
+    if (file !== undefined) {
+      throw new UsageError("Cannot use --file unless --from is a backup directory or bucket");
+    }
     if (named !== undefined) {
       return await readSnapshotFile(context, named, (path) => exportFile(runtime, path, named));
     }

@@ -40,8 +40,8 @@ const STATEMENT_EXITS: readonly (readonly [RegExp, ExitCode])[] = [
 ];
 
 const CHECK_FIRST = "read the data to check whether the change was committed, before you repeat it";
-const IMPORT_INSTEAD = "load a dump with virtual tables through a file: " +
-  "sqlite3 new.db < DUMP && raft sql import new.db";
+const IMPORT_INSTEAD = "if the dump has virtual tables, convert it to a database file and import " +
+  "that: sqlite3 new.db < DUMP && raft sql import new.db";
 
 const FIXES: Readonly<Record<string, string[]>> = {
   DATABASE_NOT_EMPTY: ["save the current data with raft sql export FILE, then add --force"],

@@ -73,9 +73,12 @@ function checkLastComment(sql: string): void {
   let end = 0;
   for (let span; (span = findStatement(sql, end)) !== null;) end = span.end;
   if (!/--.*\r\s*\S/.test(sql.slice(Math.max(end, sql.trimEnd().lastIndexOf("\n"))))) return;
-  throw new UsageError("A comment hides the rest of the input, because its lines end with CR", {
-    fix: ["save the script with LF or CRLF line endings"],
-  });
+  throw new UsageError(
+    "The rest of the input would be read as a comment, because the lines end with CR instead of LF",
+    {
+      fix: ["save the script with LF or CRLF line endings"],
+    },
+  );
 }
 
 /** Yields the statements of each chunk without waiting for more input. */
@@ -124,7 +127,7 @@ export function sqlOf(statement: Statement): string {
   throw new UsageError(`Unknown command "${keyword}"`, {
     fix: [
       `expected SQL, or one of: ${DOT_COMMANDS}`,
-      "for sqlite3's other commands: raft sql export FILE",
+      "to use other sqlite3 commands, run them on an exported copy: raft sql export FILE",
     ],
   });
 }

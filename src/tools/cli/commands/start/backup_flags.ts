@@ -21,7 +21,10 @@ export function checkBackupFlags(values: Values): void {
   const { backup, backupEveryMs, backupKeep, restore, restoreFrom, cluster } = values;
   if (restoreFrom !== undefined && (cluster ?? restoreFrom) === restoreFrom) {
     throw new UsageError("Cannot use --restore-from without a different name in --cluster", {
-      why: ["a drill needs its own name, so that it stays separate from the original cluster"],
+      why: [
+        "a restore drill needs its own cluster name, so that it stays separate from the original " +
+        "cluster",
+      ],
       fix: [`name the drill: --cluster ${shellQuote(`${restoreFrom}-drill`)}`],
     });
   }

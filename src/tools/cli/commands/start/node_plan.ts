@@ -322,7 +322,7 @@ export function planWithFind(
 /** Plans a node that has an `--id`. `known` is null if its directory has no cluster yet. */
 export function planNode(values: StartValues, known: OwnMembership | null = null): NodePlan {
   const { id } = values;
-  assert(id !== undefined, "a node that is planned has an id");
+  assert(id !== undefined, "the planned node has no id");
   checkTiming(values);
   checkWitness(values, known);
   // `--peers`, `--bootstrap` and `--join` apply only to the first start.

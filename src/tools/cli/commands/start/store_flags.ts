@@ -20,9 +20,12 @@ export function checkStoreFlags(values: Values): void {
     });
   }
   if (values.stateMachine !== BUILT_IN) {
-    throw new UsageError("Cannot use --state-machine with --store sql: a node runs only one", {
-      fix: ["omit one of the two flags"],
-    });
+    throw new UsageError(
+      "Cannot use --state-machine with --store sql: a node runs only one state machine",
+      {
+        fix: ["omit one of the two flags"],
+      },
+    );
   }
   if (values.etcd !== undefined) {
     throw new UsageError("Cannot use --etcd with --store sql: the SQL store has no keys", {

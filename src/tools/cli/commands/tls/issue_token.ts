@@ -33,7 +33,9 @@ export async function issueToken(
   const { certificate, key } = await readValidAuthority(context.host.files, ca, nowMs);
   const cluster = request.cluster ?? certificate.organization;
   if (cluster === "") {
-    throw new UsageError(`The CA in "${ca}" names no cluster`, { fix: ["add --cluster NAME"] });
+    throw new UsageError(`The CA certificate in "${ca}" contains no cluster name`, {
+      fix: ["add --cluster NAME"],
+    });
   }
   const id = randomHexId(random);
   const expiresAtMs = Math.min(Math.ceil((nowMs + validMs) / 1000) * 1000, certificate.expiresAtMs);

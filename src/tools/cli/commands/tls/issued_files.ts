@@ -229,7 +229,9 @@ export async function writeCertificate(
   const { id } = certificate;
   const notes = [`id for raft tls revoke: ${id}`];
   if (isRevoked) {
-    notes.push(`the previous certificate is revoked, so the key is new: copy ${kind}.key too`);
+    notes.push(
+      `the previous certificate is revoked, so a new key was created: copy ${kind}.key too`,
+    );
   } else if (before !== undefined && newKey) {
     notes.push(`the previous key stays valid; to revoke it: raft tls revoke ${before.id}`);
   }

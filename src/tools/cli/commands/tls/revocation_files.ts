@@ -105,7 +105,7 @@ async function holderDirectories({ files }: Runtime, ca: string): Promise<string
     if (!(cause instanceof FileError) || !["ENOENT", "ENOTDIR"].includes(cause.code)) throw cause;
     throw new CommandFailure(`Cannot find the directory "${ca}"`, {
       exit: ExitCode.notFound,
-      fix: [`pass the directory of the CA, which keeps ${REVOKED_FILE}: --ca DIR`],
+      fix: [`pass the directory of the CA, which contains ${REVOKED_FILE}: --ca DIR`],
       cause,
     });
   });

@@ -242,7 +242,7 @@ export const tlsClient = declareCommand({
     const { roleOf } = await import("../../../../server/node/clients/caller.ts");
     if (role !== undefined && roleOf({ commonName: name, units: [role] }) !== role) {
       throw new UsageError(`Cannot issue a certificate named "${name}" with the role ${role}`, {
-        fix: [`choose another name, because this one grants the role ${name}`],
+        fix: [`choose another name, because this name itself grants the role ${name}`],
       });
     }
     const isFileName = /^[^/\\]+$/.test(name) && !/^\.\.?$/.test(name);

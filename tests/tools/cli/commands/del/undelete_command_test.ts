@@ -130,7 +130,7 @@ describe("raft del --prefix, with more keys than the history holds", () => {
     await world.result(writing);
     const file = decoder.decode(world.admin.disk.content(world.files[0]!)!);
     assert.match(file, /isComplete[^]*"w\d+"[^]*deletedAt/, "no concurrent write was saved");
-    assert.doesNotMatch((await world.undo(deleted)).errors, /may miss/);
+    assert.doesNotMatch((await world.undo(deleted)).errors, /may not include/);
     const content = await world.content();
     assert.deepEqual([written.filter((key) => !(key in content)), "k0" in content], [[], false]);
     await world.pass(21_000);

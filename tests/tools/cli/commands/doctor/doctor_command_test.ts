@@ -174,7 +174,7 @@ describe("raft doctor", () => {
       cluster: clusterOf({ ...one, address: "127.0.0.1:9" }),
     });
     assert.equal(statuses["node 1"], "warning");
-    assert.match(text, /not respond at its advertised address\s+127.0.0.1:7238/);
+    assert.match(text, /unreachable at its advertised address\s+127.0.0.1:7238/);
   });
 
   it("reports the clock offset of a node's host", async () => {
