@@ -19,7 +19,9 @@ describe("the container files", () => {
     for (const port of ports) assert.match(port, /^127\.0\.0\.1:\d+:\d+$/);
   });
 
-  it("mean the same to Compose as to the tests", { skip: needsTool("docker-compose") }, () => {
+  it("are parsed identically by Compose and by the tests' own parser", {
+    skip: needsTool("docker-compose"),
+  }, () => {
     const words = ["--file", "compose.yaml", "config", "--format", "json"];
     const config = JSON.parse(execFileSync("docker-compose", words, { encoding: "utf8" }));
     for (const [name, service] of Object.entries(readComposeFile().services)) {

@@ -53,7 +53,7 @@ describeCluster({ name: "durability: a data directory", nodeCount: 1 }, (cluster
   });
 
   clusterIt(
-    "is not written while a copy is in its place, and works once moved back",
+    "is not written while a copy replaces it, and works again after it is moved back",
     async (cluster) => {
       const { dataPath } = cluster.node(1);
       const [backup, away] = [`${dataPath}.backup`, `${dataPath}.away`];

@@ -35,7 +35,7 @@ describeCluster({ name: "a hostile port", nodeCount: 1, isPlain: true }, (cluste
   });
 
   for (const [name, bytes] of attacks) {
-    clusterIt(`trap 55: survives ${name}`, async (cluster) => {
+    clusterIt(`survives ${name}`, async (cluster) => {
       const node = cluster.node(1);
       const connection = await HostileConnection.open(node.address);
       connection.expectsFrames = false;
@@ -50,7 +50,7 @@ describeCluster({ name: "a hostile port", nodeCount: 1, isPlain: true }, (cluste
     });
   }
 
-  clusterIt("trap 55: survives a TLS handshake", async (cluster) => {
+  clusterIt("survives a TLS handshake", async (cluster) => {
     const node = cluster.node(1);
     const port = Number(node.address.split(":")[1]);
     const socket = connectTls({ host: "127.0.0.1", port, rejectUnauthorized: false });

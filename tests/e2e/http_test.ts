@@ -112,7 +112,7 @@ describe("raft start --http", () => {
     assert.equal((await ask("Bearer short")).status, 401);
   });
 
-  it("serves over TLS and shows events only to operators, and keys by the access rules", async () => {
+  it("serves over TLS, shows events only to operators, and applies the access rules to keys", async () => {
     const authority = await TestAuthority.create();
     const directory = await authority.node(bench.path("tls"), 1);
     const flags = ["--id", "1", "--data", "data", "--listen", address, "--bootstrap"];

@@ -112,24 +112,27 @@ async function repair(data: string): Promise<{ message: string; fix: string[] }>
 describe("running as root in a service's directory", () => {
   const data = bench.path("the service's/1");
 
-  asRoot("gives the service all new files except a backup and the CA key", async () => {
-    const folder = serviceFolder("the service's");
-    await runNode(data, {
-      meanwhile: async () =>
-        assertExit(await run(["snapshot", "save", `${folder}/backup`, "-e", address]), 0),
-    });
-    fs.copyFileSync(`${folder}/backup`, backup);
-    const lines = [
-      ["snapshot", "restore", backup, "--data", "new/1", "--id", "1"],
-      ["tls", "ca", "--out", "ca"],
-      ["tls", "client", "ann", "--ca", "ca", "--out", "ann"],
-    ];
-    for (const args of lines) assertExit(await run(args, { folder }), 0);
-    assert.deepEqual(new Set(foreignNames(folder)), new Set(["backup", "ca/ca.key"]));
-    await runNode(`${folder}/new/1`, { command: serviceCommand() });
-  });
+  asRoot(
+    "makes the service user the owner of all new files, except a backup and the CA key",
+    async () => {
+      const folder = serviceFolder("the service's");
+      await runNode(data, {
+        meanwhile: async () =>
+          assertExit(await run(["snapshot", "save", `${folder}/backup`, "-e", address]), 0),
+      });
+      fs.copyFileSync(`${folder}/backup`, backup);
+      const lines = [
+        ["snapshot", "restore", backup, "--data", "new/1", "--id", "1"],
+        ["tls", "ca", "--out", "ca"],
+        ["tls", "client", "ann", "--ca", "ca", "--out", "ann"],
+      ];
+      for (const args of lines) assertExit(await run(args, { folder }), 0);
+      assert.deepEqual(new Set(foreignNames(folder)), new Set(["backup", "ca/ca.key"]));
+      await runNode(`${folder}/new/1`, { command: serviceCommand() });
+    },
+  );
 
-  asRoot("causes one error with a fix if an older binary left root's files", async () => {
+  asRoot("reports one error with a fix if an older binary left files owned by root", async () => {
     const segment = `log/${fs.readdirSync(`${data}/log`)[0]}`;
     for (const name of ["identity", "lock.1", segment]) fs.chownSync(`${data}/${name}`, 0, 0);
     const { message } = await repair(data);

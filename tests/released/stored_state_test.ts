@@ -71,7 +71,7 @@ it("restores and replays the timers and effects of format 10", () => {
   });
 });
 
-it("postpones a migration until the format has timers", async () => {
+it("postpones a migration until the cluster's data format supports timers", async () => {
   const next = orders
     .version(2, (_, { schedule }) => void schedule.cancel("b", { key: "b", at: 8e15 }))
     .command("keep", (_, { cancel }) => cancel("b"));

@@ -29,12 +29,12 @@ function verify({ state }: HardStateStore, expected: HardState, when: string): v
 }
 
 export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
-  ["open() gives term 0 and no vote at first", async (world) => {
+  ["open() returns term 0 and no vote for a new store", async (world) => {
     const store = await world.open();
     verify(store, { currentTerm: 0, votedFor: 0 }, "a new store");
     verify(await world.restart(store), { currentTerm: 0, votedFor: 0 }, "opened again");
   }],
-  ["save() has term and vote survive a kill from the moment when it resolves", async (world) => {
+  ["save() makes the term and vote durable before it resolves", async (world) => {
     let store = await world.open();
     for (const state of STATES) {
       await store.save(state);
@@ -44,7 +44,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
     }
     await store.close();
   }],
-  ["save() replaces what was saved before, however often", async (world) => {
+  ["save() replaces the previous state every time", async (world) => {
     let store = await world.open();
     for (let currentTerm = 1; currentTerm <= 12; currentTerm += 1) {
       await store.save({ currentTerm, votedFor: currentTerm % 4 });
@@ -70,7 +70,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
       await store.close();
     }
   }],
-  ["save() that fails rejects with a StorageError, as all after it", async (world) => {
+  ["save() that fails rejects with a StorageError, and so do all later saves", async (world) => {
     let store = await world.open();
     const saved = { currentTerm: 4, votedFor: 2 };
     const lost = { currentTerm: 5, votedFor: 1 };
@@ -86,7 +86,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
     verify(store, store.state.currentTerm === 4 ? saved : lost, "opened again");
     await store.close();
   }],
-  ["close() waits for the save under way", async (world) => {
+  ["close() waits for the save in progress", async (world) => {
     let store = await world.open();
     const events: string[] = [];
     const state = { currentTerm: 1, votedFor: 1 };

@@ -58,14 +58,14 @@ function verifyBytes(found: Uint8Array, expected: Uint8Array, name: string): voi
 }
 
 const objectTests: readonly StoreTest<SnapshotWorld>[] = [
-  ["open() gives a store without objects", async (world) => {
+  ["open() returns an empty store at first", async (world) => {
     const store = await world.open();
     await verify(store, new Map());
     assert.equal(await store.get("7-1"), null);
     await store.remove("7-1");
     await store.close();
   }],
-  ["put() has an object survive a kill from the moment when it resolves", async (world) => {
+  ["put() makes the object durable before it resolves", async (world) => {
     let store = await world.open();
     const objects = new Map<string, Bytes>();
     // Covers shared prefixes, the longest allowed name and the largest allowed object.
@@ -80,7 +80,7 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
     }
     await store.close();
   }],
-  ["put() replaces all of an object", async (world) => {
+  ["put() replaces the whole object", async (world) => {
     let store = await world.open();
     const objects = new Map([["other", bytesOf("other", 100)]]);
     await store.put("other", objects.get("other")!);
@@ -94,7 +94,7 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
     await store.close();
   }],
   [
-    "put() that is cut short by a kill leaves the object of before or the new one",
+    "put() that is interrupted by a kill leaves either the old or the new object",
     async (world) => {
       let store = await world.open();
       for (let round = 0; round < 24; round += 1) {
@@ -111,7 +111,7 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
       await store.close();
     },
   ],
-  ["put() that fails rejects, and harms nothing", async (world) => {
+  ["put() that fails rejects, and leaves the stored objects intact", async (world) => {
     let store = await world.open();
     const objects = new Map([["7-0", bytesOf(0, 100)]]);
     await store.put("7-0", objects.get("7-0")!);
@@ -124,7 +124,7 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
     await verify(store, objects);
     await store.close();
   }],
-  ["remove() takes one object away", async (world) => {
+  ["remove() removes only the named object", async (world) => {
     const store = await world.open();
     const objects = new Map<string, Bytes>();
     for (const name of ["7-1", "7-10", "7-11", "17-1"]) {
@@ -136,7 +136,7 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
     await verify(store, objects);
     await store.close();
   }],
-  ["get() gives bytes that nothing changes afterwards", async (world) => {
+  ["get() returns bytes that later calls do not modify", async (world) => {
     const store = await world.open();
     await store.put("a", bytesOf("a", 5000));
     await store.put("b", bytesOf("b", 5000));
@@ -231,7 +231,7 @@ const nodeTests: readonly StoreTest<SnapshotWorld>[] = [
     await verifyNewest(snapshots, 30);
     await snapshots.close();
   }],
-  ["goes on with a snapshot from another node after a kill", async (world) => {
+  ["resumes receiving a snapshot from another node after a kill", async (world) => {
     let store = await world.open();
     let snapshots = await openSnapshotObjects(clock, store);
     const sent = await snapshots.write(metaOf(10), stateOf(10));

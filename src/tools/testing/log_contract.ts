@@ -90,7 +90,7 @@ export async function readRange(
 }
 
 const appendTests: readonly LogTest[] = [
-  ["open() gives an empty log that says index 1 is next", async (world) => {
+  ["open() returns an empty log whose next index is 1", async (world) => {
     const log = await world.open();
     assert.equal(log.firstIndex, 1);
     assert.equal(log.lastIndex, 0);
@@ -98,7 +98,7 @@ const appendTests: readonly LogTest[] = [
     assert.deepEqual(log.recovery, empty);
     await log.close();
   }],
-  ["append() takes records at once, to be read before they are durable", async (world) => {
+  ["append() makes records readable before they are durable", async (world) => {
     const log = await world.open();
     const batch = createBatch({ firstIndex: 1, count: 3, term: 1 });
     log.append(batch);
@@ -106,7 +106,7 @@ const appendTests: readonly LogTest[] = [
     assert.deepEqual((await readRange(log, 1, 3)).bytes, batch.bytes);
     await log.close();
   }],
-  ["append() refuses a batch that does not follow", async (world) => {
+  ["append() refuses a batch that does not start at the next index", async (world) => {
     const log = await world.open();
     assert.throws(() => log.append(createBatch({ firstIndex: 2, count: 1, term: 1 })));
     log.append(createBatch({ firstIndex: 1, count: 2, term: 1 }));
@@ -115,7 +115,7 @@ const appendTests: readonly LogTest[] = [
     assert.equal(log.lastIndex, 2);
     await log.close();
   }],
-  ["sync() completes after it has returned, also with nothing to do", async (world) => {
+  ["sync() completes asynchronously, even if there is nothing to sync", async (world) => {
     const log = await world.open();
     for (const count of [0, 1, 0]) {
       if (count > 0) log.append(createBatch({ firstIndex: 1, count, term: 1 }));
@@ -164,7 +164,7 @@ const appendTests: readonly LogTest[] = [
     assert.deepEqual(order, ["first", "second", "nothing new", "last"]);
     assert.equal((await world.restart(log)).lastIndex, 2);
   }],
-  ["sync() makes everything before it durable, whatever came in between", async (world) => {
+  ["sync() makes all earlier entries durable, even if calls overlap", async (world) => {
     let log = await world.open();
     for (let round = 0; round < 20; round += 1) {
       const first = syncLog(log);
@@ -180,7 +180,7 @@ const appendTests: readonly LogTest[] = [
     assert.deepEqual((await readRange(log, 1, 119)).bytes, bytes);
     await log.close();
   }],
-  ["a restart keeps a prefix of what was not synced, and all that was", async (world) => {
+  ["a restart keeps all synced entries, and a prefix of the unsynced ones", async (world) => {
     let log = await world.open();
     await appendSynced(log, { firstIndex: 1, count: 10, term: 2 });
     log.append(createBatch({ firstIndex: 11, count: 10, term: 3 }));
@@ -192,7 +192,7 @@ const appendTests: readonly LogTest[] = [
     assert.deepEqual(kept.bytes, all.bytes.subarray(0, kept.bytes.length));
     await log.close();
   }],
-  ["recovery tells terms, log time and configurations", async (world) => {
+  ["recovery reports terms, log time and configurations", async (world) => {
     let log = await world.open();
     log.append(createBatch({ firstIndex: 1, count: 3, term: 1 }));
     log.append(createBatch({ firstIndex: 4, count: 1, term: 1, kind: EntryKind.configuration }));
@@ -214,7 +214,7 @@ const appendTests: readonly LogTest[] = [
     assert.equal(tornTailBytes, 0);
     await log.close();
   }],
-  ["a log that was restarted goes on where it was", async (world) => {
+  ["a log continues at its next index after a restart", async (world) => {
     let log = await world.open();
     for (let round = 1; round <= 5; round += 1) {
       const before = log.lastIndex;
@@ -229,29 +229,32 @@ const appendTests: readonly LogTest[] = [
     );
     await log.close();
   }],
-  ["sync() that fails is told to all who wait, and makes the log unusable", async (world) => {
-    const log = await world.open();
-    log.append(createBatch({ firstIndex: 1, count: 1, term: 1 }));
-    world.failNextSync(log);
-    const first = syncLog(log);
-    log.append(createBatch({ firstIndex: 2, count: 1, term: 1 }));
-    const second = syncLog(log);
-    const cut = log.truncateSuffix(1);
-    for (const result of await Promise.allSettled([first, second, cut])) {
-      assert.ok(result.status === "rejected");
-      assert.ok(result.reason instanceof StorageError);
-    }
-    assert.throws(
-      () => log.append(createBatch({ firstIndex: 2, count: 1, term: 1 })),
-      StorageError,
-    );
-    await assert.rejects(syncLog(log), StorageError);
-    await assert.rejects(log.truncateSuffix(0), StorageError);
-    await assert.rejects(log.truncatePrefix(1), StorageError);
-    await assert.rejects(log.read({ firstIndex: 1, lastIndex: 1, bytesMax: 1 }), StorageError);
-    await log.close();
-  }],
-  ["close() waits for the sync under way", async (world) => {
+  [
+    "sync() that fails is reported to all waiting callers, and makes the log unusable",
+    async (world) => {
+      const log = await world.open();
+      log.append(createBatch({ firstIndex: 1, count: 1, term: 1 }));
+      world.failNextSync(log);
+      const first = syncLog(log);
+      log.append(createBatch({ firstIndex: 2, count: 1, term: 1 }));
+      const second = syncLog(log);
+      const cut = log.truncateSuffix(1);
+      for (const result of await Promise.allSettled([first, second, cut])) {
+        assert.ok(result.status === "rejected");
+        assert.ok(result.reason instanceof StorageError);
+      }
+      assert.throws(
+        () => log.append(createBatch({ firstIndex: 2, count: 1, term: 1 })),
+        StorageError,
+      );
+      await assert.rejects(syncLog(log), StorageError);
+      await assert.rejects(log.truncateSuffix(0), StorageError);
+      await assert.rejects(log.truncatePrefix(1), StorageError);
+      await assert.rejects(log.read({ firstIndex: 1, lastIndex: 1, bytesMax: 1 }), StorageError);
+      await log.close();
+    },
+  ],
+  ["close() waits for the sync in progress", async (world) => {
     let log = await world.open();
     log.append(createBatch({ firstIndex: 1, count: 30, term: 1 }));
     const events: string[] = [];
@@ -269,7 +272,7 @@ const appendTests: readonly LogTest[] = [
 const RECORD_BYTES = recordBytes(100);
 
 const readTests: readonly LogTest[] = [
-  ["read() gives at least one record and then what fits", async (world) => {
+  ["read() returns at least one record, and more up to the byte limit", async (world) => {
     const log = await world.open();
     await appendSynced(log, { firstIndex: 1, count: 10, term: 1 });
     log.append(createBatch({ firstIndex: 11, count: 10, term: 1 }));
@@ -287,7 +290,7 @@ const readTests: readonly LogTest[] = [
     assert.equal((await log.read(short)).lastIndex, 16);
     await log.close();
   }],
-  ["read() gives none after lastIndex", async (world) => {
+  ["read() returns no record after lastIndex", async (world) => {
     const log = await world.open();
     await appendSynced(log, { firstIndex: 1, count: 10, term: 1 });
     log.append(createBatch({ firstIndex: 11, count: 10, term: 1 }));
@@ -320,7 +323,7 @@ const readTests: readonly LogTest[] = [
     }
     await log.close();
   }],
-  ["read() gives bytes that belong to the caller", async (world) => {
+  ["read() returns bytes that the caller owns", async (world) => {
     const log = await world.open();
     await appendSynced(log, { firstIndex: 1, count: 2, term: 1 });
     log.append(createBatch({ firstIndex: 3, count: 2, term: 1 }));
@@ -332,7 +335,7 @@ const readTests: readonly LogTest[] = [
     }
     await log.close();
   }],
-  ["read() refuses an index that is not held", async (world) => {
+  ["read() refuses an index that is not in the log", async (world) => {
     const log = await world.open();
     log.append(createBatch({ firstIndex: 1, count: 2, term: 1 }));
     for (const [firstIndex, lastIndex] of [[0, 1], [1, 3], [3, 3], [2, 1]]) {
@@ -384,7 +387,7 @@ async function readTerms(log: Log): Promise<Term[]> {
 }
 
 const suffixTests: readonly LogTest[] = [
-  ["truncateSuffix() removes what is behind, for good", async (world) => {
+  ["truncateSuffix() permanently removes the later entries", async (world) => {
     for (const kept of [199, 191, 190, 189, 100, 66, 65, 64, 1, 0]) {
       let log = await openFilled(world, 200);
       const before = (await readRange(log, 1, 200)).bytes;
@@ -411,7 +414,7 @@ const suffixTests: readonly LogTest[] = [
     assert.equal((await readTerms(log)).length, 20);
     await log.close();
   }],
-  ["truncateSuffix() of what waits to be written spares what takes its place", async (world) => {
+  ["truncateSuffix() of unwritten entries keeps the entries that replace them", async (world) => {
     let log = await openFilled(world, 5);
     const append = (firstIndex: Index, count: number, term: Term) => {
       log.append(createBatch({ firstIndex, count, term }));
@@ -427,7 +430,7 @@ const suffixTests: readonly LogTest[] = [
     await append(14, 1, 2);
     await log.close();
   }],
-  ["truncateSuffix() lets others take the place of what it removed", async (world) => {
+  ["truncateSuffix() lets new entries replace the removed ones", async (world) => {
     let log = await openFilled(world, 150);
     await log.truncateSuffix(75);
     await appendSynced(log, { firstIndex: 76, count: 10, term: 2 });
@@ -453,7 +456,7 @@ const suffixTests: readonly LogTest[] = [
     assert.deepEqual(await readTerms(log), [...Array(75).fill(1), ...Array(10).fill(2)]);
     await log.close();
   }],
-  ["truncateSuffix() resolves after the syncs that were asked for before", async (world) => {
+  ["truncateSuffix() resolves after the syncs that were requested earlier", async (world) => {
     for (const keptAfter of [60, 25]) {
       let log = await openFilled(world, 30);
       const events: string[] = [];
@@ -479,7 +482,7 @@ const suffixTests: readonly LogTest[] = [
       await log.close();
     }
   }],
-  ["truncateSuffix() may follow another at once", async (world) => {
+  ["truncateSuffix() may be called again before it resolves", async (world) => {
     let log = await openFilled(world, 150);
     const cuts: Promise<void>[] = [];
     for (const [at, kept] of [140, 100, 101, 60, 20, 20].entries()) {
@@ -497,7 +500,7 @@ const suffixTests: readonly LogTest[] = [
 ];
 
 const prefixTests: readonly LogTest[] = [
-  ["truncatePrefix() keeps what it was told to keep", async (world) => {
+  ["truncatePrefix() keeps all entries from the given index", async (world) => {
     let log = await openFilled(world, 200);
     const { bytes } = await readRange(log, 1, 200);
     let firstIndex = 1;
@@ -540,7 +543,7 @@ const prefixTests: readonly LogTest[] = [
     assert.equal(log.lastIndex, 4999);
     await log.close();
   }],
-  ["a start behind the end may be asked for while cuts wait for their turn", async (world) => {
+  ["a prefix truncation past the end works while other truncations are pending", async (world) => {
     let log = await world.open();
     await appendSynced(log, { firstIndex: 1, count: 5, term: 7 });
     await Promise.all([log.truncateSuffix(4), log.truncateSuffix(0), log.truncatePrefix(100)]);
@@ -599,7 +602,7 @@ const truncationTests: readonly LogTest[] = [
   ...suffixTests,
   ...prefixTests,
   ...[1, 2, 3, 4, 5, 6].map((seed): LogTest => [
-    `random operations leave what an array would hold: seed ${seed}`,
+    `random operations match an array model: seed ${seed}`,
     (world) => runRandomOperations(world, new Prng(seed)),
   ]),
 ];

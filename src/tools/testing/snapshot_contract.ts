@@ -12,7 +12,7 @@ const reasons: Reasons = {
   "remove()": "the objects of an older snapshot are deleted, but those of the newest must be kept",
   "open()": "a new node has no snapshot",
   "keeps": "a node uses the store in this way for every snapshot",
-  "goes on": "a node can restart while it receives a large snapshot over a slow network",
+  "resumes": "a node can restart while it receives a large snapshot over a slow network",
 };
 
 /** The options of {@linkcode snapshotContract}. */

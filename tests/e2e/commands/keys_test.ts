@@ -37,13 +37,16 @@ describe("raft put, get, incr", () => {
     assert.deepEqual(keys, [0xe8, 0xe9]);
   });
 
-  itWithKeys("deduplicate by a --request-id that is a digest", async ({ cluster, prefix }) => {
-    const words = ["incr", `${prefix}n`, "--request-id", "5d41402abc4b2a76b9719d911017c592"];
-    for (const time of ["first", "again"]) {
-      assert.equal((await cluster.run(words)).stdout, "1\n", time);
-    }
-    assert.equal((await cluster.run(["get", `${prefix}n`])).stdout, "1");
-  });
+  itWithKeys(
+    "deduplicate requests whose --request-id is a hash value",
+    async ({ cluster, prefix }) => {
+      const words = ["incr", `${prefix}n`, "--request-id", "5d41402abc4b2a76b9719d911017c592"];
+      for (const time of ["first", "again"]) {
+        assert.equal((await cluster.run(words)).stdout, "1\n", time);
+      }
+      assert.equal((await cluster.run(["get", `${prefix}n`])).stdout, "1");
+    },
+  );
 
   itWithKeys("fail for a wrong --cluster, but ignore $RAFT_CLUSTER", async (context) => {
     const { cluster, prefix } = context;

@@ -84,22 +84,23 @@ describe("runAutopilot", () => {
       assert.match(await world.end(newer), /The joining node supports version 2 of the state/);
     },
 
-    "creates no cluster with, and admits no server of, another kind of state machine": async () => {
-      const command = commandWith({ expect: 2, voters: 2 });
-      const world = new FleetWorld(command);
-      const node = { ...command.node, stateMachine: new CounterMachine() };
-      const [first, other] = [world.add(), world.add({ command: { ...command, node } })];
-      for (const machine of world.machines) machine.start();
-      await world.runFor(LONG_WAIT_MS);
-      assert.deepEqual([first.identity, other.identity], [null, null]);
-      world.retire(other);
-      world.add().start();
-      await world.until(() => world.hasVoters(2), "the cluster has formed");
-      const late = world.add({ command: other.command });
-      late.start();
-      await world.end(late);
-      assert.ok(hasReasonCode(late.outcome, "machine_kind_differs"));
-    },
+    "neither bootstraps with nor admits a server that runs another kind of state machine":
+      async () => {
+        const command = commandWith({ expect: 2, voters: 2 });
+        const world = new FleetWorld(command);
+        const node = { ...command.node, stateMachine: new CounterMachine() };
+        const [first, other] = [world.add(), world.add({ command: { ...command, node } })];
+        for (const machine of world.machines) machine.start();
+        await world.runFor(LONG_WAIT_MS);
+        assert.deepEqual([first.identity, other.identity], [null, null]);
+        world.retire(other);
+        world.add().start();
+        await world.until(() => world.hasVoters(2), "the cluster has formed");
+        const late = world.add({ command: other.command });
+        late.start();
+        await world.end(late);
+        assert.ok(hasReasonCode(late.outcome, "machine_kind_differs"));
+      },
 
     "finds its cluster again when all addresses have changed": async () => {
       const world = await FleetWorld.create(4);

@@ -59,7 +59,7 @@ describe("RestoreFollower", () => {
     });
   }
 
-  it("stays with a server of its own that returns", async () => {
+  it("stays in its cluster if one of its own servers becomes reachable again", async () => {
     const { world, start, witness } = await withoutServer(3);
     start(1, RESTORE);
     await world.pass(12_000);

@@ -53,7 +53,7 @@ async function doneAfter(world: BackupWorld, durationMs: number): Promise<string
 
 describe("a backup with pending timers and effects", () => {
   for (const isManual of [true, false]) {
-    it(`finishes them after ${isManual ? "raft backup restore" : "--restore latest"}`, async () => {
+    it(`runs the timers and effects after ${isManual ? "raft backup restore" : "--restore latest"}`, async () => {
       const { world, original } = await backedUp();
       if (isManual) await world.document(`backup restore ${SHARE} --data ${SHARE}-data --id 2`);
       const automatic = `--bootstrap ${BACKUP} --cluster shop --restore latest --restore-after 0s`;

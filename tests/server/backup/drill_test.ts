@@ -37,7 +37,7 @@ describe("a node with the backups of a running cluster", () => {
     }
   });
 
-  it("refuses to start if only a recorded witness leads to the leader", async () => {
+  it("refuses to start even if it finds the running leader only through a recorded witness", async () => {
     const world = await original(2);
     world.startNode(3, `--join ${nodeAddress(1)} --cluster shop`);
     await world.document("wait healthy --voters 2 --timeout 20s");

@@ -133,7 +133,7 @@ for (const [name, entrance] of Object.entries({ client, httpApi, etcdGateway }))
       assert.deepEqual(await run({ steps: [EXPIRED] }), ["unknown", 4]);
     });
 
-    it("does not replace the id if an attempt is in doubt", async () => {
+    it("does not replace the id if an earlier attempt may have been applied", async () => {
       for (const step of [EXPIRED, FUTURE]) {
         assert.deepEqual(await run({ steps: [LOST, step, "apply"] }), ["unknown", 1]);
       }
@@ -145,7 +145,7 @@ for (const [name, entrance] of Object.entries({ client, httpApi, etcdGateway }))
       assert.deepEqual(await run({ steps: [BUSY], closes: true }), ["no", 1]);
     });
 
-    it("reports an unknown outcome if a rejection follows an attempt in doubt", async () => {
+    it("reports an unknown outcome if a rejection follows an attempt that may have been applied", async () => {
       const reused: Step = { code: "refused", reasonCode: "request_id_reused" };
       for (const step of [TOO_LARGE, BUSY, reused]) {
         assert.deepEqual(await run({ steps: [LOST, step] }), ["unknown", 1]);
@@ -166,7 +166,7 @@ for (const [name, entrance] of Object.entries({ client, httpApi, etcdGateway }))
     // The etcd API has no request ids.
     if (entrance === etcdGateway) return;
 
-    it("keeps a given id, and allows for an earlier call with it", async () => {
+    it("keeps a caller's id, and assumes that an earlier call with that id may have been applied", async () => {
       const givenId = makeRequestId(LATE_MS / 2, new Uint8Array(10));
       const outcomeAfter = (step: Step) => run({ steps: [step, "apply"], givenId });
       assert.deepEqual(await outcomeAfter(EXPIRED), ["unknown", 1]);

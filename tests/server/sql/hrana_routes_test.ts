@@ -108,23 +108,27 @@ describe("the SQL store's routes", () => {
     rmSync(folder, { recursive: true });
   });
 
-  it("refuse clients and requests with errors that libSQL clients read", { skip }, async () => {
-    const { token } = await tls("token gone --role writer --ca");
-    await tls(`revoke ${token} --ca`);
-    await nodes[1]!.renewCertificate();
-    for (const invalid of ["", "x", token]) {
-      await assertError(send(PIPELINE, { body: INSERT, token: invalid }), [401, "DENIED"]);
-    }
-    const fromPage = { body: INSERT, headers: { origin: "https://example.com" } };
-    await assertError(send(PIPELINE, fromPage), [403, "DENIED"]);
-    await assertError(send("GET /", { headers: { upgrade: "websocket" } }), [404, "BAD_REQUEST"]);
-    await assertError(send("GET /v3-protobuf"), [404, "BAD_REQUEST"]);
-    await assertError(send("POST /v3/cursor", { body: "null" }), [400, "BAD_REQUEST"]);
-    const huge = { headers: { "content-length": "99999999" } };
-    await assertError(send(PIPELINE, huge), [413, "REQUEST_TOO_LARGE"]);
-    assert.equal((await send("POST /v1/propose")).json.code, "wrong_state_machine");
-    assert.equal((await send("GET /v3", { token: "" })).status, 200);
-  });
+  it(
+    "refuse clients and requests with errors in the format of libSQL clients",
+    { skip },
+    async () => {
+      const { token } = await tls("token gone --role writer --ca");
+      await tls(`revoke ${token} --ca`);
+      await nodes[1]!.renewCertificate();
+      for (const invalid of ["", "x", token]) {
+        await assertError(send(PIPELINE, { body: INSERT, token: invalid }), [401, "DENIED"]);
+      }
+      const fromPage = { body: INSERT, headers: { origin: "https://example.com" } };
+      await assertError(send(PIPELINE, fromPage), [403, "DENIED"]);
+      await assertError(send("GET /", { headers: { upgrade: "websocket" } }), [404, "BAD_REQUEST"]);
+      await assertError(send("GET /v3-protobuf"), [404, "BAD_REQUEST"]);
+      await assertError(send("POST /v3/cursor", { body: "null" }), [400, "BAD_REQUEST"]);
+      const huge = { headers: { "content-length": "99999999" } };
+      await assertError(send(PIPELINE, huge), [413, "REQUEST_TOO_LARGE"]);
+      assert.equal((await send("POST /v1/propose")).json.code, "wrong_state_machine");
+      assert.equal((await send("GET /v3", { token: "" })).status, 200);
+    },
+  );
 
   it("apply the caller's role through every node", { skip }, async () => {
     const pages = new Uint8Array(0);
@@ -178,7 +182,7 @@ describe("the SQL store's routes", () => {
     assert.equal(codeOf((await send(PIPELINE, { body, node: nodes[0]! })).json), "ok");
   });
 
-  it("carry the largest request and a large response", { skip }, async () => {
+  it("handle a request of the maximum size, and a large response", { skip }, async () => {
     const body = once("SELECT hex(zeroblob(7800000))").padEnd(SQL_REQUEST_BYTES_MAX);
     const post = (text: string): Promise<Response> =>
       sqlFetch(nodes[1]!)(new Request("http://raft/v3/pipeline", { method: "POST", body: text }));

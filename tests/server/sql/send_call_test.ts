@@ -63,7 +63,7 @@ async function setUp(route: string = "directly") {
 for (const route of ["directly", "through a follower", "from a node"]) {
   describe(`sendSqlCall ${route}`, () => {
     for (const fault of ["killed", "paused"]) {
-      it(`repeats only a read without a stream if the leader is ${fault}`, async () => {
+      it(`retries only reads outside a stream if the leader is ${fault}`, async () => {
         const { world, cluster, leader, service, send } = await setUp(route);
         service.delayMs = 100;
         const codes = Promise.all([WRITE, CONTINUATION, READ].map(send));
@@ -122,7 +122,7 @@ describe("a call whose reply is lost", () => {
 });
 
 describe("a node with a leader service", () => {
-  it("finishes a transaction before it stops, and passes new calls on", async () => {
+  it("finishes a transaction before it stops, and forwards new calls", async () => {
     const { world, leader, service, send } = await setUp();
     service.delayMs = 100;
     const transaction = send(WRITE).then(() => send(CONTINUATION));
@@ -142,7 +142,7 @@ describe("a node with a leader service", () => {
     assert.equal(await world.result(send(WRITE)), "UNAVAILABLE");
   });
 
-  it("refuses commands and queries, caches no result, and shows the notes", async () => {
+  it("refuses commands and queries, caches no result, and includes the service's notes in its status", async () => {
     const { world, leader, client } = await setUp();
     const { raft } = leader.running!;
     const refusal = { reasonCode: "machine_kind_differs", applied: "no" };

@@ -109,16 +109,19 @@ describe("a cluster with a witness", () => {
     );
   });
 
-  slowIt("estimates since when the data has had one copy, after a server restarts", async () => {
-    const world = await Pair.formed();
-    world.stopNode(2);
-    await world.fill();
-    await world.fill();
-    world.stopNode(1);
-    world.startNode(1);
-    await world.exec("wait leader");
-    assert.match(await world.exec("health", 4), /one copy: .* UTC or earlier\n/);
-  });
+  slowIt(
+    "estimates how long the data has had only one copy, even after a server restarts",
+    async () => {
+      const world = await Pair.formed();
+      world.stopNode(2);
+      await world.fill();
+      await world.fill();
+      world.stopNode(1);
+      world.startNode(1);
+      await world.exec("wait leader");
+      assert.match(await world.exec("health", 4), /one copy: .* UTC or earlier\n/);
+    },
+  );
 
   slowIt("allows a rolling restart, but not of two nodes at once", async () => {
     const world = await Pair.formed();

@@ -38,7 +38,7 @@ describe("Spool", () => {
     assert.equal(openCount, 0);
   });
 
-  it("remembers a failure of its files", () => {
+  it("records a file error, so that it can be thrown later", () => {
     const spool = new Spool({ ...systemTemporaryFiles, createFile: () => assert.fail("full") });
     assert.throws(() => spool.store([large("")].values()), { name: "StorageError" });
     assert.throws(() => spool.throwIfFailed(), { name: "StorageError" });

@@ -22,7 +22,7 @@ describe("drawPlan", () => {
     }
   });
 
-  it("draws clusters of 1 to 7 nodes and every intensity", () => {
+  it("generates clusters of 1 to 7 nodes, and every fault intensity", () => {
     const plans = SEEDS.map((seed) => drawPlan(seed));
     const sizes = new Set(plans.map(({ nodeCount }) => nodeCount));
     assert.deepEqual([...sizes].sort((a, b) => a - b), [1, 2, 3, 4, 5, 6, 7]);

@@ -45,7 +45,7 @@ describe("stateMachineChecks with a persistent state machine", () => {
 });
 
 describe("simulateStateMachine with a persistent state machine", () => {
-  it("refuses one that bypasses the simulated disk", async () => {
+  it("refuses a state machine that bypasses the simulated disk", async () => {
     const openFiles = (_: PersistentContext) => Promise.resolve(null);
     const createMachine = () => Object.assign(new FileLedger(), { openFiles });
     await assert.rejects(simulateStateMachine({ ...LEDGER_TEST, createMachine }), {

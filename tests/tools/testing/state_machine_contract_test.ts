@@ -144,7 +144,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
       }(),
     /Replicas differ after the same commands.*pass random values in the command/,
   ],
-  "the order of a set that is restored in another one": [
+  "a set that is restored in a different order": [
     () =>
       new class extends Names {
         override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>) {
@@ -154,7 +154,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
       }(),
     /restored state differs if the snapshot is split into \d+ chunks/,
   ],
-  "a snapshot that is drawn from the living state": [
+  "a snapshot that reads the live state instead of a copy": [
     () =>
       new class extends Names {
         override *takeSnapshot() {
@@ -170,7 +170,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
       }(),
     /snapshot includes commands that were applied while it was being written/,
   ],
-  "a snapshot that is added to what was there": [
+  "a restore that keeps the previous state": [
     () =>
       new class extends Names {
         override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>) {
@@ -180,7 +180,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
       }(),
     /restoreSnapshot did not replace all of the previous state/,
   ],
-  "something that the snapshot forgets": [
+  "state that is missing from the snapshot": [
     () =>
       new class extends Names {
         #count = 0;
@@ -191,7 +191,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
       }(),
     /diverged from the replica that took it: state .* is missing from the snapshot/,
   ],
-  "characters that are cut": [
+  "a restore that breaks characters at chunk boundaries": [
     () =>
       new class extends Names {
         override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>) {
@@ -216,7 +216,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
     () => Object.assign(new Names(), { apply: () => Promise.resolve(ALL[0]) }),
     /apply returned a promise, but must return a Uint8Array synchronously/,
   ],
-  "a query that changes something": [
+  "a query that changes the state": [
     () =>
       new class extends Names {
         override query(query: Uint8Array) {
@@ -226,7 +226,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
       }(),
     /A query changed the state/,
   ],
-  "a view that is kept": [
+  "a stored reference to the command's buffer": [
     () =>
       new class extends Counter {
         #last: Uint8Array = new Uint8Array(0);
@@ -235,7 +235,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
       }(),
     /store a copy, made with command\.slice\(\)/,
   ],
-  "a snapshot of something else that is taken for a number": [
+  "a restore that accepts the snapshot of another state machine": [
     () =>
       new class extends Counter {
         override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>) {

@@ -78,8 +78,8 @@ class Sticky extends MemoryHardState {
   }
 }
 
-const SURVIVES = "save() has term and vote survive a kill from the moment when it resolves";
-const REPLACES = "save() replaces what was saved before, however often";
+const SURVIVES = "save() makes the term and vote durable before it resolves";
+const REPLACES = "save() replaces the previous state every time";
 const TOGETHER = "save() changes term and vote together, or neither";
 
 describe("hardStateContract", () => {
@@ -110,8 +110,8 @@ function objectsWith(
 describe("snapshotContract", () => {
   const mistakes = [
     {
-      what: "answers before an object is durable",
-      found: "put() has an object survive a kill from the moment when it resolves",
+      what: "resolves before an object is durable",
+      found: "put() makes the object durable before it resolves",
       open: objectsWith((objects) => {
         const put = objects.put.bind(objects);
         return { put: async (...object) => void put(...object) };
@@ -119,7 +119,7 @@ describe("snapshotContract", () => {
     },
     {
       what: "writes an object in two steps",
-      found: "put() that is cut short by a kill leaves the object of before or the new one",
+      found: "put() that is interrupted by a kill leaves either the old or the new object",
       open: objectsWith((_, disk) => ({
         put: async (name, bytes) => {
           disk.set(name, bytes.subarray(0, bytes.length / 2));
@@ -130,7 +130,7 @@ describe("snapshotContract", () => {
     },
     {
       what: "writes over the beginning of a longer object",
-      found: "put() replaces all of an object",
+      found: "put() replaces the whole object",
       open: objectsWith((_, disk) => ({
         put: async (name, bytes) => {
           const before = disk.get(name) ?? bytes;
@@ -143,21 +143,21 @@ describe("snapshotContract", () => {
     },
     {
       what: "stores the whole buffer of a view",
-      found: "put() has an object survive a kill from the moment when it resolves",
+      found: "put() makes the object durable before it resolves",
       open: objectsWith((_, disk) => ({
         put: async (name, bytes) => void disk.set(name, new Uint8Array(bytes.buffer)),
       })),
     },
     {
-      what: "takes an empty object for none",
-      found: "put() has an object survive a kill from the moment when it resolves",
+      what: "treats an empty object as missing",
+      found: "put() makes the object durable before it resolves",
       open: objectsWith((_, disk) => ({
         get: async (name) => disk.get(name)?.length ? disk.get(name)! : null,
       })),
     },
     {
-      what: "reads into one buffer",
-      found: "get() gives bytes that nothing changes afterwards",
+      what: "reuses one buffer for all reads",
+      found: "get() returns bytes that later calls do not modify",
       open: objectsWith((_, disk) => {
         const buffer = new Uint8Array(1024 * 1024);
         return {
@@ -171,8 +171,8 @@ describe("snapshotContract", () => {
       }),
     },
     {
-      what: "removes by the beginning of the name",
-      found: "remove() takes one object away",
+      what: "removes objects by name prefix",
+      found: "remove() removes only the named object",
       open: objectsWith((_, disk) => ({
         remove: async (name) => {
           for (const other of disk.keys()) if (other.startsWith(name)) disk.delete(other);
@@ -180,8 +180,8 @@ describe("snapshotContract", () => {
       })),
     },
     {
-      what: "keeps quiet about a write that failed",
-      found: "put() that fails rejects, and harms nothing",
+      what: "does not report a failed write",
+      found: "put() that fails rejects, and leaves the stored objects intact",
       open: objectsWith((objects) => {
         const put = objects.put.bind(objects);
         return { put: (...object) => put(...object).catch(() => {}) };

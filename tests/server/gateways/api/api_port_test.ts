@@ -82,7 +82,7 @@ describe("HTTP API port", () => {
   const joining = ({ address }: Raft) =>
     ({ kind: "join", endpoints: [address], learner: true }) as const;
 
-  it("forwards writes, keeps the leader's error codes, and ends watches at a stop", async () => {
+  it("forwards writes, keeps the leader's error codes, and ends watches when the node stops", async () => {
     await using leader = await start(1);
     const api = { ...LOOPBACK, allowedHosts: ["kv.example"] };
     await using other = await start(2, { formation: joining(leader), api });
@@ -167,7 +167,7 @@ describe("HTTP API port", () => {
     }
   });
 
-  it("responds with problems to HTTP on the main port and beyond the connection limit", async () => {
+  it("returns a JSON error for HTTP requests on the main port or over the connection limit", async () => {
     await using node = await start(5, { connectionsPerAddress: 1 });
     const { status, body } = await send(node.address, "PUT /v1/kv/a", { body: "value" });
     assert.deepEqual([status, body.includes("--api")], [400, true]);
@@ -255,7 +255,7 @@ describe("HTTP API port", () => {
     }
   });
 
-  it("fails before writing data if the options cannot work", async () => {
+  it("fails before writing data if the options are unusable", async () => {
     await using first = await Raft.start(optionsOf(6));
     const taken = { ...LOOPBACK, port: splitAtPort(first.apiAddress!)!.port };
     await assert.rejects(Raft.start(optionsOf(7, { api: taken })), { code: "EADDRINUSE" });

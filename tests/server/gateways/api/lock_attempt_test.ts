@@ -49,7 +49,7 @@ async function settle(): Promise<void> {
 const value = new Uint8Array(0);
 
 describe("LockAttempt", () => {
-  it("never deletes an entry whose token was returned", async () => {
+  it("never deletes a queue entry after its fencing token was returned to a client", async () => {
     // The steps 0 to 2 run one call of that attempt. Step 3 ends the predecessor.
     const steps = fc.array(fc.tuple(fc.nat(3), fc.integer({ min: 1, max: 3 })), { size: "medium" });
     const property = fc.asyncProperty(steps, fc.nat(6), async (schedule, connectedCalls) => {

@@ -109,7 +109,7 @@ describe("HTTP leases and locks", () => {
     await untilQueued("half", 1);
   });
 
-  it("never replays a renewal or an acquisition", async () => {
+  it("never returns a cached result for a lease renewal or a lock acquisition", async () => {
     const id = await grant();
     const lines = [`POST /v1/leases/${id}`, `POST /v1/locks/replay?lease=${id}`];
     const codes = () =>
@@ -218,7 +218,7 @@ describe("HTTP leases and locks", () => {
     assert.equal((await send("GET /v1/locks/free")).holder.token, second);
   });
 
-  it("keeps the position of a waiter whose node stops, and reports that", async () => {
+  it("keeps a waiting client in the queue if its node stops, and reports that it is still queued", async () => {
     await using _holder = await acquireLock(store, "stop", LONG);
     await using to = await start(3, { formation });
     const waiter = send(`POST /v1/locks/stop?lease=${await grant()}&wait=1h`, { to });

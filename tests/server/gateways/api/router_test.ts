@@ -341,7 +341,7 @@ describe("HTTP API routes", () => {
     }
   });
 
-  it("does not replay what another transaction with the same key and writes has read", async () => {
+  it("does not return the cached reads of a different transaction with the same Idempotency-Key", async () => {
     await store.put("r/secret", "secret");
     const headers = { "idempotency-key": "shared" };
     const reading = (step: object, sent: SendOptions = {}) =>
@@ -359,14 +359,14 @@ describe("HTTP API routes", () => {
     }
   });
 
-  it("reports an unknown outcome for a write with a key if the node rejects the client", async () => {
+  it("reports an unknown outcome for a write with an Idempotency-Key if the node rejects the client", async () => {
     const appliedOf = async (headers: Record<string, string>) =>
       (await send("PUT /v1/kv/a", { headers: { host: "page.example", ...headers } })).json.applied;
     assert.equal(await appliedOf({}), "no");
     assert.equal(await appliedOf({ "idempotency-key": "rejected" }), "unknown");
   });
 
-  it("retries during an election, and reports an unknown outcome with a usable key", async () => {
+  it("retries during an election, and reports an unknown outcome with an Idempotency-Key for a retry", async () => {
     const lost = new errors.LeadershipLostError("lost");
     const noLeader = new errors.NotLeaderError(null, null);
     const expired = new errors.RequestExpiredError("old");
@@ -443,10 +443,14 @@ describe("HTTP API routes", () => {
     });
   });
 
-  it("sends comments while the store is idle", { timeout: 20_000 }, async () => {
-    const { body } = await send("GET /v1/watch", { until: ":\n\n", idleMs: WATCH_PROGRESS_MS });
-    assert.match(body, /\n\n:\n\n/);
-  });
+  it(
+    "sends keepalive comments on a watch while the store is idle",
+    { timeout: 20_000 },
+    async () => {
+      const { body } = await send("GET /v1/watch", { until: ":\n\n", idleMs: WATCH_PROGRESS_MS });
+      assert.match(body, /\n\n:\n\n/);
+    },
+  );
 
   it("rejects an event id that this cluster has not reached", async () => {
     const { revision } = await store.put("a", "1");
@@ -520,7 +524,7 @@ describe("HTTP API routes", () => {
     assert.equal(nodes.custom.readings().watches!.count, 0);
   });
 
-  it("lets a page of the same origin subscribe, and do nothing else", async () => {
+  it("allows a same-origin web page only to subscribe", async () => {
     const headers = { "sec-fetch-site": "same-origin" };
     for (const line of [...READS, ...WRITES]) {
       const { status } = await send(line, { headers, until: "data:" });
@@ -633,7 +637,7 @@ describe("HTTP API routes", () => {
     }
   });
 
-  it("maps the errors of the cluster on every route", async () => {
+  it("maps cluster errors to API error codes on every route", async () => {
     const common = [
       ["overloaded", new errors.OverloadedError("a")],
       ["no_quorum", new errors.NoQuorumError("a")],
@@ -675,7 +679,7 @@ describe("HTTP API routes", () => {
     assert.equal(run.status, 0, run.stdout + run.stderr);
   });
 
-  it("has produced every response and error in the OpenAPI document", () => {
+  it("covers every response and error of the OpenAPI document in the tests above", () => {
     // api_port_test.ts covers the probes, and the responses of a node that is starting.
     seen.add("getOpenApi 503 shutdown");
     for (const id of ["getHealth", "getReadiness"]) seen.add(`${id} 200`).add(`${id} 503`);

@@ -135,7 +135,7 @@ describe("bearer tokens", () => {
     assert.equal(await statusOf("operator --role reader"), 403);
   });
 
-  it("omits a misplaced token from errors", async () => {
+  it("does not repeat a token in the error if the client sent it in the wrong place", async () => {
     const token = await issue("ci");
     for (const line of [`GET /v1/kv/a?${token}`, `GET /${token}`]) {
       assert.doesNotMatch((await send(line, token)).body, /eyJ/);

@@ -53,7 +53,7 @@ describe("an HTTP/2 connection whose client certificate expires", () => {
 });
 
 describe("an HTTP/2 connection that the client half-closes", () => {
-  it("ends its endless calls, and closes after the other responses", async () => {
+  it("ends long-lived streams, and closes after the other responses", async () => {
     const peer = openPeer();
     peer.call(1, "/watch", "").call.isEndless = true;
     const { call } = peer.call(3, "/put", "");

@@ -60,7 +60,7 @@ describe("Http1Connection", () => {
     assert.deepEqual([peer.stream.isClosed, peer.closeError], [true, null]);
   });
 
-  it("cancels an endless request of a half-closed client, also if it is marked later", async () => {
+  it("cancels a long-lived request of a half-closed client, even if it becomes long-lived later", async () => {
     for (const isLate of [false, true]) {
       const peer = new Http1Peer();
       const exchange = peer.send(GET);
@@ -75,7 +75,7 @@ describe("Http1Connection", () => {
     }
   });
 
-  it("continues a stream to a half-closed client, and writes the filler to probe it", () => {
+  it("continues a stream to a half-closed client, and writes filler text to detect a disconnect", () => {
     const peer = new Http1Peer();
     const exchange = peer.send(GET);
     exchange.isEndless = true;

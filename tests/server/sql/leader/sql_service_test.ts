@@ -42,7 +42,7 @@ async function started() {
 }
 
 describe("the SQL service", () => {
-  it("queues writes in order behind a transaction, and lets reads pass", async () => {
+  it("queues writes in order while a transaction is open, and does not block reads", async () => {
     const { host, send, run, list } = await started();
     const open = await run("BEGIN; INSERT 1");
     const queued = Promise.all([2, 3, 4].map((number) => send(`INSERT ${number}; close`)));
@@ -74,7 +74,7 @@ describe("the SQL service", () => {
     ]);
   });
 
-  it("serves other requests beside an endless read, and then stops it", async () => {
+  it("serves other requests during an endless read, and stops that read at its timeout", async () => {
     const { host, send, run, list } = await started();
     const stream = await run("SELECT");
     const endless = send("SELECT forever; close");
@@ -84,7 +84,7 @@ describe("the SQL service", () => {
     assert.equal((await run("INSERT 1", stream)).code, undefined);
   });
 
-  it("discards an endless write, and runs the writes behind it once", async () => {
+  it("discards an endless write, and runs each write that was queued after it exactly once", async () => {
     const { host, send, list } = await started();
     const calls = [send("INSERT 1; SELECT forever; close"), send("INSERT 2; close")];
     const replies = await host.run(Promise.all(calls));
@@ -181,7 +181,7 @@ describe("the SQL service", () => {
     assert.deepEqual([await list(), service.notes], [[1], []]);
   });
 
-  it("imports only for an operator, and never over a concurrent write", async () => {
+  it("accepts an import only from an operator, and never overwrites a concurrent write", async () => {
     const { host, service, run, list } = await started();
     const upload = async (firstPage: number, may: ServiceCaller["may"] = "operate") => {
       const pages = firstPage === 1 ? emptyDatabase() : new Uint8Array(4096);

@@ -70,7 +70,7 @@ describe("PageMachine", () => {
     assert.deepEqual(joinBytes([first, ...rest(chunks)]), expected);
   });
 
-  it("rejects a snapshot that is cut off, too long or of another kind", async () => {
+  it("rejects a snapshot that is truncated, too long or of another kind", async () => {
     const { host, machine } = await opened();
     const good = snapshotOf(machine);
     for (const bad of [good.subarray(0, -1), joinBytes([good, good]), good.subarray(1)]) {

@@ -4,7 +4,7 @@ import { pipelineOfCursor } from "../../../../src/server/sql/protocol/cursor.ts"
 import { readPipeline } from "../../../../src/server/sql/protocol/pipeline.ts";
 
 describe("isTooComplex", () => {
-  it("keeps deep or dense JSON from the parser, and ignores strings", () => {
+  it("detects JSON with too much nesting or too many values, and ignores text inside strings", () => {
     const deep = "[".repeat(5_000) + "]".repeat(5_000);
     const cases = [
       [deep, false],

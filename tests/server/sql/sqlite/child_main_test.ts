@@ -38,7 +38,7 @@ describe("the SQLite child process", () => {
   const endlessWrite = `${ENDLESS} INSERT INTO t SELECT zeroblob(3e6) FROM n WHERE a = 1`;
   for (const [state, statements] of [["idle", []], ["busy", [endlessWrite]]] as const) {
     it(
-      `ends with a bundled parent while ${state}, without a checkpoint`,
+      `exits without a checkpoint if its bundled parent exits while the child is ${state}`,
       onLinux,
       withChild(async (_, { path }) => {
         const file = readFileSync(path);

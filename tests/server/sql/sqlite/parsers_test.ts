@@ -64,34 +64,38 @@ describe("the SQL parser", () => {
     );
   });
 
-  it("passes on no spelling of a pragma that changes a fixed setting", { skip }, () => {
-    const database = open();
-    const settings = () =>
-      ["wal_autocheckpoint", "hard_heap_limit", "synchronous"].map((name) =>
-        database.prepare(`PRAGMA ${name}`).all()
+  it(
+    "never passes SQLite a pragma that changes a fixed setting, however it is spelled",
+    { skip },
+    () => {
+      const database = open();
+      const settings = () =>
+        ["wal_autocheckpoint", "hard_heap_limit", "synchronous"].map((name) =>
+          database.prepare(`PRAGMA ${name}`).all()
+        );
+      const before = settings();
+      const texts = joined(
+        oneOf("||;|EXPLAIN |explain query plan |SELECT $a(');|PRAGMA table_info(''');"),
+        gap,
+        oneOf("PRAGMA|pragma"),
+        gap,
+        oneOf("|main.|'main' . |table_info."),
+        oneOf("wal_autocheckpoint|[SYNCHRONOUS]|'synchronous'|`hard_heap_limit`"),
+        gap,
+        oneOf("=2000000001|(2000000001)|=='2000000001'"),
+        fc.oneof(gap, noise),
       );
-    const before = settings();
-    const texts = joined(
-      oneOf("||;|EXPLAIN |explain query plan |SELECT $a(');|PRAGMA table_info(''');"),
-      gap,
-      oneOf("PRAGMA|pragma"),
-      gap,
-      oneOf("|main.|'main' . |table_info."),
-      oneOf("wal_autocheckpoint|[SYNCHRONOUS]|'synchronous'|`hard_heap_limit`"),
-      gap,
-      oneOf("=2000000001|(2000000001)|=='2000000001'"),
-      fc.oneof(gap, noise),
-    );
-    fc.assert(
-      fc.property(texts, (text) => {
-        for (const sql of splitStatements(text)) {
-          attempt(() => database.prepare(classify(sql).sql).all());
-        }
-        assert.deepEqual(settings(), before);
-      }),
-      runs,
-    );
-  });
+      fc.assert(
+        fc.property(texts, (text) => {
+          for (const sql of splitStatements(text)) {
+            attempt(() => database.prepare(classify(sql).sql).all());
+          }
+          assert.deepEqual(settings(), before);
+        }),
+        runs,
+      );
+    },
+  );
 
   it("binds each argument to the parameter at its position", { skip }, () => {
     const database = open();
@@ -147,7 +151,7 @@ describe("wrapQuery", () => {
 });
 
 describe("decodeRequests", () => {
-  it("accepts a damaged pipeline, or rejects it with a reason", () => {
+  it("either accepts a randomly mutated pipeline or rejects it with a reason", () => {
     const args = [{ type: "integer", value: "1" }, { type: "blob", base64: "AA" }];
     const stmt = {
       sql: "",
@@ -176,7 +180,7 @@ describe("decodeRequests", () => {
 });
 
 describe("FrameReader", () => {
-  it("finds the frames in chunks of any size, which the caller then overwrites", () => {
+  it("finds the frames in chunks of any size, even if the caller reuses their buffers", () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array()), fc.integer({ min: 1, max: 70 }), (bodies, size) => {
         const tasks = bodies.map((

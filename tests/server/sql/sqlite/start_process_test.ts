@@ -73,7 +73,7 @@ describe("startSqliteProcess", () => {
     assert.deepEqual(join.cols, [column, column, { name: "1", decltype: null }]);
   });
 
-  test("runs every type of request, and nothing of an invalid pipeline", async (child) => {
+  test("runs every type of request, but no request of an invalid pipeline", async (child) => {
     const invalid = await child.run(["INSERT INTO t VALUES (0)", { type: "other" }]);
     assert.deepEqual([invalid.status, invalid.stream], ["invalid", "closed"]);
     const stored = { type: "execute", stmt: { "sql_id": 1 } };
@@ -251,7 +251,7 @@ describe("startSqliteProcess", () => {
     await child.expect([["INSERT INTO t VALUES (3, 4)"]]);
   });
 
-  test("enforces limits, and keeps no write that reports an error", async (child) => {
+  test("enforces limits, and rolls back every write that reports an error", async (child) => {
     const tooLarge = [
       "INSERT INTO t VALUES (1) RETURNING zeroblob(16e6)",
       "RESPONSE_TOO_LARGE",

@@ -27,13 +27,13 @@ describe("raft ls --match and --one-level", () => {
     assert.match((await runLine("ls u/*", { cluster })).errors, /raft ls --match 'u\/\*'/);
   });
 
-  it("reads only the keys that start like the pattern", async () => {
+  it("reads only the keys that start with the pattern's literal prefix", async () => {
     const cluster = await clusterOf(keys);
     assert.equal((await runLine("ls --match v:*", { cluster })).output, "v:1\nv:2\n");
     assert.equal(cluster.asked.length, 1);
   });
 
-  it("shows sub-prefixes as lines, and apart from the items in JSON", async () => {
+  it("shows sub-prefixes as lines in text, and in a separate field in JSON", async () => {
     const cluster = await clusterOf(keys);
     const output = async (line: string): Promise<string> =>
       (await runLine(line, { cluster })).output;

@@ -47,7 +47,7 @@ const report = new RequestReport({
 });
 
 describe("reportError", () => {
-  it("counts voters that still wait for a leader to admit them separately from responding voters, unless all voters are waiting", () => {
+  it("does not count voters that await admission as responding, unless all voters await it", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const [first, ...others] = report.observations;
     const waiting = others.map((other) => ({ ...other, reached: true, waits: true }));

@@ -47,7 +47,7 @@ describe("help", () => {
     assert.doesNotMatch(page, /^ {2}(incr|snapshot) /m);
   });
 
-  it("opens the page of start with ten flags that it describes again below", async () => {
+  it("begins the help of raft start with ten common flags, which the full list repeats", async () => {
     const lines = (await helpPage(["start"], { catalogue, style })).split("\n");
     const labels = (part: string[]): string[] =>
       part.flatMap((line) => /^ {2}(--.+?) {2}/.exec(line)?.[1] ?? []);

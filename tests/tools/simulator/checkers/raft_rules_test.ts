@@ -80,7 +80,7 @@ describe("CommitRule", () => {
 });
 
 describe("VoteRule", () => {
-  it("trap 5: compares the last terms first, then the indexes", () => {
+  it("detects a vote for an outdated log, comparing the last terms before the indexes", () => {
     const rule = new VoteRule();
     rule.onCandidate(1, 4, logOf(1, 2));
     rule.onVote(2, 1, 4, logOf(1, 1, 1));
@@ -124,7 +124,7 @@ describe("PromiseRule", () => {
     return rule;
   }
 
-  it("trap 42: detects a vote cast while a node's promise not to vote is in force, timed from when the leader sent its message", () => {
+  it("detects a vote cast while a node's promise not to vote is in force, timed from when the leader sent its message", () => {
     const sent = { nodeId: 2, instanceId: "b", message: vote, to: 3 };
     assert.throws(() => promised().onSaid({ ...sent, nowMs: 1_140 }), /for another 10 ms/);
     promised().onSaid({ ...sent, nowMs: 1_200 });
@@ -149,7 +149,7 @@ describe("PromiseRule", () => {
 });
 
 describe("AcknowledgementRule", () => {
-  it("trap 16: detects an acknowledged entry that the leader's log lacks", () => {
+  it("detects an acknowledged entry that the leader's log lacks", () => {
     const terms = [0, 1, 2, 4];
     const rule = new AcknowledgementRule();
     rule.onRole(1, 4, { lastIndex: 3, termAt: (index) => terms[index] ?? null });
@@ -207,7 +207,7 @@ describe("DurableCopy", () => {
     assert.equal(copy.holds(4, 2), true);
   });
 
-  it("trap 25: does not count entries as durable if they replaced other entries during a sync", () => {
+  it("does not count entries as durable if they replaced other entries during a sync", () => {
     const copy = new DurableCopy();
     copy.syncBegins(0, entriesOf(1, 1, 2, 2));
     copy.truncated(1);
@@ -243,14 +243,14 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onLeader(1, 3, three), /term 3 without votes/);
   });
 
-  it("trap 14: does not count a vote cast from a data directory (instance id) other than the one registered for that voter", () => {
+  it("does not count a vote cast from a data directory (instance id) other than the one registered for that voter", () => {
     const rule = new QuorumRule();
     rule.onVote("instance 1", { term: 2, candidateId: 1 });
     rule.onVote("another 2", { term: 2, candidateId: 1 });
     assert.throws(() => rule.onLeader(1, 2, three), /without votes/);
   });
 
-  it("trap 24: detects a commit that is not durable on a majority", () => {
+  it("detects a commit that is not durable on a majority", () => {
     const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
     rule.onCommit(commitOf(2, 2, three));
     assert.equal(rule.committedIndex, 2);
@@ -300,7 +300,7 @@ describe("QuorumRule", () => {
     assert.equal(rule.committedIndex, 2);
   });
 
-  it("trap 17: detects a follower that commits beyond every leader", () => {
+  it("detects a follower that commits beyond every leader", () => {
     const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
     rule.onCommit(commitOf(2, 2, three));
     rule.onFollowerCommit(3, 2);
@@ -318,12 +318,12 @@ describe("Configuration rule", () => {
     checkChange(before, configurationAt(2, members(1, 2, 3, 4)));
   });
 
-  it("trap 34: detects a voter change that could elect two leaders", () => {
+  it("detects a voter change that could elect two leaders", () => {
     const after = configurationAt(2, members(1, 2, 3));
     assert.throws(() => checkChange(before, after), /nodes 1, 2, 3 \(index 2\) may not overlap/);
   });
 
-  it("trap 14: detects a voter whose data directory is different or unknown", () => {
+  it("detects a voter whose data directory is different or unknown", () => {
     const [one, two, three] = members(1, 2, 3) as [Member, Member, Member];
     const of123 = configurationAt(1, [one, two, three]);
     const to = (instanceId: string) => configurationAt(2, [one, two, { ...three, instanceId }]);

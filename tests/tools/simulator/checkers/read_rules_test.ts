@@ -25,7 +25,7 @@ test("the stale age checker rejects a read whose data is older than the age that
 });
 
 describe("Read recency", () => {
-  it("trap 40: detects a read that misses an entry committed before it began", () => {
+  it("detects a read that misses an entry committed before it began", () => {
     checkRead({ committedIndex: 7, index: 7, servedBy: 1, label: "read of a" });
     assert.throws(
       () => checkRead({ committedIndex: 8, index: 7, servedBy: 1, label: "read of a" }),

@@ -33,7 +33,7 @@ it("the simulated cluster adds a removed node back as a voter even if a bit is f
   assert.equal(cluster.spareCount, 1);
 });
 
-it("the simulated cluster has no node to spare while its witness is a learner", async () => {
+it("the simulated cluster cannot afford to lose a node while its witness is a learner", async () => {
   const world = new SimulatedWorld({ seed: 1 });
   const cluster = new SimulatedCluster({ world, nodeCount: 3, witness: true });
   const { scheduler } = world;

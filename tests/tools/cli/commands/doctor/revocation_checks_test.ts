@@ -15,13 +15,13 @@ function statusOf(lists: readonly (string | null)[], own = ""): string | undefin
 }
 
 describe("checkRevocations", () => {
-  it("reports a problem if the nodes have different ids", () => {
+  it("reports a problem if the nodes have different revocation lists", () => {
     for (const other of ["", "a", "ac", null]) assert.equal(statusOf(["ab", other]), "problem");
     assert.equal(statusOf(["ab", "ba"]), "ok");
     assert.equal(statusOf(["", null]), undefined);
   });
 
-  it("warns if all nodes have another list than the client", () => {
+  it("warns if the client's revocation list differs from that of all nodes", () => {
     for (const list of ["", "a", null]) assert.equal(statusOf([list, list], "ab"), "warning");
     assert.equal(statusOf(["ab", "ab"], "ba"), "ok");
   });

@@ -164,7 +164,7 @@ describe("raft sql", () => {
     assert.equal(await bench.sql("SELECT * FROM t"), "");
   });
 
-  test("runs nothing at the prompt after it has lost connection state", async (bench) => {
+  test("refuses statements at the prompt after a disconnect has discarded the session's state", async (bench) => {
     const lost = "SELECT 'LOST';";
     for (
       const state of [

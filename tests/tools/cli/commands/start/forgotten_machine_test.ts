@@ -24,7 +24,7 @@ describe("a start without the earlier --state-machine", () => {
     assert.equal((await world.outcome(running)).exit, ExitCode.usage);
   });
 
-  it("joins a key-value cluster that has refused the state machine", async () => {
+  it("can join a key-value cluster that earlier refused the node's custom state machine", async () => {
     const world = new AdviceWorld();
     await world.form(1);
     assert.notEqual((await world.outcome(world.up(2, `--id 2 ${JOIN} ${TYPED}`))).exit, 0);
