@@ -52,7 +52,7 @@ import { type OutputOptions, type Renderer, renderError, renderResult } from "./
 import { styleFor, wrapMessage } from "./format/style.ts";
 import { WaitingNotice } from "./output/waiting_notice.ts";
 import { flagsOfTls, tlsFilesOf } from "./tls_flags.ts";
-import { TLS_PLACEHOLDER, withTlsFlags } from "../../base/tls_advice.ts";
+import { TLS_PLACEHOLDER, withSqlStore, withTlsFlags } from "../../base/tls_advice.ts";
 
 export interface LineSessionOptions {
   readonly host: HostProcess;
@@ -151,6 +151,7 @@ export class LineSession {
     let color: GlobalValues["color"] = "auto";
     let failed: FailedCommand = { isWrite: false };
     let tls: TlsFiles | undefined;
+    let runsSql = false;
     try {
       const parsed = await parseCommandLine(words, catalogue, (command, runsProgram) => {
         const { name, isWrite = false, returnsProgramCode = false } = command;
@@ -163,6 +164,7 @@ export class LineSession {
       const globals = resolveSettings(globalSettings, sources);
       color = globals.color;
       tls = tlsFilesOf(globals);
+      runsSql = startsSqlStore(parsed, sources);
       output = {
         format: globals.json ? "json" : globals.output,
         field: globals.field,
@@ -183,6 +185,7 @@ export class LineSession {
       };
     } catch (error) {
       let report = await this.#addClockHint(reportError(error, failed), { ...failed, tls });
+      if (runsSql) report = { ...report, fix: report.fix.map(withSqlStore) };
       if (tls !== undefined) {
         // Other commands use a client certificate, with which no node can start.
         const flags = failed.name === "start" ? flagsOfTls(tls, host.files) : TLS_PLACEHOLDER;
@@ -558,4 +561,11 @@ function parsePrinted(line: string): Json {
   } catch {
     return line;
   }
+}
+
+/** True for `raft start --store sql`. The start commands in its errors need that flag too. */
+function startsSqlStore({ command, optionFlags }: ParsedLine, sources: SettingSources): boolean {
+  if (command?.name !== "start") return false;
+  return resolveFields(command.options, { ...sources, flags: optionFlags })
+    .some(({ field, raw }) => field.key === "store" && raw === "sql");
 }

@@ -11,6 +11,7 @@ import { findUnusable } from "../../../../core/storage/directory/foreign_files.t
 import { newestSnapshot } from "../../../../core/storage/inspection/directory_contents.ts";
 import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";
 import { versionsNeededBy } from "../../../../core/storage/needed_versions.ts";
+import { flagsText, storeFlags } from "../../../../base/tls_advice.ts";
 import { MACHINE_VERSION_MIN } from "../../../../base/types.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
@@ -79,12 +80,10 @@ function checkUse({ identity, holder }: DirectoryReport, path: string): Check {
     identity.isWitness ? "witness" : "node"
   } ${nodeId} of cluster "${clusterName}", format ${formatVersion}, ${use}`;
   if (removed) {
+    const flags = identity.isWitness ? ["--witness"] : storeFlags(identity.machineKind);
     return problem("data directory", {
       message: `${text}: the node was removed from its cluster`,
-      fix: [
-        "rejoin with an empty data directory: raft start " +
-        `${identity.isWitness ? "--witness " : ""}--join`,
-      ],
+      fix: [`rejoin with an empty data directory: raft start${flagsText(flags)} --join`],
       exit: ExitCode.denied,
     });
   }
