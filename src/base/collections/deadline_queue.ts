@@ -63,7 +63,12 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     for (;;) {
       const item = this.#heap[0];
       if (item === undefined || item.queuedMs === item.deadlineMs) return item;
-      assert(item.queuedMs < item.deadlineMs, () => `${item.queuedMs} is after ${item.deadlineMs}`);
+      assert(
+        item.queuedMs < item.deadlineMs,
+        () =>
+          `the queued deadline ${item.queuedMs} is not before ` +
+          `the current deadline ${item.deadlineMs}`,
+      );
       item.queuedMs = item.deadlineMs;
       this.#siftDown(item, 0);
     }
@@ -84,7 +89,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
 
   #indexOf(item: Item): number {
     const index = item.queuePlace;
-    assert(this.#heap[index] === item, () => `place ${index} of the queue holds another item`);
+    assert(this.#heap[index] === item, () => `position ${index} of the queue holds another item`);
     return index;
   }
 

@@ -51,7 +51,7 @@ export class FairQueue<Item extends Request> {
   /** The queue must not be empty. */
   peek(): Item {
     const lane = this.#order[this.#next];
-    assert(lane !== undefined, "nobody waits");
+    assert(lane !== undefined, "the queue is empty");
     return lane.items[lane.head]!;
   }
 

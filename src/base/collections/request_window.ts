@@ -43,7 +43,10 @@ export class RequestWindow<Request extends object> {
   /** Skips ids so that the next request gets `requestId`. */
   skipTo(requestId: number): void {
     if (requestId === this.#next) return;
-    assert(requestId > this.#next, () => `${requestId} comes after ${this.#next - 1}`);
+    assert(
+      requestId > this.#next,
+      () => `skipping to id ${requestId} leaves no gap after id ${this.#next - 1}`,
+    );
     while (this.#first < this.#next) this.#spillOldest();
     this.#first = requestId;
     this.#next = requestId;
@@ -74,7 +77,10 @@ export class RequestWindow<Request extends object> {
     for (let requestId = this.#first; requestId < this.#next; requestId += 1) {
       if (this.#ring[requestId & (this.#ring.length - 1)] !== null) requestIds.push(requestId);
     }
-    assert(requestIds.length === this.#size, () => `${requestIds.length} are ${this.#size}`);
+    assert(
+      requestIds.length === this.#size,
+      () => `found ${requestIds.length} ids for ${this.#size} requests`,
+    );
     return requestIds;
   }
 

@@ -130,7 +130,10 @@ export class SnapshotDownload {
       at += data.length;
       yield data as Bytes;
     }
-    assert(pending.length === 0, () => `${pending.length} pieces were asked for in vain`);
+    assert(
+      pending.length === 0,
+      () => `${pending.length} chunk requests are pending after the download`,
+    );
   }
 
   /** Closes the connection, which makes the node close the snapshot. */

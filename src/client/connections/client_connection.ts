@@ -323,7 +323,7 @@ export class ClientConnection {
 
   /** Closes a connection that has no pending requests, without notifying the owner. */
   retire(): void {
-    assert(this.pendingCount === 0, () => `${this.pendingCount} requests are unanswered`);
+    assert(this.pendingCount === 0, () => `${this.pendingCount} requests are still pending`);
     this.#state = "closed";
     this.#timer.clear();
     this.#abandonDials();
@@ -661,7 +661,7 @@ export class ClientConnection {
   }
 
   #flush(): void {
-    assert(this.#stream !== null, "an open connection has a stream");
+    assert(this.#stream !== null, "an open connection has no stream");
     if (this.#cancelled.length > 0) {
       for (const requestId of this.#cancelled.splice(0)) {
         writeClientMessage(this.#builder, { type: "cancelWatch", requestId });

@@ -178,7 +178,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   }
 
   #finish(): void {
-    assert(!this.#isFinished, "an operation has one outcome");
+    assert(!this.#isFinished, "the operation has already finished");
     this.#isFinished = true;
     this.host.finished(this);
   }

@@ -38,7 +38,7 @@ export function receiveAppendEntriesRequest(
   }
   assert(
     request.entries === null || request.entries.firstIndex === request.prevLogIndex + 1,
-    "entries from {} on do not follow {}",
+    "entries starting at index {} do not follow index {}",
     request.entries?.firstIndex,
     request.prevLogIndex,
   );
@@ -53,7 +53,10 @@ export function receiveAppendEntriesRequest(
 }
 
 export function acknowledge(state: ConsensusState): void {
-  assert(state.role === "follower" && state.leaderId !== null, "there is nobody to answer");
+  assert(
+    state.role === "follower" && state.leaderId !== null,
+    "there is no leader to send the acknowledgement to",
+  );
   const response: AppendEntriesAccepted = {
     type: "appendEntriesResponse",
     accepted: true,
@@ -119,8 +122,14 @@ export function followLeader(
 /** Returns true if any entry was appended. */
 function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
   const lastRun = entries.termRuns[entries.termRuns.length - 1];
-  assert(entries.termRuns[0]?.firstIndex === entries.firstIndex, "the runs start elsewhere");
-  assert(lastRun !== undefined && lastRun.term <= state.currentTerm, "entries of a later term");
+  assert(
+    entries.termRuns[0]?.firstIndex === entries.firstIndex,
+    "the first term run does not start at the first entry",
+  );
+  assert(
+    lastRun !== undefined && lastRun.term <= state.currentTerm,
+    "the entries have no term, or one above the current term",
+  );
   const firstNewIndex = firstDifference(state, entries);
   if (firstNewIndex > entries.lastIndex) return false;
   // 3. If an existing entry conflicts with a new one (same index but different terms), delete the
@@ -131,7 +140,11 @@ function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
   for (const run of cutRuns(entries, firstNewIndex)) {
     state.log.append(run.term, run.count, record.sequence);
   }
-  assert(state.log.lastIndex === entries.lastIndex, "log ends at {}", state.log.lastIndex);
+  assert(
+    state.log.lastIndex === entries.lastIndex,
+    "the log ends at {}, not at the last appended entry",
+    state.log.lastIndex,
+  );
   for (const entry of entries.configurations) {
     if (entry.index < firstNewIndex) continue;
     const { format } = entry.configuration;
@@ -139,7 +152,10 @@ function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
     const isUpgrade = format !== before.format ||
       entry.configuration.machineVersion !== before.machineVersion;
     const { formatMax } = state.capabilities;
-    assert(format <= formatMax, () => `format ${format} came to a node that reads ${formatMax}`);
+    assert(
+      format <= formatMax,
+      () => `received format ${format}, but this node supports only formats up to ${formatMax}`,
+    );
     state.membership.append(entry);
     if (!isUpgrade) state.tracing?.applyConfChange();
   }

@@ -19,7 +19,7 @@ import type { ConsensusState } from "./state.ts";
  * with a later entry of the current term (Figure 8).
  */
 export function maybeCommit(state: ConsensusState): void {
-  assert(state.role === "leader", "a {} does not commit by counting", state.role);
+  assert(state.role === "leader", "a {} tried to commit by counting replicas", state.role);
   // Commit nothing while a membership change waits for the servers to reach the commit index.
   if (state.change.waiting !== null && !beginWaitingChange(state)) return;
   if (state.commitIndex === state.log.lastIndex) return;
@@ -43,7 +43,7 @@ export function maybeCommit(state: ConsensusState): void {
 export function advanceCommitIndex(state: ConsensusState, index: Index): void {
   assert(
     index <= state.log.lastIndex,
-    "commit {} is after the last {}",
+    "commit index {} is after the last index {}",
     index,
     state.log.lastIndex,
   );

@@ -398,7 +398,7 @@ export class Consensus {
 
   #stepMessage(from: NodeId, message: Message): void {
     const state = this.#state;
-    assert(from !== state.nodeId, "a message from node {} to itself", from);
+    assert(from !== state.nodeId, "node {} received a message from itself", from);
     state.tracing?.received(from, message);
     switch (message.type) {
       case "requestVoteRequest":

@@ -185,7 +185,7 @@ export function stepQuorumTimer(state: ConsensusState): void {
 
 export function countVotes(state: ConsensusState): void {
   const { role } = state;
-  assert(role === "candidate" || role === "preCandidate", "a {} counts no votes", role);
+  assert(role === "candidate" || role === "preCandidate", "a {} tried to count votes", role);
   const result = voteResult(state.membership.latest.configuration, state.candidate.votes);
   if (result === "pending") return;
   if (result === "lost") return withdraw(state);

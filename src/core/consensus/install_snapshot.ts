@@ -52,7 +52,12 @@ export function stepSnapshotReceived(
 ): void {
   const { snapshot, source } = input;
   const term = snapshot.lastIncludedTerm;
-  assert(term <= state.currentTerm, "a snapshot of term {} in term {}", term, state.currentTerm);
+  assert(
+    term <= state.currentTerm,
+    "snapshot term {} is above the current term {}",
+    term,
+    state.currentTerm,
+  );
   // A leader's log already has all entries that were committed before its term.
   if (state.role === "leader") return;
   if (logCovers(state, snapshot)) {
@@ -97,12 +102,12 @@ export function stepSnapshotEnded(state: ConsensusState, input: InputOf<"snapsho
 }
 
 export function stepCompacted(state: ConsensusState, index: Index): void {
-  assert(!state.isWitness, () => `a witness compacts its log up to ${index}`);
+  assert(!state.isWitness, () => `a witness tried to compact its log up to ${index}`);
   // A received snapshot may have replaced the log in the meantime.
   if (index <= state.log.baseIndex) return;
   assert(
     index <= state.appliableIndex,
-    () => `entries up to ${index} are compacted, appliable are those up to ${state.appliableIndex}`,
+    () => `the log was compacted up to ${index}, past the appliable index ${state.appliableIndex}`,
   );
   state.log.compact(index);
   for (const progress of state.leader.progress.values()) {

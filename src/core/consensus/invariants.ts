@@ -26,33 +26,85 @@ export function observe(state: ConsensusState): Observed {
 /** Asserts the invariants that hold for every state. */
 export function checkBasic(state: ConsensusState): void {
   const { log, commitIndex } = state;
-  assert(log.lastTerm <= state.currentTerm, "last term {} > {}", log.lastTerm, state.currentTerm);
-  assert(commitIndex <= log.lastIndex, "commit {} > last {}", commitIndex, log.lastIndex);
-  assert(commitIndex >= log.baseIndex, "commit {} < base {}", commitIndex, log.baseIndex);
-  assert(log.baseIndex <= state.appliableIndex, "base {} is not appliable", log.baseIndex);
-  assert(log.baseIndex <= log.durableIndex, "base {} is not durable", log.baseIndex);
+  assert(
+    log.lastTerm <= state.currentTerm,
+    "last log term {} is above the current term {}",
+    log.lastTerm,
+    state.currentTerm,
+  );
+  assert(
+    commitIndex <= log.lastIndex,
+    "commit index {} is after the last index {}",
+    commitIndex,
+    log.lastIndex,
+  );
+  assert(
+    commitIndex >= log.baseIndex,
+    "commit index {} is before the log base {}",
+    commitIndex,
+    log.baseIndex,
+  );
+  assert(
+    log.baseIndex <= state.appliableIndex,
+    "log base {} is after the appliable index",
+    log.baseIndex,
+  );
+  assert(
+    log.baseIndex <= log.durableIndex,
+    "log base {} is after the durable index",
+    log.baseIndex,
+  );
   // "A server always uses the latest configuration in its log" (§6).
   const { latest } = state.membership;
-  assert(latest.index <= log.lastIndex, "configuration {} > last {}", latest.index, log.lastIndex);
-  assert(state.appliableIndex <= commitIndex, "appliable {} > commit", state.appliableIndex);
-  assert(log.durableIndex <= log.lastIndex, "durable {} > last", log.durableIndex);
+  assert(
+    latest.index <= log.lastIndex,
+    "configuration index {} is after the last index {}",
+    latest.index,
+    log.lastIndex,
+  );
+  assert(
+    state.appliableIndex <= commitIndex,
+    "appliable index {} is after the commit index",
+    state.appliableIndex,
+  );
+  assert(
+    log.durableIndex <= log.lastIndex,
+    "durable index {} is after the last index",
+    log.durableIndex,
+  );
   if (state.role === "leader") checkLeader(state);
   else {
-    assert(state.leader.progress.size === 0, "a {} has progress", state.role);
-    assert(state.leaderId !== state.nodeId, "a {} takes itself for the leader", state.role);
+    assert(
+      state.leader.progress.size === 0,
+      "a {} still tracks the progress of followers",
+      state.role,
+    );
+    assert(state.leaderId !== state.nodeId, "a {} has its own id as the leader id", state.role);
   }
   if (state.role === "candidate") {
-    assert(state.votedFor === state.nodeId, "a candidate voted for {}", state.votedFor);
+    assert(
+      state.votedFor === state.nodeId,
+      "a candidate voted for node {}, not for itself",
+      state.votedFor,
+    );
   }
 }
 
 /** Asserts the invariants that relate the states before and after a step. */
 export function checkDelta(before: Observed, state: ConsensusState): void {
   // "currentTerm: latest term server has seen (increases monotonically)" (Figure 2).
-  assert(state.currentTerm >= before.currentTerm, "term fell to {}", state.currentTerm);
+  assert(state.currentTerm >= before.currentTerm, "the term decreased to {}", state.currentTerm);
   // "commitIndex: index of highest log entry known to be committed (increases monotonically)".
-  assert(state.commitIndex >= before.commitIndex, "commit index fell to {}", state.commitIndex);
-  assert(state.log.baseIndex >= before.baseIndex, "the base fell to {}", state.log.baseIndex);
+  assert(
+    state.commitIndex >= before.commitIndex,
+    "the commit index decreased to {}",
+    state.commitIndex,
+  );
+  assert(
+    state.log.baseIndex >= before.baseIndex,
+    "the log base decreased to {}",
+    state.log.baseIndex,
+  );
   if (state.isWitness && state.log.baseIndex > before.baseIndex) checkNewBase(before, state);
   if (state.currentTerm !== before.currentTerm) return;
   // A node never changes its vote within a term (§5.2).
@@ -73,7 +125,7 @@ export function checkDelta(before: Observed, state: ConsensusState): void {
   // A leader never installs a snapshot. It only compacts entries that were already committed.
   assert(
     state.log.baseIndex <= before.commitIndex,
-    "a leader's log starts behind {}, committed was {}",
+    "a leader's log base {} is after its previous commit index {}",
     state.log.baseIndex,
     before.commitIndex,
   );
@@ -87,23 +139,25 @@ function checkNewBase(before: Observed, { log }: ConsensusState): void {
     (baseIndex <= before.lastIndex && baseTerm === before.lastTerm);
   assert(
     baseIndex === lastIndex && !wasHeld,
-    () => `the base of a witness rose to ${baseIndex}, its log ended at ${before.lastIndex}`,
+    () =>
+      "a witness has the invalid new log " +
+      `base ${baseIndex}: its log ended at ${before.lastIndex}`,
   );
 }
 
 function checkLeader(state: ConsensusState): void {
-  assert(state.leaderId === state.nodeId, "a leader follows {}", state.leaderId);
+  assert(state.leaderId === state.nodeId, "a leader has node {} as its leader", state.leaderId);
   for (const [id, progress] of state.leader.progress) {
     assert(
       progress.matchIndex <= state.log.lastIndex,
-      "match of {} is {}, the log ends at {}",
+      "node {} has match index {}, but the log ends at {}",
       id,
       progress.matchIndex,
       state.log.lastIndex,
     );
     assert(
       progress.nextIndex > progress.matchIndex && progress.nextIndex <= state.log.lastIndex + 1,
-      "next of {} is {}, its match {}",
+      "node {} has next index {}, which is out of range for match index {}",
       id,
       progress.nextIndex,
       progress.matchIndex,
@@ -112,7 +166,7 @@ function checkLeader(state: ConsensusState): void {
     assert(
       progress.mode === "paused" ||
         (progress.mode === "snapshot") === (progress.nextIndex <= state.log.baseIndex),
-      "a follower is in {}, next {}, base {}",
+      "progress mode {} is wrong for next index {} and log base {}",
       progress.mode,
       progress.nextIndex,
       state.log.baseIndex,

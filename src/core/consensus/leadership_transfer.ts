@@ -51,7 +51,7 @@ export function beginTransfer(state: ConsensusState, target: NodeId, source: unk
  * whole log, so that its clients get their responses before it steps down.
  */
 export function advanceTransfer(state: ConsensusState, transfer: Transfer): void {
-  assert(state.role === "leader", () => `a ${state.role} does not hand over`);
+  assert(state.role === "leader", () => `a ${state.role} tried to transfer leadership`);
   if (transfer.timeoutNowSent) return;
   if (!staysVoter(state, transfer.target)) return failTransfer(state, "target_gone");
   const { lastIndex } = state.log;
@@ -78,7 +78,7 @@ function waitsForApply(state: ConsensusState, target: NodeId): boolean {
  * it.
  */
 export function sendTimeoutNow(state: ConsensusState, target: NodeId): void {
-  assert(state.role === "leader", () => `a ${state.role} asks nobody to stand`);
+  assert(state.role === "leader", () => `a ${state.role} tried to send TimeoutNow`);
   state.lease.isRevoked = true;
   state.outbox.send(target, { type: "timeoutNow", term: state.currentTerm });
 }

@@ -41,8 +41,12 @@ export class LogView {
     this.#durability = new Durability(options.lastIndex);
     const { baseIndex, lastIndex, termRuns: [first] } = options;
     if (first === undefined) {
-      assert(lastIndex === baseIndex, "log ends at {} without a run", lastIndex);
-    } else assert(first.firstIndex === baseIndex + 1, "first run starts at {}", first.firstIndex);
+      assert(lastIndex === baseIndex, "the log ends at {}, but has no term runs", lastIndex);
+    } else {assert(
+        first.firstIndex === baseIndex + 1,
+        "the first term run starts at {}, not directly after the log base",
+        first.firstIndex,
+      );}
   }
 
   /** The index just before the first entry. All entries up to it are committed. */
@@ -122,8 +126,14 @@ export class LogView {
   }
 
   truncateSuffix(lastIndexKept: Index): void {
-    assert(lastIndexKept >= this.baseIndex, () => `cannot cut the base: ${lastIndexKept}`);
-    assert(lastIndexKept < this.#lastIndex, () => `nothing to cut after ${lastIndexKept}`);
+    assert(
+      lastIndexKept >= this.baseIndex,
+      () => `cannot truncate to index ${lastIndexKept}, before the log base`,
+    );
+    assert(
+      lastIndexKept < this.#lastIndex,
+      () => `there are no entries to truncate after ${lastIndexKept}`,
+    );
     this.#lastIndex = lastIndexKept;
     while (this.#runs.length > 0 && this.#runs[this.#runs.length - 1]!.firstIndex > lastIndexKept) {
       this.#runs.pop();
@@ -133,7 +143,10 @@ export class LogView {
 
   /** Discards the entries up to and including `index`, which becomes `baseIndex`. */
   compact(index: Index): void {
-    assert(index >= this.#baseIndex, () => `the base falls from ${this.#baseIndex} to ${index}`);
+    assert(
+      index >= this.#baseIndex,
+      () => `the log base would decrease from ${this.#baseIndex} to ${index}`,
+    );
     const term = this.term(index);
     this.#runs = this.runsFrom(index + 1);
     this.#baseIndex = index;
@@ -142,7 +155,10 @@ export class LogView {
 
   /** Discards all entries, and restarts the log after a snapshot that ends at `index`. */
   reset(index: Index, term: Term): void {
-    assert(index > this.#baseIndex, () => `the base falls from ${this.#baseIndex} to ${index}`);
+    assert(
+      index > this.#baseIndex,
+      () => `the log base ${this.#baseIndex} is not before the new base ${index}`,
+    );
     this.#runs = [];
     this.#baseIndex = index;
     this.#baseTerm = term;
@@ -206,8 +222,12 @@ export class Durability {
 
   appended(sequence: number, lastIndex: Index): void {
     const last = this.#unsynced[this.#unsynced.length - 1];
-    assert(last === undefined || last.sequence <= sequence, "sequence {} falls", sequence);
-    assert(lastIndex > this.#durableIndex, "{} is durable already", lastIndex);
+    assert(
+      last === undefined || last.sequence <= sequence,
+      "the sequence number decreased to {}",
+      sequence,
+    );
+    assert(lastIndex > this.#durableIndex, "index {} is already durable", lastIndex);
     if (last !== undefined && last.sequence === sequence) last.lastIndex = lastIndex;
     else this.#unsynced.push({ sequence, lastIndex });
   }

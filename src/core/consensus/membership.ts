@@ -46,7 +46,7 @@ export class Membership {
 
   /** `configurations` are those of the snapshot and the log, in ascending order. */
   constructor(configurations: readonly IndexedConfiguration[], commitIndex: Index = 0) {
-    assert(configurations.length > 0, "a node without a configuration cannot take part");
+    assert(configurations.length > 0, "the node has no configuration");
     for (const configuration of configurations) this.#push(configuration);
     this.#commitIndex = commitIndex;
     this.committed(commitIndex);
@@ -90,7 +90,10 @@ export class Membership {
   }
 
   append(configuration: IndexedConfiguration): void {
-    assert(configuration.index > this.latest.index, () => `index ${configuration.index} falls`);
+    assert(
+      configuration.index > this.latest.index,
+      () => `configuration index ${configuration.index} is not after the latest one`,
+    );
     this.#push(configuration);
     this.version += 1;
   }
@@ -107,14 +110,20 @@ export class Membership {
   /** Returns the oldest known index since which `id` has been a member with its data directory. */
   joinIndexOf(id: NodeId): Index {
     const known = this.#configurations.findLast((entry) => this.#joinedAt.get(entry)!.has(id));
-    assert(known !== undefined, () => `node ${id} is no member since ${this.latest.index}`);
+    assert(
+      known !== undefined,
+      () => `node ${id} is not in the configuration at index ${this.latest.index}`,
+    );
     return this.#joinedAt.get(known)!.get(id)!;
   }
 
   /** Replaces all configurations with the committed configuration of a snapshot. */
   reset(configuration: IndexedConfiguration): void {
     const committedIndex = this.latestCommitted?.index ?? 0;
-    assert(configuration.index >= committedIndex, () => `index ${configuration.index} falls`);
+    assert(
+      configuration.index >= committedIndex,
+      () => `configuration index ${configuration.index} is before the committed one`,
+    );
     // Drop the join indexes too, because the configurations before the snapshot are unknown.
     this.#configurations = [];
     this.#push(configuration);

@@ -140,7 +140,7 @@ function serversBehind(state: ConsensusState, target: Configuration): ChangeRefu
 
 /** Continues the current change after the commit index has advanced. */
 export function advanceMembership(state: ConsensusState): void {
-  assert(state.role === "leader", "a {} changes no members", state.role);
+  assert(state.role === "leader", "a {} tried to change the membership", state.role);
   const { latest } = state.membership;
   // A witness leaves the change to the server that becomes leader next.
   if (latest.index > state.commitIndex || state.isWitness) return;
@@ -204,7 +204,7 @@ function refusalOfAnyChange(state: ConsensusState): ChangeRefusal | null {
 }
 
 function begin(state: ConsensusState, target: Configuration): Index {
-  assert(!state.membership.isChanging, "two changes of the members at once");
+  assert(!state.membership.isChanging, "another membership change is in progress");
   assert(state.committedInTerm, () => `nothing is committed in term ${state.currentTerm}`);
   const current = state.membership.latest.configuration;
   return append(state, hasSameVoters(current, target) ? target : jointOf(current, target));

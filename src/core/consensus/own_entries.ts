@@ -81,12 +81,16 @@ export function appendOwn(state: ConsensusState, { kind, count, source }: OwnEnt
 
 /** A configuration takes effect immediately (§6). It does not count as uncommitted bytes. */
 export function appendConfiguration(state: ConsensusState, configuration: Configuration): Index {
-  assert(configuration.voters.length > 0, "a configuration without voters");
+  assert(configuration.voters.length > 0, "the configuration has no voters");
   const { latest } = state.membership;
   const { format } = configuration;
-  assert(format >= latest.configuration.format, () => `the format falls to ${format}`);
+  assert(format >= latest.configuration.format, () => `the format would decrease to ${format}`);
   const version = machineVersionOf(configuration);
-  assert(version >= machineVersionOf(latest.configuration), "the version falls to {}", version);
+  assert(
+    version >= machineVersionOf(latest.configuration),
+    "the state machine version would decrease to {}",
+    version,
+  );
   const kind = EntryKind.configuration;
   const index = appendOwn(state, { kind, count: 1, source: configuration });
   state.membership.append({ index, configuration });

@@ -195,7 +195,7 @@ export class Progress {
   probeFrom(nextIndex: Index): void {
     assert(
       nextIndex > this.matchIndex,
-      () => `next ${nextIndex} is not above match ${this.matchIndex}`,
+      () => `next index ${nextIndex} is not above match index ${this.matchIndex}`,
     );
     this.#resetMode("probe", nextIndex);
   }
@@ -235,7 +235,7 @@ export class Progress {
 
   /** Stops sending entries until `replicateFrom` or a probe resumes replication. */
   pause(): void {
-    assert(!this.isServer, "a server is never paused");
+    assert(!this.isServer, "tried to pause replication to a server");
     if (this.mode !== "paused") this.#resetMode("paused", this.matchIndex + 1);
   }
 
@@ -337,7 +337,11 @@ export class Inflights {
   add(lastIndex: Index, bytes: number): void {
     assert(!this.full, "window is full: {} messages, {} bytes", this.count, this.#bytes);
     const last = this.#messages[this.#messages.length - 1];
-    assert(last === undefined || lastIndex > last.lastIndex, "{} does not ascend", lastIndex);
+    assert(
+      last === undefined || lastIndex > last.lastIndex,
+      "index {} is not after the last index in flight",
+      lastIndex,
+    );
     this.#messages.push({ lastIndex, bytes });
     this.#bytes += bytes;
   }
@@ -352,7 +356,7 @@ export class Inflights {
       this.#messages = this.#messages.slice(this.#head);
       this.#head = 0;
     }
-    assert(this.#bytes >= 0, "bytes in flight are {}", this.#bytes);
+    assert(this.#bytes >= 0, "the number of bytes in flight is negative: {}", this.#bytes);
   }
 
   reset(): void {

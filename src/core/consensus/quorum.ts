@@ -13,7 +13,7 @@ import type { Configuration, Index, Member, NodeId } from "../../base/types.ts";
 type VoteResult = "won" | "lost" | "pending";
 
 export function majority(voters: number): number {
-  assert(voters > 0, "a majority of no voters does not exist");
+  assert(voters > 0, "cannot compute a majority of zero voters");
   return Math.floor(voters / 2) + 1;
 }
 

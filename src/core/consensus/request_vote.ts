@@ -65,7 +65,10 @@ export function receiveRequestVoteResponse(
 function maybeGrant(state: ConsensusState, from: NodeId, request: RequestVoteRequest): boolean {
   // 1. Reply false if term < currentTerm (§5.1).
   if (request.term < state.currentTerm) return false;
-  assert(request.term === state.currentTerm, "a newer term was adopted before");
+  assert(
+    request.term === state.currentTerm,
+    "the term of the vote request is not the current term",
+  );
   // 2. If votedFor is null or candidateId, and candidate's log is at least as up-to-date as
   //    receiver's log, grant vote (§5.2, §5.4).
   if (state.votedFor !== 0 && state.votedFor !== from) return false;

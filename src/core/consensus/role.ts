@@ -22,8 +22,11 @@ export function becomeFollower(
   term: Term,
   leaderId: NodeId | null,
 ): void {
-  assert(term >= state.currentTerm, () => `term falls from ${state.currentTerm} to ${term}`);
-  assert(leaderId !== state.nodeId, "a follower does not follow itself");
+  assert(
+    term >= state.currentTerm,
+    () => `the term would decrease from ${state.currentTerm} to ${term}`,
+  );
+  assert(leaderId !== state.nodeId, "a follower tried to follow itself");
   if (term > state.currentTerm) {
     state.currentTerm = term;
     state.votedFor = 0;
@@ -50,8 +53,8 @@ export function becomeFollower(
 
 /** Starts a pre-vote, which changes neither the term nor the vote (dissertation §9.6). */
 export function becomePreCandidate(state: ConsensusState): void {
-  assert(state.role !== "leader", "a leader does not campaign");
-  assert(state.mayCampaign, () => `node ${state.nodeId} has no vote`);
+  assert(state.role !== "leader", "a leader tried to campaign");
+  assert(state.mayCampaign, () => `node ${state.nodeId} tried to campaign without a vote`);
   forgetLeader(state);
   state.role = "preCandidate";
   state.leaderId = null;
@@ -62,8 +65,8 @@ export function becomePreCandidate(state: ConsensusState): void {
 }
 
 export function becomeCandidate(state: ConsensusState): void {
-  assert(state.role !== "leader", "a leader does not campaign");
-  assert(state.mayCampaign, () => `node ${state.nodeId} has no vote`);
+  assert(state.role !== "leader", "a leader tried to campaign");
+  assert(state.mayCampaign, () => `node ${state.nodeId} tried to campaign without a vote`);
   forgetLeader(state);
   state.role = "candidate";
   endStartupElection(state);
@@ -80,8 +83,11 @@ export function becomeCandidate(state: ConsensusState): void {
 
 /** The first entry of the term is a no-op (§8), or a format or version upgrade if one is due. */
 export function becomeLeader(state: ConsensusState): void {
-  assert(state.role === "candidate", () => `a ${state.role} does not become leader`);
-  assert(state.votedFor === state.nodeId, () => `the vote went to ${state.votedFor}`);
+  assert(state.role === "candidate", () => `a ${state.role} tried to become leader`);
+  assert(
+    state.votedFor === state.nodeId,
+    () => `the new leader voted for node ${state.votedFor}, not for itself`,
+  );
   state.role = "leader";
   state.leaderId = state.nodeId;
   state.lease.isRevoked = false;

@@ -208,7 +208,10 @@ export class ConsensusState {
 
   /** Configurations before `index` refer to a previous membership. */
   setJoinIndex(index: Index): void {
-    assert(!this.hasJoined, () => `node ${this.nodeId} has joined before ${index}`);
+    assert(
+      !this.hasJoined,
+      () => `node ${this.nodeId} has already joined, but got join index ${index}`,
+    );
     this.#joinIndex = index;
   }
 

@@ -53,7 +53,7 @@ export function campaignIfWitness(state: ConsensusState): void {
  * snapshot for servers that lack its base.
  */
 export function handOverToServer(state: ConsensusState): void {
-  assert(state.isWitness, () => `node ${state.nodeId} is no witness`);
+  assert(state.isWitness, () => `node ${state.nodeId} is not a witness`);
   if (state.leader.lastHandoverHeartbeat === state.leader.heartbeatCount) return;
   const { configuration } = state.membership.latest;
   const targets = [...state.leader.progress].filter(([id, { isUp, matchIndex }]) =>

@@ -35,7 +35,7 @@ export function isOfWitness(progress: Progress): progress is WitnessFollower {
  */
 export function prepareWitnessSend(state: ConsensusState, to: NodeId, progress: Progress): boolean {
   if (!isOfWitness(progress)) return false;
-  assert(progress.mode !== "snapshot", "witness {} is to get a snapshot", to);
+  assert(progress.mode !== "snapshot", "tried to send a snapshot to witness {}", to);
   sendBaseOrResume(state, to, progress);
   const { isHeartbeatDue } = progress.witness;
   progress.witness.isHeartbeatDue = false;
@@ -170,7 +170,7 @@ function activate(state: ConsensusState, progress: WitnessFollower): void {
  */
 function deactivate(state: ConsensusState, witness: WitnessProgress): void {
   if (!witness.isActive || state.transfer !== null) return;
-  assert(state.role === "leader", "a {} makes the witness idle", state.role);
+  assert(state.role === "leader", "a {} tried to make the witness idle", state.role);
   witness.isActive = false;
   witness.wantedIndex = appendNoop(state);
   witness.idleNoopIndex = witness.wantedIndex;

@@ -238,7 +238,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       do {
         this.#stepInputs();
         const effects = this.#options.consensus.takeEffects();
-        assert(!this.#stopped, "a stopped node acts");
+        assert(!this.#stopped, "a stopped node tried to perform effects");
         const saving = this.writer.save(effects);
         if (saving !== null) return this.#performAfter(saving, effects);
         this.#perform(effects);
@@ -384,7 +384,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (error instanceof StorageError) this.#stepDown();
     const cause = error instanceof Error ? error : new Error(String(error));
     this.stop(cause);
-    assert(this.#stopped, "a failed loop goes on");
+    assert(this.#stopped, "the driver loop is still running after a failure");
     this.#options.node.failed(cause);
   }
 
@@ -688,7 +688,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const { durableTerm } = this.writer;
     assert(
       message.term <= durableTerm,
-      "a {} of term {} goes out while {} is durable",
+      "tried to send a {} of term {}, but the durable term is {}",
       message.type,
       message.term,
       durableTerm,

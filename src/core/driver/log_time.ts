@@ -72,7 +72,7 @@ export class LogTime {
   }
 
   elected(): void {
-    assert(this.#electedAtMs === null, "elected twice");
+    assert(this.#electedAtMs === null, "the node was elected while it was already the leader");
     this.#atElectionMs = this.#lastEntryMs;
     this.#electedAtMs = this.#clock.nowMs();
   }

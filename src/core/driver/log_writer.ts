@@ -139,7 +139,7 @@ export class LogWriter {
   async #save({ hardState, format }: Effects): Promise<void> {
     if (format !== null) await this.#options.node.saveFormat(format);
     if (hardState === null) return;
-    assert(hardState.currentTerm >= this.#durable.currentTerm, "the durable term would fall");
+    assert(hardState.currentTerm >= this.#durable.currentTerm, "the durable term would decrease");
     await this.#options.hardState.save(hardState);
     this.#durable = hardState;
   }
@@ -251,7 +251,7 @@ export class LogWriter {
   }
 
   #completed(): void {
-    assert(this.#syncCount > 0, "a sync completed that never began");
+    assert(this.#syncCount > 0, "a sync completed, but none was in progress");
     this.#syncCount -= 1;
     const nowMs = this.#options.clock.nowMs();
     this.durations.add(nowMs - this.#sinceMs);
@@ -334,7 +334,7 @@ export class LogWriter {
 }
 
 function describe({ reason, neededBytes, freeBytes, isDisk, lacksInodes }: LogShortage): string {
-  assert(neededBytes > 0, () => `${neededBytes} bytes are lacking`);
+  assert(neededBytes > 0, () => `the shortage of ${neededBytes} bytes is not positive`);
   if (!isDisk) return reason;
   if (lacksInodes === true) {
     return `${reason}: writes resume after files are removed from that disk`;

@@ -29,7 +29,7 @@ export class TailCache {
 
   /** The cache holds at most `bytesMax` bytes, except that it always keeps the last batch. */
   constructor(bytesMax: number) {
-    assert(bytesMax > 0, () => `cache of ${bytesMax} bytes`);
+    assert(bytesMax > 0, () => `the cache size ${bytesMax} is not positive`);
     this.#bytesMax = bytesMax;
   }
 
@@ -43,7 +43,7 @@ export class TailCache {
     const last = this.#batches[this.#batches.length - 1];
     assert(
       last === undefined || batch.firstIndex === last.lastIndex + 1,
-      "batch starts at {} after {}",
+      "the batch starts at {}, but the previous one ends at {}",
       batch.firstIndex,
       last?.lastIndex,
     );

@@ -105,7 +105,10 @@ export class ActiveVersion {
    * machine.
    */
   raise(version: MachineVersion, { index, term, logTimeMs }: ApplyContext): void {
-    assert(version >= this.#version, () => `the version falls from ${this.#version} to ${version}`);
+    assert(
+      version >= this.#version,
+      () => `the version would decrease from ${this.#version} to ${version}`,
+    );
     if (version > this.versions.newest) this.#check(`apply entry ${index}`, version);
     for (let next = Math.max(this.#version, this.versions.oldest) + 1; next <= version; next += 1) {
       this.#machine.upgrade?.({ index, term, logTimeMs, version: next });

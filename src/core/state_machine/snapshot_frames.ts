@@ -375,7 +375,7 @@ export class SnapshotRecordReader {
    */
   takeBytes(length: number): Uint8Array | null {
     const start = this.#integersEnd;
-    assert(start >= this.#start, "the integers of a record are read before its bytes");
+    assert(start >= this.#start, "the bytes of a record were read before its integers");
     if (this.#end - start < length) return null;
     this.#start = start + length;
     return this.#bytes.subarray(start, start + length);

@@ -43,8 +43,11 @@ interface CheckedMessage {
 
 export function encodeChecked(header: CheckedHeader, message: Uint8Array): Bytes {
   const magic = new TextEncoder().encode(header.magic);
-  assert(magic.length === MAGIC_BYTES, () => `the magic is "${header.magic}"`);
-  assert(header.formatVersion >= 1, () => `the version is ${header.formatVersion}`);
+  assert(
+    magic.length === MAGIC_BYTES,
+    () => `the magic number "${header.magic}" has the wrong length`,
+  );
+  assert(header.formatVersion >= 1, () => `format version ${header.formatVersion} is below 1`);
   const bytes = new Uint8Array(CHECKED_HEADER_BYTES + message.length);
   bytes.set(magic);
   putUint32(bytes, 8, header.formatVersion);
@@ -59,7 +62,7 @@ export function encodeChecked(header: CheckedHeader, message: Uint8Array): Bytes
 /** Returns the total size of a message from its header, or an error message. */
 export function checkedBytes(magic: string, bytes: Uint8Array): number | string {
   const expected = new TextEncoder().encode(magic);
-  assert(expected.length === MAGIC_BYTES, () => `the magic is "${magic}"`);
+  assert(expected.length === MAGIC_BYTES, () => `the magic number "${magic}" has the wrong length`);
   if (bytes.length < CHECKED_HEADER_BYTES) return `it has only ${counted(bytes.length, "byte")}`;
   if (expected.some((byte, at) => bytes[at] !== byte)) return "its magic number is wrong";
   const computed = crc32(bytes.subarray(0, 28));

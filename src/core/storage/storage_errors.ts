@@ -66,7 +66,10 @@ export function checkFormatVersion(path: string, found: number, known: number): 
 }
 
 export function newerFormatError(path: string, found: number, known: number): NewerFormatError {
-  assert(found > known, () => `format version ${found} is known, up to ${known}`);
+  assert(
+    found > known,
+    () => `format version ${found} is not newer than the supported version ${known}`,
+  );
   return new NewerFormatError(
     `Cannot read "${path}": its format version is ${found}, but this program supports only ` +
       `versions up to ${known}`,

@@ -70,7 +70,10 @@ export async function discardStaleLog(log: Log, snapshot: SnapshotMeta): Promise
 /** True if the log contains the snapshot's last entry, or starts directly after it. */
 export function continuesFrom(log: Log, snapshot: SnapshotMeta): boolean {
   const { lastIncludedIndex, lastIncludedTerm } = snapshot;
-  assert(log.firstIndex <= lastIncludedIndex + 1, () => `the log starts at ${log.firstIndex}`);
+  assert(
+    log.firstIndex <= lastIncludedIndex + 1,
+    () => `the log starts at ${log.firstIndex}, not directly after the snapshot`,
+  );
   if (log.firstIndex === lastIncludedIndex + 1) return true;
   const term = log.lastIndex < lastIncludedIndex ? null : termAt(log, lastIncludedIndex);
   return term === lastIncludedTerm;
@@ -85,7 +88,10 @@ export async function restartLog(log: Log, lastIncludedIndex: Index): Promise<vo
   // between the steps leaves an empty log, which the next startup resets again.
   const steps = [log.truncateSuffix(log.firstIndex - 1)];
   if (log.firstIndex <= lastIncludedIndex) steps.push(log.truncatePrefix(lastIncludedIndex + 1));
-  assert(log.firstIndex === lastIncludedIndex + 1, () => `the log starts at ${log.firstIndex}`);
+  assert(
+    log.firstIndex === lastIncludedIndex + 1,
+    () => `the log starts at ${log.firstIndex}, not directly after the snapshot`,
+  );
   await Promise.all(steps);
 }
 
@@ -104,7 +110,7 @@ export function termAt(log: Log, index: Index): Term {
   assert(index >= log.firstIndex, () => `index ${index} is before ${log.firstIndex}`);
   assert(index <= log.lastIndex, () => `index ${index} is after ${log.lastIndex}`);
   const run = log.recovery.termRuns.findLast(({ firstIndex }) => firstIndex <= index);
-  assert(run !== undefined, () => `no term is known of index ${index}`);
+  assert(run !== undefined, () => `the term of index ${index} is unknown`);
   return run.term;
 }
 

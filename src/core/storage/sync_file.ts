@@ -21,7 +21,7 @@ export function syncFile(file: Pick<File, "sync">): Promise<void> {
 type FileRange = { readonly start: number; readonly end: number };
 
 function bufferFor({ start, end }: FileRange): Uint8Array {
-  assert(start >= 0, () => `the start is ${start}`);
+  assert(start >= 0, () => `position ${start} is negative`);
   assert(end >= start, () => `the range ends at ${end}, before ${start}`);
   return new Uint8Array(Math.min(ZERO_SLICE_BYTES, end - start));
 }
@@ -32,7 +32,7 @@ export async function rewriteFile(file: File, range: FileRange): Promise<void> {
   for (let at = range.start; at < range.end; at += slice.length) {
     const wanted = slice.subarray(0, range.end - at);
     const count = await file.read(wanted, at);
-    assert(count === wanted.length, () => `read ${count} of ${wanted.length} bytes at ${at}`);
+    assert(count === wanted.length, () => `read only ${count} of ${wanted.length} bytes at ${at}`);
     file.write([wanted], at);
   }
   await syncFile(file);

@@ -24,8 +24,11 @@ export class Backoff {
   #nextMs = 0;
 
   constructor(random: Random, options: BackoffOptions) {
-    assert(options.firstMs > 0, () => `first delay is ${options.firstMs}`);
-    assert(options.maxMs >= options.firstMs, () => `largest delay is ${options.maxMs}`);
+    assert(options.firstMs > 0, () => `the first delay ${options.firstMs} is not positive`);
+    assert(
+      options.maxMs >= options.firstMs,
+      () => `the maximum delay ${options.maxMs} is below the first delay`,
+    );
     this.#random = random;
     this.#options = options;
     this.reset();

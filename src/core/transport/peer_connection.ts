@@ -208,7 +208,7 @@ export class PeerConnection {
     this.#options.counts.sentBytes += bytes;
     this.#queuedBytes = 0;
     const stream = this.#stream;
-    assert(stream !== null, "what is queued has a stream to go to");
+    assert(stream !== null, "data is queued, but there is no stream");
     if (this.#expectsReply && !this.#hasKeepalives) {
       this.#waitingSinceMs ??= this.#options.runtime.clock.nowMs();
     }

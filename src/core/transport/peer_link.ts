@@ -188,7 +188,7 @@ export class PeerLink implements PeerConnectionOwner {
       this.#earlierDial = null;
       return;
     }
-    assert(connection === this.#connection, "a connection that was given up is not heard of");
+    assert(connection === this.#connection, "received an event from an abandoned connection");
     this.#connection = null;
     this.#timedRound = 0;
     this.#bulk.reset();
@@ -220,7 +220,7 @@ export class PeerLink implements PeerConnectionOwner {
 
   #redial(delayMs: number): void {
     if (this.#closed) return;
-    assert(this.#redialTimer === null, "two redials at once");
+    assert(this.#redialTimer === null, "a redial is already scheduled");
     this.#redialTimer = this.#options.runtime.clock.setTimer(() => {
       this.#redialTimer = null;
       this.#dial();

@@ -188,9 +188,9 @@ describe("append_entries", () => {
     const node = loneNode({ terms: [1], currentTerm: 1 });
     const { entries } = appendEntries({ prevLogIndex: 2, terms: [1] });
     const broken = { ...appendEntries({ prevLogIndex: 1, prevLogTerm: 1 }), entries };
-    assert.throws(() => node.receive(2, broken), /from 3 on do not follow 1/);
+    assert.throws(() => node.receive(2, broken), /index 3 do not follow index 1/);
     const future = appendEntries({ prevLogIndex: 1, prevLogTerm: 1, terms: [2] });
-    assert.throws(() => loneNode({ terms: [1] }).receive(2, future), /later term/);
+    assert.throws(() => loneNode({ terms: [1] }).receive(2, future), /above the current term/);
   });
 
   it("trap 29: the rejection hint skips all terms above prevLogTerm", () => {

@@ -43,14 +43,17 @@ describe("consensus", () => {
   });
 
   it("trap 31: refuses to start with a commit index beyond its log", () => {
-    assert.throws(() => new Consensus({ ...fresh, commitIndex: 1 }), /commit 1 > last 0/);
+    assert.throws(
+      () => new Consensus({ ...fresh, commitIndex: 1 }),
+      /commit index 1 is after the last index 0/,
+    );
   });
 
   it("trap 31: refuses to start if the log has a later term than the hard state", () => {
     const termRuns = [{ term: 4, firstIndex: 1 }];
     assert.throws(
       () => new Consensus({ ...fresh, currentTerm: 3, lastIndex: 1, termRuns }),
-      /last term 4 > 3/,
+      /term 4 is above the current term 3/,
     );
   });
 
@@ -120,7 +123,7 @@ describe("consensus", () => {
   });
 
   it("throws on a message from itself", () => {
-    assert.throws(() => loneNode().receive(1, requestVote()), /to itself/);
+    assert.throws(() => loneNode().receive(1, requestVote()), /from itself/);
   });
 
   it("the same inputs give the same effects", () => {

@@ -276,7 +276,7 @@ describe("install_snapshot at a leader", () => {
     assert.equal(node.core.compactableIndex, 4);
     assert.throws(
       () => node.core.step({ type: "compacted", index: 5 }),
-      /are compacted, appliable/,
+      /past the appliable index/,
     );
   });
 
@@ -303,7 +303,7 @@ describe("replication sessions", () => {
     membership.append({ index: 2 ** 32 + 7, configuration: configurationOf([1, 2, 3, 4]) });
     assert.equal(membership.sessionOf(4), 7);
     membership.truncateSuffix(9);
-    assert.throws(() => membership.sessionOf(4), /no member/);
+    assert.throws(() => membership.sessionOf(4), /not in the configuration/);
   });
 });
 

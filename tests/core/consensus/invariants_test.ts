@@ -34,29 +34,41 @@ function leaderState(): ConsensusState {
 
 /** Each case has the expected error, an initial state and a change that breaks the invariant. */
 const broken: [RegExp, () => ConsensusState, (state: ConsensusState) => void][] = [
-  [/last term 2 > 1/, followerState, (state) => state.currentTerm = 1],
-  [/commit 4 > last 3/, followerState, (state) => state.commitIndex = 4],
-  [/appliable 1 > commit/, followerState, (state) => state.appliableIndex = 1],
-  [/durable 4 > last/, followerState, ({ log }) => {
+  [/term 2 is above the current term 1/, followerState, (state) => state.currentTerm = 1],
+  [/commit index 4 is after the last index 3/, followerState, (state) => state.commitIndex = 4],
+  [/appliable index 1 is after the commit/, followerState, (state) => state.appliableIndex = 1],
+  [/durable index 4 is after the last/, followerState, ({ log }) => {
     Object.defineProperty(log, "durableIndex", { value: 4 });
   }],
-  [/takes itself for the leader/, followerState, (state) => state.leaderId = 1],
-  [/a candidate voted for 3/, followerState, (state) => state.role = "candidate"],
-  [/a follower has progress/, leaderState, (state) => state.role = "follower"],
-  [/a leader follows 2/, leaderState, (state) => state.leaderId = 2],
-  [/match of 2 is 9/, leaderState, (state) => state.leader.progress.get(2)!.matchIndex = 9],
-  [/next of 2 is 0/, leaderState, (state) => state.leader.progress.get(2)!.nextIndex = 0],
-  [/next of 2 is 9/, leaderState, (state) => state.leader.progress.get(2)!.nextIndex = 9],
+  [/has its own id as the leader id/, followerState, (state) => state.leaderId = 1],
+  [/a candidate voted for node 3/, followerState, (state) => state.role = "candidate"],
+  [/a follower still tracks the progress/, leaderState, (state) => state.role = "follower"],
+  [/a leader has node 2 as its leader/, leaderState, (state) => state.leaderId = 2],
+  [
+    /node 2 has match index 9/,
+    leaderState,
+    (state) => state.leader.progress.get(2)!.matchIndex = 9,
+  ],
+  [/node 2 has next index 0/, leaderState, (state) => state.leader.progress.get(2)!.nextIndex = 0],
+  [/node 2 has next index 9/, leaderState, (state) => state.leader.progress.get(2)!.nextIndex = 9],
 ];
 
 /** The same for the invariants on state transitions. */
 const brokenDeltas: [RegExp, () => ConsensusState, (state: ConsensusState) => void][] = [
-  [/term fell to 1/, followerState, (state) => state.currentTerm = 1],
+  [/term decreased to 1/, followerState, (state) => state.currentTerm = 1],
   [/vote changed from 3 to 2/, followerState, (state) => state.votedFor = 2],
   [/vote changed from 3 to 0/, followerState, (state) => state.votedFor = 0],
   [/leader's log shrank to 3/, leaderState, (state) => state.log.truncateSuffix(3)],
-  [/base of a witness rose to 1/, () => followerState(true), ({ log }) => log.compact(1)],
-  [/base of a witness rose to 3/, () => followerState(true), ({ log }) => log.reset(3, 2)],
+  [
+    /witness has the invalid new log base 1/,
+    () => followerState(true),
+    ({ log }) => log.compact(1),
+  ],
+  [
+    /witness has the invalid new log base 3/,
+    () => followerState(true),
+    ({ log }) => log.reset(3, 2),
+  ],
 ];
 
 describe("invariants", () => {
@@ -88,6 +100,6 @@ describe("invariants", () => {
     state.commitIndex = 2;
     const before = observe(state);
     state.commitIndex = 1;
-    assert.throws(() => checkDelta(before, state), /commit index fell to 1/);
+    assert.throws(() => checkDelta(before, state), /commit index decreased to 1/);
   });
 });

@@ -130,15 +130,18 @@ describe("log_view", () => {
   });
 
   it("truncateSuffix throws if it would remove the base or no entries", () => {
-    assert.throws(() => viewOf([4], { index: 7, term: 3 }).truncateSuffix(6), /cut the base/);
-    assert.throws(() => viewOf([4]).truncateSuffix(1), /nothing to cut/);
+    assert.throws(
+      () => viewOf([4], { index: 7, term: 3 }).truncateSuffix(6),
+      /before the log base/,
+    );
+    assert.throws(() => viewOf([4]).truncateSuffix(1), /no entries to truncate/);
   });
 
   it("rejects term runs that do not start directly after the base", () => {
     const options = { baseIndex: 3, baseTerm: 1, lastIndex: 5 };
-    assert.throws(() => new LogView({ ...options, termRuns: [] }), /without a run/);
+    assert.throws(() => new LogView({ ...options, termRuns: [] }), /has no term runs/);
     const termRuns = [{ term: 1, firstIndex: 5 }];
-    assert.throws(() => new LogView({ ...options, termRuns }), /first run starts at 5/);
+    assert.throws(() => new LogView({ ...options, termRuns }), /first term run starts at 5/);
   });
 });
 

@@ -45,8 +45,8 @@ describe("membership", () => {
   });
 
   it("throws if created without a configuration, if truncation would remove the last one, or if one is appended at a lower index", () => {
-    assert.throws(() => new Membership([]), /without a configuration/);
-    assert.throws(() => new Membership([second]).append(first), /falls/);
+    assert.throws(() => new Membership([]), /has no configuration/);
+    assert.throws(() => new Membership([second]).append(first), /is not after the latest/);
     assert.throws(() => new Membership([second]).truncateSuffix(4), /no configuration is left/);
   });
 });

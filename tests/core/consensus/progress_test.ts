@@ -187,6 +187,6 @@ describe("inflights", () => {
   });
 
   it("add throws if the index does not increase", () => {
-    assert.throws(() => windowOf(3).add(3, 1), /does not ascend/);
+    assert.throws(() => windowOf(3).add(3, 1), /is not after the last index/);
   });
 });

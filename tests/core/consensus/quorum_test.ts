@@ -38,7 +38,7 @@ function naiveQuorum(configuration: Configuration, test: (id: NodeId) => boolean
 describe("quorum", () => {
   it("majority is more than half of the voters", () => {
     assert.deepEqual([1, 2, 3, 4, 5, 6, 7].map(majority), [1, 2, 2, 3, 3, 4, 4]);
-    assert.throws(() => majority(0), /no voters/);
+    assert.throws(() => majority(0), /zero voters/);
   });
 
   it("hasQuorum agrees with a naive count", () => {

@@ -42,8 +42,8 @@ describe("role", () => {
   });
 
   it("becomeFollower throws for a lower term or for itself as leader", () => {
-    assert.throws(() => becomeFollower(stateOf(), 0, null), /term falls/);
-    assert.throws(() => becomeFollower(stateOf(), 1, 1), /does not follow itself/);
+    assert.throws(() => becomeFollower(stateOf(), 0, null), /term would decrease/);
+    assert.throws(() => becomeFollower(stateOf(), 1, 1), /tried to follow itself/);
   });
 
   it("trap 7: becomePreCandidate changes neither term nor vote and saves nothing", () => {
@@ -63,8 +63,8 @@ describe("role", () => {
   });
 
   it("a non-voter cannot become a pre-candidate or a candidate", () => {
-    assert.throws(() => becomePreCandidate(stateOf({ voters: [2, 3] })), /has no vote/);
-    assert.throws(() => becomeCandidate(stateOf({ voters: [2, 3] })), /has no vote/);
+    assert.throws(() => becomePreCandidate(stateOf({ voters: [2, 3] })), /without a vote/);
+    assert.throws(() => becomeCandidate(stateOf({ voters: [2, 3] })), /without a vote/);
   });
 
   it("becomeLeader appends a no-op and resets the progress of all followers", () => {
@@ -82,12 +82,12 @@ describe("role", () => {
   });
 
   it("a follower cannot become leader directly, and a leader cannot campaign", () => {
-    assert.throws(() => becomeLeader(stateOf()), /a follower does not become leader/);
+    assert.throws(() => becomeLeader(stateOf()), /a follower tried to become leader/);
     const leader = stateOf();
     becomeCandidate(leader);
     becomeLeader(leader);
     for (const become of [becomePreCandidate, becomeCandidate]) {
-      assert.throws(() => become(leader), /a leader does not campaign/);
+      assert.throws(() => become(leader), /a leader tried to campaign/);
     }
   });
 

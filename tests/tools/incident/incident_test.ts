@@ -173,7 +173,7 @@ describe("replayIncident", () => {
     const text = await node.text();
     const [found] = (await replayIncident(bytesOf(text))).findings;
     assert.equal(found?.kind, "breaks");
-    assert.match(found.today, /entries up to 99 are compacted/);
+    assert.match(found.today, /compacted up to 99/);
     // Simulate a bug fix by substituting an input that the current core accepts.
     const { counts } = await replayIncident(bytesOf(text.replace('"index":99', '"index":2')));
     assert.deepEqual(counts, { differs: 0, breaks: 0, mended: 1 });

@@ -190,7 +190,7 @@ export class ApplyLoop {
    * before this method returns.
    */
   advance(index: Index): void {
-    assert(index >= this.#appliableIndex, "appliable falls to {}", index);
+    assert(index >= this.#appliableIndex, "the appliable index decreased to {}", index);
     this.#appliableIndex = index;
     if (!this.#running) this.#run();
   }
@@ -211,7 +211,7 @@ export class ApplyLoop {
   /** Replaces the state with a snapshot. If a restore is already running, this one runs next. */
   restore(restore: Restore): void {
     const { index } = restore.position;
-    assert(index > this.#appliedIndex, () => `${index} is applied already`);
+    assert(index > this.#appliedIndex, () => `index ${index} is already applied`);
     this.#appliableIndex = Math.max(this.#appliableIndex, index);
     this.#beginRestore(restore);
   }
@@ -237,7 +237,7 @@ export class ApplyLoop {
    */
   hold(isHeld: boolean): void {
     this.#holderCount += isHeld ? 1 : -1;
-    assert(this.#holderCount >= 0, "the state is let go that nobody held");
+    assert(this.#holderCount >= 0, "the apply loop was resumed more often than it was paused");
     if (this.#holderCount === 0 && !this.#running) this.#run();
   }
 
@@ -401,7 +401,7 @@ export class ApplyLoop {
   /** Returns false if only a part was applied. The caller must then pass the same entry again. */
   #applyRecord(bytes: Uint8Array, offset: number): boolean {
     const header = recordHeader(bytes, offset);
-    assert(header.index === this.#appliedIndex + 1, "entry {} out of order", header.index);
+    assert(header.index === this.#appliedIndex + 1, "entry {} is out of order", header.index);
     if (!this.#isPartial) this.#options.observer?.applying(header, recordPayload(bytes, offset));
     const context = this.#context;
     context.index = header.index;

@@ -140,7 +140,7 @@ async function renumber(
     { position: options.position, lastIndex: log.lastIndex },
   );
   const index = identity.renumberTo;
-  assert(index > from, () => `entry ${from} is to become ${index}`);
+  assert(index > from, () => `cannot renumber entry ${from} to ${index}, which is not higher`);
   assert(configuration !== null, () => `no configuration was applied up to ${from}`);
   const meta = {
     snapshotId: randomHexId(runtime.random),

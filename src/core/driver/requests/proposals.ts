@@ -109,7 +109,7 @@ export class Proposals {
    * commands. If not all fit, they are chosen round-robin across clients.
    */
   takeWaiting(bytesMax: number): Proposal[] {
-    assert(this.isWaiting, "no proposal waits");
+    assert(this.isWaiting, "no proposal is waiting");
     const fits = this.waitingCount <= PROPOSALS_BATCH_MAX && this.#waitingBytes <= bytesMax;
     if (fits && this.#waiting.length === this.#waitingCount) {
       const all = this.#waiting;
@@ -140,7 +140,7 @@ export class Proposals {
 
   /** Like `takeBatch`, for proposals from `takeWaiting`. */
   startBatch(proposals: readonly Proposal[]): ProposalBatch {
-    assert(this.#taken === null, "a batch is under way");
+    assert(this.#taken === null, "another batch is in progress");
     this.#taken = { proposals, firstIndex: 0 };
     return this.#taken;
   }
@@ -292,7 +292,7 @@ export function encodeProposals(
   proposals: readonly Proposal[],
   header: BatchHeader,
 ): RecordBatch {
-  assert(proposals.length > 0, "a batch of nothing");
+  assert(proposals.length > 0, "the batch is empty");
   const bytes = new Uint8Array(proposalsBytes(proposals));
   let offset = 0;
   const entry = {
@@ -309,6 +309,6 @@ export function encodeProposals(
     offset = sealRecord(bytes, offset, entry);
     entry.index += 1;
   }
-  assert(offset === bytes.length, "encoded {} of {} bytes", offset, bytes.length);
+  assert(offset === bytes.length, "encoded {} bytes, expected {}", offset, bytes.length);
   return { firstIndex: header.firstIndex, lastIndex: entry.index - 1, bytes };
 }

@@ -135,8 +135,14 @@ export class SnapshotTaker {
       Math.max(1, this.#everyEntries / SNAPSHOT_EVERY_DEFAULT);
     this.#trailingEntries = options.trailingEntries ?? TRAILING_ENTRIES_DEFAULT;
     this.#trailingBytes = options.trailingBytes ?? TRAILING_BYTES_DEFAULT;
-    assert(this.#everyEntries >= 1, () => `a snapshot every ${this.#everyEntries} entries`);
-    assert(this.#trailingEntries >= 0, () => `${this.#trailingEntries} trailing entries`);
+    assert(
+      this.#everyEntries >= 1,
+      () => `the snapshot interval of ${this.#everyEntries} entries is below 1`,
+    );
+    assert(
+      this.#trailingEntries >= 0,
+      () => `the number of trailing entries is negative: ${this.#trailingEntries}`,
+    );
     this.#position = options.appliedPosition;
     // A resumed state is ahead of the snapshot, from which the interval counts.
     const index = options.snapshots.latest?.meta.lastIncludedIndex ?? 0;
@@ -401,7 +407,7 @@ export class SnapshotTaker {
   }
 
   #begin(): void {
-    assert(!this.#isTaking, "a snapshot is being taken");
+    assert(!this.#isTaking, "another snapshot is being taken");
     this.#isTaking = true;
     const waiters = this.#waiters.splice(0);
     const { clock, logger } = this.#options;
@@ -497,7 +503,10 @@ export class SnapshotTaker {
   #metaOf({ index, term, logTimeMs, configuration }: AppliedPosition): SnapshotMeta {
     const { random, clusterId, usesTls } = this.#options;
     assert(configuration !== null, () => `no configuration was applied up to ${index}`);
-    assert(configuration.index <= index, () => `configuration ${configuration.index} at ${index}`);
+    assert(
+      configuration.index <= index,
+      () => `configuration index ${configuration.index} is after snapshot index ${index}`,
+    );
     return {
       snapshotId: randomHexId(random),
       clusterId,

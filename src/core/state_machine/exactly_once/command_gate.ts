@@ -175,7 +175,7 @@ function digestKindOf(bytes: Uint8Array, offset: number): DigestKind {
 }
 
 export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8Array {
-  assert(id.length === COMMAND_ID_BYTES, () => `a command id has ${id.length} bytes, want 16`);
+  assert(id.length === COMMAND_ID_BYTES, () => `a command id has ${id.length} bytes, expected 16`);
   const payload = new Uint8Array(COMMAND_ID_BYTES + command.length);
   payload.set(id);
   payload.set(command, COMMAND_ID_BYTES);

@@ -66,7 +66,7 @@ export function makeRequestId(logTimeMs: LogTimeMs, random: Uint8Array, offset =
   assert(Number.isSafeInteger(logTimeMs), "log time {} is not an integer", logTimeMs);
   assert(logTimeMs >= 0 && logTimeMs <= TIME_MS_MAX, "log time {} is out of range", logTimeMs);
   const left = random.length - offset;
-  assert(left >= REQUEST_ID_RANDOM_BYTES, "{} random bytes, want 10", left);
+  assert(left >= REQUEST_ID_RANDOM_BYTES, "only {} random bytes are left, expected 10", left);
   const id = new Uint8Array(COMMAND_ID_BYTES);
   const timeMs = Math.max(1, logTimeMs);
   const high = Math.floor(timeMs / TWO_POW_32);
@@ -86,7 +86,7 @@ export function requestIssueTimeMs(bytes: Uint8Array, offset = 0): LogTimeMs {
 }
 
 export function formatRequestId(id: Uint8Array): string {
-  assert(id.length === COMMAND_ID_BYTES, () => `a request id has ${id.length} bytes, want 16`);
+  assert(id.length === COMMAND_ID_BYTES, () => `a request id has ${id.length} bytes, expected 16`);
   let text = PRINTED_PREFIX;
   for (const byte of id) text += byte.toString(16).padStart(2, "0");
   return text;
@@ -148,12 +148,14 @@ export function makeSessionCommandId(id: SessionCommandId): Uint8Array {
   assert(session >= 1 && session <= INTEGER_MAX, () => `session number ${session} is out of range`);
   assert(
     sequence >= 0 && sequence <= SESSION_SEQUENCE_MAX,
-    () => `sequence number ${sequence} is out of range: want at most ${SESSION_SEQUENCE_MAX}`,
+    () => `sequence number ${sequence} is out of range: expected at most ${SESSION_SEQUENCE_MAX}`,
   );
   const distance = sequence === 0 ? 0 : sequence - lowestUnanswered;
   assert(
     distance >= 0 && distance <= SESSION_DISTANCE_MAX && (sequence === 0 || lowestUnanswered >= 1),
-    () => `sequence number ${sequence} and lowest unanswered ${lowestUnanswered} do not fit`,
+    () =>
+      `sequence number ${sequence} is out of range ` +
+      `for the lowest pending number ${lowestUnanswered}`,
   );
   const bytes = new Uint8Array(COMMAND_ID_BYTES);
   putUint32BigEndian(bytes, 0, Math.floor(session / TWO_POW_32));
@@ -180,7 +182,10 @@ export function readSessionCommandId(bytes: Uint8Array): SessionCommandId | null
 }
 
 export function makeOpenSessionId(nonce: Uint8Array): Uint8Array {
-  assert(nonce.length === SESSION_NONCE_BYTES, () => `a nonce has ${nonce.length} bytes, want 8`);
+  assert(
+    nonce.length === SESSION_NONCE_BYTES,
+    () => `a nonce has ${nonce.length} bytes, expected 8`,
+  );
   const bytes = new Uint8Array(COMMAND_ID_BYTES);
   bytes[0] = SESSION_FLAG;
   bytes.set(nonce, COMMAND_ID_BYTES - SESSION_NONCE_BYTES);
@@ -191,7 +196,7 @@ export function makeOpenSessionId(nonce: Uint8Array): Uint8Array {
 export function encodeOpenSession(timeoutMs: number): Uint8Array {
   assert(
     Number.isSafeInteger(timeoutMs) && timeoutMs >= 0,
-    () => `a time-out of ${timeoutMs} ms is no integer from 0 on`,
+    () => `the timeout ${timeoutMs} is not a non-negative integer`,
   );
   const bytes = new Uint8Array(OPEN_BYTES);
   putUint32BigEndian(bytes, 0, Math.floor(timeoutMs / TWO_POW_32));

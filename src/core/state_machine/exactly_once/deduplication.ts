@@ -120,7 +120,7 @@ export class Deduplication {
   #duplicateAt = 0;
 
   constructor(limits: DeduplicationLimits = DEDUPLICATION_LIMITS) {
-    assert(limits.idsMax > 0, () => `the table has room for ${limits.idsMax} ids`);
+    assert(limits.idsMax > 0, () => `the limit of ${limits.idsMax} ids is not positive`);
     this.limits = limits;
     this.#index = new RequestIdIndex(this.#queue, limits.idsMax);
   }
@@ -229,7 +229,7 @@ export class Deduplication {
 
   /** The cache must still be empty. */
   restoreCounters(counters: DeduplicationCounters): void {
-    assert(this.#queue.count === 0, () => `the table holds ${this.#queue.count} answers already`);
+    assert(this.#queue.count === 0, () => `the cache already holds ${this.#queue.count} results`);
     this.#nowMs = counters.nowMs;
     this.#floorMs = counters.floorMs;
     this.#carriesSaved = counters.carriesSaved;
@@ -237,7 +237,10 @@ export class Deduplication {
 
   /** Results must be restored oldest first. */
   restoreResult(id: Uint8Array, answer: DigestedResult & { readonly sinceMs: LogTimeMs }): void {
-    assert(this.#queue.count < this.limits.idsMax, () => `the table is full: ${this.#queue.count}`);
+    assert(
+      this.#queue.count < this.limits.idsMax,
+      () => `the cache is full with ${this.#queue.count} results`,
+    );
     const { index, term, sinceMs, result, digest } = answer;
     const hash = hashRequestId(id, 0);
     // A user-chosen id appears twice if it was reused after the window. The later result wins.

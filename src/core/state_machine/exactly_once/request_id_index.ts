@@ -63,7 +63,7 @@ export class RequestIdIndex {
   constructor(range: PositionRange, countMax: number, buckets: number = BUCKETS_INITIAL) {
     assert(
       buckets > 0 && (buckets & (buckets - 1)) === 0,
-      () => `${buckets} buckets are a power of two`,
+      () => `the bucket count ${buckets} is not a power of two`,
     );
     this.#range = range;
     let fullBuckets = buckets;

@@ -55,7 +55,7 @@ export class ResultQueue {
 
   /** Like `first`, but the queue must not be empty. */
   get head(): number {
-    assert(this.#count > 0, "the queue of answers is empty");
+    assert(this.#count > 0, "the result queue is empty");
     return this.first;
   }
 
@@ -75,7 +75,7 @@ export class ResultQueue {
     const first = this.#firstPageNumber & (0xffffffff >>> PAGE_BITS);
     const page = this.#pages[(number - first) & (0xffffffff >>> PAGE_BITS)];
     if (page === undefined) {
-      throw new AssertionError(`Position ${position} is not in the queue of answers`);
+      throw new AssertionError(`Position ${position} is not in the result queue`);
     }
     return page;
   }
@@ -94,7 +94,7 @@ export class ResultQueue {
 
   /** Removes the oldest result. Bytes that were read from it stay valid until the next `push`. */
   shift(): void {
-    assert(this.#count > 0, "the queue of answers is empty");
+    assert(this.#count > 0, "the result queue is empty");
     const page = this.#pages[0]!;
     const slot = this.#firstSlot;
     this.#resultBytes -= page.resultBytes(slot);
@@ -116,7 +116,7 @@ export class ResultQueue {
       release: () => {
         for (const page of pages) {
           page.viewCount -= 1;
-          assert(page.viewCount >= 0, () => `${page.viewCount} views hold a page`);
+          assert(page.viewCount >= 0, () => `a page has a negative view count: ${page.viewCount}`);
         }
       },
     };

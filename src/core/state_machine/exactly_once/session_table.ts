@@ -111,7 +111,10 @@ export class SessionTable {
   #admitted: { readonly session: Session; readonly sequence: number } | null = null;
 
   constructor(limits: SessionLimits = SESSION_LIMITS) {
-    assert(limits.sessionsMax > 0, () => `the table has room for ${limits.sessionsMax} sessions`);
+    assert(
+      limits.sessionsMax > 0,
+      () => `the limit of ${limits.sessionsMax} sessions is not positive`,
+    );
     this.limits = limits;
   }
 
@@ -209,7 +212,7 @@ export class SessionTable {
    * For a duplicate, `cachedResult` returns the result.
    */
   admit(id: SessionCommandId, logTimeMs: LogTimeMs): SessionAdmission {
-    assert(id.sequence >= 1, () => `sequence number ${id.sequence} is no command`);
+    assert(id.sequence >= 1, () => `sequence number ${id.sequence} is below 1`);
     this.#admitted = null;
     if (!this.keepAlive(id.session, logTimeMs)) return "expired";
     const session = this.#sessions.get(id.session)!;
@@ -224,7 +227,7 @@ export class SessionTable {
 
   /** Caches the result of the command that the last `admit` call reported as new. */
   remember(answer: DigestedResult & { result: Uint8Array }): void {
-    assert(this.#admitted !== null, "an answer is remembered of a command that was not admitted");
+    assert(this.#admitted !== null, "tried to cache the result of a command that was not admitted");
     const { session, sequence } = this.#admitted;
     const { result } = answer;
     const isKept = session.resultBytes + result.length <= this.limits.answerBytesMax &&
@@ -232,13 +235,13 @@ export class SessionTable {
     this.#addResult(session, sequence, { ...answer, result: isKept ? result.slice() : null });
     assert(
       session.answers.size <= this.limits.answersMax,
-      () => `session ${session.number} keeps ${session.answers.size} answers`,
+      () => `session ${session.number} has too many cached results: ${session.answers.size}`,
     );
   }
 
   /** Returns the result of the duplicate that the last `admit` call found. */
   cachedResult(): DigestedResult {
-    assert(this.#admitted !== null, "the answer is asked of a command that was not admitted");
+    assert(this.#admitted !== null, "tried to read the result of a command that was not admitted");
     const { session, sequence } = this.#admitted;
     return session.answers.get(sequence)!;
   }
@@ -256,7 +259,7 @@ export class SessionTable {
   restoreNow(nowMs: LogTimeMs): void {
     assert(
       this.#sessions.size === 0,
-      () => `the table holds ${this.#sessions.size} sessions already`,
+      () => `the table already holds ${this.#sessions.size} sessions`,
     );
     this.#nowMs = nowMs;
   }
@@ -269,7 +272,7 @@ export class SessionTable {
   /** Returns false if the session already has a result with this sequence number. */
   restoreResult(number: Index, sequence: number, answer: DigestedResult): boolean {
     const session = this.#sessions.get(number);
-    assert(session !== undefined, () => `session ${number} is not there to have an answer`);
+    assert(session !== undefined, () => `cannot restore a result of the unknown session ${number}`);
     if (session.answers.has(sequence)) return false;
     this.#addResult(session, sequence, answer);
     return true;
@@ -298,7 +301,7 @@ export class SessionTable {
   }
 
   #addResult(session: Session, sequence: number, answer: DigestedResult): void {
-    assert(!session.answers.has(sequence), () => `command ${sequence} is answered twice`);
+    assert(!session.answers.has(sequence), () => `command ${sequence} already has a result`);
     session.answers.set(sequence, answer);
     session.resultsHash = (session.resultsHash + hashOfResult(sequence, answer)) | 0;
     this.#count(session, 1, answer.result?.length ?? 0);

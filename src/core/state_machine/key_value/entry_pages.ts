@@ -160,7 +160,7 @@ export class EntryPages {
   }
 
   letGo(): void {
-    assert(this.#pins > 0, "pages are let go that nobody holds");
+    assert(this.#pins > 0, "tried to unpin pages that are not pinned");
     this.#pins -= 1;
   }
 
@@ -247,7 +247,7 @@ export class EntryPages {
     const page = this.#pageOf(id);
     const word = wordOf(id);
     const end = start + page.words[word + KEY_BYTES]!;
-    assert(end <= bytes.length, "a key ends at {} of {}", end, bytes.length);
+    assert(end <= bytes.length, "a key ends at {}, but the buffer has {} bytes", end, bytes.length);
     page.words[word + KEY_HASH] = keyHash;
     let at = 4 * word + HEADER_BYTES;
     for (let i = start; i < end; i += 1) page.bytes[at++] = bytes[i]!;
@@ -515,14 +515,14 @@ export class EntryPages {
   #release(id: EntryId): void {
     const number = id >>> SLOT_BITS;
     const page = this.#pageOf(id);
-    assert(this.isDead(id), () => `entry ${id} is given back and was not removed`);
+    assert(this.isDead(id), () => `entry ${id} was released before it was removed`);
     if (this.isAttached(id)) this.#detach(id);
     if (page.sizeClass === COPIES) return this.discard(id);
     if (page.sizeClass === DEDICATED) return this.#freeDedicated(id);
     page.words[wordOf(id) + KEY_HASH] = page.freeSlot;
     page.freeSlot = id & SLOT_MASK;
     page.used -= 1;
-    assert(page.used >= 0, () => `page ${number} has ${page.used} entries`);
+    assert(page.used >= 0, () => `page ${number} has a negative entry count: ${page.used}`);
     if (page.used === 0) this.#freePage(number);
     else if (!page.isListed) this.#list(page, number);
   }

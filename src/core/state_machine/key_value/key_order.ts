@@ -318,7 +318,7 @@ class RunMerge {
   }
 
   take(): KeyRun {
-    assert(this.isDone, "a merge is taken that is not done");
+    assert(this.isDone, "the merge has not finished");
     const { ids, high, low } = this.#merged;
     const count = this.#count;
     if (count === ids.length) return this.#merged;

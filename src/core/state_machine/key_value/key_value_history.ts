@@ -243,7 +243,7 @@ export class KeyValueHistory {
   }
 
   begin(revision: Index): void {
-    assert(!this.#isOn, "the history begins twice");
+    assert(!this.#isOn, "the history has already started");
     this.#isOn = true;
     this.#lastRevision = revision;
     this.#keptFrom = revision + 1;
@@ -251,7 +251,10 @@ export class KeyValueHistory {
 
   /** Advances the latest revision without recording a change. */
   leapTo(revision: Index): void {
-    assert(revision > this.#lastRevision, () => `from ${this.#lastRevision} to ${revision}`);
+    assert(
+      revision > this.#lastRevision,
+      () => `the last revision ${this.#lastRevision} is not before the new revision ${revision}`,
+    );
     this.#lastRevision = revision;
   }
 
@@ -311,7 +314,7 @@ export class KeyValueHistory {
   overwriting(id: EntryId, revision: Index): number {
     const pages = this.#pages;
     const before = pages.revision(id);
-    assert(before < revision, "a key is written twice at {}", revision);
+    assert(before < revision, "a key is written twice at revision {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeSpace(revision, bytes);
     return this.#add(revision, PUT, pages.copy(id), id, bytes);
@@ -328,7 +331,7 @@ export class KeyValueHistory {
   removing(id: EntryId, op: Exclude<ChangeOp, "put">, revision: Index): void {
     const pages = this.#pages;
     const before = pages.revision(id);
-    assert(before < revision, "a key is written and removed at {}", revision);
+    assert(before < revision, "a key is written and removed at revision {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeSpace(revision, bytes);
     pages.markGone(id, this.#add(revision, OPS.indexOf(op), id, NO_ENTRY, bytes));
@@ -336,7 +339,7 @@ export class KeyValueHistory {
 
   /** Switches to the new storage of a cleared table. */
   moveTo({ pages, order }: EntryStorage): void {
-    assert(!this.#isOn, "the history loses its entries");
+    assert(!this.#isOn, "tried to replace the storage of an active history");
     this.#pages = pages;
     this.#order = order;
   }
@@ -441,7 +444,7 @@ export class KeyValueHistory {
   #slotOf(number: number): number {
     assert(
       this.#start <= number && number < this.#end,
-      () => `change ${number} is not among those from ${this.#start} to ${this.#end}`,
+      () => `change ${number} is outside the range ${this.#start} to ${this.#end}`,
     );
     return number & this.#mask;
   }

@@ -199,7 +199,7 @@ export class KeyValueLeases implements LeaseIds {
 
   keepAlive(id: Index): void {
     const lease = this.#leases.get(id);
-    assert(lease !== undefined, () => `lease ${id} is not there to be kept alive`);
+    assert(lease !== undefined, () => `cannot renew the unknown lease ${id}`);
     this.#hash -= hashOf(lease, false);
     lease.deadlineMs = this.#nowMs + lease.ttlMs;
     this.#hash = (this.#hash + hashOf(lease, false)) | 0;
@@ -208,7 +208,7 @@ export class KeyValueLeases implements LeaseIds {
 
   *revoke(id: Index, removeKey: RemoveKey): LongWork<number> {
     const lease = this.#leases.get(id);
-    assert(lease !== undefined, () => `lease ${id} is not there to be revoked`);
+    assert(lease !== undefined, () => `cannot revoke the unknown lease ${id}`);
     const count = lease.keyCount;
     this.#end(lease);
     while (lease.keyCount > 0) {
@@ -332,7 +332,7 @@ export class KeyValueLeases implements LeaseIds {
 
   #leaseOf({ leaseId, key }: KeyAttachment): OwnedLease {
     const lease = this.#leases.get(leaseId) ?? this.#ending.get(idText(leaseId));
-    assert(lease !== undefined, () => `key "${key}" belongs to lease ${leaseId}, which is gone`);
+    assert(lease !== undefined, () => `key "${key}" belongs to the unknown lease ${leaseId}`);
     return lease;
   }
 
@@ -344,7 +344,7 @@ export class KeyValueLeases implements LeaseIds {
     const lease = this.#leaseOf(attachment);
     const id = idText(lease.id);
     const existed = this.#leaseKeys.delete(id + attachment.key);
-    assert(existed, () => `key "${attachment.key}" is not among those of lease ${lease.id}`);
+    assert(existed, () => `key "${attachment.key}" is not attached to lease ${lease.id}`);
     lease.keyCount -= 1;
     if (lease.keyCount === 0 && this.#ending.delete(id)) this.#subtractHash(lease, true);
   }
@@ -385,7 +385,10 @@ export class KeyValueLeases implements LeaseIds {
       found.push(attachment);
       if (found.length === countMax) return { break: true };
     });
-    assert(found.length === countMax, () => `lease ${lease.id} has ${found.length} of its keys`);
+    assert(
+      found.length === countMax,
+      () => `lease ${lease.id} is missing keys: found only ${found.length}`,
+    );
     for (const attachment of found) {
       this.#detach(attachment);
       removeKey(attachment.key);

@@ -199,7 +199,7 @@ export class KeyValueTable {
 
   /** Only allowed without a history, because the history must record each deleted key. */
   clear(): void {
-    assert(!this.history.isOn, "the table is cleared without a word to its history");
+    assert(!this.history.isOn, "tried to clear the table while its history is active");
     // Replace the storage instead of clearing it, so that open views can keep reading it.
     this.#pages = new EntryPages();
     this.#index = new KeyIndex(this.#pages);
@@ -231,7 +231,7 @@ export class KeyValueTable {
     const pages = this.#pages;
     const { history } = this;
     const isNow = revision === 0 || revision >= history.lastRevision;
-    assert(isNow || revision >= history.readableFrom, () => `revision ${revision} was forgotten`);
+    assert(isNow || revision >= history.readableFrom, () => `revision ${revision} was compacted`);
     if (isNow && isOneKey(keys)) {
       yield this.find(keys.key);
       return;

@@ -112,7 +112,10 @@ export async function openDataDirectory(
   options: OpenDataDirectoryOptions,
 ): Promise<DataDirectory> {
   const { path, nodeId } = options;
-  assert(Number.isSafeInteger(nodeId) && nodeId >= 1, () => `the node id is ${nodeId}`);
+  assert(
+    Number.isSafeInteger(nodeId) && nodeId >= 1,
+    () => `node id ${nodeId} is not a positive integer`,
+  );
   assert(path !== "", "the path is empty");
   await checkUsable(runtime.files, path);
   await runtime.files.makeDirectory(path);
@@ -214,8 +217,14 @@ export class DataDirectory {
    */
   async saveIdentity(identity: Identity): Promise<void> {
     const { instanceId } = this.#identity;
-    assert(identity.instanceId === instanceId, () => `instance ${identity.instanceId}`);
-    assert(!this.#identity.born || identity.born, "a node that was born stays so");
+    assert(
+      identity.instanceId === instanceId,
+      () => `the identity belongs to another instance, ${identity.instanceId}`,
+    );
+    assert(
+      !this.#identity.born || identity.born,
+      "tried to mark an initialized node as uninitialized",
+    );
     await this.replaceIdentity(identity);
   }
 
@@ -228,7 +237,10 @@ export class DataDirectory {
   async replaceIdentity(identity: Identity): Promise<void> {
     const { nodeId } = this.#identity;
     assert(!this.#isClosed, () => `"${this.path}" is closed`);
-    assert(identity.nodeId === nodeId, () => `node id ${identity.nodeId}, want ${nodeId}`);
+    assert(
+      identity.nodeId === nodeId,
+      () => `the identity has node id ${identity.nodeId}, expected ${nodeId}`,
+    );
     await writeIdentity(this.#runtime, this.path, identity);
     this.#identity = identity;
   }
@@ -305,7 +317,7 @@ export class DataDirectory {
    * @ignore
    */
   async close(): Promise<void> {
-    assert(!this.#isClosed, () => `"${this.path}" is closed already`);
+    assert(!this.#isClosed, () => `"${this.path}" is already closed`);
     this.#isClosed = true;
     await this.#lock.release();
   }

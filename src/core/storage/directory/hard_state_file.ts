@@ -99,7 +99,7 @@ export class HardStateFile implements HardStateStore {
     await file.close();
     await files.rename(temporary, path);
     await files.syncDirectory(parentDirectory(path));
-    assert(await files.size(path) === FILE_BYTES, () => `"${path}" has another size`);
+    assert(await files.size(path) === FILE_BYTES, () => `"${path}" has the wrong size`);
   }
 
   /**
@@ -132,10 +132,17 @@ export class HardStateFile implements HardStateStore {
   async save(state: HardState): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
     const { currentTerm, votedFor } = this.#state;
-    assert(this.#saving === null, "a save is under way");
-    assert(state.currentTerm >= currentTerm, () => `${state.currentTerm} after ${currentTerm}`);
+    assert(this.#saving === null, "another save is in progress");
+    assert(
+      state.currentTerm >= currentTerm,
+      () => `term ${state.currentTerm} is below the saved term ${currentTerm}`,
+    );
     if (state.currentTerm === currentTerm && votedFor !== 0) {
-      assert(state.votedFor === votedFor, () => `vote ${state.votedFor} after ${votedFor}`);
+      assert(
+        state.votedFor === votedFor,
+        () =>
+          `the vote for ${state.votedFor} would replace the vote for ${votedFor} in the same term`,
+      );
     }
     this.#generation += 1;
     let ended!: () => void;
@@ -219,7 +226,10 @@ async function recover(file: File): Promise<Recovered> {
 }
 
 async function writeCopies(file: File, bytes: Uint8Array): Promise<void> {
-  assert(bytes.length === SECTOR_BYTES, () => `a copy has ${bytes.length} bytes`);
+  assert(
+    bytes.length === SECTOR_BYTES,
+    () => `a copy has ${bytes.length} bytes, expected one sector`,
+  );
   for (const { position } of COPIES) {
     file.write([bytes], position);
     await syncFile(file);
@@ -229,7 +239,10 @@ async function writeCopies(file: File, bytes: Uint8Array): Promise<void> {
 function encodeCopy(state: HardState, generation: number): Uint8Array {
   const header = { magic: MAGIC, formatVersion: HARD_STATE_FORMAT_VERSION, generation };
   const bytes = encodeChecked(header, encodeHardState(state));
-  assert(bytes.length <= SECTOR_BYTES, () => `a copy has ${bytes.length} bytes`);
+  assert(
+    bytes.length <= SECTOR_BYTES,
+    () => `a copy of ${bytes.length} bytes does not fit in a sector`,
+  );
   const copy = new Uint8Array(SECTOR_BYTES);
   copy.set(bytes);
   return copy;

@@ -40,10 +40,13 @@ export async function writeIdentity(
   identity: Identity,
 ): Promise<void> {
   const { formatVersion } = identity;
-  assert(formatVersion <= FORMAT_MAX, () => `version ${formatVersion}`);
+  assert(formatVersion <= FORMAT_MAX, () => `format version ${formatVersion} is not supported`);
   const header = { magic: MAGIC, formatVersion, generation: 0 };
   const bytes = encodeChecked(header, encodeIdentity(identity));
-  assert(bytes.length <= IDENTITY_BYTES_MAX, () => `the identity has ${bytes.length} bytes`);
+  assert(
+    bytes.length <= IDENTITY_BYTES_MAX,
+    () => `the identity is too large: ${bytes.length} bytes`,
+  );
   await replaceFile(runtime.files, path, { name: "identity", bytes });
 }
 

@@ -98,7 +98,7 @@ export async function summarizeLog(
     else if (event.type === "compacted") summarizer.resetStart();
     else return { ...summarizer.result(), obsolete: view.obsolete, tail: event.tail };
   }
-  throw new Error("the walk through the log has no end");
+  throw new Error("the log scan ended without an end event");
 }
 
 class Summarizer {

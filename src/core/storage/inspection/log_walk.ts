@@ -211,7 +211,7 @@ class SegmentWalk {
   /** Returns true if reading can continue in this segment, which has a successor. */
   async *#checkInner(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
     const { next, isAdjacent } = this.#options;
-    assert(next !== null, "the segment is the last one");
+    assert(next !== null, "there is no next segment");
     const found = isAdjacent ? successorFault(this.#segment, next, end) : null;
     if (found === null) return false;
     if (found.isMissing) {

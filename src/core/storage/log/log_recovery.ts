@@ -157,7 +157,10 @@ async function scanSegment(
   entries: RecoveredEntries,
 ): Promise<ScanEnd> {
   const { firstIndex } = segment;
-  assert(firstIndex === entries.nextIndex, () => `${firstIndex} comes, not ${entries.nextIndex}`);
+  assert(
+    firstIndex === entries.nextIndex,
+    () => `the segment starts at index ${firstIndex}, expected ${entries.nextIndex}`,
+  );
   const cursor = new UnitCursor(segment, scanner);
   for (;;) {
     const step = cursor.next();
@@ -255,7 +258,7 @@ export async function createLog(
   options: OpenLogFilesOptions & { readonly firstIndex: Index },
 ): Promise<void> {
   const { store, segments } = await openLogFiles(runtime, options);
-  assert(segments.length === 1, () => `the new log has ${segments.length} segments`);
+  assert(segments.length === 1, () => `the new log has ${segments.length} segments, expected 1`);
   for (const segment of segments) await segment.retire();
   await store.spares.close();
 }

@@ -62,7 +62,7 @@ export class MemoryLog implements Log {
     this.#records = [...this.#durable.records];
     this.#unsyncedFrom = this.lastIndex + 1;
     this.recovery = recover(this.#durable);
-    assert(this.#firstIndex >= 1, () => `the first index is ${this.#firstIndex}`);
+    assert(this.#firstIndex >= 1, () => `first index ${this.#firstIndex} is below 1`);
   }
 
   /** The index of the first stored entry. */
@@ -79,13 +79,19 @@ export class MemoryLog implements Log {
   append(batch: RecordBatch): void {
     this.#checkUsable();
     const wanted = this.lastIndex + 1;
-    assert(batch.firstIndex === wanted, () => `${batch.firstIndex} comes, not ${wanted}`);
+    assert(
+      batch.firstIndex === wanted,
+      () => `the batch starts at index ${batch.firstIndex}, expected ${wanted}`,
+    );
     for (let offset = 0; offset < batch.bytes.length;) {
       const end = recordEnd(batch.bytes, offset);
       this.#records.push(batch.bytes.subarray(offset, end));
       offset = end;
     }
-    assert(batch.lastIndex === this.lastIndex, () => `${batch.lastIndex} is not ${this.lastIndex}`);
+    assert(
+      batch.lastIndex === this.lastIndex,
+      () => `the batch ends at index ${batch.lastIndex}, but the log ends at ${this.lastIndex}`,
+    );
   }
 
   /** Calls `done` after all entries appended so far are durable. */
@@ -102,7 +108,10 @@ export class MemoryLog implements Log {
   /** Removes the entries after `lastIndexKept`. */
   truncateSuffix(lastIndexKept: Index): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
-    assert(lastIndexKept >= this.#firstIndex - 1, () => `${lastIndexKept} of ${this.#firstIndex}`);
+    assert(
+      lastIndexKept >= this.#firstIndex - 1,
+      () => `cannot truncate to index ${lastIndexKept}: the log starts at ${this.#firstIndex}`,
+    );
     if (lastIndexKept >= this.lastIndex) return Promise.resolve();
     this.#records.length = lastIndexKept - this.#firstIndex + 1;
     this.#unsyncedFrom = Math.min(this.#unsyncedFrom, lastIndexKept + 1);
@@ -116,7 +125,10 @@ export class MemoryLog implements Log {
     if (firstIndexKept <= this.#firstIndex) return Promise.resolve();
     this.#records.splice(0, firstIndexKept - this.#firstIndex);
     this.#firstIndex = firstIndexKept;
-    assert(this.lastIndex >= firstIndexKept - 1, () => `the last index is ${this.lastIndex}`);
+    assert(
+      this.lastIndex >= firstIndexKept - 1,
+      () => `last index ${this.lastIndex} is before the start of the log`,
+    );
     return this.#remove();
   }
 
@@ -126,9 +138,18 @@ export class MemoryLog implements Log {
   ): Promise<RecordBatch> {
     this.#checkUsable();
     const { firstIndex, bytesMax } = range;
-    assert(firstIndex >= this.#firstIndex, () => `${firstIndex} is before ${this.#firstIndex}`);
-    assert(range.lastIndex <= this.lastIndex, () => `${range.lastIndex} is not held`);
-    assert(firstIndex <= range.lastIndex, () => `${firstIndex} to ${range.lastIndex}`);
+    assert(
+      firstIndex >= this.#firstIndex,
+      () => `index ${firstIndex} is before the first index ${this.#firstIndex}`,
+    );
+    assert(
+      range.lastIndex <= this.lastIndex,
+      () => `index ${range.lastIndex} is after the end of the log`,
+    );
+    assert(
+      firstIndex <= range.lastIndex,
+      () => `the range ${firstIndex} to ${range.lastIndex} is empty`,
+    );
     const taken: Uint8Array[] = [];
     let bytes = 0;
     for (let index = firstIndex; index <= range.lastIndex; index += 1) {
@@ -142,10 +163,10 @@ export class MemoryLog implements Log {
 
   /** Completes all pending syncs and closes the log. */
   async close(): Promise<void> {
-    assert(!this.#isClosed, "the log is closed already");
+    assert(!this.#isClosed, "the log is already closed");
     this.#isClosed = true;
     if (this.#isSyncing && this.#failure === null) this.completeSyncs();
-    assert(this.#waiting.length === 0, "somebody waits still");
+    assert(this.#waiting.length === 0, "callers are still waiting for a sync");
   }
 
   /** Completes the pending sync. Use it with the `holdsSyncs` option. */
@@ -160,8 +181,8 @@ export class MemoryLog implements Log {
 
   /** Makes the pending or next sync fail. The log is unusable after that. */
   failNextSync(error: StorageError): void {
-    assert(this.#failure === null, "the log failed before");
-    assert(this.#nextFailure === null, "the next sync fails already");
+    assert(this.#failure === null, "the log has already failed");
+    assert(this.#nextFailure === null, "the next sync is already set to fail");
     this.#nextFailure = error;
   }
 
@@ -186,11 +207,14 @@ export class MemoryLog implements Log {
     for (const record of this.#records.slice(from - this.#firstIndex)) records.push(record);
     this.#durable.firstIndex = this.#firstIndex;
     this.#unsyncedFrom = this.lastIndex + 1;
-    assert(records.length === this.#records.length, () => `${records.length} records are durable`);
+    assert(
+      records.length === this.#records.length,
+      () => `only ${records.length} records are durable`,
+    );
   }
 
   #fail(error: StorageError): void {
-    assert(this.#failure === null, "the log failed before");
+    assert(this.#failure === null, "the log has already failed");
     this.#failure = error;
     for (const done of this.#waiting.splice(0)) done(error);
   }

@@ -73,7 +73,7 @@ export class WorkQueue {
 
   /** The failed attempt to run `operation` must not have changed anything. */
   requeue(operation: Operation): void {
-    assert(!operation.freesSpace, "what makes room lacks none");
+    assert(!operation.freesSpace, "an operation that frees space is waiting for space");
     this.#waiting.unshift(operation);
   }
 
@@ -111,7 +111,7 @@ export class PendingRecords {
     const last = this.#batches.at(-1);
     assert(
       last === undefined || batch.firstIndex === last.lastIndex + 1,
-      "the batch starts at {}, the last one ends at {}",
+      "the batch starts at {}, but the previous one ends at {}",
       batch.firstIndex,
       last?.lastIndex,
     );
@@ -122,7 +122,7 @@ export class PendingRecords {
 
   /** Removes and returns the first records that fit into `bytesMax`, which may be none. */
   take(bytesMax: number): RecordBatch[] {
-    assert(bytesMax >= 0, "the limit is {}", bytesMax);
+    assert(bytesMax >= 0, "the byte limit {} is negative", bytesMax);
     let bytes = 0;
     let count = 0;
     while (count < this.#batches.length) {
@@ -138,12 +138,15 @@ export class PendingRecords {
       if (head !== null) {
         taken.push(head);
         bytes += head.bytes.length;
-        assert(rest !== null, () => `a batch of ${next.bytes.length} bytes fits after all`);
+        assert(
+          rest !== null,
+          () => `tried to split a batch of ${next.bytes.length} bytes that fits`,
+        );
         this.#batches[0] = rest;
       }
     }
     this.#bytes -= bytes;
-    assert(this.#bytes >= 0, "{} bytes are left", this.#bytes);
+    assert(this.#bytes >= 0, "the pending byte count {} is negative", this.#bytes);
     return taken;
   }
 
@@ -153,16 +156,16 @@ export class PendingRecords {
       if (last.lastIndex <= lastIndexKept) return;
       this.#batches.pop();
       this.#bytes -= last.bytes.length;
-      assert(this.#bytes >= 0, () => `${this.#bytes} bytes are left`);
+      assert(this.#bytes >= 0, () => `the pending byte count ${this.#bytes} is negative`);
       const { head } = splitBatch(last, { lastIndex: lastIndexKept });
       if (head !== null) this.push(head);
     }
-    assert(this.#bytes === 0, () => `${this.#bytes} bytes are left of nothing`);
+    assert(this.#bytes === 0, () => `${this.#bytes} bytes are pending without a batch`);
   }
 
   /** Does not copy the bytes of the records. */
   slices(firstIndex: Index, lastIndex: Index): RecordBatch[] {
-    assert(firstIndex <= lastIndex, () => `the range is ${firstIndex} to ${lastIndex}`);
+    assert(firstIndex <= lastIndex, () => `the range ${firstIndex} to ${lastIndex} is empty`);
     const slices: RecordBatch[] = [];
     for (const batch of this.#batches) {
       if (batch.lastIndex < firstIndex) continue;
@@ -174,7 +177,7 @@ export class PendingRecords {
       if (slice !== null) slice = splitBatch(slice, { lastIndex }).head;
       assert(
         slice !== null,
-        () => `the batch ${batch.firstIndex} to ${batch.lastIndex} holds nothing`,
+        () => `the batch ${batch.firstIndex} to ${batch.lastIndex} has no records in the range`,
       );
       slices.push(slice);
     }
@@ -200,8 +203,8 @@ export function splitBatch(
     offset = end;
     index += 1;
   }
-  assert(offset < bytes.length, () => `the batch has no record behind ${offset}`);
-  assert(index <= batch.lastIndex, () => `index ${index} is behind the batch`);
+  assert(offset < bytes.length, () => `the batch has no record at offset ${offset}`);
+  assert(index <= batch.lastIndex, () => `index ${index} is after the end of the batch`);
   if (index === batch.firstIndex) return { head: null, rest: batch };
   return {
     head: { firstIndex: batch.firstIndex, lastIndex: index - 1, bytes: bytes.subarray(0, offset) },

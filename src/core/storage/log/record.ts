@@ -52,10 +52,19 @@ export function sealRecord(
   offset: number,
   entry: EntryHeader & { readonly payloadBytes: number },
 ): number {
-  assert(entry.payloadBytes <= ENTRY_BYTES_MAX, "payload {} is too large", entry.payloadBytes);
+  assert(
+    entry.payloadBytes <= ENTRY_BYTES_MAX,
+    "a payload of {} bytes is too large",
+    entry.payloadBytes,
+  );
   const length = RECORD_HEADER_BYTES + entry.payloadBytes;
   const end = offset + recordBytes(entry.payloadBytes);
-  assert(end <= bytes.length, "record ends at {}, the buffer at {}", end, bytes.length);
+  assert(
+    end <= bytes.length,
+    "a record ends at {}, but the buffer has {} bytes",
+    end,
+    bytes.length,
+  );
   putUint32(bytes, offset, length);
   putUint64(bytes, offset + 8, entry.index);
   putUint64(bytes, offset + 16, entry.term);

@@ -56,8 +56,11 @@ export class RecordCollector {
   #isFull = false;
 
   constructor(range: ReadRange, window: ReadWindow) {
-    assert(range.firstIndex <= range.lastIndex, () => `${range.firstIndex} to ${range.lastIndex}`);
-    assert(range.bytesMax >= 0, () => `the limit is ${range.bytesMax} bytes`);
+    assert(
+      range.firstIndex <= range.lastIndex,
+      () => `the range ${range.firstIndex} to ${range.lastIndex} is empty`,
+    );
+    assert(range.bytesMax >= 0, () => `the byte limit ${range.bytesMax} is negative`);
     this.firstIndex = range.firstIndex;
     this.window = window;
     this.#lastIndexMax = range.lastIndex;
@@ -82,7 +85,10 @@ export class RecordCollector {
     let offset = 0;
     while (offset < bytes.length && !this.isDone) {
       const end = recordEnd(bytes, offset);
-      assert(end <= bytes.length, () => `a record ends at ${end} of ${bytes.length}`);
+      assert(
+        end <= bytes.length,
+        () => `a record ends at ${end}, but the buffer has ${bytes.length} bytes`,
+      );
       const isFirst = this.#bytes + offset === 0;
       if (!isFirst && this.#bytes + end > this.#bytesMax) this.#isFull = true;
       else {
@@ -98,10 +104,15 @@ export class RecordCollector {
 
   /** All `count` records must be within the range and the byte limit. */
   addAll(bytes: Uint8Array, count: number): void {
-    assert(bytes.length <= this.bytesLeft, () => `${bytes.length} bytes, left ${this.bytesLeft}`);
+    assert(
+      bytes.length <= this.bytesLeft,
+      () => `${bytes.length} bytes do not fit in the remaining ${this.bytesLeft}`,
+    );
     assert(
       this.#lastIndex + count <= this.#lastIndexMax,
-      () => `${count} records after ${this.#lastIndex}, want ${this.#lastIndexMax} at most`,
+      () =>
+        `${count} records after index ${this.#lastIndex} ` +
+        `would go past index ${this.#lastIndexMax}`,
     );
     this.#grow(this.#bytes + bytes.length);
     this.#buffer.set(bytes, this.#bytes);
@@ -116,7 +127,7 @@ export class RecordCollector {
 
   /** The collector must not be used afterwards. */
   take(): RecordBatch {
-    assert(this.#lastIndex >= this.firstIndex, () => `${this.firstIndex} was not found`);
+    assert(this.#lastIndex >= this.firstIndex, () => `index ${this.firstIndex} was not found`);
     const bytes = this.#buffer.subarray(0, this.#bytes);
     return { firstIndex: this.firstIndex, lastIndex: this.#lastIndex, bytes };
   }
@@ -144,8 +155,14 @@ export async function readFromSegment(
   segment: Segment,
   { collector, lastIndex }: { readonly collector: RecordCollector; readonly lastIndex: Index },
 ): Promise<void> {
-  assert(collector.nextIndex >= segment.firstIndex, () => `${collector.nextIndex} is before it`);
-  assert(lastIndex <= segment.lastIndex, () => `${lastIndex} is behind ${segment.lastIndex}`);
+  assert(
+    collector.nextIndex >= segment.firstIndex,
+    () => `index ${collector.nextIndex} is before the segment`,
+  );
+  assert(
+    lastIndex <= segment.lastIndex,
+    () => `index ${lastIndex} is after the last index ${segment.lastIndex}`,
+  );
   const expected = segment.index.bytesBetween(collector.nextIndex, lastIndex);
   // Do not preallocate for small reads, because the sparse index can overestimate their size.
   if (expected > 2 * POINT_BYTES) collector.reserve(expected);

@@ -70,8 +70,8 @@ interface SegmentHeaderFault {
 }
 
 export function segmentName(firstIndex: Index): string {
-  assert(firstIndex >= 1, () => `the first index is ${firstIndex}`);
-  assert(firstIndex <= INTEGER_MAX, () => `the first index is ${firstIndex}`);
+  assert(firstIndex >= 1, () => `first index ${firstIndex} is below 1`);
+  assert(firstIndex <= INTEGER_MAX, () => `first index ${firstIndex} is too large`);
   return `${String(firstIndex).padStart(20, "0")}.segment`;
 }
 
@@ -86,8 +86,14 @@ export function segmentFirstIndex(name: string): Index | null {
 export function encodeSegmentHeader(
   header: SegmentHeader,
 ): { bytes: Uint8Array; checksum: number } {
-  assert(header.logId.length === 16, () => `the log id has ${header.logId.length} bytes, want 16`);
-  assert(header.segmentBytes > SEGMENT_HEADER_BYTES, () => `the size is ${header.segmentBytes}`);
+  assert(
+    header.logId.length === 16,
+    () => `the log id has ${header.logId.length} bytes, expected 16`,
+  );
+  assert(
+    header.segmentBytes > SEGMENT_HEADER_BYTES,
+    () => `segment size ${header.segmentBytes} is too small`,
+  );
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
   bytes.set(MAGIC);
   putUint32(bytes, 8, SEGMENT_FORMAT_VERSION);
@@ -190,15 +196,28 @@ export class Segment {
 
   addUnit(unit: EncodedUnit, batches: readonly RecordBatch[]): void {
     const lastIndex = batches.at(-1)?.lastIndex ?? 0;
-    assert(batches[0]?.firstIndex === this.lastIndex + 1, `the unit does not follow the last`);
-    assert(unit.bytes <= this.bytesLeft, "{} bytes, left {}", unit.bytes, this.bytesLeft);
+    assert(
+      batches[0]?.firstIndex === this.lastIndex + 1,
+      "the write unit does not follow the last entry",
+    );
+    assert(
+      unit.bytes <= this.bytesLeft,
+      "{} bytes do not fit in the remaining {}",
+      unit.bytes,
+      this.bytesLeft,
+    );
     const unitEnd = this.end + unit.bytes;
     let position = this.end + UNIT_HEADER_BYTES;
     for (const { firstIndex, bytes } of batches) {
       this.index.add({ index: firstIndex, position, recordsEnd: unit.recordsEnd, unitEnd });
       position += bytes.length;
     }
-    assert(position === unit.recordsEnd, "{}, want {}", position, unit.recordsEnd);
+    assert(
+      position === unit.recordsEnd,
+      "the records end at {}, expected {}",
+      position,
+      unit.recordsEnd,
+    );
     this.lastIndex = lastIndex;
     this.lastChecksum = unit.checksum;
     this.end = unitEnd;
@@ -218,7 +237,7 @@ export class Segment {
 
   /** Closes the file, or leaves that to the last reader. */
   async retire(): Promise<void> {
-    assert(!this.#retired, () => `segment "${this.name}" is retired already`);
+    assert(!this.#retired, () => `segment "${this.name}" is already retired`);
     this.#retired = true;
     if (this.#readers === 0) await this.file.close();
   }
@@ -251,8 +270,13 @@ export class PositionIndex {
   add(point: Point): void {
     const last = this.#points.at(-1);
     if (last !== undefined) {
-      assert(point.index > last.index, "index {} after {}", point.index, last.index);
-      assert(point.position > last.position, "{} after {}", point.position, last.position);
+      assert(point.index > last.index, "index {} is not after {}", point.index, last.index);
+      assert(
+        point.position > last.position,
+        "position {} is not after {}",
+        point.position,
+        last.position,
+      );
       if (point.position - last.position < POINT_BYTES) return;
     }
     this.#points.push(point);
@@ -261,7 +285,9 @@ export class PositionIndex {
   addReadEnd(point: Point): void {
     assert(
       point.position <= point.recordsEnd && point.recordsEnd <= point.unitEnd,
-      () => `${point.position} to ${point.recordsEnd} to ${point.unitEnd}`,
+      () =>
+        `position ${point.position}, records end ${point.recordsEnd} and ` +
+        `unit end ${point.unitEnd} are out of order`,
     );
     for (const { index } of this.#readEnds) if (index === point.index) return;
     this.#readEnds[this.#oldestReadEnd] = point;
@@ -278,8 +304,11 @@ export class PositionIndex {
   /** Returns the last point at or before the record with `index`. */
   find(index: Index): Point {
     const point = this.#points[this.#search(index)];
-    assert(point !== undefined, () => `no record is known, asked for index ${index}`);
-    assert(point.index <= index, () => `the first record has index ${point.index}, want ${index}`);
+    assert(point !== undefined, () => `cannot find index ${index}: the segment has no records`);
+    assert(
+      point.index <= index,
+      () => `the first record has index ${point.index}, expected at most ${index}`,
+    );
     let nearest = point;
     for (const end of this.#readEnds) {
       if (end.index <= index && end.index > nearest.index) nearest = end;

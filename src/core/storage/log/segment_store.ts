@@ -71,8 +71,14 @@ export class SegmentStore {
     runtime: Runtime,
     options: SegmentStoreOptions & { readonly logId: Uint8Array; readonly nextSequence: number },
   ) {
-    assert(options.logId.length === 16, () => `the log id has ${options.logId.length} bytes`);
-    assert(options.nextSequence >= 1, () => `the next sequence number is ${options.nextSequence}`);
+    assert(
+      options.logId.length === 16,
+      () => `the log id has ${options.logId.length} bytes, expected 16`,
+    );
+    assert(
+      options.nextSequence >= 1,
+      () => `the next sequence number ${options.nextSequence} is below 1`,
+    );
     this.#runtime = runtime;
     this.#logId = options.logId;
     this.#nextSequence = options.nextSequence;
@@ -98,7 +104,12 @@ export class SegmentStore {
       recordCount: last.lastIndex - first.firstIndex + 1,
       parts: batches.map(({ bytes }) => bytes),
     });
-    assert(unit.bytes <= segment.bytesLeft, "{} bytes, left {}", unit.bytes, segment.bytesLeft);
+    assert(
+      unit.bytes <= segment.bytesLeft,
+      "{} bytes do not fit in the remaining {}",
+      unit.bytes,
+      segment.bytesLeft,
+    );
     // Let later units reuse the cached pages, because allocating new pages costs more than the
     // write. Old segment files cannot be recycled, because torn tail detection requires zeros.
     if (segment.end - segment.evictedTo >= this.#options.segmentBytes * EVICT_FRACTION) {
@@ -123,8 +134,14 @@ export class SegmentStore {
       recordCount: 0,
       parts: [],
     });
-    assert(unit.bytes === SEAL_BYTES, () => `the seal has ${unit.bytes} bytes, want ${SEAL_BYTES}`);
-    assert(segment.bytesLeft >= 0, () => `${segment.bytesLeft} bytes are left for the seal`);
+    assert(
+      unit.bytes === SEAL_BYTES,
+      () => `the seal has ${unit.bytes} bytes, expected ${SEAL_BYTES}`,
+    );
+    assert(
+      segment.bytesLeft >= 0,
+      () => `the seal does not fit: ${segment.bytesLeft} bytes are left`,
+    );
     segment.file.write(unit.parts, segment.end);
     await syncFile(segment.file);
   }
@@ -134,8 +151,14 @@ export class SegmentStore {
    * sequence number marks all later segments as obsolete.
    */
   async rewrite(old: Segment, lastIndexKept: Index): Promise<Segment> {
-    assert(lastIndexKept < old.lastIndex, () => `nothing to cut after ${lastIndexKept}`);
-    assert(lastIndexKept >= old.firstIndex - 1, () => `${lastIndexKept} is before the segment`);
+    assert(
+      lastIndexKept < old.lastIndex,
+      () => `there are no entries to truncate after ${lastIndexKept}`,
+    );
+    assert(
+      lastIndexKept >= old.firstIndex - 1,
+      () => `index ${lastIndexKept} is before the segment`,
+    );
     const { firstIndex, previousChecksum, startsLog } = old.header;
     const bytesMin = Math.min(old.header.segmentBytes, bytesFor(old.end));
     const staged = await this.#stage({ firstIndex, previousChecksum, startsLog }, bytesMin);
@@ -161,14 +184,20 @@ export class SegmentStore {
       while (end < UNIT_HEADER_BYTES + header.recordBytes && lastIndex < lastIndexKept) {
         if (recordFault(unit, end) !== null) throw damaged(old, position + end);
         lastIndex += 1;
-        assert(recordHeader(unit, end).index === lastIndex, () => `want index ${lastIndex}`);
+        assert(
+          recordHeader(unit, end).index === lastIndex,
+          () => `the record does not have index ${lastIndex}`,
+        );
         end = recordEnd(unit, end);
       }
       const bytes = unit.subarray(UNIT_HEADER_BYTES, end);
       this.writeUnit(copy, [{ firstIndex: header.firstIndex, lastIndex, bytes }]);
       position += bytesOfUnit;
     }
-    assert(copy.lastIndex === lastIndexKept, () => `copied to ${copy.lastIndex}`);
+    assert(
+      copy.lastIndex === lastIndexKept,
+      () => `the copy ends at the wrong index, ${copy.lastIndex}`,
+    );
     await syncFile(copy.file);
   }
 
@@ -176,7 +205,7 @@ export class SegmentStore {
   async remove(names: readonly string[]): Promise<void> {
     const { logDirectory } = this.#options;
     for (const name of names) {
-      assert(name.endsWith(".segment"), () => `"${name}" is no segment`);
+      assert(name.endsWith(".segment"), () => `"${name}" is not a segment name`);
       await this.#runtime.files.remove(`${logDirectory}/${name}`);
       await this.#runtime.files.syncDirectory(logDirectory);
     }
@@ -184,7 +213,7 @@ export class SegmentStore {
 
   #takeSequence(): number {
     const sequence = this.#nextSequence;
-    assert(sequence < Number.MAX_SAFE_INTEGER, "the sequence number is {}", sequence);
+    assert(sequence < Number.MAX_SAFE_INTEGER, "sequence number {} is out of range", sequence);
     this.#nextSequence = sequence + 1;
     return sequence;
   }

@@ -113,7 +113,10 @@ async function classifyTail(
 
 /** True if the unit's part of a sector that is not weak is all zeros. */
 function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
-  assert(unit.length === unitBytes(header), () => `the unit has ${unit.length} bytes`);
+  assert(
+    unit.length === unitBytes(header),
+    () => `the unit has ${unit.length} bytes, which does not match its header`,
+  );
   const mapStart = header.position + UNIT_HEADER_BYTES + header.recordBytes;
   const firstSector = sectorOf(header.position);
   const sectors = sectorOf(header.position + unit.length - 1) - firstSector + 1;
@@ -193,7 +196,10 @@ export function successorFault(
   next: Pick<Segment, "header" | "name" | "firstIndex">,
   scan: ScanEnd,
 ): SuccessorFault | null {
-  assert(next.firstIndex > segment.firstIndex, () => `segment ${next.name} after ${segment.name}`);
+  assert(
+    next.firstIndex > segment.firstIndex,
+    () => `segment ${next.name} does not start after ${segment.name}`,
+  );
   const isChained = next.header.previousChecksum === segment.lastChecksum;
   if (isChained && next.firstIndex === segment.lastIndex + 1) return null;
   if (scan.stop === "seal" || scan.stop === "blank") {

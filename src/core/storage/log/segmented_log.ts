@@ -127,7 +127,10 @@ export class SegmentedLog implements Log {
     this.#lastIndex = this.#active.lastIndex;
     this.#writtenIndex = this.#lastIndex;
     this.#durableIndex = this.#lastIndex;
-    assert(this.firstIndex <= this.#lastIndex + 1, () => `the log ends at ${this.#lastIndex}`);
+    assert(
+      this.firstIndex <= this.#lastIndex + 1,
+      () => `the log ends at ${this.#lastIndex}, before its start`,
+    );
   }
 
   /**
@@ -138,9 +141,9 @@ export class SegmentedLog implements Log {
    */
   static async open(runtime: Runtime, options: SegmentedLogOptions): Promise<SegmentedLog> {
     const { path, segmentBytes = SEGMENT_BYTES_DEFAULT, create, isNew = false } = options;
-    assert(segmentBytes >= SEGMENT_BYTES_MIN, () => `the segment size is ${segmentBytes}`);
-    assert(segmentBytes <= SEGMENT_BYTES_MAX, () => `the segment size is ${segmentBytes}`);
-    assert(segmentBytes % 512 === 0, () => `the segment size is ${segmentBytes}`);
+    assert(segmentBytes >= SEGMENT_BYTES_MIN, () => `segment size ${segmentBytes} is too small`);
+    assert(segmentBytes <= SEGMENT_BYTES_MAX, () => `segment size ${segmentBytes} is too large`);
+    assert(segmentBytes % 512 === 0, () => `segment size ${segmentBytes} is not a multiple of 512`);
     try {
       const files = await openLogFiles(runtime, {
         path,
@@ -179,7 +182,7 @@ export class SegmentedLog implements Log {
    * at most `bytesMax`.
    */
   firstIndexWithin(lastIndex: Index, bytesMax: number): Index {
-    assert(bytesMax >= 0, () => `${bytesMax} bytes are kept`);
+    assert(bytesMax >= 0, () => `the byte limit ${bytesMax} is negative`);
     let bytes = 0;
     let first = lastIndex + 1;
     for (const { firstIndex, header } of [...this.#segments].reverse()) {
@@ -201,13 +204,13 @@ export class SegmentedLog implements Log {
    * Registers a callback for the start and end of a shortage. See {@linkcode Log.watchShortage}.
    */
   watchShortage(changed: () => void): void {
-    assert(this.#shortageChanged === null, "the room is watched already");
+    assert(this.#shortageChanged === null, "the log already has a shortage listener");
     this.#shortageChanged = changed;
   }
 
   /** Leaves `bytes` of disk space for other uses. During a shortage, retries the allocation. */
   keepFree(bytes: number): void {
-    assert(bytes >= 0, () => `${bytes} bytes are kept free`);
+    assert(bytes >= 0, () => `cannot reserve a negative number of bytes: ${bytes}`);
     this.#store.spares.keptFreeBytes = bytes;
     if (this.#space.shortage !== null) this.#prepareSpare();
   }
@@ -216,8 +219,17 @@ export class SegmentedLog implements Log {
   append(batch: RecordBatch): void {
     this.#checkUsable();
     const wanted = this.#lastIndex + 1;
-    assert(batch.firstIndex === wanted, "{} comes, not {}", batch.firstIndex, wanted);
-    assert(batch.lastIndex >= batch.firstIndex, "the batch ends at {}", batch.lastIndex);
+    assert(
+      batch.firstIndex === wanted,
+      "the batch starts at index {}, expected {}",
+      batch.firstIndex,
+      wanted,
+    );
+    assert(
+      batch.lastIndex >= batch.firstIndex,
+      "the batch ends at {}, before its start",
+      batch.lastIndex,
+    );
     this.#pending.push(batch);
     this.#lastIndex = batch.lastIndex;
     // Start writing, so that a caller that never syncs cannot exhaust memory.
@@ -243,7 +255,10 @@ export class SegmentedLog implements Log {
   truncateSuffix(lastIndexKept: Index): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     assert(!this.#isClosed, "the log is closed");
-    assert(lastIndexKept >= this.firstIndex - 1, () => `a cut at ${lastIndexKept}`);
+    assert(
+      lastIndexKept >= this.firstIndex - 1,
+      () => `cannot truncate to index ${lastIndexKept}, before the start of the log`,
+    );
     if (lastIndexKept >= this.#lastIndex) return Promise.resolve();
     // If only unwritten records are removed, the queued operation must not truncate the files. By
     // the time it runs, the files may contain new entries at the same indexes.
@@ -261,7 +276,7 @@ export class SegmentedLog implements Log {
   truncatePrefix(firstIndexKept: Index): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     assert(!this.#isClosed, "the log is closed");
-    assert(firstIndexKept >= 1, () => `the first index to keep is ${firstIndexKept}`);
+    assert(firstIndexKept >= 1, () => `the first index to keep, ${firstIndexKept}, is below 1`);
     if (firstIndexKept <= this.#lastIndex + 1) {
       return this.#enqueue(() => this.#cutPrefix(firstIndexKept), true);
     }
@@ -286,8 +301,14 @@ export class SegmentedLog implements Log {
   ): Promise<RecordBatch> {
     this.#checkUsable();
     const { firstIndex, lastIndex } = range;
-    assert(firstIndex >= this.firstIndex, () => `${firstIndex} is before ${this.firstIndex}`);
-    assert(lastIndex <= this.#lastIndex, () => `${lastIndex} is after ${this.#lastIndex}`);
+    assert(
+      firstIndex >= this.firstIndex,
+      () => `index ${firstIndex} is before the first index ${this.firstIndex}`,
+    );
+    assert(
+      lastIndex <= this.#lastIndex,
+      () => `index ${lastIndex} is after the last index ${this.#lastIndex}`,
+    );
     const collector = new RecordCollector(range, this.#window);
     // Capture all state that may change during the asynchronous file reads.
     const written = Math.min(lastIndex, this.#writtenIndex);
@@ -313,10 +334,10 @@ export class SegmentedLog implements Log {
 
   /** Waits for the write or operation in progress, and closes all files. */
   async close(): Promise<void> {
-    assert(!this.#isClosed, "the log is closed already");
+    assert(!this.#isClosed, "the log is already closed");
     this.#isClosed = true;
     if (this.#isBusy) await new Promise<void>((resolve) => this.#onIdle = resolve);
-    assert(!this.#isBusy, "something is under way");
+    assert(!this.#isBusy, "another log operation is in progress");
     this.#space.close();
     const closed = this.#failure ?? new StorageError("Cannot continue because the log is closed");
     this.#queue.fail(closed);
@@ -339,7 +360,7 @@ export class SegmentedLog implements Log {
     this.#isNotifying = true;
     this.#queue.completeSyncs(this.#durableIndex);
     this.#isNotifying = false;
-    assert(!this.#isBusy, "something was begun while callers were answered");
+    assert(!this.#isBusy, "a log operation started while callers were being notified");
     if (this.#isClosed) return;
     const hasSpace = !this.#needsSpace;
     const next = this.#queue.takeOperation(hasSpace);
@@ -361,7 +382,7 @@ export class SegmentedLog implements Log {
 
   #run(operation: Operation): void {
     const { run, resolve, reject } = operation;
-    assert(!this.#isBusy, "something is under way");
+    assert(!this.#isBusy, "another log operation is in progress");
     this.#isBusy = true;
     run().then(() => {
       resolve();
@@ -401,8 +422,12 @@ export class SegmentedLog implements Log {
 
   /** Writes the next unit, or rolls to a new segment if no record fits. */
   #writeUnit(): void {
-    assert(!this.#isBusy, "something is under way");
-    assert(this.#durableIndex === this.#writtenIndex, "durable to {}", this.#durableIndex);
+    assert(!this.#isBusy, "another log operation is in progress");
+    assert(
+      this.#durableIndex === this.#writtenIndex,
+      "durable index {} differs from the written index",
+      this.#durableIndex,
+    );
     const segment = this.#active;
     const fits = recordBytesFor(segment.bytesLeft);
     const bytesMax = Math.max(UNIT_BYTES_MAX, this.#pending.firstRecordBytes);
@@ -427,7 +452,7 @@ export class SegmentedLog implements Log {
   }
 
   #settle(error: unknown): void {
-    assert(this.#isBusy, "nothing was under way");
+    assert(this.#isBusy, "no log operation was in progress");
     this.#isBusy = false;
     if (this.#mayWait(error)) {
       this.#needsSpace = true;
@@ -439,7 +464,7 @@ export class SegmentedLog implements Log {
 
   /** Fails all pending and future calls, because the state of the files is unknown. */
   #fail(error: unknown): void {
-    assert(this.#failure === null, "the log failed before");
+    assert(this.#failure === null, "the log has already failed");
     const failure = storageError("Cannot write the log", error);
     this.#failure = failure;
     this.#queue.failOperations(failure);
@@ -452,8 +477,11 @@ export class SegmentedLog implements Log {
     const recordBytes = this.#pending.firstRecordBytes;
     const firstIndex = old.lastIndex + 1;
     const isEmpty = old.lastIndex < old.firstIndex;
-    assert(recordBytes > 0, "nothing is to be written");
-    assert(recordBytesFor(old.bytesLeft) < recordBytes, () => `${recordBytes} bytes fit still`);
+    assert(recordBytes > 0, "there are no records to write");
+    assert(
+      recordBytesFor(old.bytesLeft) < recordBytes,
+      () => `tried to start a new segment, but ${recordBytes} bytes still fit`,
+    );
     // A larger segment with the same name replaces an empty one that is too small for the record.
     const previousChecksum = isEmpty ? old.header.previousChecksum : old.lastChecksum;
     const startsLog = isEmpty && old.header.startsLog;
@@ -484,9 +512,14 @@ export class SegmentedLog implements Log {
     // new start.
     assert(
       this.#writtenIndex <= lastIndexKept || this.#startsAt !== null,
-      () => `a cut at ${lastIndexKept} would take what was written up to ${this.#writtenIndex}`,
+      () =>
+        `truncating to index ${lastIndexKept} would remove ` +
+        `entries written up to ${this.#writtenIndex}`,
     );
-    assert(old.firstIndex <= lastIndexKept + 1, () => `"${old.name}" is behind ${lastIndexKept}`);
+    assert(
+      old.firstIndex <= lastIndexKept + 1,
+      () => `"${old.name}" starts too far after index ${lastIndexKept}`,
+    );
     const kept = await this.#store.rewrite(old, lastIndexKept);
     const [, ...later] = this.#segments.splice(at, this.#segments.length - at, kept);
     await this.#store.remove(later.map(({ name }) => name));
@@ -498,7 +531,12 @@ export class SegmentedLog implements Log {
     while (this.#segments.length > 1) {
       const first = this.#segments[0]!;
       if (this.#segments[1]!.firstIndex > firstIndexKept) return;
-      assert(first.lastIndex < firstIndexKept, () => `"${first.name}" holds ${firstIndexKept}`);
+      assert(
+        first.lastIndex < firstIndexKept,
+        () =>
+          `tried to remove "${first.name}", but entries ` +
+          `from index ${firstIndexKept} are still needed`,
+      );
       try {
         await this.#store.remove([first.name]);
       } catch (error) {
@@ -512,7 +550,10 @@ export class SegmentedLog implements Log {
   }
 
   async #restart(firstIndex: Index): Promise<void> {
-    assert(this.#active.lastIndex < firstIndex, () => `${firstIndex} is held`);
+    assert(
+      this.#active.lastIndex < firstIndex,
+      () => `cannot restart the log at index ${firstIndex}, which is not after its end`,
+    );
     if (this.#isOftenEmptied) this.#store.spares.shrink();
     const options = { firstIndex, previousChecksum: 0, startsLog: true, recordBytes: 0 };
     const segment = await this.#store.create(options);
@@ -554,7 +595,7 @@ class SpaceWatch {
   }
 
   failed({ message: reason, isDisk, lacksInodes, neededBytes }: NoSpaceError): void {
-    assert(neededBytes > 0, () => `${neededBytes} bytes are lacking`);
+    assert(neededBytes > 0, () => `the shortage of ${neededBytes} bytes is not positive`);
     const isNew = this.#shortage === null;
     const freeBytes = this.#shortage?.freeBytes ?? null;
     this.#shortage = { reason, isDisk, lacksInodes, neededBytes, freeBytes };
@@ -589,7 +630,7 @@ class SpaceWatch {
   }
 
   #arm(): void {
-    assert(this.#timer === null, "a timer is set already");
+    assert(this.#timer === null, "a timer is already set");
     this.#timer = this.#runtime.clock.setTimer(() => void this.#fire(), this.#pauseMs);
   }
 

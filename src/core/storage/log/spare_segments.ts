@@ -53,7 +53,7 @@ export class SpareSegments {
   #isClosed = false;
 
   constructor(runtime: Runtime, directory: string, fullBytes: number) {
-    assert(fullBytes % 512 === 0, () => `a segment has ${fullBytes} bytes, want whole sectors`);
+    assert(fullBytes % 512 === 0, () => `segment size ${fullBytes} is not a multiple of 512`);
     this.#runtime = runtime;
     this.#directory = directory;
     this.#fullBytes = fullBytes;
@@ -75,11 +75,11 @@ export class SpareSegments {
   }
 
   async clear(): Promise<void> {
-    assert(this.#prepared === null, "a spare is being prepared");
+    assert(this.#prepared === null, "another spare segment is being prepared");
     const { files } = this.#runtime;
     const names = await files.readDirectory(this.#directory);
     for (const name of names) await files.remove(`${this.#directory}/${name}`);
-    assert(this.#number === 0, () => `${this.#number} spares were made before`);
+    assert(this.#number === 0, () => `${this.#number} spare segments were already created`);
   }
 
   /** Starts preparing the next spare. If this fails, `take` tries again and throws the error. */
@@ -118,7 +118,7 @@ export class SpareSegments {
   }
 
   async close(): Promise<void> {
-    assert(!this.#isClosed, "the spares are closed already");
+    assert(!this.#isClosed, "the spare segments are already closed");
     this.#isClosed = true;
     const spare = await this.#prepared;
     await spare?.file.close();
@@ -183,7 +183,7 @@ export class SpareSegments {
   async #fill(file: File, bytes: number): Promise<void> {
     if (this.areReserved && await file.reserve(bytes)) await syncFile(file);
     else await this.#writeZeros(file, bytes);
-    assert(await file.size() === bytes, () => `the spare has not ${bytes} bytes`);
+    assert(await file.size() === bytes, () => `the spare segment does not have ${bytes} bytes`);
   }
 
   async #writeZeros(file: File, bytes: number): Promise<void> {

@@ -120,8 +120,8 @@ function alignUnit(bytes: number): number {
 
 /** The seed for the header checksums of all units in one segment. */
 export function segmentSeed(logId: Uint8Array, segmentFirstIndex: Index): number {
-  assert(logId.length === 16, () => `the log id has ${logId.length} bytes, want 16`);
-  assert(segmentFirstIndex >= 1, () => `the first index is ${segmentFirstIndex}`);
+  assert(logId.length === 16, () => `the log id has ${logId.length} bytes, expected 16`);
+  assert(segmentFirstIndex >= 1, () => `first index ${segmentFirstIndex} is below 1`);
   const location = new Uint8Array(24);
   location.set(logId);
   putUint64(location, 16, segmentFirstIndex);
@@ -154,7 +154,7 @@ export function recordBytesFor(unitBytes: number): number {
 export function encodeUnit(options: UnitOptions): EncodedUnit {
   const { seed, sequence, position, parts } = options;
   assert(position % UNIT_HEADER_BYTES === 0, "the position {} is not aligned", position);
-  assert(sequence >= 1 && sequence <= INTEGER_MAX, "the sequence is {}", sequence);
+  assert(sequence >= 1 && sequence <= INTEGER_MAX, "sequence number {} is out of range", sequence);
   let bytesOfRecords = 0;
   let recordChecksum = 0;
   for (const part of parts) {
@@ -162,7 +162,11 @@ export function encodeUnit(options: UnitOptions): EncodedUnit {
     recordChecksum = crc32(part, recordChecksum);
   }
   assert(bytesOfRecords % 8 === 0, "{} bytes of records are not aligned", bytesOfRecords);
-  assert(bytesOfRecords <= UNIT_RECORD_BYTES_MAX, "the records have {} bytes", bytesOfRecords);
+  assert(
+    bytesOfRecords <= UNIT_RECORD_BYTES_MAX,
+    "the records are too large: {} bytes",
+    bytesOfRecords,
+  );
   const map = mapWeakSectors(parts, position + UNIT_HEADER_BYTES);
   const bytes = unitBytes({ recordBytes: bytesOfRecords, mapBytes: map.length });
   const header = new Uint8Array(UNIT_HEADER_BYTES);
@@ -203,8 +207,11 @@ export function decodeUnitHeader(
   offset: number,
   location: { readonly seed: number; readonly position: number },
 ): UnitHeader | "blank" | "bad" {
-  assert(offset + UNIT_HEADER_BYTES <= bytes.length, () => `the header at ${offset} is cut off`);
-  assert(location.position % UNIT_HEADER_BYTES === 0, () => `the position is ${location.position}`);
+  assert(offset + UNIT_HEADER_BYTES <= bytes.length, () => `the header at ${offset} is truncated`);
+  assert(
+    location.position % UNIT_HEADER_BYTES === 0,
+    () => `the position ${location.position} is not aligned`,
+  );
   if (getUint32(bytes, offset) !== MAGIC) {
     return isZero(bytes, offset, offset + UNIT_HEADER_BYTES) ? "blank" : "bad";
   }
@@ -240,7 +247,10 @@ function isPlausible(header: UnitHeader): boolean {
 
 /** Verifies a whole unit against its header. Returns the first problem, or null. */
 export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | null {
-  assert(unit.length === unitBytes(header), () => `the unit has ${unit.length} bytes`);
+  assert(
+    unit.length === unitBytes(header),
+    () => `the unit has ${unit.length} bytes, which does not match its header`,
+  );
   const recordsEnd = UNIT_HEADER_BYTES + header.recordBytes;
   const computed = crc32(unit.subarray(UNIT_HEADER_BYTES, recordsEnd));
   if (computed !== header.recordChecksum) {
@@ -257,7 +267,10 @@ export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | nu
 /** Returns null if the checksum of the weak sector map is wrong. */
 export function unitMap(unit: Uint8Array, header: UnitHeader): Uint8Array | null {
   const start = UNIT_HEADER_BYTES + header.recordBytes;
-  assert(start + header.mapBytes <= unit.length, () => `the map ends behind ${unit.length}`);
+  assert(
+    start + header.mapBytes <= unit.length,
+    () => `the sector map does not fit in a unit of ${unit.length} bytes`,
+  );
   const map = unit.subarray(start, start + header.mapBytes);
   if (map.length === 0) return header.mapChecksum === 0 ? map : null;
   return crc32(map) === header.mapChecksum ? map : null;
@@ -329,8 +342,8 @@ export function readWeakSectors(map: Uint8Array, sectors: number): readonly bool
 }
 
 function pushRun(map: number[], gap: number, length: number): void {
-  assert(gap >= 1, () => `the gap is ${gap}`);
-  assert(length >= 1, () => `the run has ${length} sectors`);
+  assert(gap >= 1, () => `the gap of ${gap} sectors is below 1`);
+  assert(length >= 1, () => `the run has ${length} sectors, expected at least 1`);
   for (let value of [gap, length]) {
     for (; value >= 0x80; value = Math.floor(value / 128)) map.push((value % 128) | 0x80);
     map.push(value);

@@ -65,7 +65,7 @@ export class UnitCursor {
 
   /** `sequence` belongs to the unit or segment header before `segment.end`. */
   constructor(segment: Segment, scanner: SegmentScanner, sequence = segment.header.sequence) {
-    assert(sequence >= 1, () => `the sequence is ${sequence}`);
+    assert(sequence >= 1, () => `sequence number ${sequence} is below 1`);
     this.#segment = segment;
     this.#scanner = scanner;
     this.#sequence = sequence;
@@ -100,15 +100,21 @@ export class UnitCursor {
   }
 
   load(): Promise<void> {
-    assert(this.#neededBytes > 0, "nothing has to be read");
+    assert(this.#neededBytes > 0, "no read is pending");
     return this.#scanner.load(this.#segment.end, this.#neededBytes);
   }
 
   /** Advances the segment past a unit whose last entry is `lastIndex`. */
   take(header: UnitHeader, lastIndex: number): void {
     const segment = this.#segment;
-    assert(header.position === segment.end, () => `unit at ${header.position}, not ${segment.end}`);
-    assert(lastIndex >= header.firstIndex, () => `${lastIndex} is before ${header.firstIndex}`);
+    assert(
+      header.position === segment.end,
+      () => `the unit is at position ${header.position}, expected ${segment.end}`,
+    );
+    assert(
+      lastIndex >= header.firstIndex,
+      () => `last index ${lastIndex} is before the first index ${header.firstIndex}`,
+    );
     this.#sequence = header.sequence;
     segment.end += unitBytes(header);
     segment.lastChecksum = header.checksum;
@@ -145,7 +151,7 @@ export class RecoveredEntries {
 
   /** `term` is the previous entry's term, or 0 if unknown. */
   constructor(firstIndex: Index, term: Term = 0) {
-    assert(firstIndex >= 1, () => `the first index is ${firstIndex}`);
+    assert(firstIndex >= 1, () => `first index ${firstIndex} is below 1`);
     this.#nextIndex = firstIndex;
     this.#term = term;
   }
@@ -159,7 +165,7 @@ export class RecoveredEntries {
   }
 
   recovery(tornTailBytes: number): LogRecovery {
-    assert(tornTailBytes >= 0, () => `the torn tail has ${tornTailBytes} bytes`);
+    assert(tornTailBytes >= 0, () => `the torn tail has a negative size: ${tornTailBytes}`);
     const held = { bytes: this.#bytes, firstTimestampMs: this.#firstTimestampMs };
     return {
       ...(held.bytes > 0 && { held }),
@@ -266,7 +272,10 @@ export class SegmentScanner {
     this.#file = file;
     this.#end = end;
     const bytes = Math.min(windowBytes, Math.max(end, 1));
-    assert((buffer?.length ?? bytes) >= bytes, () => `the buffer has ${buffer?.length} bytes`);
+    assert(
+      (buffer?.length ?? bytes) >= bytes,
+      () => `the buffer is too small: ${buffer?.length} bytes`,
+    );
     this.#buffer = buffer?.subarray(0, bytes) ?? new Uint8Array(bytes);
   }
 
@@ -286,8 +295,8 @@ export class SegmentScanner {
 
   /** Reads at least `bytes`, unless the file ends earlier. */
   async load(position: number, bytes: number): Promise<void> {
-    assert(position >= 0, () => `the position is ${position}`);
-    assert(!this.holds(position, bytes), () => `the bytes at ${position} were read already`);
+    assert(position >= 0, () => `position ${position} is negative`);
+    assert(!this.holds(position, bytes), () => `the bytes at ${position} were already read`);
     const rest = Math.max(0, this.#end - position);
     const wanted = Math.min(bytes, rest);
     if (this.#buffer.length < wanted) this.#buffer = new Uint8Array(wanted);
@@ -295,7 +304,10 @@ export class SegmentScanner {
     this.#start = position;
     const window = this.#buffer.subarray(0, rest);
     this.#filled = await this.#file.read(window, position);
-    assert(this.#filled <= window.length, () => `read ${this.#filled} bytes into ${window.length}`);
+    assert(
+      this.#filled <= window.length,
+      () => `read ${this.#filled} bytes into a buffer of only ${window.length}`,
+    );
     // A short read means that the file was truncated after its size was determined.
     if (this.#filled < window.length) this.#end = Math.min(this.#end, position + this.#filled);
   }
@@ -308,7 +320,7 @@ export class SegmentScanner {
   /** Returns fewer bytes at the end of the file. The result is valid until the next `load`. */
   view(position: number, bytes: number): Uint8Array {
     const offset = position - this.#start;
-    assert(offset >= 0, () => `the window starts at ${this.#start}, behind ${position}`);
+    assert(offset >= 0, () => `the window starts at ${this.#start}, after position ${position}`);
     return this.#buffer.subarray(offset, Math.max(offset, Math.min(offset + bytes, this.#filled)));
   }
 }

@@ -94,7 +94,7 @@ async function cut(files: FileSystem, path: string, tail: BadTail): Promise<stri
 /** Extends a truncated segment file to the size in its header. */
 async function restoreSize(file: File, segment: string): Promise<void> {
   const header = await readSegmentHeader(file, segmentFirstIndex(segment) ?? 0);
-  assert("segmentBytes" in header, () => `"${file.path}" has no good header`);
+  assert("segmentBytes" in header, () => `"${file.path}" has no valid header`);
   if (await file.size() >= header.segmentBytes) return;
   await file.truncate(header.segmentBytes);
   await syncFile(file);
@@ -112,7 +112,7 @@ async function keepCopy(
     for (let at = 0; at < bytes;) {
       const slice = new Uint8Array(Math.min(ZERO_SLICE_BYTES, bytes - at));
       const count = await file.read(slice, offset + at);
-      assert(count === slice.length, () => `read ${count} of ${slice.length} bytes at ${at}`);
+      assert(count === slice.length, () => `read only ${count} of ${slice.length} bytes at ${at}`);
       copy.write([slice], at);
       at += count;
     }

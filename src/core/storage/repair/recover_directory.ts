@@ -265,7 +265,10 @@ async function apply(
       clusterId: successorIdOf(identity.clusterId, randomHexId(random)),
       instanceId: randomHexId(random),
     };
-  assert(target.clusterId !== identity.clusterId, () => `both clusters are ${target.clusterId}`);
+  assert(
+    target.clusterId !== identity.clusterId,
+    () => `the new cluster has the id of the old one, ${target.clusterId}`,
+  );
   const { nodeId } = identity;
   const known = memberOf(extent.configuration, nodeId) ??
     identity.members.find(({ id }) => id === nodeId);
@@ -330,7 +333,7 @@ async function appendConfiguration(
 ): Promise<void> {
   const { id } = alone.voters[0]!;
   assert(log.lastIndex === lastIndex, () => `the log ends at ${log.lastIndex}, not ${lastIndex}`);
-  assert(directory.identity.recovery !== null, "an entry is appended under the mark only");
+  assert(directory.identity.recovery !== null, "the identity file has no recovery marker");
   const term = Math.max(hardState.state.currentTerm, lastTerm) + 1;
   await hardState.save({ currentTerm: term, votedFor: id });
   log.append(encodeEntry(EntryKind.configuration, encodeConfiguration(alone), {

@@ -147,7 +147,7 @@ function outcomeOf(path: string, identity: Identity, kept: IntactData | null): R
 
 function replacedBy({ instanceId, replaces }: Identity): InstanceId {
   const replaced = replaces.at(-1);
-  assert(replaced !== undefined, () => `instance ${instanceId} takes nobody's place`);
+  assert(replaced !== undefined, () => `instance ${instanceId} does not replace another instance`);
   return replaced;
 }
 
@@ -480,12 +480,15 @@ class LogCopy {
     }
     if (!this.#isJoined) return false;
     const firstIndex = this.#log.lastIndex + 1;
-    assert(lastIndex >= firstIndex, () => `unit up to ${lastIndex} behind ${firstIndex - 1}`);
+    assert(
+      lastIndex >= firstIndex,
+      () => `the unit ends at index ${lastIndex}, which is not after ${firstIndex - 1}`,
+    );
     // Copy the records, because the scan reuses its buffer for the next unit.
     const records = bytes.slice(from, end);
     assert(
       recordHeader(records, 0).index === firstIndex,
-      () => `index ${recordHeader(records, 0).index} comes where ${firstIndex} is next`,
+      () => `the first record has index ${recordHeader(records, 0).index}, expected ${firstIndex}`,
     );
     for (let offset = 0; offset < records.length; offset = recordEnd(records, offset)) {
       this.#owner.take(records, offset, recordHeader(records, offset));

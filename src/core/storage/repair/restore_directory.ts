@@ -101,7 +101,10 @@ export async function restoreDirectory(
   options: RestoreOptions,
 ): Promise<RestoredDirectory> {
   const { file, path, nodeId, onProgress = () => {} } = options;
-  assert(Number.isSafeInteger(nodeId) && nodeId >= 1, () => `the node id is ${nodeId}`);
+  assert(
+    Number.isSafeInteger(nodeId) && nodeId >= 1,
+    () => `node id ${nodeId} is not a positive integer`,
+  );
   const { files } = runtime;
   // Check the directory first, because verification may download gigabytes. A path that cannot be
   // listed is created or reported below.

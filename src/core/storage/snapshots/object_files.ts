@@ -114,7 +114,7 @@ class ObjectFiles implements SnapshotFiles {
 
   async open(path: string, mode: "read" | "write" | "create"): Promise<File> {
     let entry = this.#find(path);
-    assert(mode !== "create" || entry === undefined, () => `"${path}" exists`);
+    assert(mode !== "create" || entry === undefined, () => `"${path}" already exists`);
     if (entry === undefined) {
       if (mode === "read") throw new FileError("ENOENT", path, `Cannot find "${path}"`);
       this.#lastNumber += 1;
@@ -227,7 +227,10 @@ class ObjectFile implements File {
   }
 
   write(parts: readonly Uint8Array[], position: number): void {
-    assert(position === this.#bytes, () => `bytes at ${position} come to ${this.#bytes}`);
+    assert(
+      position === this.#bytes,
+      () => `the write is at offset ${position}, expected ${this.#bytes}`,
+    );
     for (const bytes of parts) {
       for (let at = 0; at < bytes.length;) {
         const start = this.#bytes % PART_BYTES;
@@ -269,7 +272,10 @@ class ObjectFile implements File {
 
   /** The next write must start at the new end. */
   async truncate(bytes: number): Promise<void> {
-    assert(bytes <= this.#entry.bytes, () => `${bytes} of ${this.#entry.bytes} bytes`);
+    assert(
+      bytes <= this.#entry.bytes,
+      () => `cannot truncate to ${bytes} bytes: the file has only ${this.#entry.bytes}`,
+    );
     const rest = bytes % PART_BYTES;
     this.#tail = new Uint8Array(PART_BYTES);
     if (rest > 0) this.#tail.set((await this.#get((bytes - rest) / PART_BYTES)).subarray(0, rest));

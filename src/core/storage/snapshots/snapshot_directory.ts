@@ -139,7 +139,7 @@ export class SnapshotDirectory implements SnapshotStore {
     kept: readonly StoredSnapshot[] = [],
   ): Promise<StoredSnapshot> {
     assert(!this.#isClosed, () => `"${this.#path}" is closed`);
-    assert(this.#writing === null, "a snapshot is being written");
+    assert(this.#writing === null, "another snapshot is being written");
     const written = this.#write(meta, chunks, kept);
     this.#writing = written;
     try {
@@ -158,7 +158,10 @@ export class SnapshotDirectory implements SnapshotStore {
     return {
       snapshot,
       read: async (offset, bytesMax) => {
-        assert(offset <= snapshot.totalBytes, () => `${offset} of ${snapshot.totalBytes} bytes`);
+        assert(
+          offset <= snapshot.totalBytes,
+          () => `offset ${offset} is outside a snapshot of ${snapshot.totalBytes} bytes`,
+        );
         const bytes = new Uint8Array(Math.min(bytesMax, snapshot.totalBytes - offset));
         try {
           const count = await file.read(bytes, offset);
@@ -195,7 +198,7 @@ export class SnapshotDirectory implements SnapshotStore {
   }
 
   async close(): Promise<void> {
-    assert(!this.#isClosed, () => `"${this.#path}" is closed already`);
+    assert(!this.#isClosed, () => `"${this.#path}" is already closed`);
     this.#isClosed = true;
     await this.#receiving;
     await this.#receiver?.close();

@@ -214,7 +214,7 @@ export class SnapshotScanner {
   }
 
   #readHeader(bytes: Uint8Array): void {
-    assert(this.#offset === 0, () => `the header is at ${this.#offset}`);
+    assert(this.#offset === 0, () => `the header is at offset ${this.#offset}, expected 0`);
     this.#meta = decodeHeader(bytes);
     this.#checksum = crc32(bytes);
     this.#offset = bytes.length;

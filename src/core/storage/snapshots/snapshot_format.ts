@@ -125,14 +125,20 @@ export class SnapshotFault extends Error {
 
 export function encodeHeader(meta: SnapshotMeta): Uint8Array {
   const { lastIncludedIndex, configurationIndex } = meta;
-  assert(lastIncludedIndex >= 1, () => `the last included index is ${lastIncludedIndex}`);
-  assert(configurationIndex <= lastIncludedIndex, () => `configuration ${configurationIndex}`);
+  assert(lastIncludedIndex >= 1, () => `last included index ${lastIncludedIndex} is below 1`);
+  assert(
+    configurationIndex <= lastIncludedIndex,
+    () => `configuration index ${configurationIndex} is after the snapshot`,
+  );
   const message = encodeSnapshotHeader({ ...meta, formatVersion: SNAPSHOT_FORMAT_VERSION });
   const bytes = encodeChecked(
     { magic: MAGIC, formatVersion: SNAPSHOT_FORMAT_VERSION, generation: 0 },
     message,
   );
-  assert(bytes.length <= SNAPSHOT_HEADER_BYTES_MAX, () => `the header has ${bytes.length} bytes`);
+  assert(
+    bytes.length <= SNAPSHOT_HEADER_BYTES_MAX,
+    () => `the header is too large: ${bytes.length} bytes`,
+  );
   return bytes;
 }
 
@@ -187,8 +193,11 @@ export function encodeChunkHeader(
   { number, previousChecksum }: { readonly number: number; readonly previousChecksum: number },
 ): { readonly bytes: Uint8Array; readonly checksum: number } {
   assert(body.length > 0, "the chunk is empty");
-  assert(body.length <= SNAPSHOT_CHUNK_BYTES_MAX, () => `the chunk has ${body.length} bytes`);
-  assert(number < 2 ** 32, () => `the chunk has number ${number}`);
+  assert(
+    body.length <= SNAPSHOT_CHUNK_BYTES_MAX,
+    () => `the chunk is too large: ${body.length} bytes`,
+  );
+  assert(number < 2 ** 32, () => `chunk number ${number} does not fit in 32 bits`);
   const bytes = new Uint8Array(PART_HEADER_BYTES);
   putUint32(bytes, 4, body.length);
   putUint32(bytes, 8, number);
@@ -224,7 +233,10 @@ export function encodeBase(meta: Omit<SnapshotMeta, "isBase">): Uint8Array {
 
 /** Returns null if the kind or the length in the header is invalid. */
 export function decodePartHeader(bytes: Uint8Array): PartHeader | null {
-  assert(bytes.length >= PART_HEADER_BYTES, () => `${bytes.length} bytes in front of a part`);
+  assert(
+    bytes.length >= PART_HEADER_BYTES,
+    () => `${bytes.length} bytes are too few for a part header`,
+  );
   const length = getUint32(bytes, 4);
   const kind = bytes[12];
   const isChunk = kind === CHUNK && length >= 1 && length <= SNAPSHOT_CHUNK_BYTES_MAX;
@@ -244,7 +256,10 @@ export function partChecksum(part: Uint8Array, previousChecksum: number): number
 
 /** The caller must verify the trailer's checksum. */
 export function decodeTrailer(bytes: Uint8Array): Trailer {
-  assert(bytes.length === TRAILER_BYTES, () => `a trailer of ${bytes.length} bytes`);
+  assert(
+    bytes.length === TRAILER_BYTES,
+    () => `the trailer has the wrong size: ${bytes.length} bytes`,
+  );
   return {
     chunkCount: getUint64(bytes, 16),
     stateBytes: getUint64(bytes, 24),
@@ -264,7 +279,7 @@ const PATTERN = /^(\d{20})-([0-9a-f]{32})\.(snapshot|writing|receiving)$/;
 
 export function snapshotName({ lastIncludedIndex, snapshotId, state }: SnapshotName): string {
   const name = `${String(lastIncludedIndex).padStart(INDEX_DIGITS, "0")}-${snapshotId}.${state}`;
-  assert(PATTERN.test(name), () => `"${name}" is no name of a snapshot`);
+  assert(PATTERN.test(name), () => `"${name}" is not a snapshot name`);
   return name;
 }
 

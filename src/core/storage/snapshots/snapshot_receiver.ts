@@ -47,7 +47,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   /** Starts at offset 0. Call {@linkcode SnapshotFileReceiver.resume} to reuse data in the file. */
   constructor(options: SnapshotFileReceiverOptions) {
     const { snapshotId, lastIncludedIndex, totalBytes } = options.reception;
-    assert(lastIncludedIndex >= 1, () => `the last included index is ${lastIncludedIndex}`);
+    assert(lastIncludedIndex >= 1, () => `last included index ${lastIncludedIndex} is below 1`);
     this.#options = options;
     this.snapshotId = snapshotId;
     this.lastIncludedIndex = lastIncludedIndex;
@@ -66,7 +66,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   /** Keeps the complete, valid parts that an earlier process received, and truncates the rest. */
   async resume(): Promise<void> {
     const { file, isDurable } = this.#options;
-    assert(this.#storedBytes === 0, () => `${this.#storedBytes} bytes are stored already`);
+    assert(this.#storedBytes === 0, () => `${this.#storedBytes} bytes are already stored`);
     const size = Math.min(await file.size(), this.totalBytes);
     let at = 0;
     try {
@@ -91,7 +91,10 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   }
 
   async append(offset: number, bytes: Uint8Array): Promise<void> {
-    assert(offset === this.#storedBytes, () => `bytes at ${offset} come to ${this.#storedBytes}`);
+    assert(
+      offset === this.#storedBytes,
+      () => `the write is at offset ${offset}, expected ${this.#storedBytes}`,
+    );
     if (this.#isOver) throw new StorageError("Cannot continue a snapshot transfer that has ended");
     try {
       if (offset + bytes.length > this.totalBytes) {
@@ -110,7 +113,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
 
   async finish(): Promise<StoredSnapshot> {
     if (this.#isOver) throw new StorageError("Cannot finish a snapshot transfer that has ended");
-    assert(this.#syncing === null, "the reception is finished while bytes are appended");
+    assert(this.#syncing === null, "tried to finish the transfer during a sync");
     try {
       const { meta } = this.#scanner;
       if (meta === null || !this.#scanner.isComplete || this.#storedBytes !== this.totalBytes) {

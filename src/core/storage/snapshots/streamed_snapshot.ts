@@ -75,7 +75,10 @@ class PipeFile implements FileSink {
   }
 
   write(parts: readonly Uint8Array[], position: number): void {
-    assert(position === this.#writtenBytes, () => `${position} comes after ${this.#writtenBytes}`);
+    assert(
+      position === this.#writtenBytes,
+      () => `the write is at offset ${position}, expected ${this.#writtenBytes}`,
+    );
     for (const part of parts) {
       this.#writtenBytes += part.length;
       if (!this.#isRead) continue;
@@ -86,7 +89,7 @@ class PipeFile implements FileSink {
   }
 
   sync(done: (error: Error | null) => void): void {
-    assert(this.#synced === null, "a sync is under way");
+    assert(this.#synced === null, "another sync is in progress");
     this.#synced = done;
     this.#serve();
   }

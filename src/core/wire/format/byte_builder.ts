@@ -37,7 +37,7 @@ export class ByteBuilder {
   #end = 0;
 
   constructor(slabBytes: number = SLAB_BYTES_DEFAULT) {
-    assert(slabBytes > 0, () => `slab of ${slabBytes} bytes is not empty`);
+    assert(slabBytes > 0, () => `slab size ${slabBytes} is not positive`);
     this.#slabBytes = slabBytes;
     this.#nextSlabBytes = Math.min(FIRST_SLAB_BYTES, slabBytes);
   }
@@ -54,7 +54,7 @@ export class ByteBuilder {
 
   /** Appends `count` zero bytes for the caller to overwrite. Returns their offset in `bytes`. */
   reserve(count: number): number {
-    assert(count >= 0, "count {} is not negative", count);
+    assert(count >= 0, "count {} is negative", count);
     if (this.#end + count > this.#bytes.length) this.#grow(count);
     const offset = this.#end;
     this.#end = offset + count;
@@ -106,6 +106,9 @@ export class ByteBuilder {
     this.#bytes = grown;
     this.#start = 0;
     this.#end = length;
-    assert(this.#end + count <= grown.length, () => `${wanted} bytes fit into ${grown.length}`);
+    assert(
+      this.#end + count <= grown.length,
+      () => `${wanted} bytes do not fit in ${grown.length}`,
+    );
   }
 }

@@ -88,7 +88,11 @@ export class FrameDecoder {
       this.#queue.push(chunk);
       return;
     }
-    assert(this.#queue.length === 0, "{} chunks wait behind none", this.#queue.length);
+    assert(
+      this.#queue.length === 0,
+      "{} chunks are queued, but there is no current chunk",
+      this.#queue.length,
+    );
     this.#chunk = chunk;
     this.#offset = 0;
   }
@@ -105,7 +109,10 @@ export class FrameDecoder {
       for (;;) {
         const frame = this.#assembledBytes === 0 ? this.#nextInChunk() : this.#nextAssembled();
         if (frame !== null) return frame;
-        assert(this.#offset === this.#chunk.length, "without a frame the chunk is used up");
+        assert(
+          this.#offset === this.#chunk.length,
+          "the chunk has unread bytes, but produced no frame",
+        );
         const chunk = this.#queue.shift();
         this.#chunk = chunk ?? EMPTY;
         this.#offset = 0;
@@ -124,7 +131,7 @@ export class FrameDecoder {
   takeRest(): Uint8Array {
     assert(
       this.#assembledBytes === 0,
-      () => `${this.#assembledBytes} bytes of a frame were assembled`,
+      () => `${this.#assembledBytes} bytes of an incomplete frame are left over`,
     );
     const rest = [this.#chunk.subarray(this.#offset), ...this.#queue];
     this.#chunk = EMPTY;
@@ -164,7 +171,7 @@ export class FrameDecoder {
   #assembleUpTo(targetBytes: number): void {
     const start = this.#assembledBytes;
     const count = Math.min(targetBytes - start, this.#chunk.length - this.#offset);
-    assert(count >= 0, () => `${start} assembled bytes are at most ${targetBytes}`);
+    assert(count >= 0, () => `assembled ${start} bytes, expected at most ${targetBytes}`);
     const total = start + count;
     if (total > this.#assembly.length) {
       // Grow to four times the bytes received. Never allocate from the untrusted header size alone.

@@ -51,7 +51,7 @@ export function paddedBytes(count: number): number {
 /** Writes a UInt64. */
 export function putInteger(bytes: Uint8Array, offset: number, value: number): void {
   if (!(value >= 0 && value <= INTEGER_MAX && Number.isInteger(value))) {
-    assert(false, `${value} is an integer from 0 to 2^53 − 1`);
+    assert(false, `${value} is not an integer from 0 to 2^53 − 1`);
   }
   putUint64(bytes, offset, value);
 }

@@ -22,7 +22,7 @@ const DIGITS: readonly string[] = Array.from(
 /** An empty string gives an empty array. */
 export function idToBytes(id: string): Uint8Array {
   if (id === "") return EMPTY;
-  assert(HEX_ID.test(id), () => `id "${id}" is 32 lower-case hexadecimal digits`);
+  assert(HEX_ID.test(id), () => `id "${id}" is not 32 lower-case hexadecimal digits`);
   const bytes = new Uint8Array(ID_BYTES);
   for (let i = 0; i < ID_BYTES; i += 1) {
     bytes[i] = 16 * digitAt(id, 2 * i) + digitAt(id, 2 * i + 1);

@@ -65,7 +65,12 @@ export class StructView {
 
   /** Follows the struct pointer at `offset`. A null pointer gives a struct with default values. */
   static at(bytes: Uint8Array, offset: number): StructView {
-    assert(offset + 8 <= bytes.length, "a pointer at {} of {} bytes", offset, bytes.length);
+    assert(
+      offset + 8 <= bytes.length,
+      "the pointer at {} is outside a message of {} bytes",
+      offset,
+      bytes.length,
+    );
     return new StructView(bytes, target(bytes, offset), getUint32(bytes, offset + 4));
   }
 

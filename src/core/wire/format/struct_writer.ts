@@ -126,12 +126,16 @@ export class StructWriter {
 
   /** Writes a UInt64. */
   integer(byte: number, value: number): void {
-    assert(Number.isSafeInteger(value) && value >= 0, "{} is an integer from 0 to 2^53 − 1", value);
+    assert(
+      Number.isSafeInteger(value) && value >= 0,
+      "{} is not an integer from 0 to 2^53 − 1",
+      value,
+    );
     putUint64(this.#message.bytes, this.#dataStart + byte, value);
   }
 
   signedInteger(byte: number, value: number): void {
-    assert(Number.isSafeInteger(value), () => `${value} is an integer within ±(2^53 − 1)`);
+    assert(Number.isSafeInteger(value), () => `${value} is not an integer within ±(2^53 − 1)`);
     // `putUint64` writes the two's complement, so it also works for negative numbers.
     putUint64(this.#message.bytes, this.#dataStart + byte, value);
   }
@@ -212,6 +216,6 @@ export function wholeMs(durationMs: number): number {
 
 export function enumValue<Name extends string>(names: readonly Name[], name: Name): number {
   const value = names.indexOf(name);
-  assert(value >= 0, () => `"${name}" is one of ${names.join(", ")}`);
+  assert(value >= 0, () => `"${name}" is not one of ${names.join(", ")}`);
   return value;
 }

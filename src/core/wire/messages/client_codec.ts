@@ -127,7 +127,9 @@ function readAnyLayout(frame: Uint8Array): ClientMessage {
 
 function writePropose(target: ByteBuilder, request: ProposeRequest): void {
   const { commandId, command } = request;
-  if (commandId.length !== ID_BYTES) assert(false, `command id of ${commandId.length} bytes is 16`);
+  if (commandId.length !== ID_BYTES) {
+    assert(false, `the command id has ${commandId.length} bytes, expected 16`);
+  }
   const frameBytes = PROPOSE_COMMAND_OFFSET + paddedBytes(command.length);
   const offset = startFrame(target, frameBytes, PROPOSE, request.requestId);
   const bytes = target.bytes;
@@ -157,7 +159,7 @@ function readPropose(frame: Uint8Array): ProposeRequest | null {
 function writeQuery(target: ByteBuilder, request: QueryRequest): void {
   const { query } = request;
   const consistency = CONSISTENCIES.indexOf(request.consistency);
-  if (consistency < 0) assert(false, `"${request.consistency}" is a consistency`);
+  if (consistency < 0) assert(false, `"${request.consistency}" is not a consistency level`);
   const frameBytes = QUERY_OFFSET + paddedBytes(query.length);
   const offset = startFrame(target, frameBytes, QUERY, request.requestId);
   const bytes = target.bytes;

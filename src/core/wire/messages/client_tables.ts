@@ -94,7 +94,10 @@ const checkedChanges = converted(
   },
   (changes) => {
     const { length } = changes;
-    assert(length <= MEMBERS_MAX, () => `${length} changes are at most ${MEMBERS_MAX}`);
+    assert(
+      length <= MEMBERS_MAX,
+      () => `there are ${length} changes, expected at most ${MEMBERS_MAX}`,
+    );
     return changes;
   },
 );
@@ -157,7 +160,10 @@ const reasonArgs: Encoding<readonly string[] | undefined> = (scope, name) => {
 };
 
 const snapshotBytes = converted(data, (bytes) => bytes, (bytes) => {
-  assert(bytes.length <= SNAPSHOT_SEND_BYTES_MAX, () => `${bytes.length} bytes in one message`);
+  assert(
+    bytes.length <= SNAPSHOT_SEND_BYTES_MAX,
+    () => `the chunk is too large: ${bytes.length} bytes`,
+  );
   return bytes;
 });
 

@@ -113,7 +113,7 @@ const changes = fieldOf(
   list<KvChange>({
     size: kvChangeLayout,
     read: readChange,
-    write: () => assert(false, "changes are written only by encodeKvChanges"),
+    write: () => assert(false, "tried to write changes without encodeKvChanges"),
   }),
 );
 

@@ -285,7 +285,7 @@ export function writePeerMessage(
   if (message.type === "appendEntriesRequest") {
     return writeAppendEntries(target, { message, records });
   }
-  assert(records.length === 0, 'a "{}" carries no records', message.type);
+  assert(records.length === 0, 'a "{}" message has unexpected records', message.type);
   if (message.type === "appendEntriesResponse" && message.accepted && !message.storageFull) {
     return writeAccepted(target, message);
   }

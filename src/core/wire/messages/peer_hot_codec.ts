@@ -137,24 +137,33 @@ function checkRecords(source: AppendEntriesParts): number {
   for (const part of records) recordsBytes += part.length;
   const { entries } = message;
   if (entries === null) {
-    assert(recordsBytes === 0, "a heartbeat has no records: {} bytes", recordsBytes);
+    assert(recordsBytes === 0, "a heartbeat has {} bytes of unexpected records", recordsBytes);
     return 0;
   }
   const { firstIndex, lastIndex } = entries;
   const count = lastIndex - firstIndex + 1;
   if (firstIndex !== message.prevLogIndex + 1 || count < 1) {
-    assert(false, `entries ${firstIndex} to ${lastIndex} follow ${message.prevLogIndex}`);
+    assert(
+      false,
+      `entries ${firstIndex} to ${lastIndex} do not follow index ${message.prevLogIndex}`,
+    );
   }
   const first = records[0]!;
   if (
     first === undefined || first.length < RECORD_BYTES_MIN || getUint64(first, 8) !== firstIndex
   ) {
-    assert(false, `the first record is the one of index ${firstIndex}`);
+    assert(false, `the first record does not have index ${firstIndex}`);
   }
   if (
     recordsBytes % 8 !== 0 || recordsBytes < count * RECORD_BYTES_MIN ||
     recordsBytes + RECORDS_OFFSET > FRAME_BYTES_MAX
-  ) assert(false, `${recordsBytes} bytes are ${count} records, ${APPEND_BYTES_MAX} or one larger`);
+  ) {
+    assert(
+      false,
+      `${recordsBytes} bytes is an invalid size for ${count} ` +
+        `records (the batch limit is ${APPEND_BYTES_MAX})`,
+    );
+  }
   return recordsBytes;
 }
 
@@ -251,8 +260,8 @@ export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepte
   putInteger(bytes, offset + 40, message.readSequence);
   putInteger(bytes, offset + 48, message.matchIndex);
   const { promiseMs, session, storageFull } = message;
-  assert(!storageFull, "the layout has no place for a full disk");
-  assert(promiseMs >= 0 && promiseMs <= PROMISE_MS_MAX, "{} ms fit into 16 bits", promiseMs);
+  assert(!storageFull, "this layout cannot encode storageFull");
+  assert(promiseMs >= 0 && promiseMs <= PROMISE_MS_MAX, "{} ms does not fit in 16 bits", promiseMs);
   putUint32(bytes, offset + 56, promiseMs << 16);
   putUint32(bytes, offset + 60, session);
   putUint32(bytes, offset + 64, message.ageToken);

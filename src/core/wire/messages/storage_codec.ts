@@ -191,9 +191,12 @@ interface HardState {
 
 const members = converted(MEMBERS, checkMembers, (values) => {
   const { length } = values;
-  assert(length <= MEMBERS_MAX, () => `${length} members are at most ${MEMBERS_MAX}`);
+  assert(
+    length <= MEMBERS_MAX,
+    () => `there are ${length} members, expected at most ${MEMBERS_MAX}`,
+  );
   for (const [i, { id }] of values.entries()) {
-    assert(i === 0 || id > values[i - 1]!.id, () => `member ${id} is in ascending order`);
+    assert(i === 0 || id > values[i - 1]!.id, () => `member ${id} is not in ascending order`);
   }
   return values;
 });
@@ -218,7 +221,7 @@ const promiseMs = converted(
   group({ promiseMs: uint16, promisesNothing: bool }),
   (stored) => stored.promiseMs > 0 || stored.promisesNothing ? stored.promiseMs : null,
   (ms) => {
-    assert(ms === null || ms <= PROMISE_MS_MAX, () => `${ms} ms: 16 bits`);
+    assert(ms === null || ms <= PROMISE_MS_MAX, () => `${ms} ms does not fit in 16 bits`);
     return { promiseMs: ms ?? 0, promisesNothing: ms === 0 };
   },
 );
@@ -377,7 +380,7 @@ function writeConfiguration(root: StructWriter, configuration: Configuration): v
   const { learners, promotions, drained, format } = configuration;
   assert(
     promotions.length <= learners.length,
-    () => `${promotions.length} promotions are of learners`,
+    () => `there are more promotions (${promotions.length}) than learners`,
   );
   FIRST_FIELDS.write(root, configuration);
   if (format > FORMAT_MIN) {
@@ -385,11 +388,14 @@ function writeConfiguration(root: StructWriter, configuration: Configuration): v
     FORMAT_FIELDS.write(root, { format, machineVersion, firstMachineVersion, drained });
   }
   const { witness = 0 } = configuration;
-  assert(witness === 0 || format >= WITNESS_FORMAT, () => `format ${format} has no witness`);
+  assert(
+    witness === 0 || format >= WITNESS_FORMAT,
+    () => `format ${format} cannot store a witness`,
+  );
   if (witness !== 0) WITNESS_FIELD.write(root, witness);
   const { spares = [], lastId = 0 } = configuration;
   if (spares.length > 0 || lastId > 0) {
-    assert(format >= SPARE_FORMAT, () => `format ${format} has no spares and no last id`);
+    assert(format >= SPARE_FORMAT, () => `format ${format} cannot store spares or a last id`);
     SPARE_FIELDS.write(root, { spares, lastId });
   }
   if (format >= SPARE_FORMAT) REMOVAL_FIELDS.write(root, configuration);

@@ -420,7 +420,7 @@ class Writer {
         return this.#number(value === true ? 1 : 0);
       case "word": {
         const ordinal = slot.names.indexOf(value as string);
-        assert(ordinal >= 0, () => `${slot.schemaName} has no word ${String(value)}`);
+        assert(ordinal >= 0, () => `${slot.schemaName} has no enum value ${String(value)}`);
         return this.#number(ordinal);
       }
       case "wide":

@@ -84,7 +84,7 @@ describe("StructWriter", () => {
   it("rejects integers that a message cannot hold", () => {
     for (const value of [-1, 0.5, 2 ** 53, NaN]) {
       const fill = () => buildFlat(clientErrorAnswerLayout, (struct) => struct.integer(8, value));
-      assert.throws(fill, /is an integer from 0 to 2\^53 − 1/);
+      assert.throws(fill, /is not an integer from 0 to 2\^53 − 1/);
     }
   });
 });
