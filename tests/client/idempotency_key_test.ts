@@ -42,7 +42,7 @@ async function start() {
 }
 
 describe("idempotencyKey", () => {
-  it("is unknown during an outage, and then returns the first result to any client", async () => {
+  it("reports an unknown outcome during an outage, and then returns the first result to any client", async () => {
     const { world, client } = await start();
     assert.equal(await world.result(client.add(7, KEY)), 1);
     for (const node of world.cluster.nodes) {
@@ -57,7 +57,7 @@ describe("idempotencyKey", () => {
     assert.equal(await world.result(other.add(7, { idempotencyKey: undefined })), 2);
   });
 
-  it("stays unused after an invalid input, and is refused with another input", async () => {
+  it("is not used up by an invalid input, and cannot be reused for a different input", async () => {
     const { world, client } = await start();
     assert.ok(await world.settle(client.add(0.5, KEY)) instanceof InvalidRequestError);
     assert.equal(await world.result(client.add(1, KEY)), 1);
@@ -68,7 +68,7 @@ describe("idempotencyKey", () => {
     }
   });
 
-  it("repeats the error of a handler", async () => {
+  it("returns a handler's original error to a retry", async () => {
     const { world, client } = await start();
     assert.ok(await world.settle(client.take(KEY)) instanceof HandlerError);
     await world.result(client.add(1));

@@ -318,7 +318,7 @@ describe("RaftClient.propose if the command is not applied", () => {
   });
 });
 
-describe("RaftClient.propose if the outcome may be unknown (trap 53)", () => {
+describe("RaftClient.propose if the outcome may be unknown", () => {
   it("fails exactly at the deadline and reports the command id for a retry", async () => {
     const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 2_500 });
     cluster.node(1).script = ({ request }) => request.type === "propose";

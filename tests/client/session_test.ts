@@ -202,7 +202,7 @@ describe("session", () => {
 });
 
 describe("a session with a cluster whose leaders fail", () => {
-  it("applies each command once despite faults (traps 52, 53, A16)", async () => {
+  it("applies each command once despite faults", async () => {
     const run = new CountingWorld(3);
     await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));
     await run.run(3_000);

@@ -216,7 +216,7 @@ describe("SnapshotDownload", () => {
   });
 });
 
-describe("a stale download from a node that sends any state that it has applied", () => {
+describe("a stale download from a node that does not check whether its state is complete", () => {
   it("is refused if the node restarted without a quorum and has a longer log", async () => {
     const source = await Source.start();
     const restarted = { leaderId: 0, leaderContactAgeMs: 4_000, uptimeMs: 4_001, lastIndex: 95 };

@@ -238,7 +238,7 @@ describe("the health verdict", () => {
     assert.deepEqual([commandsIn({}), commandsIn({ down: [2, 3] })], [notes.length, 0]);
   });
 
-  it("names the quorum as a condition of a repair in the texts that nodes also send as errors", () => {
+  it("states that a repair needs a quorum in advice that nodes also send in errors", () => {
     for (
       const text of [
         stuckAdvice({ passed: [2], unknown: [2] }),

@@ -29,7 +29,7 @@ describe("keyHistory", () => {
     assert.deepEqual(summarize(await world.result(keyHistory(store, "ke"))), []);
   });
 
-  it("ends with the value that the key had where the history is compacted", async () => {
+  it("ends with the key's value at the compaction revision", async () => {
     const world = new RecipeWorld(2);
     const { store } = world.client("reader");
     await world.result(store.put("idle", "old"));

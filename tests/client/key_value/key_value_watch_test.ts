@@ -110,7 +110,7 @@ describe("KeyValueClient.watch", () => {
   });
 
   for (const isBusy of [true, false]) {
-    it(`attributes a timeout to ${isBusy ? "the opening of many" : "a silent cluster"}`, async () => {
+    it(`attributes a timeout to ${isBusy ? "opening many watches" : "an unreachable cluster"}`, async () => {
       const { cluster, client, store } = await WatchedWorld.start(1);
       const open = () => store.watch("key", { timeoutMs: 500 }).ready().catch((error) => error);
       const opened = Array.from({ length: CLIENT_WATCHES_STARTING_MAX + 1 }, open);

@@ -50,7 +50,7 @@ describe("listLevel", () => {
     }
   });
 
-  it("takes any separator that is not empty", async () => {
+  it("accepts any non-empty separator", async () => {
     assert.deepEqual(await store.level("b", { separator: "::" }), ["[b::]", "b:d"]);
     await assert.rejects(store.level("", { separator: "" }), InvalidRequestError);
   });
@@ -61,7 +61,7 @@ describe("listLevel", () => {
     assert.ok(large.keysRead < 500, `${large.keysRead} keys were read`);
   });
 
-  it("passes a sub-prefix whose keys continue with the highest byte", async () => {
+  it("skips past a sub-prefix whose keys continue with the byte 0xff", async () => {
     const high = new CountingStore([...numbered(`a/${"\xff".repeat(20)}`, 200), "a0"]);
     assert.deepEqual(await high.level("", { limit: 1 }), ["[a/]", "a0"]);
   });

@@ -89,7 +89,7 @@ describe("parseTransactionJson", () => {
     }
   });
 
-  it("makes both reject a field that is misplaced, invalid or repeated", async () => {
+  it("makes raft txn and the HTTP API reject a field that is misplaced, invalid or repeated", async () => {
     for (const [json, path] of REJECTED) {
       const bytes = encoder.encode(json);
       assert.deepEqual(await runTxn(bytes), { exit: 2, sent: [] }, json);
@@ -104,7 +104,7 @@ describe("parseTransactionJson", () => {
     assert.throws(() => parseTransaction(bytes), { code: "invalid_request" });
   });
 
-  it("makes both reject UTF-16 and excessive nesting", async () => {
+  it("makes raft txn and the HTTP API reject UTF-16 and excessive nesting", async () => {
     const inputs = [
       [Uint8Array.of(0xff, 0xfe, 0x7b, 0, 0x7d, 0), "invalid_request"],
       [encoder.encode('{"then":['.repeat(5_000) + "]}".repeat(5_000)), "too_large"],

@@ -92,7 +92,7 @@ describe("timers", () => {
     assert.deepEqual(test.state.rung, ["next@2"]);
   });
 
-  it("fire although a rule of the schema no longer holds", async () => {
+  it("fire even if their input no longer passes a rule of the schema", async () => {
     const future = z.number().refine((timeMs) => timeMs > Date.now());
     const test = testStateMachine(
       alarms.command("end", future, ({ rung }) => rung.push("end"))
@@ -208,7 +208,7 @@ describe("version", () => {
     assert.deepEqual([test.state.rung, test.state.old], [["a@5"], { rung: ["a@5"] }]);
   });
 
-  it("keeps a timer instead of running a replaced handler on a reshaped state", async () => {
+  it("leaves a timer pending instead of running its old handler on a migrated state", async () => {
     const migrations = [
       () => ({ rung: ["x"] }),
       (state: { rung: string[] }) => Object.assign(state, { rung: ["x"] }),

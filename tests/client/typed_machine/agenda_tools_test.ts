@@ -54,7 +54,7 @@ describe("simulateStateMachine with timers and effects", () => {
     faults: [],
   };
 
-  it("fires timers, and leaves an effect without a replacement pending", async () => {
+  it("fires timers, and leaves an effect pending if it has no stub", async () => {
     const { second, sent } = releasesOf();
     let last = second().state;
     await simulateStateMachine({
@@ -65,7 +65,7 @@ describe("simulateStateMachine with timers and effects", () => {
     assert.deepEqual([last.expired, last.mailed, sent], [last.held + 1, 0, []]);
   });
 
-  it("runs the replacements in every release", async () => {
+  it("runs the effect stubs in every release", async () => {
     const { first, second, sent } = releasesOf();
     const received = new Set<string>();
     let last = second().state;
@@ -84,7 +84,7 @@ describe("simulateStateMachine with timers and effects", () => {
     ]);
   });
 
-  it("rejects a replacement with an unknown name", async () => {
+  it("rejects a stub for an unknown effect", async () => {
     const createMachine = releasesOf().first;
     // @ts-expect-error: the name is misspelled
     const run = simulateStateMachine({ ...options, createMachine, effects: { male: () => {} } });

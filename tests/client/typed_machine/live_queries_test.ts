@@ -207,7 +207,7 @@ describe("live queries on a node", () => {
     assert.deepEqual([count, isBehind, host.clock.waiting], [0, false, 0]);
   });
 
-  it("lets every change affect a query that has read too much", () => {
+  it("reruns a query after every change if it has read too many parts to track", () => {
     const tracker = new ReadTracker<string[]>(2);
     for (const keys of [["a", "b", "c"], ["a", "b", "a"]]) {
       const onRead = tracker.track(keys);
@@ -259,7 +259,7 @@ describe("a LiveQuery", () => {
     }
   });
 
-  it("follows every clock that a query or its schema reads", async () => {
+  it("updates as time passes if the query or its schema reads a clock", async () => {
     const clocks = counter.query("date", () => new Date().getTime())
       .query("now", (_, { now }) => now())
       .query("logTime", (_, { logTimeMs }) => logTimeMs)

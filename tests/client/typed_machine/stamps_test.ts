@@ -85,11 +85,11 @@ describe("the clock and the randomness of a handler", () => {
     assert.notDeepEqual(pools[0], pools[1]);
   });
 
-  it("leave the context storable", () => {
+  it("do not prevent a handler from storing its context in the state", () => {
     assert.deepEqual(run({}, (_, context) => context).result, { ...CONTEXT, version: 1 });
   });
 
-  it("are refused on the context in a format without stamps", () => {
+  it("are unavailable through the context in a data format without stamps", () => {
     const error = thrownBy(() => run({}, (_, { now }) => now(), 8), HandlerError);
     assert.equal(error.handlerCode, "format_too_old");
   });

@@ -178,7 +178,7 @@ describe("a streamed snapshot of a StateStore", () => {
     }
   });
 
-  it("finds a key log in every large container, however it was created", async () => {
+  it("tracks the key order of every large container, however it was created", async () => {
     const store = storeOf({ initial: tablesOf(LARGE), grown: tablesOf(0) });
     change(store, (state) => state.assigned = tablesOf(LARGE));
     for (const id of range(8 * LARGE)) {

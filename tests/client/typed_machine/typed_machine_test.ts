@@ -169,7 +169,7 @@ describe("a typed state machine", () => {
     assert.deepEqual(Object.entries(world.machine.state), [["constructor", 2], ["__proto__", 1]]);
   });
 
-  it("fails a change in a query, to a stored Date, in an async handler or in an old view", () => {
+  it("rejects changing the state in a query, in an async handler, through an expired view or through a stored Date", () => {
     const world = scripted({ count: 0, date: new Date(0) });
     let leaked: Loose;
     thrownBy(() => world.read((state) => state.count = 1), HandlerError);
@@ -309,7 +309,7 @@ describe("the commands of a typed state machine", () => {
       '{"reset":1}',
     ]
   ) {
-    it(`are refused before the log if they are '${text}'`, () => {
+    it(`are rejected before they are logged if they are '${text}'`, () => {
       assert.equal(typeof create().refusal(bytesOf(text), { version: 2 }), "string");
       assert.throws(() => create().apply(bytesOf(text), { ...CONTEXT, version: 2 }));
     });

@@ -60,7 +60,7 @@ describe("append_entries", () => {
     assert.equal(responseTo(node, { term: 1, readSequence: 9 }).readSequence, 0);
   });
 
-  it("trap 23: acknowledges only what is durable, also for an empty or repeated request", () => {
+  it("acknowledges only what is durable, also for an empty or repeated request (bug: acknowledgement before sync)", () => {
     const node = loneNode({ syncsAtOnce: false, terms: [1] });
     const entries = { prevLogIndex: 1, prevLogTerm: 1, terms: [1, 1] };
     node.receive(2, appendEntries(entries));
@@ -105,20 +105,20 @@ describe("append_entries", () => {
     assert.deepEqual(node.takeOutgoing(), []);
   });
 
-  it("trap 16: acknowledges the index that the request matched, not its last index", () => {
+  it("acknowledges the index that the request matched, not its last index (bug: wrong match index)", () => {
     const node = loneNode({ terms: [1, 1, 2, 2, 2], currentTerm: 3 });
     assert.equal(matchOf(node, { term: 3, prevLogIndex: 2, prevLogTerm: 1 }), 2);
     assert.equal(matchOf(node, { term: 3, prevLogIndex: 2, prevLogTerm: 1, terms: [2] }), 3);
     assert.equal(node.core.lastIndex, 5, "no conflict, so no truncation");
   });
 
-  it("trap 18, trap A2: a longer stale tail is neither acknowledged nor committed", () => {
+  it("a longer stale tail is neither acknowledged nor committed (bug: commit of unmatched entries)", () => {
     const node = loneNode({ terms: [1, 2, 2, 2], currentTerm: 3 });
     assert.equal(matchOf(node, { term: 3, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 4 }), 1);
     assert.equal(node.core.commitIndex, 1);
   });
 
-  it("trap 16: a follower does not report to a new leader the match index that it reached with the previous leader", () => {
+  it("a follower does not report to a new leader the match index that it reached with the previous leader (bug: wrong match index)", () => {
     const node = loneNode({ terms: [1, 1, 1], currentTerm: 1 });
     assert.equal(matchOf(node, { prevLogIndex: 3, prevLogTerm: 1 }), 3);
     node.receive(3, appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 }));
@@ -126,7 +126,7 @@ describe("append_entries", () => {
     assert.ok(answer.accepted && answer.matchIndex === 1);
   });
 
-  it("trap 17, trap A6: advances the commit index to min(leaderCommit, index of the last new entry) and never lowers it", () => {
+  it("advances the commit index to min(leaderCommit, index of the last new entry) and never lowers it (bug: commit of unmatched entries)", () => {
     const node = loneNode({ terms: [1, 1, 1, 1], currentTerm: 1 });
     const commitAfter = (fields: Parameters<typeof appendEntries>[0]): number => {
       matchOf(node, fields);
@@ -139,7 +139,7 @@ describe("append_entries", () => {
     assert.equal(commitAfter({ prevLogIndex: 4, prevLogTerm: 1, leaderCommit: 0 }), 3);
   });
 
-  it("trap 19: appends missing entries and never truncates for a stale or shorter request", () => {
+  it("appends missing entries and never truncates for a stale or shorter request (bug: needless truncation)", () => {
     const node = loneNode();
     matchOf(node, { terms: [1, 1] });
     matchOf(node, { terms: [1, 1, 1, 1] });
@@ -150,7 +150,7 @@ describe("append_entries", () => {
     assert.equal(node.core.lastIndex, 4);
   });
 
-  it("trap 19: truncates exactly from the first conflicting entry", () => {
+  it("truncates exactly from the first conflicting entry (bug: needless truncation)", () => {
     for (const terms of [[1, 2, 3], [2, 3]]) {
       const kept = [1, ...terms.slice(0, -1)];
       const node = loneNode({ terms: [...kept, 2, 2], currentTerm: 3 });
@@ -160,7 +160,7 @@ describe("append_entries", () => {
     }
   });
 
-  it("trap 20: throws instead of truncating committed entries", () => {
+  it("throws instead of truncating committed entries (bug: lost committed entries)", () => {
     const node = loneNode({ terms: [1, 1], currentTerm: 1 });
     matchOf(node, { prevLogIndex: 2, prevLogTerm: 1, leaderCommit: 2 });
     assert.throws(
@@ -170,7 +170,7 @@ describe("append_entries", () => {
     );
   });
 
-  it("trap 25: a sync of overwritten entries does not acknowledge their replacements", () => {
+  it("a sync of overwritten entries does not acknowledge their replacements (bug: stale sync completion)", () => {
     const node = loneNode({ syncsAtOnce: false, terms: [1], currentTerm: 1 });
     node.receive(2, appendEntries({ prevLogIndex: 1, prevLogTerm: 1, terms: [1, 1] }));
     node.receive(3, appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1, terms: [2, 2] }));
@@ -184,7 +184,7 @@ describe("append_entries", () => {
     assert.equal(late.matchIndex, 3);
   });
 
-  it("trap 26: throws if entries do not follow prevLogIndex or have a future term", () => {
+  it("throws if entries do not follow prevLogIndex or have a future term (bug: gap in the log)", () => {
     const node = loneNode({ terms: [1], currentTerm: 1 });
     const { entries } = appendEntries({ prevLogIndex: 2, terms: [1] });
     const broken = { ...appendEntries({ prevLogIndex: 1, prevLogTerm: 1 }), entries };
@@ -193,7 +193,7 @@ describe("append_entries", () => {
     assert.throws(() => loneNode({ terms: [1] }).receive(2, future), /above the current term/);
   });
 
-  it("trap 29: the rejection hint skips all terms above prevLogTerm", () => {
+  it("the rejection hint skips all terms above prevLogTerm (bug: slow backtracking)", () => {
     const node = loneNode({ terms: [1, 1, 3, 3, 3], currentTerm: 4 });
     const answer = responseTo(node, { term: 4, prevLogIndex: 5, prevLogTerm: 2 });
     assert.ok(!answer.accepted);
@@ -201,7 +201,7 @@ describe("append_entries", () => {
     assert.equal(answer.prevLogIndex, 5);
   });
 
-  it("trap 33: reverts to the previous configuration if the latest is truncated", () => {
+  it("reverts to the previous configuration if the latest is truncated (bug: configuration not rolled back)", () => {
     const node = loneNode({ currentTerm: 1 });
     const added = { term: 1, payload: "add", configuration: configurationOf([1, 2, 3, 4]) };
     node.receive(2, appendEntries({ slice: [...entriesOfTerms([1]), added] }));
@@ -212,7 +212,7 @@ describe("append_entries", () => {
     assert.equal(node.core.status().configurationIndex, 0);
   });
 
-  it("trap 34: an uncommitted configuration is still in effect after a restart", () => {
+  it("an uncommitted configuration is still in effect after a restart (bug: configuration applied late)", () => {
     const node = loneNode({ currentTerm: 1 });
     const alone = { term: 1, payload: "alone", configuration: configurationOf([1]) };
     node.receive(2, appendEntries({ slice: [alone] }));
@@ -231,7 +231,7 @@ describe("append_entries", () => {
     assert.throws(() => leader.receive(2, appendEntries()), /two leaders in term 1: 1 and 2/);
   });
 
-  it("trap 4: persists a new term before the entries of that term", () => {
+  it("persists a new term before the entries of that term (bug: log written before the term)", () => {
     const node = loneNode();
     node.step({ type: "message", from: 2, message: appendEntries({ term: 4, terms: [4] }) });
     node.crash({ point: "hardState" });

@@ -18,7 +18,7 @@ describe("commit", () => {
     assert.equal(node.appliedIndex, 2);
   });
 
-  it("trap 1: does not commit an entry of an older term by counting replicas", () => {
+  it("does not commit an entry of an older term by counting replicas (bug: old-term commit)", () => {
     const node = loneLeader({ terms: [1, 2], voters: [1, 2, 3] });
     for (const from of [2, 3]) node.receive(from, accepted({ term: 3, matchIndex: 2 }));
     assert.equal(node.core.commitIndex, 0, "entry 2 on all nodes is not enough");
@@ -26,7 +26,7 @@ describe("commit", () => {
     assert.equal(node.core.commitIndex, 3);
   });
 
-  it("trap A1: Figure 8: an old-term entry on a majority can still be overwritten", () => {
+  it("Figure 8: an old-term entry on a majority can still be overwritten (bug: old-term commit)", () => {
     // (a), (b): S1 led term 2 and replicated entry 2 to S2. S5 led term 3 and has its own entry 2.
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1], 4: [1], 5: [1, 3] };
     const cluster = new CoreCluster({ nodes: 5, logs });
@@ -63,14 +63,14 @@ describe("commit", () => {
     assert.deepEqual(cluster.node(1).log, cluster.node(5).log);
   });
 
-  it("trap 2, trap A5: the no-op of a new leader commits the entries before it", () => {
+  it("the no-op of a new leader commits the entries before it (bug: uncommitted old entries)", () => {
     const node = loneLeader({ terms: [1, 1, 1] });
     acknowledgeAll(node, [3]);
     assert.deepEqual([node.core.commitIndex, node.appliedIndex], [4, 4]);
     assert.deepEqual(node.log[3], { term: 2, payload: "noop@2", isNoop: true });
   });
 
-  it("trap 24: a leader counts itself only after its own sync", () => {
+  it("a leader counts itself only after its own sync (bug: unsynced leader copy counted)", () => {
     const node = loneLeader({ syncsAtOnce: false });
     node.receive(2, accepted({ matchIndex: 1 }));
     assert.equal(node.core.commitIndex, 0, "durable on only one of three");
@@ -78,7 +78,7 @@ describe("commit", () => {
     assert.equal(node.core.commitIndex, 1);
   });
 
-  it("trap 24: a leader can commit before its own sync, but applies only after it", () => {
+  it("a leader can commit before its own sync, but applies only after it (bug: unsynced leader copy counted)", () => {
     const node = loneLeader({ syncsAtOnce: false });
     for (const from of [2, 3]) node.receive(from, accepted({ matchIndex: 1 }));
     assert.equal(node.core.commitIndex, 1);
@@ -87,7 +87,7 @@ describe("commit", () => {
     assert.equal(node.appliedIndex, 1);
   });
 
-  it("trap 25: a leader does not count a sync of entries that were overwritten", () => {
+  it("a leader does not count a sync of entries that were overwritten (bug: stale sync completion)", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.receive(2, appendEntries({ terms: [1, 1] }));
     node.receive(3, appendEntries({ term: 2, terms: [2, 2] }));
@@ -106,7 +106,7 @@ describe("commit", () => {
     assert.equal(node.appliedIndex, 2);
   });
 
-  it("trap 12: learners receive entries but do not count towards the quorum", () => {
+  it("learners receive entries but do not count towards the quorum (bug: miscounted quorum)", () => {
     const configuration = configurationOf([1, 2, 3], { learners: [4, 5] });
     const node = loneLeader({ configuration });
     assert.deepEqual(node.core.status().followers.map(({ id }) => id), [2, 3, 4, 5]);
@@ -116,7 +116,7 @@ describe("commit", () => {
     assert.equal(node.core.commitIndex, 1);
   });
 
-  it("trap 22: sorts match indexes numerically to find the median", () => {
+  it("sorts match indexes numerically to find the median (bug: indexes sorted as strings)", () => {
     const node = loneLeader({ voters: [1, 2, 3, 4, 5] });
     for (let count = 0; count < 11; count += 1) node.run(proposalOf(Array(10).fill("a")));
     for (const [from, matchIndex] of [[2, 9], [3, 100], [4, 10], [5, 2]] as const) {

@@ -277,7 +277,7 @@ describe("planChange", () => {
     assert.match(plan(learners45, ["promote 4", "remove 1"], behind), /4 has not caught up$/);
   });
 
-  it("trap 14: rejects a known id with another data directory and suggests a fix", () => {
+  it("rejects a known id with another data directory and suggests a fix (bug: id reused with an empty disk)", () => {
     const change = memberChange({ action: "add", id: 2, instanceId: "f".repeat(32) });
     const { refusal } = planChange(voters123, [change], allUp);
     assert.equal(refusal?.reason, "refused");
@@ -307,7 +307,7 @@ describe("planChange", () => {
     assert.deepEqual(target?.learners, membersOf([4]));
   });
 
-  it("trap 14: rejects a join as a voter whose data directory is unknown", () => {
+  it("rejects a join as a voter whose data directory is unknown (bug: id reused with an empty disk)", () => {
     const voters = voters123.voters.map((member) => ({ ...member, instanceId: "" }));
     const change = memberChange({ action: "add", id: 3 });
     const { refusal } = planChange({ ...voters123, voters }, [change], allUp);

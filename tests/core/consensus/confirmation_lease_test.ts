@@ -45,7 +45,7 @@ describe("the leader lease", () => {
     assert.deepEqual(node.roundPromised, told, "round 2 has no responses yet");
   });
 
-  it("trap 42: ignores a response without a promise or for an older round", () => {
+  it("ignores a response without a promise or for an older round (bug: stale lease read)", () => {
     const node = readyLeader();
     node.fire("heartbeat");
     node.receive(2, promise(1, 0));
@@ -56,7 +56,7 @@ describe("the leader lease", () => {
     assert.equal(promisedRound(node), 1, "a rejection also carries a promise");
   });
 
-  it("trap 12: ignores a learner's promise", () => {
+  it("ignores a learner's promise (bug: miscounted quorum)", () => {
     const configuration = configurationOf([1, 2, 3], { learners: [4] });
     const node = readyLeader({ configuration });
     node.fire("heartbeat");
@@ -74,7 +74,7 @@ describe("the leader lease", () => {
     assert.equal(promisedRound(node), 1);
   });
 
-  it("trap 39: is not used until an entry of the current term is committed", () => {
+  it("is not used until an entry of the current term is committed (bug: read before the first commit)", () => {
     const node = loneLeader({ promiseMs: PROMISE_MS });
     node.fire("heartbeat");
     for (const id of [2, 3]) node.receive(id, accepted({ readSequence: 1, promiseMs: 1_000 }));
@@ -83,7 +83,7 @@ describe("the leader lease", () => {
     assert.equal(node.core.mayUseLease, true);
   });
 
-  it("trap 42: is unusable during a transfer, and for the rest of the term after TimeoutNow", () => {
+  it("is unusable during a transfer, and for the rest of the term after TimeoutNow (bug: stale lease read)", () => {
     const node = readyLeader();
     node.fire("heartbeat");
     for (const id of [2, 3]) node.receive(id, promise(1));
@@ -135,7 +135,7 @@ describe("a follower's lease promise (not to vote for a limited time)", () => {
     assert.equal(onlySent(off, "appendEntriesResponse").promiseMs, 0);
   });
 
-  it("trap 42: blocks votes, pre-votes and campaigns even after the leader id is cleared", () => {
+  it("blocks votes, pre-votes and campaigns even after the leader id is cleared (bug: stale lease read)", () => {
     const node = promised();
     // A late response with a higher term clears the leader id, but not the promise.
     node.receive(3, accepted({ term: 5 }));
@@ -152,7 +152,7 @@ describe("a follower's lease promise (not to vote for a limited time)", () => {
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
   });
 
-  it("trap 42: ignores a stale timer expiry that arrives after a renewal", () => {
+  it("ignores a stale timer expiry that arrives after a renewal (bug: stale lease read)", () => {
     const node = promised();
     node.takeOutgoing();
     // After a process pause, a renewal and the old timer's expiry arrive in the same batch.
@@ -165,7 +165,7 @@ describe("a follower's lease promise (not to vote for a limited time)", () => {
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
   });
 
-  it("trap 42: is assumed to be still in force after a restart, so the node does not vote or campaign until the promise expires", () => {
+  it("is assumed to be still in force after a restart, so the node does not vote or campaign until the promise expires (bug: stale lease read)", () => {
     const node = promised();
     node.crash();
     node.restart();

@@ -47,7 +47,7 @@ describe("read_index", () => {
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: 1 }]);
   });
 
-  it("trap A4: a leader serves no reads without confirmation from a quorum", () => {
+  it("a leader serves no reads without confirmation from a quorum (bug: read without a quorum)", () => {
     const node = readyLeader();
     read(node, 1);
     node.fire("heartbeat");
@@ -57,7 +57,7 @@ describe("read_index", () => {
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: null, reason: "lost" }]);
   });
 
-  it("trap 39: a new leader delays reads until its no-op is committed", () => {
+  it("a new leader delays reads until its no-op is committed (bug: read before the first commit)", () => {
     const node = loneLeader({ terms: [1, 1] });
     read(node, 1);
     node.fire("heartbeat");
@@ -88,14 +88,14 @@ describe("read_index", () => {
     assert.equal(cluster.node(2).core.commitIndex, index + 1, "with the no-op of its term");
   });
 
-  it("trap 40: a response to an older round does not confirm a read", () => {
+  it("a response to an older round does not confirm a read (bug: read confirmed by an old round)", () => {
     const node = readyLeader();
     read(node, 1);
     for (const from of [2, 3]) node.receive(from, accepted({ matchIndex: 1, readSequence: 0 }));
     assert.deepEqual(node.reads, []);
   });
 
-  it("trap 40: reads that arrive during a round wait for the next round", () => {
+  it("reads that arrive during a round wait for the next round (bug: read confirmed by an old round)", () => {
     const node = readyLeader();
     read(node, 1);
     read(node, 2);
@@ -108,7 +108,7 @@ describe("read_index", () => {
     assert.deepEqual(node.reads.map(({ readId }) => readId), [1, 2, 3]);
   });
 
-  it("trap 40: rounds from an earlier term do not confirm a read", () => {
+  it("rounds from an earlier term do not confirm a read (bug: read confirmed by an old round)", () => {
     const node = readyLeader();
     for (let readId = 1; readId <= 3; readId += 1) {
       read(node, readId);
@@ -126,7 +126,7 @@ describe("read_index", () => {
     assert.deepEqual(node.reads[3], { readId: 4, readIndex: 2 });
   });
 
-  it("trap 40: a restarted follower confirms only rounds received since the restart", () => {
+  it("a restarted follower confirms only rounds received since the restart (bug: read confirmed by an old round)", () => {
     const node = loneNode();
     node.receive(2, appendEntries({ readSequence: 8 }));
     node.crash();
@@ -137,7 +137,7 @@ describe("read_index", () => {
     assert.ok(answer?.type === "appendEntriesResponse" && answer.readSequence === 3);
   });
 
-  it("trap 40: a follower resets its read sequence for a new leader", () => {
+  it("a follower resets its read sequence for a new leader (bug: read confirmed by an old round)", () => {
     const node = loneNode();
     node.receive(2, appendEntries({ readSequence: 8 }));
     node.receive(3, appendEntries({ term: 2, readSequence: 1 }));
@@ -145,7 +145,7 @@ describe("read_index", () => {
     assert.ok(answer?.type === "appendEntriesResponse" && answer.readSequence === 1);
   });
 
-  it("trap 41: uses the commit index from the start of the round, not a later one", () => {
+  it("uses the commit index from the start of the round, not a later one (bug: wrong read index)", () => {
     const node = readyLeader();
     read(node, 1);
     node.run({ type: "propose", kind: 2, count: 1, bytes: 1, source: ["a"] });
@@ -155,7 +155,7 @@ describe("read_index", () => {
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: 1 }]);
   });
 
-  it("trap 12: learners do not count towards confirming a read", () => {
+  it("learners do not count towards confirming a read (bug: miscounted quorum)", () => {
     const node = readyLeader({ configuration: configurationOf([1, 2, 3], { learners: [4, 5] }) });
     read(node, 1);
     for (const from of [4, 5]) node.receive(from, accepted({ matchIndex: 1, readSequence: 1 }));
@@ -276,7 +276,7 @@ describe("read_index", () => {
     assert.deepEqual(answers, []);
   });
 
-  it("trap 30: reads beyond the limit fail immediately", () => {
+  it("reads beyond the limit fail immediately (bug: unbounded queue)", () => {
     const follower = loneNode();
     follower.receive(2, appendEntries());
     const leader = readyLeader();

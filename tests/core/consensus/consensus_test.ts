@@ -42,14 +42,14 @@ describe("consensus", () => {
     assert.equal(second.softState, null);
   });
 
-  it("trap 31: refuses to start with a commit index beyond its log", () => {
+  it("refuses to start with a commit index beyond its log (bug: inconsistent startup state)", () => {
     assert.throws(
       () => new Consensus({ ...fresh, commitIndex: 1 }),
       /commit index 1 is after the last index 0/,
     );
   });
 
-  it("trap 31: refuses to start if the log has a later term than the hard state", () => {
+  it("refuses to start if the log has a later term than the hard state (bug: inconsistent startup state)", () => {
     const termRuns = [{ term: 4, firstIndex: 1 }];
     assert.throws(
       () => new Consensus({ ...fresh, currentTerm: 3, lastIndex: 1, termRuns }),
@@ -57,7 +57,7 @@ describe("consensus", () => {
     );
   });
 
-  it("trap 4: persists only the last term and vote of a batch", () => {
+  it("persists only the last term and vote of a batch (bug: log written before the term)", () => {
     const core = new Consensus({ ...fresh, currentTerm: 1 });
     core.takeEffects();
     core.step({ type: "message", from: 2, message: requestVote({ term: 2 }) });

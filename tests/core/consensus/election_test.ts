@@ -82,7 +82,7 @@ describe("election", () => {
     assert.equal(node.takeOutgoing().length, 2);
   });
 
-  it("trap 12: learners do not count towards elections or check-quorum", () => {
+  it("learners do not count towards elections or check-quorum (bug: miscounted quorum)", () => {
     const configuration = configurationOf([1, 2, 3], { learners: [4, 5] });
     const node = loneNode({ configuration });
     node.fire("election");
@@ -98,7 +98,7 @@ describe("election", () => {
     assert.equal(node.core.isLeader, false, "two learners are no quorum");
   });
 
-  it("trap 8: a restarted node with a higher term makes the leader step down, and follows the next leader", () => {
+  it("a restarted node with a higher term makes the leader step down, and follows the next leader (bug: node that cannot rejoin)", () => {
     const cluster = electedCluster({ nodes: 3 });
     // Node 3 won an earlier pre-vote and raised its term, but its vote requests were lost.
     cluster.node(3).storage.currentTerm = 8;
@@ -115,7 +115,7 @@ describe("election", () => {
     assert.equal(cluster.node(1).core.term, 9);
   });
 
-  it("trap 15, trap A11: a single node leads after a restart, regardless of its last vote", () => {
+  it("a single node leads after a restart, regardless of its last vote (bug: leaderless single node)", () => {
     for (const votedFor of [0, 1, 2]) {
       const node = loneNode({ voters: [1], terms: [1, 1], currentTerm: 3, votedFor });
       node.fire("election");
@@ -127,7 +127,7 @@ describe("election", () => {
     }
   });
 
-  it("trap 15: a single node that crashed during its election leads in the next term", () => {
+  it("a single node that crashed during its election leads in the next term (bug: leaderless single node)", () => {
     for (const point of ["hardState", "logChanges"] as const) {
       const node = loneNode({ voters: [1] });
       node.step({ type: "timer", timer: "election" });
@@ -186,7 +186,7 @@ describe("election", () => {
     }
   });
 
-  it("trap A7: in a newer term, the leader is unknown until it sends AppendEntries", () => {
+  it("in a newer term, the leader is unknown until it sends AppendEntries (bug: wrong leader hint)", () => {
     const node = loneNode();
     node.receive(2, appendEntries());
     node.fire("leaderContact");
@@ -229,7 +229,7 @@ describe("election", () => {
     assert.equal(node.timers.has("election"), true);
   });
 
-  it("starts no pre-vote on leader silence after new leader contact, a rival's campaign, a lease promise, or a storage or state fault", () => {
+  it("starts no early pre-vote for an unreachable leader after new leader contact, a rival's campaign, a lease promise, or a storage or state fault", () => {
     const cases: Record<string, (node: CoreNode) => void> = {
       "heard again": (node) => node.receive(4, appendEntries({ term: 2 })),
       "a later term": (node) => node.receive(3, requestVote({ term: 3 })),

@@ -67,7 +67,7 @@ function restoring(snapshot: CoreSnapshot): { node: CoreNode; matchIndex: number
 }
 
 describe("install_snapshot at a follower", () => {
-  it("trap 43: acknowledges an already committed snapshot without changing the log", () => {
+  it("acknowledges an already committed snapshot without changing the log (bug: stale snapshot)", () => {
     const node = loneNode({ terms: [1, 1, 1] });
     node.receive(2, appendEntries({ prevLogIndex: 3, prevLogTerm: 1, leaderCommit: 3 }));
     node.takeOutgoing();
@@ -76,7 +76,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.terms, node.baseIndex, node.core.commitIndex], [[1, 1, 1], 0, 3]);
   });
 
-  it("trap 43: keeps a log that has the snapshot's last entry, and commits up to it", () => {
+  it("keeps a log that has the snapshot's last entry, and commits up to it (bug: stale snapshot)", () => {
     const node = loneNode({ terms: [1, 1, 1, 1] });
     receive(node, installSnapshot(snapshotOf([1, 1, 1])));
     assert.equal(onlySent(node, "installSnapshotResponse").status, "installed");
@@ -84,7 +84,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.core.commitIndex, node.appliedIndex], [3, 3]);
   });
 
-  it("trap 43: discards a conflicting log, including entries after the snapshot", () => {
+  it("discards a conflicting log, including entries after the snapshot (bug: stale snapshot)", () => {
     const node = loneNode({ terms: [1, 1, 2, 2, 2], currentTerm: 3 });
     receive(node, installSnapshot(snapshotOf([1, 1, 3])));
     const answer = onlySent(node, "installSnapshotResponse");
@@ -146,7 +146,7 @@ describe("install_snapshot at a follower", () => {
     assert.equal(node.core.status().durableIndex, 4);
   });
 
-  it("trap 35: adopts the snapshot's configuration and its index", () => {
+  it("adopts the snapshot's configuration and its index (bug: snapshot without its configuration)", () => {
     const old = configurationOf([1, 2, 3, 4]);
     const node = loneNode({ currentTerm: 1 });
     const entry = { term: 1, payload: "configuration", configuration: old };
@@ -162,7 +162,7 @@ describe("install_snapshot at a follower", () => {
     assert.equal(node.core.status().configurationIndex, 2);
   });
 
-  it("trap 44: restarts from the snapshot after a crash before the log was discarded", () => {
+  it("restarts from the snapshot after a crash before the log was discarded (bug: half-installed snapshot)", () => {
     const node = loneNode({ terms: [1, 1, 2, 2, 2], currentTerm: 3, syncsAtOnce: false });
     receive(node, installSnapshot(snapshotOf([1, 1, 3])));
     assert.equal(onlySent(node, "installSnapshotResponse").status, "installed");
@@ -280,7 +280,7 @@ describe("install_snapshot at a leader", () => {
     );
   });
 
-  it("trap 27: ignores responses from another replication session", () => {
+  it("ignores responses from another replication session (bug: stale replication state)", () => {
     const node = compactedLeader();
     const matchIndex = () => node.core.status().followers.find(({ id }) => id === 3)?.matchIndex;
     node.receive(3, accepted({ term: 2, matchIndex: 6, session: 4 }));
@@ -292,7 +292,7 @@ describe("install_snapshot at a leader", () => {
 });
 
 describe("replication sessions", () => {
-  it("trap 27: a member that is removed and added again gets a new session", () => {
+  it("a member that is removed and added again gets a new session (bug: stale replication state)", () => {
     const all = configurationOf([1, 2, 3]);
     const membership = new Membership([{ index: 1, configuration: all }]);
     membership.append({ index: 5, configuration: configurationOf([1, 2]) });

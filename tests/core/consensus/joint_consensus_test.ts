@@ -112,7 +112,7 @@ describe("joint consensus", () => {
     }
   });
 
-  it("trap 12: a commit needs separate majorities of the old and the new voters", () => {
+  it("a commit needs separate majorities of the old and the new voters (bug: miscounted quorum)", () => {
     const cases: { from: NodeId[]; commitIndex: number }[] = [
       { from: [2], commitIndex: 0 },
       { from: [2, 3], commitIndex: 0 },

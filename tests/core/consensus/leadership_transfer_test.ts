@@ -37,7 +37,7 @@ describe("leadership_transfer", () => {
     assert.equal(cluster.node(1).timers.has("transfer"), false);
   });
 
-  it("trap 9: brings the target up to date before it sends TimeoutNow", () => {
+  it("brings the target up to date before it sends TimeoutNow (bug: broken leadership transfer)", () => {
     const node = readyLeader();
     node.run(proposalOf(["a"]));
     node.receive(3, accepted({ matchIndex: 2 }));
@@ -78,7 +78,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(timeoutNowTo(node), [2]);
   });
 
-  it("trap 9: rejects proposals during a transfer and accepts them after it times out", () => {
+  it("rejects proposals during a transfer and accepts them after it times out (bug: broken leadership transfer)", () => {
     const node = readyLeader();
     transfer(node);
     node.run(proposalOf(["a"]));
@@ -92,7 +92,7 @@ describe("leadership_transfer", () => {
     assert.equal(node.refusals.length, 1);
   });
 
-  it("trap 9: only a transfer's election bypasses leader stickiness", () => {
+  it("only a transfer's election bypasses leader stickiness (bug: broken leadership transfer)", () => {
     const follower = loneNode({ currentTerm: 1 });
     follower.receive(2, appendEntries());
     follower.takeOutgoing();

@@ -104,7 +104,7 @@ describe("liveness", () => {
     assert.deepEqual([all.cluster.leader, second.core.term], [second, term]);
   });
 
-  it("trap 38: an isolated follower does not disrupt the leader when it returns", () => {
+  it("an isolated follower does not disrupt the leader when it returns (bug: disruptive node)", () => {
     const all = timed({ nodes: 5 });
     const leader = untilLeader(all);
     const { term } = leader.core;

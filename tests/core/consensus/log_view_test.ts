@@ -116,7 +116,7 @@ describe("log_view", () => {
     assert.ok(!viewOf([1, 2]).matches(3, 2));
   });
 
-  it("trap 21: matches any index before the base, because it is committed", () => {
+  it("matches any index before the base, because it is committed (bug: compaction mistaken for a conflict)", () => {
     const view = viewOf([4], { index: 7, term: 3 });
     assert.ok(view.matches(6, 1));
     assert.ok(view.matches(7, 3));
@@ -178,7 +178,7 @@ describe("durability", () => {
     assert.equal(durability.durableIndex, 4);
   });
 
-  it("trap 25: a completed sync does not cover entries that overwrote the synced ones", () => {
+  it("a completed sync does not cover entries that overwrote the synced ones (bug: stale sync completion)", () => {
     const durability = new Durability(1);
     durability.appended(1, 5);
     durability.truncated(2);
@@ -189,7 +189,7 @@ describe("durability", () => {
     assert.equal(durability.durableIndex, 6);
   });
 
-  it("trap 25: a truncation lowers the durable index", () => {
+  it("a truncation lowers the durable index (bug: stale sync completion)", () => {
     const durability = new Durability(9);
     durability.truncated(4);
     assert.equal(durability.durableIndex, 4);

@@ -55,7 +55,7 @@ describe("membership change", () => {
     assert.equal(cluster.node(2).appliedIndex, cluster.node(1).core.commitIndex);
   });
 
-  it("trap 34: a configuration is in effect at the leader when it is appended", () => {
+  it("a configuration is in effect at the leader when it is appended (bug: configuration applied late)", () => {
     const cluster = newCluster(3, 5);
     const { core } = cluster.node(1);
     const before = core.membershipVersion;
@@ -78,7 +78,7 @@ describe("membership change", () => {
     assert.equal(configurationIndex, 3, "no-op, joint, new");
   });
 
-  it("trap 32: rejects a change until the leader has committed an entry in its term", () => {
+  it("rejects a change until the leader has committed an entry in its term (bug: disjoint quorums)", () => {
     const node = loneLeader({ voters: [1, 2, 3] });
     const change = { action: "addLearner", id: 4, address: "node4:7000", instanceId: "" } as const;
     const input = { type: "changeMembership", changes: [change], force: true, source: 1 } as const;
@@ -88,7 +88,7 @@ describe("membership change", () => {
     assert.equal(node.core.lastIndex, 1);
   });
 
-  it("trap 32: allows only one change at a time", () => {
+  it("allows only one change at a time (bug: disjoint quorums)", () => {
     const cluster = newCluster(3, 5);
     cluster.isolate(1);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
@@ -105,7 +105,7 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 1), "1 2 | 4 5");
   });
 
-  it("trap 32: concurrent changes by two leaders never both commit", () => {
+  it("concurrent changes by two leaders never both commit (bug: disjoint quorums)", () => {
     // The scenario from the raft-dev mailing list: two leaders each add a different voter.
     const cluster = newCluster(4, 6);
     cluster.change(1, [{ action: "addLearner", id: 5 }, { action: "addLearner", id: 6 }]);
@@ -131,7 +131,7 @@ describe("membership change", () => {
     );
   });
 
-  it("trap 33: a change overwritten by a new leader is rolled back and reported as lost", () => {
+  it("a change overwritten by a new leader is rolled back and reported as lost (bug: configuration not rolled back)", () => {
     const cluster = newCluster(3, 4);
     cluster.isolate(1);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
@@ -144,7 +144,7 @@ describe("membership change", () => {
     assert.deepEqual(cluster.node(1).changes.at(-1)?.type, "lost");
   });
 
-  it("trap 36: a new leader completes a joint configuration that it finds in its log", () => {
+  it("a new leader completes a joint configuration that it finds in its log (bug: stuck joint configuration)", () => {
     const cluster = newCluster(4, 4);
     cluster.change(1, [{ action: "remove", id: 4 }], true);
     cluster.deliver();
@@ -156,7 +156,7 @@ describe("membership change", () => {
     assert.equal(cluster.node(2).changes.length, 0, "this leader has no caller");
   });
 
-  it("trap 36: a removed node still campaigns if it is the only node that has the uncommitted new configuration", () => {
+  it("a removed node still campaigns if it is the only node that has the uncommitted new configuration (bug: stuck joint configuration)", () => {
     const cluster = newCluster(2, 2);
     cluster.change(1, [{ action: "remove", id: 1 }]);
     cluster.deliver();
@@ -178,7 +178,7 @@ describe("membership change", () => {
     assert.equal(cluster.node(1).core.status().role, "follower", "its removal is committed");
   });
 
-  it("trap 36: back-pressure does not block the entry that ends joint consensus", () => {
+  it("back-pressure does not block the entry that ends joint consensus (bug: stuck joint configuration)", () => {
     const cluster = newCluster(3, 3);
     const full = { ...proposalOf(["a"]), bytes: 1e12 } as ReturnType<typeof proposalOf>;
     cluster.change(1, [{ action: "demote", id: 3 }]);
@@ -189,7 +189,7 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 1), "1 2 | 3");
   });
 
-  it("trap 37: a removed leader does not count itself, and steps down after the commit", () => {
+  it("a removed leader does not count itself, and steps down after the commit (bug: removed leader in the quorum)", () => {
     const cluster = newCluster(3, 3);
     cluster.change(1, [{ action: "remove", id: 1 }]);
     // The joint configuration needs two of three and both of 2 and 3.
@@ -208,7 +208,7 @@ describe("membership change", () => {
     assert.equal(cluster.node(2).core.membership.isRemoved, false);
   });
 
-  it("trap 37: a demoted leader transfers leadership to a voter and becomes a learner", () => {
+  it("a demoted leader transfers leadership to a voter and becomes a learner (bug: removed leader in the quorum)", () => {
     const cluster = newCluster(3, 3);
     const sent: string[] = [];
     cluster.change(1, [{ action: "demote", id: 1 }]);
@@ -283,7 +283,7 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 4), "1 2 3 | 4");
   });
 
-  it("trap 14: promotes a reserved slot only after a node has joined it and caught up", () => {
+  it("promotes a reserved slot only after a node has joined it and caught up (bug: id reused with an empty disk)", () => {
     const cluster = newCluster(3, 4);
     cluster.propose(1, "a", "b", "c");
     cluster.change(1, [{ action: "add", id: 4, instanceId: "" }]);
@@ -324,7 +324,7 @@ describe("membership change", () => {
     assert.equal(cluster.change(1, [{ action: "remove", id: 2 }]), undefined);
   });
 
-  it("a new leader defers a change that depends on a silent voter, and refuses it only after that voter's response has timed out", () => {
+  it("a new leader defers a change that depends on an unresponsive voter, and refuses it only after that voter's response has timed out", () => {
     const cluster = new CoreCluster({ nodes: 3, configuration: configurationOf([1, 2, 3]) });
     cluster.crash(3);
     cluster.elect(1);
@@ -362,7 +362,7 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 3), "1 2 | 3");
   });
 
-  it("trap 11, trap 38: a node votes even if it does not know yet that it is a voter", () => {
+  it("a node votes even if it does not know yet that it is a voter (bug: learner that withholds its vote)", () => {
     const cluster = newCluster(3, 4);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
     cluster.stabilize();

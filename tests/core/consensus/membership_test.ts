@@ -8,7 +8,7 @@ const second = { index: 5, configuration: configurationOf([1, 2, 3, 4]) };
 const third = { index: 8, configuration: configurationOf([2, 3, 4]) };
 
 describe("membership", () => {
-  it("trap 34: a configuration takes effect when it is appended", () => {
+  it("a configuration takes effect when it is appended (bug: configuration applied late)", () => {
     const membership = new Membership([first]);
     membership.append(second);
     assert.equal(membership.latest, second);
@@ -16,7 +16,7 @@ describe("membership", () => {
     assert.equal(membership.latest, third);
   });
 
-  it("trap 33: truncation restores the previous configuration", () => {
+  it("truncation restores the previous configuration (bug: configuration not rolled back)", () => {
     const membership = new Membership([first]);
     membership.append(second);
     membership.append(third);
@@ -26,7 +26,7 @@ describe("membership", () => {
     assert.equal(membership.latest, first);
   });
 
-  it("trap 33: retains the committed configuration as a fallback for truncation", () => {
+  it("retains the committed configuration as a fallback for truncation (bug: configuration not rolled back)", () => {
     const membership = new Membership([first]);
     membership.append(second);
     membership.append(third);

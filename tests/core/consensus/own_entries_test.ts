@@ -33,7 +33,7 @@ describe("proposal", () => {
     assert.deepEqual(node.log, []);
   });
 
-  it("trap 30: is rejected while the uncommitted bytes would exceed the limit", () => {
+  it("is rejected while the uncommitted bytes would exceed the limit (bug: unbounded queue)", () => {
     const node = loneLeader();
     node.run(bytesOf(UNCOMMITTED_BYTES_MAX - 1));
     node.run(bytesOf(2));
@@ -44,7 +44,7 @@ describe("proposal", () => {
     assert.equal(node.core.lastIndex, 3);
   });
 
-  it("trap 30: accepts a batch larger than the limit on uncommitted bytes if no other proposal is uncommitted", () => {
+  it("accepts a batch larger than the limit on uncommitted bytes if no other proposal is uncommitted (bug: unbounded queue)", () => {
     const node = loneLeader();
     node.run(bytesOf(2 * UNCOMMITTED_BYTES_MAX));
     assert.equal(node.core.lastIndex, 2);
@@ -52,7 +52,7 @@ describe("proposal", () => {
     assert.equal(node.refusals.length, 1);
   });
 
-  it("trap A12: resets the count of uncommitted bytes when a leader is re-elected", () => {
+  it("resets the count of uncommitted bytes when a leader is re-elected (bug: unbounded replication)", () => {
     const node = loneLeader({ voters: [1] });
     const other = loneLeader();
     other.run(bytesOf(UNCOMMITTED_BYTES_MAX));
@@ -64,7 +64,7 @@ describe("proposal", () => {
     assert.deepEqual([node.refusals, other.refusals], [[], []]);
   });
 
-  it("trap A8: an empty command is an entry like any other", () => {
+  it("an empty command is an entry like any other (bug: crash on an empty command)", () => {
     const node = loneLeader({ voters: [1] });
     node.run({ ...bytesOf(0), source: [""] });
     assert.equal(node.core.commitIndex, 2);
@@ -76,7 +76,7 @@ describe("proposal", () => {
     assert.throws(() => loneLeader().run(proposalOf([])), /cannot propose 0/);
   });
 
-  it("trap A10: reports lost leadership immediately, with the new term and no leader", () => {
+  it("reports lost leadership immediately, with the new term and no leader (bug: proposals left pending)", () => {
     const node = loneLeader();
     node.run(proposalOf(["a"]));
     node.core.step({ type: "message", from: 2, message: vote({ term: 4, voteGranted: false }) });

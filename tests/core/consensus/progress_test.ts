@@ -51,7 +51,7 @@ describe("progress", () => {
     }
   });
 
-  it("trap 30: pauses when the window is full and resumes after an acknowledgement", () => {
+  it("pauses when the window is full and resumes after an acknowledgement (bug: unbounded queue)", () => {
     const progress = replicating(0);
     for (let index = 1; index <= INFLIGHT_MESSAGES_MAX; index += 1) send(progress, index);
     assert.equal(progress.ready, false);
@@ -140,14 +140,14 @@ function windowOf(messages: number): Inflights {
 }
 
 describe("inflights", () => {
-  it("trap 30: is full at the message limit", () => {
+  it("is full at the message limit (bug: unbounded queue)", () => {
     assert.equal(windowOf(INFLIGHT_MESSAGES_MAX - 1).full, false);
     const inflights = windowOf(INFLIGHT_MESSAGES_MAX);
     assert.equal(inflights.full, true);
     assert.throws(() => inflights.add(INFLIGHT_MESSAGES_MAX + 1, 1), /full/);
   });
 
-  it("trap 30: is full at the byte limit", () => {
+  it("is full at the byte limit (bug: unbounded queue)", () => {
     const inflights = new Inflights();
     inflights.add(1, INFLIGHT_BYTES_MAX - 1);
     assert.equal(inflights.full, false);

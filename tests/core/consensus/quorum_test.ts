@@ -84,12 +84,12 @@ describe("quorum", () => {
     }));
   });
 
-  it("trap 22: quorumIndex sorts indexes as numbers", () => {
+  it("quorumIndex sorts indexes as numbers (bug: indexes sorted as strings)", () => {
     const reached = [0, 9, 100, 10];
     assert.equal(quorumIndex(configurationOf([1, 2, 3]), (id) => reached[id]!), 10);
   });
 
-  it("trap 12: learners do not count towards a quorum", () => {
+  it("learners do not count towards a quorum (bug: miscounted quorum)", () => {
     const one = configurationOf([1, 2, 3], { learners: [4, 5, 6] });
     assert.equal(hasQuorum(one, (id) => id === 1 || id >= 4), false);
     assert.equal(quorumIndex(one, (id) => id === 1 || id >= 4 ? 7 : 0), 0);
@@ -97,7 +97,7 @@ describe("quorum", () => {
     assert.equal(voteResult(one, votes), "pending");
   });
 
-  it("trap 37: a leader outside the voters does not count itself", () => {
+  it("a leader outside the voters does not count itself (bug: removed leader in the quorum)", () => {
     const one = configurationOf([2, 3, 4]);
     assert.equal(hasQuorum(one, (id) => id === 1 || id === 2), false);
     assert.equal(quorumIndex(one, (id) => id <= 2 ? 7 : 0), 0);

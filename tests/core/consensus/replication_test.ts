@@ -67,7 +67,7 @@ describe("replication", () => {
     assert.deepEqual(rangesTo2(node), ["2:3"]);
   });
 
-  it("trap A15: keeps sending heartbeats even if no follower responds", () => {
+  it("keeps sending heartbeats even if no follower responds (bug: heartbeats stop)", () => {
     const node = leaderOf2();
     for (let round = 0; round < 5; round += 1) {
       assert.ok(node.timers.has("heartbeat"));
@@ -92,7 +92,7 @@ describe("replication", () => {
     assert.deepEqual(rangesTo2(node), ["1:"]);
   });
 
-  it("trap 30: fetches no more entries until the previous ones are sent", () => {
+  it("fetches no more entries until the previous ones are sent (bug: unbounded queue)", () => {
     const node = leaderOf2({ entriesPerMessageMax: 2 });
     node.fetchesAtOnce = false;
     node.run(proposalOf(["a", "b", "c"]));
@@ -107,7 +107,7 @@ describe("replication", () => {
     assert.deepEqual(rangesTo2(node), ["3:5"]);
   });
 
-  it("trap 30: pauses when the window is full and resumes after an acknowledgement", () => {
+  it("pauses when the window is full and resumes after an acknowledgement (bug: unbounded queue)", () => {
     const node = leaderOf2();
     for (let count = 0; count <= INFLIGHT_MESSAGES_MAX; count += 1) node.run(proposalOf(["a"]));
     assert.equal(appendsTo2(node).length, INFLIGHT_MESSAGES_MAX);
@@ -115,7 +115,7 @@ describe("replication", () => {
     assert.equal(appendsTo2(node).length, 1);
   });
 
-  it("trap A12: once an unresponsive follower has the maximum number of messages in flight, it gets only empty heartbeats", () => {
+  it("once an unresponsive follower has the maximum number of messages in flight, it gets only empty heartbeats (bug: unbounded replication)", () => {
     const node = leaderOf2();
     for (let count = 0; count < 2 * INFLIGHT_MESSAGES_MAX; count += 1) node.run(proposalOf(["a"]));
     node.takeOutgoing();
@@ -260,7 +260,7 @@ describe("replication", () => {
     assert.equal(node.fetches.filter(({ to }) => to === 2).length, 1);
   });
 
-  it("trap 16: the match index follows acknowledgements and never decreases", () => {
+  it("the match index follows acknowledgements and never decreases (bug: wrong match index)", () => {
     const node = leaderOf2();
     node.run(proposalOf(["a", "b"]));
     const matchOf2 = (): number | undefined =>
@@ -273,7 +273,7 @@ describe("replication", () => {
     assert.equal(matchOf2(), 2);
   });
 
-  it("trap 16: an acknowledgement beyond the leader's log commits nothing", () => {
+  it("an acknowledgement beyond the leader's log commits nothing (bug: wrong match index)", () => {
     const node = leaderOf2();
     node.receive(2, accepted({ matchIndex: 99 }));
     assert.equal(node.core.commitIndex, 1);
@@ -307,7 +307,7 @@ describe("replication", () => {
     assert.deepEqual(node.log, before);
   });
 
-  it("trap 29: finds the match index in one round trip per conflicting term", () => {
+  it("finds the match index in one round trip per conflicting term (bug: slow backtracking)", () => {
     const terms1 = [1, 1, 1, ...Array(50).fill(4), ...Array(50).fill(5), ...Array(50).fill(6)];
     const terms2 = [1, 1, 1, ...Array(70).fill(2), ...Array(80).fill(3)];
     const cluster = electedCluster({ nodes: 3, logs: { 1: terms1, 2: terms2, 3: terms1 } });
@@ -318,7 +318,7 @@ describe("replication", () => {
     assert.ok(rejections.length <= 3, `${rejections.length} round trips for three terms`);
   });
 
-  it("trap 29: finds the end of a short log in one round trip", () => {
+  it("finds the end of a short log in one round trip (bug: slow backtracking)", () => {
     const cluster = new CoreCluster({ nodes: 3, logs: { 1: Array(300).fill(1), 2: [1] } });
     cluster.isolate(3);
     cluster.elect(1);

@@ -65,7 +65,7 @@ describe("request_vote", () => {
     assert.notEqual(node.timers.get("election"), armed);
   });
 
-  it("trap 3: keeps its term and vote across a crash", () => {
+  it("keeps its term and vote across a crash (bug: forgotten term or vote)", () => {
     const node = loneNode();
     node.receive(2, requestVote({ term: 7 }));
     node.crash();
@@ -76,7 +76,7 @@ describe("request_vote", () => {
     assert.deepEqual([answer.voteGranted, answer.term], [false, 7]);
   });
 
-  it("trap 3: sends no response if it crashes before the hard state is durable", () => {
+  it("sends no response if it crashes before the hard state is durable (bug: forgotten term or vote)", () => {
     const node = loneNode();
     node.step({ type: "message", from: 2, message: requestVote({ term: 7 }) });
     assert.deepEqual(node.outgoing, [], "nothing is sent before the effects run");
@@ -86,7 +86,7 @@ describe("request_vote", () => {
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
   });
 
-  it("trap 5, trap A3: compares the last terms first, then the indexes", () => {
+  it("compares the last terms first, then the indexes (bug: wrong up-to-date check)", () => {
     const cases = [
       { lastLogTerm: 3, lastLogIndex: 1, granted: true },
       { lastLogTerm: 2, lastLogIndex: 3, granted: true },
@@ -104,14 +104,14 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 14: a joiner votes only once its log lists its id with its own data directory", () => {
+  it("a joiner votes only once its log lists its id with its own data directory (bug: id reused with an empty disk)", () => {
     assert.equal(votesAs("a".repeat(32)), false, "another directory is the member");
     assert.equal(votesAs(""), false, "the reserved slot may belong to another");
     assert.equal(votesAs("b".repeat(32)), true);
     assert.equal(votesAs("", true), true, "its join entry is compacted");
   });
 
-  it("trap 6: a newer term clears the vote, and the same term keeps it", () => {
+  it("a newer term clears the vote, and the same term keeps it (bug: wrong vote after a term change)", () => {
     const node = loneNode({ terms: [2], currentTerm: 2, votedFor: 3 });
     // The candidate's log is behind, so the node adopts the term but does not vote.
     node.receive(2, requestVote({ term: 3 }));
@@ -123,7 +123,7 @@ describe("request_vote", () => {
     assert.equal(node.storage.votedFor, 3, "following a leader of the term keeps the vote");
   });
 
-  it("trap 7: a pre-vote request never changes the voter's state", () => {
+  it("a pre-vote request never changes the voter's state (bug: pre-vote with side effects)", () => {
     for (const lastLogIndex of [0, 9]) {
       const node = loneNode({ terms: [1], currentTerm: 4, votedFor: 3 });
       const before = observable(node);
@@ -135,7 +135,7 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 7: rejects a pre-vote for the current or an older term", () => {
+  it("rejects a pre-vote for the current or an older term (bug: pre-vote with side effects)", () => {
     for (const term of [3, 4]) {
       const node = loneNode({ currentTerm: 4 });
       node.receive(2, requestVote({ term, preVote: true }));
@@ -144,7 +144,7 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 7: grants pre-votes to several candidates in one term", () => {
+  it("grants pre-votes to several candidates in one term (bug: pre-vote with side effects)", () => {
     const node = loneNode();
     for (const from of [2, 3]) {
       node.receive(from, requestVote({ preVote: true }));
@@ -152,7 +152,7 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 7: counts votes and pre-votes separately", () => {
+  it("counts votes and pre-votes separately (bug: pre-vote with side effects)", () => {
     const node = loneNode({ voters: [1, 2, 3, 4, 5] });
     node.fire("election");
     node.receive(2, vote({ term: 1 }));
@@ -164,13 +164,13 @@ describe("request_vote", () => {
     assert.equal(node.core.status().role, "candidate", "a pre-vote is not a vote");
   });
 
-  it("trap 11: a learner votes, because the candidate may have a newer configuration", () => {
+  it("a learner votes, because the candidate may have a newer configuration (bug: learner that withholds its vote)", () => {
     const node = loneNode({ voters: [2, 3, 4] });
     node.receive(2, requestVote());
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
   });
 
-  it("trap 38: a follower with a live leader rejects the request and keeps its term", () => {
+  it("a follower with a live leader rejects the request and keeps its term (bug: disruptive node)", () => {
     for (const preVote of [true, false]) {
       const node = loneNode();
       node.receive(2, appendEntries());
@@ -185,7 +185,7 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 38: a leader rejects the request and keeps its term", () => {
+  it("a leader rejects the request and keeps its term (bug: disruptive node)", () => {
     const node = loneLeader();
     node.receive(3, requestVote({ term: 9, lastLogIndex: 9, lastLogTerm: 8 }));
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
@@ -193,7 +193,7 @@ describe("request_vote", () => {
     assert.equal(node.core.term, 1);
   });
 
-  it("trap 9: a leadership transfer's election bypasses leader stickiness", () => {
+  it("a leadership transfer's election bypasses leader stickiness (bug: broken leadership transfer)", () => {
     const node = loneNode();
     node.receive(2, appendEntries());
     node.takeOutgoing();
@@ -206,7 +206,7 @@ describe("request_vote", () => {
     assert.equal(leader.core.isLeader, false);
   });
 
-  it("trap 9: rejects a transfer target whose log is behind", () => {
+  it("rejects a transfer target whose log is behind (bug: broken leadership transfer)", () => {
     const node = loneNode({ terms: [1, 1] });
     node.receive(3, requestVote({ term: 2, leadershipTransfer: true, lastLogIndex: 1 }));
     assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);

@@ -31,7 +31,7 @@ function stateOf(options: { voters?: NodeId[]; terms?: Term[]; votedFor?: NodeId
 }
 
 describe("role", () => {
-  it("trap 6: becomeFollower clears the vote only in a new term, and persists both", () => {
+  it("becomeFollower clears the vote only in a new term, and persists both (bug: wrong vote after a term change)", () => {
     const state = stateOf({ votedFor: 3 });
     becomeFollower(state, 1, 2);
     assert.equal(state.votedFor, 3);
@@ -46,7 +46,7 @@ describe("role", () => {
     assert.throws(() => becomeFollower(stateOf(), 1, 1), /tried to follow itself/);
   });
 
-  it("trap 7: becomePreCandidate changes neither term nor vote and saves nothing", () => {
+  it("becomePreCandidate changes neither term nor vote and saves nothing (bug: pre-vote with side effects)", () => {
     const state = stateOf({ votedFor: 3 });
     becomePreCandidate(state);
     assert.deepEqual([state.currentTerm, state.votedFor, state.leaderId], [1, 3, null]);
@@ -91,7 +91,7 @@ describe("role", () => {
     }
   });
 
-  it("trap A10: stepping down clears the leader's state and timers", () => {
+  it("stepping down clears the leader's state and timers (bug: proposals left pending)", () => {
     const state = stateOf();
     becomeCandidate(state);
     becomeLeader(state);

@@ -29,7 +29,7 @@ describe("a log that starts after a snapshot", () => {
       [3, 1, [], 7],
     ] as const
   ) {
-    it(`trap 21: accepts an AppendEntries with ${terms.length} entries whose prevLogIndex ${prevLogIndex} is covered by the snapshot`, () => {
+    it(`accepts an AppendEntries with ${terms.length} entries whose prevLogIndex ${prevLogIndex} is covered by the snapshot (bug: compaction mistaken for a conflict)`, () => {
       const core = compactedCore();
       const message = appendEntries({ term: 3, prevLogIndex, prevLogTerm, terms });
       core.step({ type: "message", from: 2, message });
@@ -46,7 +46,7 @@ describe("a log that starts after a snapshot", () => {
     });
   }
 
-  it("trap 21: a rejection hint is never below the snapshot index", () => {
+  it("a rejection hint is never below the snapshot index (bug: compaction mistaken for a conflict)", () => {
     const core = compactedCore();
     const message = appendEntries({ term: 3, prevLogIndex: 7, prevLogTerm: 1 });
     core.step({ type: "message", from: 2, message });

@@ -120,7 +120,7 @@ describe("a node whose disk is full", () => {
 });
 
 describe("a node whose storage stalls", () => {
-  it("trap 50: transfers leadership without waiting for an election timeout", () => {
+  it("transfers leadership without waiting for an election timeout (bug: leader with a stalled disk)", () => {
     const cluster = electedCluster({ nodes: 3 });
     const node = cluster.node(1);
     node.syncsAtOnce = false;
@@ -137,7 +137,7 @@ describe("a node whose storage stalls", () => {
     assert.equal(node.core.leaderId, 2, "it follows the new leader");
   });
 
-  it("trap 50: does not campaign until its disk makes progress", () => {
+  it("does not campaign until its disk makes progress (bug: leader with a stalled disk)", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.receive(2, appendEntries({ terms: [1] }));
     node.run({ type: "storageStalled" });

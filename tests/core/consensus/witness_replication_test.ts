@@ -36,7 +36,7 @@ function textOf(outcome: ChangeOutcome | undefined): string | undefined {
   return `${outcome.refusal.reason}: ${describeRefusal(outcome.refusal).message}`;
 }
 
-describe("steerWitness (how the leader activates and idles the witness)", () => {
+describe("how the leader activates and idles the witness", () => {
   it("replicates to the witness after an election, and one election timeout later makes it idle and empties its log", () => {
     const configuration = configurationWithWitness([1, 2], 3);
     const cluster = electedCluster({ nodes: 3, configuration });

@@ -82,7 +82,7 @@ describe("ClusterClock", () => {
     await world.assertCorrectDate();
   });
 
-  it("holds the date, and warns once, if all clocks are set back", async () => {
+  it("stops advancing the date, and warns once, if all clocks are set back", async () => {
     const world = new ClockWorld();
     await world.form(3, TYPED);
     const dateMs = await world.date();

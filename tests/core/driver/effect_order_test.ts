@@ -62,7 +62,7 @@ async function startLeader(): Promise<DriverWorld> {
 }
 
 describe("effect order", () => {
-  it("trap 3: sends a vote only after it is durable", async () => {
+  it("sends a vote only after it is durable (bug: forgotten term or vote)", async () => {
     const world = await start();
     await world.receive(2, voteRequest(5));
     assert.deepEqual(world.takeEvents(), ["save term 5 vote 2"]);
@@ -70,7 +70,7 @@ describe("effect order", () => {
     assert.deepEqual(world.takeEvents(), ["send requestVoteResponse of term 5 to 2"]);
   });
 
-  it("trap 3: sends a vote rejection only after the new term is durable", async () => {
+  it("sends a vote rejection only after the new term is durable (bug: forgotten term or vote)", async () => {
     const world = await start(3);
     await world.receive(2, { ...voteRequest(9), lastLogTerm: 1 });
     assert.deepEqual(world.takeEvents(), ["save term 9 vote 0"]);
@@ -78,7 +78,7 @@ describe("effect order", () => {
     assert.deepEqual(world.takeEvents(), ["send requestVoteResponse of term 9 to 2"]);
   });
 
-  it("trap 3: sends pre-votes at once, vote requests after its own vote is durable", async () => {
+  it("sends pre-votes at once, vote requests after its own vote is durable (bug: forgotten term or vote)", async () => {
     const world = await start();
     await world.expire("election");
     assert.deepEqual(world.takeEvents(), [
@@ -94,7 +94,7 @@ describe("effect order", () => {
     ]);
   });
 
-  it("trap 4: saves a new term before appending, and syncs before responding", async () => {
+  it("saves a new term before appending, and syncs before responding (bug: log written before the term)", async () => {
     const world = await start();
     await world.receive(2, appendEntries(4, { prevLogIndex: 1, prevLogTerm: 1, count: 2 }));
     assert.deepEqual(world.takeEvents(), ["save term 4 vote 0"]);
@@ -105,7 +105,7 @@ describe("effect order", () => {
     assert.deepEqual(world.takeEvents(), ["send appendEntriesResponse of term 4 to 2"]);
   });
 
-  it("trap 3: processes no input while the hard state is being saved", async () => {
+  it("processes no input while the hard state is being saved (bug: forgotten term or vote)", async () => {
     const world = await start();
     await world.receive(2, voteRequest(5));
     world.takeEvents();
@@ -124,7 +124,7 @@ describe("effect order", () => {
     assert.equal(world.errorOf(proposal).code, "not_leader");
   });
 
-  it("trap 23: a follower acknowledges entries only after they are durable", async () => {
+  it("a follower acknowledges entries only after they are durable (bug: acknowledgement before sync)", async () => {
     const world = await start(2);
     await world.receive(2, appendEntries(2, { prevLogIndex: 4, prevLogTerm: 2, count: 1 }));
     assert.deepEqual(world.takeEvents(), ["append 5 to 5", "sync"]);
@@ -162,7 +162,11 @@ describe("effect order", () => {
     assert.ok(sentAt > 0 && sentAt < events.indexOf("sync"), events.join(", "));
     assert.equal(world.unflushedAtSync, 0, "entries are sent before the log is synced");
     await world.receive(2, accepted({ term: 2, matchIndex: 3, session: 1 }));
-    assert.equal(world.results.size, 0, "trap 24: the leader's own copy is not durable");
+    assert.equal(
+      world.results.size,
+      0,
+      "the leader's own copy is not durable (bug: unsynced leader copy counted)",
+    );
     await world.synced();
     const ending = world.results.get(proposal)!;
     assert.ok("outcome" in ending);
@@ -203,7 +207,7 @@ describe("effect order", () => {
     assert.ok(world.queryResults.has(query), "it never ended");
   });
 
-  it("trap 24: a single-node cluster applies entries only after its sync", async () => {
+  it("a single-node cluster applies entries only after its sync (bug: unsynced leader copy counted)", async () => {
     const world = await start(undefined, 1);
     await world.expire("election");
     assert.deepEqual(world.takeEvents(), ["save term 2 vote 1"]);
@@ -273,7 +277,7 @@ describe("a driver loop that fails or stops", () => {
     assert.equal(world.errorOf(proposal).applied, "no");
   });
 
-  it("trap 47, trap 50: stops if a sync fails; logged proposals end as unknown", async () => {
+  it("stops if a sync fails; logged proposals end as unknown (bug: failed sync ignored)", async () => {
     const world = await startLeader();
     const logged = world.propose();
     await world.clock.settle();
@@ -322,7 +326,7 @@ describe("a driver loop that fails or stops", () => {
 });
 
 describe("a driver loop that loses leadership", () => {
-  it("trap A10: fails pending proposals at once with an unknown outcome", async () => {
+  it("fails pending proposals at once with an unknown outcome (bug: proposals left pending)", async () => {
     const world = await startLeader();
     const proposal = world.propose();
     await world.clock.settle();

@@ -73,7 +73,7 @@ describe("LeaderLease", () => {
     assert.deepEqual([lease.isHeldIn(3), lease.isHeldIn(4)], [false, false]);
   });
 
-  it("trap 42: expires before the promise if clock drift is within the margin", () => {
+  it("expires before the promise if clock drift is within the margin (bug: stale lease read)", () => {
     for (const [leaderRate, followerRate] of [[1, 1], [0.95, 1.05], [1, 1.11], [0.9, 1]] as const) {
       assert.ok(followerRate / leaderRate <= 1 / (1 - LEASE_DRIFT_SHARE));
       const clock = new TestClock(leaderRate);
@@ -91,7 +91,7 @@ describe("LeaderLease", () => {
     }
   });
 
-  it("trap 42: the leader still holds its lease after the followers' promises expire if its clock drifts more than assumed", () => {
+  it("the leader still holds its lease after the followers' promises expire if its clock drifts more than assumed (bug: stale lease read)", () => {
     const clock = new TestClock(0.5);
     clock.wallOffsetMs = -10 * PROMISE_MS;
     const lease = heldLease(clock);
@@ -100,7 +100,7 @@ describe("LeaderLease", () => {
     assert.equal(lease.isHeldIn(3), true);
   });
 
-  it("trap 42: expires during a pause, even if only the wall clock advances", () => {
+  it("expires during a pause, even if only the wall clock advances (bug: stale lease read)", () => {
     const stopped = new TestClock();
     const paused = heldLease(stopped);
     stopped.trueMs = 60_000;

@@ -151,7 +151,7 @@ describe("stale reads by a new leader", () => {
     assert.equal(world.driver.stateAgeMs, 40);
   });
 
-  it("learns no age from an election if another leader commits its no-op", async () => {
+  it("does not treat its state as fresh after an election if another leader commits its no-op", async () => {
     const world = await electLeader();
     await world.receive(2, { ...heartbeatOf2(3), leaderCommit: 2 });
     await world.saved();
@@ -176,7 +176,7 @@ describe("lease reads by a driver", () => {
     assert.deepEqual(world.takeEvents(), confirmation);
   });
 
-  it("trap 41: a lease read waits until all committed entries are applied", async () => {
+  it("a lease read waits until all committed entries are applied (bug: wrong read index)", async () => {
     const world = await startLeaderWithLease();
     world.propose();
     await world.clock.settle();
@@ -188,7 +188,7 @@ describe("lease reads by a driver", () => {
     assert.equal(world.queryResults.get(query), "answered");
   });
 
-  it("trap 42: uses no lease during a transfer", async () => {
+  it("uses no lease during a transfer (bug: stale lease read)", async () => {
     const world = await startLeaderWithLease();
     void world.driver.transferLeadership(2);
     await world.clock.settle();
@@ -198,7 +198,7 @@ describe("lease reads by a driver", () => {
 });
 
 describe("a driver whose storage stalls", () => {
-  it("trap 50: steps down, fails proposals as unknown, and does not campaign", async () => {
+  it("steps down, fails proposals as unknown, and does not campaign (bug: leader with a stalled disk)", async () => {
     const world = await startLeader();
     const proposal = world.propose();
     await world.clock.settle();

@@ -95,7 +95,7 @@ describe("logContents", () => {
     }
   });
 
-  it("trap 35: returns the snapshot's configuration, followed by only those configurations in the log that come after the snapshot", async () => {
+  it("returns the snapshot's configuration, followed by only those configurations in the log that come after the snapshot (bug: snapshot without its configuration)", async () => {
     const log = await recoveredLog(4, [2, 2, 3, 3, 4, 4], [5, 8]);
     const { configurations } = contentsOf(log, snapshotAt(6, 5));
     assert.deepEqual(configurations.map(({ index }) => index), [5, 8]);

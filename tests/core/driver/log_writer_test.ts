@@ -55,7 +55,7 @@ class WriterWorld {
 }
 
 describe("LogWriter", () => {
-  it("trap 50: repeatedly reports a sync that does not complete", async () => {
+  it("repeatedly reports a sync that does not complete (bug: leader with a stalled disk)", async () => {
     const world = new WriterWorld().started();
     await world.clock.pass(STALL_MS - 1);
     assert.equal(world.stalls, 0);
@@ -112,7 +112,7 @@ describe("LogWriter", () => {
     assert.deepEqual([world.stalls, world.clock.waiting], [0, 0]);
   });
 
-  it("trap 13: does not report a process pause as a stall", async () => {
+  it("does not report a process pause as a stall (bug: pause mistaken for a failure)", async () => {
     const world = new WriterWorld().started();
     world.clock.atMs += 10 * STALL_MS;
     await world.clock.pass(0);

@@ -133,17 +133,17 @@ const bad: readonly { name: string; source: AppendEntriesFrame; reason: RegExp }
     reason: /The message contains 4 entries: expected 3/,
   },
   {
-    name: "trap 26: records that do not follow prevLogIndex",
+    name: "records that do not follow prevLogIndex (bug: gap in the log)",
     source: frame({ prevLogIndex: 5 }),
     reason: /is out of sequence: index 5, expected 6/,
   },
   {
-    name: "trap 26: a gap between record indexes",
+    name: "a gap between record indexes (bug: gap in the log)",
     source: frameOfEntries({ index: 5, term: 2 }, { index: 7, term: 2 }),
     reason: /is out of sequence: index 7, expected 6/,
   },
   {
-    name: "trap 26: the same record twice",
+    name: "the same record twice (bug: gap in the log)",
     source: frameOfEntries({ index: 5, term: 2 }, { index: 5, term: 2 }),
     reason: /is out of sequence: index 5, expected 6/,
   },
@@ -208,13 +208,13 @@ describe("verifiedMessage", () => {
   });
 
   for (const { name, source, reason } of bad) {
-    it(`trap 55: rejects ${name}`, () => {
+    it(`rejects ${name} (bug: crash on malformed input)`, () => {
       const error = thrownBy(() => verifiedMessage(source), ProtocolError);
       assert.match(error.message, reason);
     });
   }
 
-  it("trap 55: rejects a record with any bit flipped, always with ProtocolError", () => {
+  it("rejects a record with any bit flipped, always with ProtocolError (bug: crash on malformed input)", () => {
     const good = createBatch({ firstIndex: 5, count: 1, term: 2, payloadBytes: 9 }).bytes;
     for (let bit = 0; bit < good.length * 8; bit += 1) {
       const bytes = good.slice();

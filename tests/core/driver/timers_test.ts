@@ -146,7 +146,7 @@ describe("Timers", () => {
     assert.ok(atMs >= 4_499 && atMs <= 4_501, `expired at ${atMs}`);
   });
 
-  it("trap 42: report an expiry as obsolete if the timer was armed again or cancelled before the expiry was processed", () => {
+  it("report an expiry as obsolete if the timer was armed again or cancelled before the expiry was processed (bug: stale lease read)", () => {
     const world = new TimersWorld();
     world.arm("promise");
     world.clock.advance(1_000);
@@ -219,7 +219,7 @@ describe("Timers", () => {
     assert.equal(world.clock.setCount, 2);
   });
 
-  it("trap 13: an election timer that fires a full timeout late, as after a process pause, restarts instead of starting an election", () => {
+  it("an election timer that fires a full timeout late, as after a process pause, restarts instead of starting an election (bug: pause mistaken for a failure)", () => {
     const world = new TimersWorld();
     world.arm("election");
     world.clock.pause(10_000);
@@ -230,7 +230,7 @@ describe("Timers", () => {
     assert.deepEqual(world.names(), ["election"]);
   });
 
-  it("trap 13: an election timer still fires, instead of being restarted, if a process pause delayed it only slightly", () => {
+  it("an election timer still fires, instead of being restarted, if a process pause delayed it only slightly (bug: pause mistaken for a failure)", () => {
     const world = new TimersWorld();
     world.fraction = 0;
     world.arm("election");
@@ -238,7 +238,7 @@ describe("Timers", () => {
     assert.deepEqual(world.expired, [["election", 2_000]]);
   });
 
-  it("trap 13: overdue heartbeat and quorum timers fire immediately when a paused process resumes", () => {
+  it("overdue heartbeat and quorum timers fire immediately when a paused process resumes (bug: pause mistaken for a failure)", () => {
     const world = new TimersWorld();
     world.arm("heartbeat");
     world.arm("quorum");
@@ -294,7 +294,7 @@ describe("Timers of a node whose leader is unreachable", () => {
     assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", "turn 1100", "election 1575"]);
   });
 
-  it("trap 13: do not start a campaign before the election timeout if the leader only seemed silent because this process was paused", () => {
+  it("do not start a campaign before the election timeout if the leader only seemed unreachable because this process was paused (bug: pause mistaken for a failure)", () => {
     for (const fromMs of [0, 1_050]) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
       world.heartbeatAt(0);
@@ -332,7 +332,7 @@ describe("SuccessionTurns", () => {
   });
 });
 
-describe("succession", () => {
+describe("leader failover", () => {
   it("elects a new leader within 250 ms after the leader's process is killed", async () => {
     for (const [count, seed] of [[3, "a"], [3, "b"], [5, "c"], [5, "d"]] as const) {
       const world = await MembershipWorld.grown(seed, count);

@@ -77,7 +77,7 @@ describe("CommandGate.endCalls", () => {
 });
 
 describe("a node with a state machine that has files", () => {
-  it("applies each command once across restarts, and ignores the files of a crash", () =>
+  it("applies each command once across restarts, and ignores files left by a crash", () =>
     inFolder(async (path) => {
       const all = new FileMachines();
       const [dataPath, outside] = [`${path}/data`, `${path}/outside`];

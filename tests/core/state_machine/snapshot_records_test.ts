@@ -71,7 +71,7 @@ describe("snapshot_records", () => {
     );
   });
 
-  it("trap 56: refuses an integer beyond 2^53 − 1 instead of rounding it", () => {
+  it("refuses an integer beyond 2^53 − 1 instead of rounding it (bug: lost integer precision)", () => {
     const reader = new SnapshotRecordReader(FORMAT);
     reader.push(new Uint8Array(10).fill(0xff));
     assert.throws(() => reader.peekIntegers(1), BadDataError);

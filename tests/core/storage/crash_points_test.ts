@@ -26,7 +26,7 @@ const operations = [
 
 describe("crash points", () => {
   for (const operation of sliceOf(operations, { oneIn: 11 })) {
-    it(`trap A13, trap 44, trap 49: lose no acknowledged data: ${operation.name}`, async () => {
+    it(`lose no acknowledged data: ${operation.name}`, async () => {
       const counts = await exploreCrashes(operation, { crashesMax: CRASHES_IN_A_ROW });
       printCounts(`crash points, up to ${CRASHES_IN_A_ROW} in a row: ${operation.name}`, {
         "calls to the disk": counts.calls,

@@ -93,7 +93,7 @@ const shapes = await buildShapes();
 
 describe("a log with every kind of damage", () => {
   for (const shape of sliceOf(shapes, { oneIn: 7 })) {
-    it(`trap 48: loses nothing silently: ${shape.name}`, async () => {
+    it(`loses nothing silently: ${shape.name} (bug: corruption confused with a torn write)`, async () => {
       const flips = new Outcomes();
       const cuts = new Outcomes();
       const tears = new Outcomes();
@@ -167,7 +167,7 @@ async function tearEverySet(shape: BuiltShape, ends: Outcomes): Promise<void> {
 }
 
 describe("the other files with every kind of damage", () => {
-  it("trap 3: never forgets a vote, whatever byte flips in one copy or in both", async () => {
+  it("never forgets a vote, whatever byte flips in one copy or in both (bug: forgotten term or vote)", async () => {
     const path = "/data/hard_state";
     const files = new MemoryFiles();
     await HardStateFile.create(files.runtime, path);

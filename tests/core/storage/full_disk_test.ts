@@ -13,7 +13,7 @@ const appendOne = (log: SegmentedLog, firstIndex: number, payloadBytes: number) 
   appendTestEntries(log, { firstIndex, count: 1, term: 1, payloadBytes });
 
 describe("SegmentedLog on a full disk", () => {
-  it("trap 49: fails, and recovers all durable entries once space is free", async () => {
+  it("fails, and recovers all durable entries once space is free", async () => {
     const machine = await LogMachine.started(1, { capacityBytes: 150_000 });
     let durable = 0;
     await machine.run(async () => {

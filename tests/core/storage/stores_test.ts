@@ -43,7 +43,7 @@ describe("discardStaleLog", () => {
     assert.equal(await isDiscarded(await recoveredLog(4, []), snapshotAt(3)), false);
   });
 
-  it("trap 44: empties a log that ends before the snapshot", async () => {
+  it("empties a log that ends before the snapshot (bug: half-installed snapshot)", async () => {
     for (
       const found of [
         await recoveredLog(1, [1, 1]),
@@ -59,7 +59,7 @@ describe("discardStaleLog", () => {
     }
   });
 
-  it("trap 43, trap 44: empties a log that conflicts with the snapshot's end", async () => {
+  it("empties a log that conflicts with the snapshot's end (bug: stale snapshot)", async () => {
     for (const terms of [[1, 1, 2, 2, 2], [1, 1, 4, 4], [1, 1, 2]]) {
       const log = await recoveredLog(1, terms);
       assert.equal(await isDiscarded(log, snapshotAt(3)), true, terms.join(" "));

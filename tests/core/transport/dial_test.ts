@@ -63,13 +63,17 @@ describe("Dial", () => {
 
   for (
     const [name, answer, reason] of [
-      ["what is no answer", new TextEncoder().encode("HTTP/1.1 400 Bad"), /HTTP response/],
+      [
+        "a response in another protocol",
+        new TextEncoder().encode("HTTP/1.1 400 Bad"),
+        /HTTP response/,
+      ],
       [
         "another message",
         encodePeerMessage({ type: "hello", hello: helloFrom(2, 1) }),
         /expected the handshake reply/,
       ],
-      ["silence", new Uint8Array(0), /no handshake response within 2000 ms/],
+      ["a handshake timeout", new Uint8Array(0), /no handshake response within 2000 ms/],
     ] as const
   ) {
     it(`closes the connection on ${name}`, async () => {

@@ -214,7 +214,7 @@ describe("PeerLink", () => {
       ["a second hello reply", replyBytes(replyOf(2)), /sent a helloReply instead/],
     ] as const
   ) {
-    it(`trap 55: closes the connection and redials on ${name}`, async () => {
+    it(`closes the connection and redials on ${name} (bug: crash on malformed input)`, async () => {
       const world = new LinkWorld(name);
       const link = await world.connected();
       world.peer.last.write(bytes);

@@ -191,7 +191,7 @@ describe("TcpTransport", () => {
     assert.deepEqual(two.readIdsFrom(1), [3]);
   });
 
-  it("trap 28: replaces an older connection from the same peer", async () => {
+  it("replaces an older connection from the same peer (bug: stale connection)", async () => {
     const { world, one } = await startNodeOne("restart", [2]);
     const before = await world.dialAs(2);
     before.write(encodePeerMessage(readRequest(1)));
@@ -206,7 +206,7 @@ describe("TcpTransport", () => {
     assert.equal(after.isClosed, false);
   });
 
-  it("trap 28: never delivers an old connection's messages after the new one's", async () => {
+  it("never delivers an old connection's messages after the new one's (bug: stale connection)", async () => {
     const { world, one } = await startNodeOne("late", [2]);
     const before = await world.dialAs(2);
     world.world.network.cut({ from: ["node-2"], to: ["node-1"], bothWays: false });
@@ -246,7 +246,7 @@ describe("TcpTransport", () => {
       ],
     ] as const
   ) {
-    it(`trap 55: ${name} after the handshake closes only that connection`, async () => {
+    it(`${name} after the handshake closes only that connection (bug: crash on malformed input)`, async () => {
       const { world, one } = await startNodeOne(name, [2, 3]);
       const bad = await world.dialAs(2);
       const good = await world.dialAs(3);
@@ -265,7 +265,7 @@ describe("TcpTransport", () => {
     });
   }
 
-  it("trap 55: a message that the node rejects closes only that connection", async () => {
+  it("a message that the node rejects closes only that connection (bug: crash on malformed input)", async () => {
     const { world, one } = await startNodeOne("refuse", [2]);
     const end = await world.dialAs(2);
     one.fault = new ProtocolError("Record at offset 0 is bad");

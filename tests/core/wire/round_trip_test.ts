@@ -129,7 +129,7 @@ test("AppendEntries carries records of any count and size, in one part or in man
   }
 });
 
-test("AppendEntries asserts that its records follow prevLogIndex (trap 26)", () => {
+test("AppendEntries asserts that its records follow prevLogIndex", () => {
   const one = records(42, [bytesOf("a")]);
   const encode = (first: number, bytes: Uint8Array) => () => {
     const message = appendEntries(1);
@@ -144,7 +144,7 @@ test("AppendEntries asserts that its records follow prevLogIndex (trap 26)", () 
   assert.throws(() => encodePeerMessage(peerMessages[2]!, [one]), AssertionError);
 });
 
-test("AppendEntries rejects a wrong first index or record count (trap 26)", () => {
+test("AppendEntries rejects a wrong first index or record count", () => {
   const frame = encodePeerMessage(appendEntries(2), [records(42, [bytesOf("a"), bytesOf("b")])]);
   const changed = (offset: number, value: number) => {
     const other = frame.slice();
@@ -199,7 +199,7 @@ test("a handshake with a bad magic number or version range is rejected", () => {
   assert.throws(() => decodeHelloFrame(odd), /range in the handshake: 4 to 3/);
 });
 
-test("integers beyond 2^53 − 1 are rejected, never rounded (trap 56)", () => {
+test("integers beyond 2^53 − 1 are rejected, never rounded", () => {
   const message = { type: "readIndexRequest", term: Number.MAX_SAFE_INTEGER, readId: 3 } as const;
   assert.deepEqual(decodePeerFrame(encodePeerMessage(message)), message);
   for (const term of [-1, 1.5, 2 ** 53, Number.NaN, Infinity]) {

@@ -15,7 +15,7 @@ describe("heapSettings", () => {
     assert.deepEqual(delays, [undefined, "100", "100", undefined]);
   });
 
-  it("collects more often only if the node certainly runs the built-in store", () => {
+  it("collects garbage more often only if the node certainly runs the built-in store", () => {
     const youngMiB = (args: string[], environment = {}, limitMiB = 0) => {
       const settings = heapSettings(limitMiB * MIB, usesBuiltInStore(args, environment));
       return Number(settings["BUN_JSC_gcMaxHeapSize"]) / MIB;

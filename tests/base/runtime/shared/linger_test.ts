@@ -105,7 +105,7 @@ describe("an accepted connection", () => {
     await Promise.all(cases.flatMap((one) => [readLate(false, one), readLate(true, one)]));
   });
 
-  it("does not count a stall of its own process as silence of the client", async () => {
+  it("does not count a pause of its own process towards the client's idle time", async () => {
     const { socket, state } = await request(false, { bytes: 100, server: "closes" });
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1.1 * LINGER_MS);
     // The timers that became due during the stall run first.

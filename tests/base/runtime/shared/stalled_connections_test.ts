@@ -79,7 +79,7 @@ describe("StalledConnections", () => {
     connections.remove(one);
   });
 
-  it("closes a connection whose write buffer does not shrink, on a system without tables", () => {
+  it("closes a connection whose write buffer does not shrink, on a system without TCP connection tables", () => {
     const one = { ...connection(IPV4.remoteHost), unsentBytes: 10 };
     const connections = new StalledConnections();
     connections.add(one);

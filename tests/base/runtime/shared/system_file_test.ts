@@ -113,7 +113,7 @@ test("writeEach writes the first part (the header) last", async () => {
   });
 });
 
-test("trap 49: reserve preallocates disk space if the runtime supports it", async () => {
+test("reserve preallocates disk space if the runtime supports it", async () => {
   const bytes = 4 * 1024 * 1024;
   const { runtime, directory, dispose } = await createRealHarness();
   try {

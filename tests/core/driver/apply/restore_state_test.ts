@@ -78,7 +78,7 @@ async function start(runtime: Runtime): Promise<{ last: number; keys: number }> 
 
 describe("restoreState", () => {
   for (const kind of ["crash-after", "kill"] as const) {
-    it(`trap 49: advances the log indexes of a recovered cluster exactly once, even after a ${kind} at any disk call`, async () => {
+    it(`advances the log indexes of a recovered cluster exactly once, even after a ${kind} at any disk call`, async () => {
       let calls = 0;
       for (const call of numbersOf({ oneIn: 13 })) {
         calls = call;
@@ -96,7 +96,7 @@ describe("restoreState", () => {
     });
   }
 
-  it("does not make the revisions leap after a disaster recovery if an older release has already run on the recovered directory", async () => {
+  it("does not raise the revisions after a disaster recovery if an older release has already run on the recovered directory", async () => {
     const machine = await LogMachine.started("older");
     await machine.run(async (runtime) => {
       await makeRecovered(runtime, true);

@@ -95,7 +95,7 @@ describe("Proposals", () => {
     assert.deepEqual(rest, flood.slice(-rest.length), "per-client order is kept");
   });
 
-  it("trap 30: rejects commands as not applied if the queue is full", () => {
+  it("rejects commands as not applied if the queue is full (bug: unbounded queue)", () => {
     const { proposer, proposals } = emptyQueue();
     for (let i = 0; i <= PROPOSALS_WAITING_MAX; i += 1) proposals.add(proposer.make(1));
     assert.deepEqual([...proposer.failures.keys()], [PROPOSALS_WAITING_MAX]);
@@ -106,7 +106,7 @@ describe("Proposals", () => {
     assert.equal(proposer.failures.size, 1);
   });
 
-  it("trap 30: limits queued bytes, but accepts any size if the queue is empty", () => {
+  it("limits queued bytes, but accepts any size if the queue is empty (bug: unbounded queue)", () => {
     const { proposer, proposals } = emptyQueue();
     const [huge, small, more] = [PROPOSALS_WAITING_BYTES_MAX + 1, 1, 1].map((bytes) =>
       proposer.make(bytes)
@@ -158,7 +158,7 @@ describe("Proposals", () => {
     proposals.failWaiting(() => assert.fail("nothing waits"));
   });
 
-  it("trap A10: fails logged proposals as unknown when leadership ends", () => {
+  it("fails logged proposals as unknown when leadership ends (bug: proposals left pending)", () => {
     const { proposer, proposals } = emptyQueue();
     proposals.logged(proposer.batch(3), 5);
     proposals.logged(proposer.batch(2), 8);

@@ -223,7 +223,7 @@ describe("Reads", () => {
     assert.equal(world.reads.isEmpty, true);
   });
 
-  it("trap 41: serves a query only after the confirmed index is applied", () => {
+  it("serves a query only after the confirmed index is applied (bug: wrong read index)", () => {
     const world = new ReadsWorld();
     world.add(2);
     world.confirm(world.reads.startBatch(), 12);
@@ -238,7 +238,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [0, 1, 2]);
   });
 
-  it("trap 40: a query that arrives during a confirmation waits for the next one", () => {
+  it("a query that arrives during a confirmation waits for the next one (bug: read confirmed by an old round)", () => {
     const world = new ReadsWorld();
     world.add();
     const first = world.reads.startBatch();
@@ -252,7 +252,7 @@ describe("Reads", () => {
     assert.equal(world.driver.wakeCount, 1, "no other query is waiting");
   });
 
-  it("trap 40: ignores a duplicate confirmation or one for another read id", () => {
+  it("ignores a duplicate confirmation or one for another read id (bug: read confirmed by an old round)", () => {
     const world = new ReadsWorld();
     world.confirm(FIRST_READ_ID, 5);
     world.add();
@@ -361,7 +361,7 @@ describe("Reads", () => {
     assert.equal(world.seen.join(", "), "held, answered, next, let go");
   });
 
-  it("trap 30: rejects confirmed queries if the queue is full", () => {
+  it("rejects confirmed queries if the queue is full (bug: unbounded queue)", () => {
     const world = new ReadsWorld();
     for (let i = 0; i <= READS_WAITING_MAX; i += 1) {
       world.reads.addConfirmed(world.makeQuery(), 11);
@@ -370,7 +370,7 @@ describe("Reads", () => {
     assert.equal(world.failures.get(READS_WAITING_MAX)!.code, "overloaded");
   });
 
-  it("trap 30: rejects unconfirmed queries if the queue is full", () => {
+  it("rejects unconfirmed queries if the queue is full (bug: unbounded queue)", () => {
     const world = new ReadsWorld();
     world.add(READS_WAITING_MAX);
     world.reads.startBatch();

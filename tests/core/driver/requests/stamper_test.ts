@@ -81,7 +81,7 @@ describe("a leader that stamps commands", () => {
     assert.equal(new Set(await world.rows()).size, 20);
   });
 
-  it("loses no field during a deployment, and stamps the upgrade", async () => {
+  it("drops no input field during a rolling deployment, and stamps the upgrade entry", async () => {
     const upgraded = new Set<number>();
     const createMachine = (id: number) => upgraded.has(id) ? second() : first();
     const world = new ShopWorld(3, { nodeCount: 3, createMachine, mustAgree: true });

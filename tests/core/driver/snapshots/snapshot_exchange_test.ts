@@ -202,7 +202,7 @@ describe("sending and receiving a snapshot", () => {
     ]);
   });
 
-  it("trap 45: resumes at the follower's offset after each lost connection", async () => {
+  it("resumes at the follower's offset after each lost connection (bug: mixed snapshot chunks)", async () => {
     const exchange = new Exchange();
     for (let lost = 0; exchange.received.length === 0; lost += 1) {
       assert.ok(lost < 20, "it never ends");
@@ -218,7 +218,7 @@ describe("sending and receiving a snapshot", () => {
     assert.equal(exchange.ended.length > 1, true);
   });
 
-  it("trap 45: tolerates duplicate, late and out-of-order chunks", async () => {
+  it("tolerates duplicate, late and out-of-order chunks (bug: mixed snapshot chunks)", async () => {
     const exchange = new Exchange();
     exchange.sender.send(EFFECT);
     const seen: InstallSnapshotRequest[] = [];
@@ -233,7 +233,7 @@ describe("sending and receiving a snapshot", () => {
     assert.deepEqual(exchange.failures, []);
   });
 
-  it("trap 45: ignores a chunk from a deposed leader", async () => {
+  it("ignores a chunk from a deposed leader (bug: mixed snapshot chunks)", async () => {
     const exchange = new Exchange();
     exchange.sender.send(EFFECT);
     await exchange.clock.settle();
@@ -244,7 +244,7 @@ describe("sending and receiving a snapshot", () => {
     assert.deepEqual([exchange.receiver, exchange.responses], [null, []]);
   });
 
-  it("trap 45: resumes an interrupted transfer with the old snapshot even if a newer one exists, and uses the newer one next time", async () => {
+  it("resumes an interrupted transfer with the old snapshot even if a newer one exists, and uses the newer one next time (bug: mixed snapshot chunks)", async () => {
     const exchange = new Exchange();
     const first = exchange.bytes;
     exchange.sender.send(EFFECT);

@@ -67,7 +67,7 @@ function snapshotName(machine: LogMachine): string {
 }
 
 describe("a node with a snapshot", () => {
-  it("trap 46, trap 52: restores its state, deduplication cache and log", async () => {
+  it("restores its state, deduplication cache and log", async () => {
     const { machine, state } = await stoppedMachine(110);
     await machine.rebootAndRun(async (runtime) => {
       const raft = await startNode(runtime);
@@ -87,7 +87,7 @@ describe("a node with a snapshot", () => {
     });
   });
 
-  it("trap 35: restores the configuration after its log entry was compacted", async () => {
+  it("restores the configuration after its log entry was compacted (bug: snapshot without its configuration)", async () => {
     const { machine } = await stoppedMachine(110);
     await machine.rebootAndRun(async (runtime) => {
       const raft = await startNode(runtime);
@@ -100,7 +100,7 @@ describe("a node with a snapshot", () => {
     });
   });
 
-  it("trap 44, trap 49: recovers from a power loss at any disk call", async () => {
+  it("recovers from a power loss at any disk call (bug: half-installed snapshot)", async () => {
     let calls = 0;
     for (const call of numbersOf({ oneIn: 13 })) {
       calls = call;

@@ -236,7 +236,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [5, 10]);
   });
 
-  it("trap 35: writes the metadata of exactly the snapshot's index", () => {
+  it("writes the metadata of exactly the snapshot's index (bug: snapshot without its configuration)", () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(10);
     assert.deepEqual(world.store.begun[0], {
@@ -292,7 +292,7 @@ describe("SnapshotTaker", () => {
     assert.ok(asked.includes(20) && asked.includes(TRAILING_BYTES_DEFAULT));
   });
 
-  it("trap 49: compacts all covered entries if disk space is low", async () => {
+  it("compacts all covered entries if disk space is low", async () => {
     const world = new TakerWorld({ snapshotEvery: 20, trailingEntries: 50 });
     world.driver.compactableIndex = 12;
     await world.snapshotAt(20);
@@ -317,7 +317,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.compacted, [20]);
   });
 
-  it("trap 49: takes a snapshot before snapshotEvery is reached if free disk space is shrinking, while the snapshot still fits", async () => {
+  it("takes a snapshot before snapshotEvery is reached if free disk space is shrinking, while the snapshot still fits", async () => {
     const world = new TakerWorld({ snapshotEvery: 20 });
     await world.snapshotAt(20);
     world.store.free = 20 * SPACE_CHECK_BYTES;
@@ -330,7 +330,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [20, 22]);
   });
 
-  it("trap 49: keeps the log and retries later if a snapshot fails", async () => {
+  it("keeps the log and retries later if a snapshot fails", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(10);
     world.store.complete(new StorageError("the disk is full"));
@@ -416,7 +416,7 @@ describe("SnapshotTaker", () => {
     await rejected;
   });
 
-  it("trap 43: logs no error if a newer snapshot from the leader supersedes it", async () => {
+  it("logs no error if a newer snapshot from the leader supersedes it (bug: stale snapshot)", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(10);
     const meta = { ...world.store.begun[0]!, lastIncludedIndex: 40 };

@@ -50,7 +50,7 @@ describe("snapshot transfer between nodes", () => {
     await world.checkStates();
   });
 
-  it("trap 44: recovers from a follower crash at any point of the transfer", async () => {
+  it("recovers from a follower crash at any point of the transfer (bug: half-installed snapshot)", async () => {
     for (const run of sliceOf([0, 1, 2, 3, 4], { oneIn: 3 })) {
       const world = await new SnapshotTransferWorld(`crash ${run}`).formed();
       const lagging = await world.leaveBehind();

@@ -37,7 +37,7 @@ describe("command_gate", () => {
     assert.deepEqual([...bytes.subarray(16)], [7, 8]);
   });
 
-  it("trap A16: a retried command applies once", async () => {
+  it("a retried command applies once", async () => {
     const machine = new CounterMachine();
     let gate = new CommandGate(machine);
     const put = payload(idOf(1), 10);
@@ -58,7 +58,7 @@ describe("command_gate", () => {
     assert.equal(restored.contexts.length, 0);
   });
 
-  it("trap A8: an empty command is applied", () => {
+  it("an empty command is applied (bug: crash on an empty command)", () => {
     const machine = new CounterMachine();
     const gate = new CommandGate(machine);
     const outcome = gate.applyEntry(payload(idOf(1)), at(1));
@@ -101,7 +101,7 @@ describe("command_gate", () => {
     });
   });
 
-  it("trap 51: rethrows an exception of the state machine, because it is a bug", () => {
+  it("rethrows an exception of the state machine, because it is a bug", () => {
     const broken: StateMachine = Object.assign(new CounterMachine(), {
       apply(): Uint8Array {
         throw new Error("defect");

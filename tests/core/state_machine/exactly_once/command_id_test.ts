@@ -21,7 +21,7 @@ import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
 import { fc } from "../../../kit/fast_check.ts";
 
 describe("command_id", () => {
-  it("trap 56: round-trips every valid session command id", () => {
+  it("round-trips every valid session command id (bug: lost integer precision)", () => {
     fc.assert(
       fc.property(
         fc.oneof(fc.maxSafeInteger(), fc.constant(Number.MAX_SAFE_INTEGER)),
@@ -118,7 +118,7 @@ describe("request_id", () => {
     assert.equal(requestIssueTimeMs(makeRequestId(0, random)), 1);
   });
 
-  it("trap 56: makeRequestId rejects an out-of-range time instead of truncating it", () => {
+  it("makeRequestId rejects an out-of-range time instead of truncating it (bug: lost integer precision)", () => {
     for (const timeMs of [-1, 0.5, 2 ** 47, Number.MAX_SAFE_INTEGER, Number.NaN]) {
       assert.throws(() => makeRequestId(timeMs, random), AssertionError);
     }

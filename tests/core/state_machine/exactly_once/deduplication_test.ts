@@ -162,7 +162,7 @@ describe("deduplication", () => {
     );
   });
 
-  it("trap 52: gives the same snapshots and decisions after any number of restores", async () => {
+  it("gives the same snapshots and decisions after any number of restores (bug: lost deduplication state)", async () => {
     await fc.assert(
       fc.asyncProperty(stepsArbitrary, limitsArbitrary, async (steps, limits) => {
         const straight = new Deduplication(limits);
@@ -196,7 +196,7 @@ describe("deduplication", () => {
     assert.deepEqual(snapshotOf(restored), snapshotOf(table));
   });
 
-  it("trap 52: expires an id by log time, only after the window has passed", () => {
+  it("expires an id by log time, only after the window has passed (bug: lost deduplication state)", () => {
     const table = new Deduplication(SMALL);
     const id = idOf(1000, 1);
     assert.equal(table.admit(id, 1000), "new");
@@ -252,7 +252,7 @@ describe("deduplication", () => {
     assert.equal(table.count, 8);
   });
 
-  it("remembers a command with a large response, but not the response bytes", async () => {
+  it("caches the id of a command with a large response, but not the response bytes", async () => {
     const table = new Deduplication(SMALL);
     const step = { id: idOf(1000, 1), logTimeMs: 1000, answerBytes: 61 };
     assert.equal(feed(table, 5, step), "new");

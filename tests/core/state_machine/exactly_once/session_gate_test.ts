@@ -72,7 +72,7 @@ class GateWorld {
 }
 
 describe("command_gate with sessions", () => {
-  it("trap 52: opens one session per nonce, also after a snapshot", async () => {
+  it("opens one session per nonce, also after a snapshot (bug: lost deduplication state)", async () => {
     const world = new GateWorld();
     world.index = 41;
     const opened = world.open(1);
@@ -87,7 +87,7 @@ describe("command_gate with sessions", () => {
     assert.equal(world.machine.contexts.length, 0, "session commands bypass the machine");
   });
 
-  it("trap 52: deduplicates a retried session command, even after a snapshot restore almost a day later", async () => {
+  it("deduplicates a retried session command, even after a snapshot restore almost a day later (bug: lost deduplication state)", async () => {
     const world = new GateWorld();
     world.open(1, DAY_MS);
     const first = world.add(1, 1);
@@ -144,7 +144,7 @@ describe("command_gate with sessions", () => {
     assert.equal(world.sum, 0);
   });
 
-  it("trap 51: rejects a proposed session request in an unknown, newer format, and throws if such a request is applied from the log", () => {
+  it("rejects a proposed session request in an unknown, newer format, and throws if such a request is applied from the log", () => {
     const world = new GateWorld();
     const openId = makeOpenSessionId(nonce(1));
     const controlId = makeSessionCommandId({ session: 1, sequence: 0, lowestUnanswered: 0 });

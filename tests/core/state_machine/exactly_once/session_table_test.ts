@@ -109,7 +109,7 @@ class Pair {
 }
 
 describe("session_table", () => {
-  it("trap 52: matches the naive model, with or without a snapshot restore", async () => {
+  it("matches the naive model, with or without a snapshot restore (bug: lost deduplication state)", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(stepArbitrary, { maxLength: 80, size: "max" }),
@@ -160,7 +160,7 @@ describe("session_table", () => {
     assert.deepEqual(table.cachedResult().result, Uint8Array.of(5));
   });
 
-  it("trap 52: renews sessions on use and expires them if log time jumps by a day", () => {
+  it("renews sessions on use and expires them if log time jumps by a day (bug: lost deduplication state)", () => {
     const table = new SessionTable();
     const open = { timeoutMs: 2 * DAY_MS, term: 1, logTimeMs: 0 };
     table.open("nonce001", { ...open, index: 1 });
@@ -176,7 +176,7 @@ describe("session_table", () => {
     assert.equal(table.count, 0);
   });
 
-  it("stays within its bounds under a flood", () => {
+  it("stays within its limits under a flood of requests", () => {
     const table = new SessionTable({ ...SESSION_LIMITS, sessionsMax: 50, answersTotalMax: 500 });
     let refused = 0;
     for (let i = 1; i <= 20_000; i += 1) {

@@ -145,7 +145,7 @@ describe("key_value_leases", () => {
     assert.equal(replica.store.nextDeadlineMs(), null);
   });
 
-  it("trap 54: each lock holder gets a higher revision than all earlier holders", () => {
+  it("each lock holder gets a higher revision than all earlier holders (bug: no fencing token)", () => {
     const replica = new Replica();
     const revisions: number[] = [];
     for (let holder = 0; holder < 4; holder += 1) {
@@ -292,7 +292,7 @@ describe("key_value_leases", () => {
     assert.ok(rest.type === "lease" && !rest.more && rest.items.length === 3);
   });
 
-  it("trap 51: rejects a command from a newer version, and throws if it is applied", () => {
+  it("rejects a command from a newer version, and throws if it is applied", () => {
     const replica = new Replica();
     const newer = encodeKvCommand({ type: "leaseGrant", ttlMs: 5 });
     const tag = newer.findIndex((byte, at) => at >= 8 && byte === 5);

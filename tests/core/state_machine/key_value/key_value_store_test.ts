@@ -171,11 +171,11 @@ describe("key_value_store", () => {
     );
   });
 
-  it("trap A8: returns invalid for an empty command", () => {
+  it("returns invalid for an empty command (bug: crash on an empty command)", () => {
     assert.equal(new Replica().applyBytes(new Uint8Array(0)).type, "invalid");
   });
 
-  it("trap A14: compare-and-set on a missing key fails cleanly on all replicas", () => {
+  it("compare-and-set on a missing key fails cleanly on all replicas", () => {
     const conditions: KvCondition[] = [
       { type: "value", value: bytes("old") },
       { type: "revision", revision: 3 },
@@ -194,7 +194,7 @@ describe("key_value_store", () => {
     for (const replica of replicas) assert.equal(replica.apply(put("next", "1")).type, "put");
   });
 
-  it("trap 51: arbitrary command bytes give a deterministic result and no crash", () => {
+  it("arbitrary command bytes give a deterministic result and no crash", () => {
     fc.assert(fc.property(fc.array(fc.uint8Array({ maxLength: 64 })), (commands) => {
       const [one, other] = [new Replica(), new Replica()];
       for (const command of commands) {
@@ -204,7 +204,7 @@ describe("key_value_store", () => {
     }));
   });
 
-  it("trap 56: rejects an increment outside the safe integer range", () => {
+  it("rejects an increment outside the safe integer range (bug: lost integer precision)", () => {
     const replica = new Replica();
     const max = Number.MAX_SAFE_INTEGER;
     assert.equal(replica.apply(increment("up", max)).type, "increment");
@@ -278,7 +278,7 @@ describe("key_value_store", () => {
     assert.deepEqual(result.items.map(({ key }) => [...key]), keys);
   });
 
-  it("trap 52: a snapshot restores both the state and the deduplication cache", async () => {
+  it("a snapshot restores both the state and the deduplication cache (bug: lost deduplication state)", async () => {
     const gate = new CommandGate(new KeyValueStore());
     const payload = encodeCommandPayload(
       makeRequestId(5, new Uint8Array(10)),

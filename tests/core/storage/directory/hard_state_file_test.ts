@@ -55,7 +55,7 @@ describe("HardStateFile", () => {
     await dispose();
   });
 
-  it("trap 3: never forgets a vote when any byte of one copy flips", async () => {
+  it("never forgets a vote when any byte of one copy flips (bug: forgotten term or vote)", async () => {
     const files = await createFiles();
     await save(files, 6, 1);
     await save(files, 7, 2);

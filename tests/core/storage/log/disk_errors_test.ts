@@ -134,7 +134,7 @@ function sleep(machine: LogMachine, durationMs: number): Promise<void> {
 
 describe("a log whose disk fails", () => {
   for (const code of ["ENOSPC", "EMFILE"]) {
-    it(`trap 51: waits if ${code} affects a new file, and never loses synced data`, async () => {
+    it(`waits if ${code} affects a new file, and never loses synced data`, async () => {
       const counts = { waited: 0, failed: 0 };
       for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
         for (const call of numbersOf({ oneIn: 5 })) {
@@ -169,7 +169,7 @@ describe("a log whose disk fails", () => {
     });
   }
 
-  it("trap 51: keeps synced entries after a failed or partial write", async () => {
+  it("keeps synced entries after a failed or partial write", async () => {
     let failed = 0;
     for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
       for (const call of numbersOf({ oneIn: 5 })) {
@@ -194,7 +194,7 @@ describe("a log whose disk fails", () => {
     assert.ok(failed > 5, `${failed} failed`);
   });
 
-  it("trap 51: resumes once space is freed, wherever the disk became full", async () => {
+  it("resumes once space is freed, wherever the disk became full", async () => {
     let waited = 0;
     for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
       for (let leftBytes = 0; leftBytes < 6 * SEGMENT_BYTES; leftBytes += 15_000) {

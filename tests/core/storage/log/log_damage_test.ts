@@ -98,7 +98,7 @@ async function createThreeSegments(): Promise<MemoryFiles> {
 }
 
 describe("recovery of a flipped byte", () => {
-  it("trap 48: keeps every entry or fails, wherever the byte is", async () => {
+  it("keeps every entry or fails, wherever the byte is (bug: corruption confused with a torn write)", async () => {
     const { files, ends } = await createLog([1, 2, 5, 1]);
     const end = ends.at(-1)!;
     let refused = 0;
@@ -146,7 +146,7 @@ describe("recovery of a flipped byte", () => {
 });
 
 describe("recovery of a torn tail", () => {
-  it("trap 48: drops the last unit if any of its sectors were not written", async () => {
+  it("drops the last unit if any of its sectors were not written (bug: corruption confused with a torn write)", async () => {
     for (const first of [1, 3]) {
       const { files, ends } = await createLog([first, 14]);
       const [, start, end] = ends as [number, number, number];

@@ -74,7 +74,7 @@ test("a spare segment file is preallocated without zero-filling while writes are
   });
 });
 
-test("trap 49: a failed preallocation of a spare segment file is reported as a space shortage and is retried", async () => {
+test("a failed preallocation of a spare segment file is reported as a space shortage and is retried", async () => {
   await onLog(async (log, spares, machine) => {
     await append(log, 30, 20_000);
     let shortages = 0;
@@ -138,7 +138,7 @@ test("a reopened log preallocates its next segment at the size of its last segme
   assert.ok(isDone);
 });
 
-test("trap 49: an entry larger than the spare segment file waits until there is disk space for a larger file", async () => {
+test("an entry larger than the spare segment file waits until there is disk space for a larger file", async () => {
   await onLog(async (log, _, machine) => {
     log.watchShortage(() => {});
     await append(log, 1, 10_000);

@@ -150,7 +150,7 @@ describe("cutTail", () => {
     assert.ok(repairs.counts.damaged > 10 && repairs.counts.elsewhere > 10);
   });
 
-  it("trap 48: removes nothing if valid data follows the damage", async () => {
+  it("removes nothing if valid data follows the damage (bug: corruption confused with a torn write)", async () => {
     const shape = built.find(({ name }) => name === "units of different sizes")!;
     const files = new MemoryFiles(shape.files);
     files.contents.get(lastPath(shape))![512 + 70]! ^= 1;

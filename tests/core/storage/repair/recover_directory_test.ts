@@ -179,7 +179,7 @@ describe("recoverDirectory", () => {
   for (const hasSnapshot of [true, false]) {
     for (const kind of ["crash-before", "crash-after", "kill"] as const) {
       const what = `${kind} at every call, ${hasSnapshot ? "with" : "without"} a snapshot`;
-      it(`trap 49: after an interruption, the node starts in the old cluster, starts in the new one or refuses to start: ${what}`, async () => {
+      it(`after an interruption, the node starts in the old cluster, starts in the new one or refuses to start: ${what}`, async () => {
         const seen = new Set<string>();
         let calls = 0;
         for (const call of numbersOf({ oneIn: 5 })) {

@@ -134,7 +134,7 @@ async function tryCrash(call: number, kind: CrashKind) {
 
 describe("restoreDirectory", () => {
   for (const kind of ["crash-before", "crash-after", "kill"] as const) {
-    it(`trap 49: completes or can be retried after ${kind} at any disk call`, async () => {
+    it(`completes or can be retried after ${kind} at any disk call`, async () => {
       let calls = 0;
       for (const call of numbersOf({ oneIn: 5 })) {
         calls = call;

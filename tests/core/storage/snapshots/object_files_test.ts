@@ -137,7 +137,7 @@ describe("openSnapshotObjects", () => {
     }
   });
 
-  it("trap 45: an open reader can still read a snapshot after a newer snapshot has replaced it", async () => {
+  it("an open reader can still read a snapshot after a newer snapshot has replaced it (bug: mixed snapshot chunks)", async () => {
     const disk: Disk = new Map();
     const store = await open(disk);
     const old = await writeSnapshot(store, 10, "a");

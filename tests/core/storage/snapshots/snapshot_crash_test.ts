@@ -46,7 +46,7 @@ async function verifyStore(store: SnapshotDirectory, reported: Index): Promise<v
 }
 
 describe("SnapshotDirectory on a faulty disk", () => {
-  it("trap 45: a reader continues after its file is replaced and removed", async () => {
+  it("a reader continues after its file is replaced and removed (bug: mixed snapshot chunks)", async () => {
     const machine = await LogMachine.started("reader");
     await machine.run(async (runtime) => {
       const store = await openStore(runtime);
@@ -64,7 +64,7 @@ describe("SnapshotDirectory on a faulty disk", () => {
     });
   });
 
-  it("trap 47: does not resume a snapshot transfer from a partial file whose sync failed, although the file is still readable", async () => {
+  it("does not resume a snapshot transfer from a partial file whose sync failed, although the file is still readable (bug: failed sync ignored)", async () => {
     const machine = await LogMachine.started("failed sync");
     await machine.run(async (runtime) => {
       const store = await openStore(runtime);
@@ -85,7 +85,7 @@ describe("SnapshotDirectory on a faulty disk", () => {
     await machine.rebootAndRun(async (last) => verifyStore(await openStore(last), 30));
   });
 
-  it("trap 47: reports no snapshot if the directory sync after the rename fails", async () => {
+  it("reports no snapshot if the directory sync after the rename fails (bug: failed sync ignored)", async () => {
     const machine = await LogMachine.started("directory");
     await machine.run(async (runtime) => {
       const store = await openStore(runtime);

@@ -165,7 +165,7 @@ describe("SnapshotDirectory", () => {
     await writeSnapshot(store, 10);
   });
 
-  it("trap 49: a full disk fails the write and keeps the old snapshot", async () => {
+  it("a full disk fails the write and keeps the old snapshot", async () => {
     const files = new MemoryFiles();
     await writeSnapshot(await openStore(files.runtime), 10, "a");
     let isFull = true;
@@ -178,7 +178,7 @@ describe("SnapshotDirectory", () => {
     await verifySnapshot(store, store.latest!, 20);
   });
 
-  it("trap 47: a file whose sync failed never becomes a snapshot", async () => {
+  it("a file whose sync failed never becomes a snapshot (bug: failed sync ignored)", async () => {
     const files = new MemoryFiles();
     let isBroken = true;
     const store = await openStore(failing(files, (kind, path) => {
@@ -227,7 +227,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     });
   }
 
-  it("trap 45: resumes a transfer after a broken connection", async () => {
+  it("resumes a transfer after a broken connection (bug: mixed snapshot chunks)", async () => {
     const { bytes, reception } = await sample();
     const store = await openStore(new MemoryFiles().runtime);
     await send(await store.receive(reception), bytes, { piecesMax: 3 });
@@ -281,7 +281,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     }
   });
 
-  it("trap 45: discards a partial transfer when another snapshot arrives", async () => {
+  it("discards a partial transfer when another snapshot arrives (bug: mixed snapshot chunks)", async () => {
     const { bytes, reception } = await sample();
     const { files, store } = await openEmptyStore();
     const first = await store.receive(reception);
@@ -314,7 +314,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     }
   });
 
-  it("trap 49: fails to receive on a full disk, and succeeds once it has space", async () => {
+  it("fails to receive on a full disk, and succeeds once it has space", async () => {
     const { bytes, reception } = await sample();
     const files = new MemoryFiles();
     let isFull = true;

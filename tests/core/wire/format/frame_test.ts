@@ -79,7 +79,7 @@ test("FrameDecoder assembles a frame that comes byte by byte", () => {
   assert.deepEqual(decoder.next(), frame);
 });
 
-test("FrameDecoder names the protocol in its error if it receives HTTP, TLS or SSH data (trap 55)", () => {
+test("FrameDecoder names the protocol in its error if it receives HTTP, TLS or SSH data", () => {
   assert.match(refusal(...bytesOf("GET / HTTP/1.1\r\n")), /looks like an HTTP request/);
   assert.match(refusal(...bytesOf("POST /")), /looks like an HTTP request/);
   assert.match(refusal(...bytesOf("HTTP/1.1 400 Bad Request")), /HTTP response/);

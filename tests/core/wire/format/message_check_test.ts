@@ -98,7 +98,7 @@ test("checkMessage visits each word of a valid message at most once", () => {
   }
 });
 
-test("checkMessage rejects lists that claim 2^29 − 1 absent elements (DESIGN §5)", () => {
+test("checkMessage rejects lists that claim 2^29 − 1 absent elements", () => {
   const count = 2 ** 29 - 1;
   for (const size of [0, 1, 2, 3, 4, 5, 6, 7]) {
     assert.match(
@@ -127,7 +127,7 @@ test("checkMessage rejects elements that do not fill their list or are too short
   assert.equal(newer, "accepted");
 });
 
-test("checkMessage rejects overlapping pointers, which amplify work (DESIGN §5)", () => {
+test("checkMessage rejects overlapping pointers, which amplify work", () => {
   // Two member lists point to the same words.
   const tag: [number, number] = [1 << 2, 1 | (2 << 16)];
   const once = list(2, COMPOSITE, 3);
@@ -217,7 +217,7 @@ test("checkMessage does work proportional to the size of a large list", () => {
   assert(checkMessage(members, { segmentStart: 8, layout: storageConfigurationLayout }) > 0);
 });
 
-test("FrameDecoder rejects an HTTP request after a few bytes (DESIGN §5)", () => {
+test("FrameDecoder rejects an HTTP request after a few bytes", () => {
   const counter = counted(bytesOf("GET / HTTP/1.1\r\n".repeat(1000)));
   const decoder = new FrameDecoder();
   decoder.push(counter.bytes);

@@ -111,7 +111,7 @@ describe("the fast path agrees with the schema for", () => {
     assert.deepEqual(decodePeerFrame(frame), message);
   });
 
-  it("signOfLife", () => {
+  it("a keepalive (signOfLife)", () => {
     const signOfLife = { receivedBytes: 2, intervalMs: 3 };
     const frame = encodePeerMessage({ type: "signOfLife", ...signOfLife });
     assert.deepEqual(fieldsOf(viewFramed(frame, peer), peer.body), { signOfLife });
