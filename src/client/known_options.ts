@@ -36,7 +36,7 @@ const CONDITION: Feature = {
 const DRY_RUN: Feature = {
   pattern: /^dry/i,
   options: ["dryRun"],
-  harm: "the write is really performed",
+  harm: "this is not a dry run",
 };
 const AMOUNT: Feature = {
   pattern: /^(by|delta|step|amount|increment)$/i,

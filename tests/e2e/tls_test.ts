@@ -212,7 +212,8 @@ describe("a cluster with TLS", () => {
     async () => {
       const { joining, forming } = await extraNode(4);
       const tls = await cluster.certificate(4, { organization: "billing" });
-      const reason = /for cluster "billing", but the certificate of "node-\d" for cluster "orders"/;
+      const reason =
+        /for cluster "billing", but the certificate of "node-\d" is for cluster "orders"/;
       for (const how of [joining, forming]) {
         assert.match(await cluster.failure(4, { ...how, ...tls }), reason);
       }

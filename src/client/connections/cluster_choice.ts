@@ -109,7 +109,7 @@ export class ClusterChoice {
 
 function conflictError(clusters: ReadonlyMap<ClusterId, readonly Endpoint[]>): DeniedError {
   const sides = [...clusters].map(([clusterId, endpoints]) =>
-    `${endpoints.map(({ address }) => address).join(", ")} to ${clusterId}`
+    `${endpoints.map(({ address }) => address).join(", ")} in cluster ${clusterId}`
   );
   const [first] = [...clusters.values()].toSorted((a, b) => a.length - b.length);
   const { address } = first![0]!;

@@ -55,7 +55,7 @@ export async function checkNames(
       if (answer.type !== "statusAnswer" || answer.configurationIndex === 0) return;
       if (answer.witness?.id === answer.nodeId) return;
       if (clusters.set(answer.clusterId, address).size < 2) return;
-      const sides = [...clusters].map(([id, at]) => `${at} to ${id}`).join("; ");
+      const sides = [...clusters].map(([id, at]) => `${at} in cluster ${id}`).join("; ");
       refusal = new DeniedError(
         `The name ${name} resolves to nodes of different clusters, so the request was not sent: ` +
           `${sides}`,

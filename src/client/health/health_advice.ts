@@ -115,7 +115,7 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
     case "witness_filling":
       return [action(
         "start_node",
-        "start the server that is down, or start the witness with a larger --witness-store",
+        "start the unreachable server, or start the witness with a larger --witness-store",
       )];
     case "witness_disk":
       return alternatives([

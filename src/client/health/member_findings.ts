@@ -121,7 +121,7 @@ function memberFinding(member: MemberState, state: AssessedState): HealthFinding
   if (!member.reachable) {
     // Suggest a downgrade as the cause, because a downgraded node cannot report it.
     const guess = own !== null && own.format < leader.format
-      ? `: it may run an older raft. The cluster uses data format ${leader.format}, so upgrade ` +
+      ? `: it may run an older release. The cluster uses data format ${leader.format}, so upgrade ` +
         "the node"
       : "";
     const message = `${name} is running, but leader ${leader.nodeId} has no connection to it`;
@@ -145,12 +145,12 @@ function absenceFinding(member: MemberState, state: AssessedState): HealthFindin
   const isDown = presence === "down";
   const detail = failure === null ? "" : `: ${failure.detail}`;
   const isEmpty = isEmptyNode(failure);
-  const what = isEmpty ? "responds, but has no data" : isDown ? "is down" : "is unreachable";
+  const what = isEmpty ? "responds, but has no data" : "is unreachable";
   const message = `${nameOf(member, state)} ${what}${detail}`;
   const first = isEmpty
     ? action(
       "start_node",
-      `if the disk of node ${id} is only not mounted, mount it and restart the node`,
+      `if the disk of node ${id} is intact but not mounted, mount it and restart the node`,
     )
     : isDown
     ? startAction(id)

@@ -91,9 +91,13 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
   if (canElect) return [finding("no_leader", "no leader", { actions: [WAIT_FOR_LEADER] })];
   const missing = members.filter((member) => member.voter && !isRunningVoter(member));
   const quorum = quorumMargin(state, idsOf(running)) >= 0
-    ? finding("no_quorum", "the voters are running, but no majority of them is connected", {
-      actions: [action("check_network", "check the network between the voters")],
-    })
+    ? finding(
+      "no_quorum",
+      "the voters are running, but too few are connected to each other for a quorum",
+      {
+        actions: [action("check_network", "check the network between the voters")],
+      },
+    )
     : finding("no_quorum", votersText(state), {
       nodes: idsOf(missing),
       actions: quorumActions(state, missing),

@@ -51,7 +51,7 @@ export async function listLevel(
   checkNumber("limit", limit, { min: 0, isInteger: true });
   const level = { prefix: toBytes(prefix), separator: toBytes(separator) };
   if (level.separator.length === 0) {
-    throw new InvalidRequestError("Cannot list one level with an empty separator");
+    throw new InvalidRequestError("Cannot list keys by level: the separator is empty");
   }
   const entriesMax = Math.min(limit || LIST_ITEMS_MAX, LIST_ITEMS_MAX);
   const entries: LevelEntry[] = [];

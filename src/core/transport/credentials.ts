@@ -272,9 +272,12 @@ export function checkTlsSource(source: TlsSource): void {
     return;
   }
   // The message omits the value, which may be a token.
-  throw new InvalidRequestError("Cannot use tls.revoked: expected a list of ids, with PEM texts", {
-    fix: ["pass the ids from the revocation list; with TLS files, use tls.revokedFile instead"],
-  });
+  throw new InvalidRequestError(
+    "Cannot use tls.revoked: expected a list of ids, and certificates given as PEM text",
+    {
+      fix: ["pass the ids from the revocation list; with TLS files, use tls.revokedFile instead"],
+    },
+  );
 }
 
 export function revokedFileOf({ revokedFile, directory, caFile = "" }: TlsFiles): string {

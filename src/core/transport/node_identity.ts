@@ -66,7 +66,7 @@ export function clusterProblem(own: PeerCertificate, other: PeerCertificate): st
   const [here, there] = [own.organization, other.organization];
   if (!areNodes || here === "" || there === "" || here === there) return null;
   return `the certificate of "${other.commonName}" is for cluster "${there}", but the ` +
-    `certificate of "${own.commonName}" for cluster "${here}"`;
+    `certificate of "${own.commonName}" is for cluster "${here}"`;
 }
 
 /** A leading `*` matches exactly one DNS label. */

@@ -33,8 +33,8 @@ async function checkRefused(cluster: ScriptedCluster, request: Promise<unknown>)
     error.message,
     /^The endpoints belong to different clusters, so the request was not sent/,
   );
-  assert.match(error.message, new RegExp(`n1:7238 to ${OTHER}`));
-  assert.match(error.message, /n[23]:7238.* to (?!b)/);
+  assert.match(error.message, new RegExp(`n1:7238 in cluster ${OTHER}`));
+  assert.match(error.message, /n[23]:7238.* in cluster (?!b)/);
   // The suggested fix names commands for CLI users and options for library users.
   assert.match(commandFixOf(error).join("\n"), /raft status -e n1:7238\n.* --bootstrap /);
   assert.match(error.fix.join("\n"), /formation\.kind "bootstrap"/);

@@ -200,7 +200,7 @@ describe("a cluster with spares", () => {
     fleet.kill(4);
     assert.match(
       await fleet.exec("health", 4),
-      /- spare 4 at m4:7238 is down: [^]* raft member remove 4\n$/,
+      /- spare 4 at m4:7238 is unreachable: [^]* raft member remove 4\n$/,
     );
     await fleet.exec("wait healthy -t 20s");
     const events = await fleet.exec("events");
@@ -240,7 +240,7 @@ describe("a cluster with spares", () => {
     fleet.kill(3);
     fleet.up(3, "empty");
     await fleet.exec("wait member 4 caught-up");
-    const fault = /voter 3 at m3:7238 is down: node 4 now uses its address/;
+    const fault = /voter 3 at m3:7238 is unreachable: node 4 now uses its address/;
     const status = await fleet.exec("status -e m3:7238");
     assert.match(status, /^3 +m3:7238 +unknown +yes +NO.*\n4 +m3:7238 +spare +no +yes/m);
     assert.match(status, fault);

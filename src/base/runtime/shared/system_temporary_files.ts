@@ -32,7 +32,9 @@ function createFile(): TemporaryFile {
     attempt(`${verb} the temporary file`, path, () => {
       for (let done = 0; done < length;) {
         const count = some(done);
-        if (count === 0) throw Object.assign(new Error("no bytes were moved"), { code: "EIO" });
+        if (count === 0) {
+          throw Object.assign(new Error("the system transferred 0 bytes"), { code: "EIO" });
+        }
         done += count;
       }
     });

@@ -98,7 +98,7 @@ export class PersistentState {
   async #resume(): Promise<string | null> {
     const { gate, storage } = this.#parts;
     const bytes = await this.#openFiles();
-    if (bytes === null) return "they have no mark";
+    if (bytes === null) return "the files have no saved log position (mark)";
     const mark = decodeMark(bytes);
     const fault = this.#damage?.message ?? markFault(mark, storage);
     if (fault !== null) return fault;

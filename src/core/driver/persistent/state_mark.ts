@@ -48,9 +48,11 @@ export function encodeMark(mark: StateMark): Uint8Array {
 /** Throws if the mark is corrupt or has another format. */
 export function decodeMark(bytes: Uint8Array): StateMark {
   const checked = decodeChecked(MAGIC, bytes);
-  if (typeof checked === "string") throw new Error(`the mark is damaged: ${checked}`);
+  if (typeof checked === "string") throw new Error(`the saved log position is damaged: ${checked}`);
   const { formatVersion, message } = checked;
-  if (formatVersion !== FORMAT_VERSION) throw new Error(`the mark has format ${formatVersion}`);
+  if (formatVersion !== FORMAT_VERSION) {
+    throw new Error(`the saved log position has the unsupported format ${formatVersion}`);
+  }
   const rest = message.subarray(NUMBERS_BYTES);
   return {
     sinceStoredBytes: getUint64(message, 0),
@@ -68,13 +70,13 @@ export function markFault(
   { directory: { identity }, log, snapshots }: RaftStorage,
 ): string | null {
   const { lastIncludedIndex: index, lastIncludedTerm: term } = meta;
-  if (meta.clusterId !== identity.clusterId) return "they belong to another cluster";
-  if (meta.snapshotId !== identity.instanceId) return "they belong to another data directory";
+  if (meta.clusterId !== identity.clusterId) return "the files belong to another cluster";
+  if (meta.snapshotId !== identity.instanceId) return "the files belong to another data directory";
   if (identity.deviatesSince > 0) return "the state has diverged from the other nodes";
   if (identity.renumberTo > 0) return "the first start of a new cluster was interrupted";
   const snapshot = snapshots.latest?.meta;
   if (snapshot !== undefined) {
-    if (index < snapshot.lastIncludedIndex) return "they are older than the snapshot";
+    if (index < snapshot.lastIncludedIndex) return "the files are older than the snapshot";
     // Such a log may be discarded only after the whole snapshot has been verified.
     if (!continuesFrom(log, snapshot)) return "the installation of a snapshot was interrupted";
     if (index === snapshot.lastIncludedIndex && term === snapshot.lastIncludedTerm) return null;

@@ -127,33 +127,33 @@ export type ApplyOutcome =
 const EXPIRED: ApplyOutcome = { type: "expired" };
 const TOO_SHORT: ApplyOutcome = {
   type: "invalid",
-  message: `The payload is shorter than a command id: want at least ${COMMAND_ID_BYTES} bytes`,
+  message: `The payload is shorter than a command id: expected at least ${COMMAND_ID_BYTES} bytes`,
 };
 const FROM_THE_FUTURE: ApplyOutcome = {
   type: "invalid",
-  message: "The request id was issued too far in the future of the log",
+  message: "The time in the request id is too far in the future: use a new id",
 };
 const SESSION_EXPIRED: ApplyOutcome = { type: "sessionExpired" };
 const BAD_SESSION_ID = {
   type: "invalid",
-  message: "The numbers in the session id do not fit each other",
+  message: "The command id has an invalid session number or sequence number",
 } as const;
 const BAD_SESSION_TIMEOUT: ApplyOutcome = {
   type: "invalid",
-  message: `The time-out of a session is from ${SESSION_TIMEOUT_MS_MIN} to ` +
+  message: `The session timeout must be from ${SESSION_TIMEOUT_MS_MIN} to ` +
     `${SESSION_TIMEOUT_MS_MAX} ms`,
 };
 const TOO_MANY_SESSIONS: ApplyOutcome = {
   type: "overloaded",
-  message: "Cannot open a session as there are too many: close some, or wait until they expire",
+  message: "Cannot open a session because too many are open: close some, or wait until they expire",
 };
 const SESSION_REFUSALS = {
   expired: SESSION_EXPIRED,
   answered: EXPIRED,
-  tooMany: { type: "invalid", message: "Too many earlier commands of the session are unanswered" },
+  tooMany: { type: "invalid", message: "Too many earlier commands of the session are pending" },
   full: {
     type: "overloaded",
-    message: "Cannot apply the command as sessions wait for too many answers",
+    message: "Cannot apply the command because sessions have too many pending results: retry later",
   },
 } as const satisfies { readonly [admission: string]: ApplyOutcome };
 const NO_RESULT = new Uint8Array(0);

@@ -156,7 +156,7 @@ class Restorer {
   finish(): Deduplication {
     if (this.#table.count !== this.#count || !this.#reader.isEmpty) {
       throw damaged(
-        `it ends after ${counted(this.#table.count, "answer")}, expected ` +
+        `it ends after ${counted(this.#table.count, "result")}, expected ` +
           `${Math.max(0, this.#count)}`,
       );
     }

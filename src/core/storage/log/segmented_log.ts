@@ -339,7 +339,8 @@ export class SegmentedLog implements Log {
     if (this.#isBusy) await new Promise<void>((resolve) => this.#onIdle = resolve);
     assert(!this.#isBusy, "another log operation is in progress");
     this.#space.close();
-    const closed = this.#failure ?? new StorageError("Cannot continue because the log is closed");
+    const closed = this.#failure ??
+      new StorageError("Cannot complete the operation because the log is closed");
     this.#queue.fail(closed);
     await this.#store.spares.close();
     for (const segment of this.#segments) await segment.retire();

@@ -259,8 +259,8 @@ export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | nu
   if (unitMap(unit, header) === null) return "the checksum of the sector map is wrong";
   const trailer = unit.length - UNIT_TRAILER_BYTES;
   if (!isZero(unit, recordsEnd + header.mapBytes, trailer)) return "the padding is not zero";
-  if (getUint32(unit, trailer) !== header.checksum) return "the trailer is wrong";
-  if (getUint32(unit, trailer + 4) !== (~header.checksum >>> 0)) return "the trailer is wrong";
+  if (getUint32(unit, trailer) !== header.checksum) return "the trailer is damaged";
+  if (getUint32(unit, trailer + 4) !== (~header.checksum >>> 0)) return "the trailer is damaged";
   return null;
 }
 

@@ -56,7 +56,7 @@ export function idsToBytes(ids: readonly string[]): Uint8Array {
 export function bytesToIds(bytes: Uint8Array): string[] {
   if (bytes.length % ID_BYTES !== 0) {
     throw new ProtocolError(
-      `Cannot read ids in ${bytes.length} bytes: expected a multiple of ${ID_BYTES}`,
+      `Cannot read an id list of ${bytes.length} bytes: expected a multiple of ${ID_BYTES}`,
     );
   }
   const ids: string[] = [];

@@ -42,7 +42,7 @@ export function enumName<Name extends string>(names: readonly Name[], value: num
   const name = names[value];
   if (name === undefined) {
     throw new ProtocolError(
-      `Cannot use the value ${value}: expected a value below ${names.length}`,
+      `Invalid enum value ${value}: expected a value below ${names.length}`,
     );
   }
   return name;

@@ -432,13 +432,17 @@ function readConfiguration(root: StructView): Configuration {
 
 function checkMembers(values: readonly Member[]): readonly Member[] {
   if (values.length > MEMBERS_MAX) {
-    throw new ProtocolError(`Cannot use ${values.length} members: expected at most ${MEMBERS_MAX}`);
+    throw new ProtocolError(
+      `The list has ${values.length} members: expected at most ${MEMBERS_MAX}`,
+    );
   }
   let previous = 0;
   for (const { id } of values) {
     if (id < 1) throw new ProtocolError(`Cannot use the member id ${id}: expected 1 or higher`);
     if (id <= previous) {
-      throw new ProtocolError(`Cannot use member ${id} after ${previous}: expected ascending ids`);
+      throw new ProtocolError(
+        `Member ${id} is listed after member ${previous}: expected ascending ids`,
+      );
     }
     previous = id;
   }
