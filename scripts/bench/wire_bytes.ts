@@ -43,14 +43,14 @@ const key = benchKey(1);
 const value = new Uint8Array(VALUE_BYTES).fill(LETTER_V);
 const commandId = Uint8Array.from({ length: COMMAND_ID_BYTES }, (_, at) => 0x55 + at);
 
-function proposeOf(requestId: number): ProposeRequest {
-  return { type: "propose", requestId, commandId, command: encodePlainPut(key, value) };
+function proposeOf(correlationId: number): ProposeRequest {
+  return { type: "propose", correlationId, commandId, command: encodePlainPut(key, value) };
 }
 
-function responseOf(requestId: number): ProposeResponse {
-  const index = PREVIOUS_INDEX + requestId;
+function responseOf(correlationId: number): ProposeResponse {
+  const index = PREVIOUS_INDEX + correlationId;
   const result = encodePutResult(index, false);
-  return { type: "proposeAnswer", requestId, index, term: TERM, duplicate: false, result };
+  return { type: "proposeAnswer", correlationId, index, term: TERM, duplicate: false, result };
 }
 
 function appendOf(count: number): AppendEntriesRequest {
@@ -103,12 +103,15 @@ function perPut(batch: number, client: number, peer: number): WireBytes {
 
 export function countWireBytes(batch: number): WireBytes {
   const client = new ByteBuilder();
-  for (const requestId of numbersOf(batch)) {
-    writeClientMessage(client, proposeOf(requestId));
-    writeClientMessage(client, responseOf(requestId));
+  for (const correlationId of numbersOf(batch)) {
+    writeClientMessage(client, proposeOf(correlationId));
+    writeClientMessage(client, responseOf(correlationId));
   }
   const sink = { proposalApplied: () => {}, proposalFailed: () => {} };
-  const proposals = numbersOf(batch).map((requestId) => ({ ...proposeOf(requestId), sink }));
+  const proposals = numbersOf(batch).map((correlationId) => ({
+    ...proposeOf(correlationId),
+    sink,
+  }));
   const header = { firstIndex: PREVIOUS_INDEX + 1, term: TERM, timestampMs: TIMESTAMP_MS };
   const { bytes } = encodeProposals(proposals, header);
   const peer = encodePeerMessage(appendOf(batch), [bytes]).length +
@@ -124,10 +127,10 @@ export function countJsonBytes(batch: number, form: BytesInJson): WireBytes {
   const command = { type: "put", key: encode(key), value: encode(value) };
   const id = encode(commandId);
   let client = 0;
-  for (const requestId of numbersOf(batch)) {
-    const result = { type: "put", revision: PREVIOUS_INDEX + requestId, created: false };
-    client += lineBytes({ ...proposeOf(requestId), commandId: id, command });
-    client += lineBytes({ ...responseOf(requestId), result });
+  for (const correlationId of numbersOf(batch)) {
+    const result = { type: "put", revision: PREVIOUS_INDEX + correlationId, created: false };
+    client += lineBytes({ ...proposeOf(correlationId), commandId: id, command });
+    client += lineBytes({ ...responseOf(correlationId), result });
   }
   const entries = numbersOf(batch).map((number) => ({
     index: PREVIOUS_INDEX + number,

@@ -99,7 +99,7 @@ const mutations: readonly Mutation[] = [
     name: "learner_outlives_recovery",
     fault: "a learner still counts its failed leader as alive, and keeps running after a recovery",
     file: "src/server/node/cluster/superseded_cluster.ts",
-    find: " && (running?.driver.contact.ageMs ?? 0) < timeoutMs",
+    find: " && (running?.driver.leaderContact.ageMs ?? 0) < timeoutMs",
     replace: "",
   },
   {

@@ -28,12 +28,12 @@ const storage: readonly Mutation[] = [
     fault: "votes are sent before they are durable",
     trap: 3,
     file: "src/core/driver/driver_loop.ts",
-    find: "        const saving = this.writer.save(effects);\n",
+    find: "        const saving = this.logWriter.save(effects);\n",
     replace: "        for (const send of (effects.messagesNow as Send[]).splice(0)) {\n" +
       '          if (send.type === "snapshot") continue;\n' +
       "          this.#options.transport.send(send.to, send.message, []);\n" +
       "        }\n" +
-      "        const saving = this.writer.save(effects);\n",
+      "        const saving = this.logWriter.save(effects);\n",
   },
   {
     name: "truncation_forgotten",
@@ -73,7 +73,7 @@ const driver: readonly Mutation[] = [
     fault: "a deposed leader sends entries in its old term after a slow log read",
     kinds: ["late_entries"],
     file: "src/core/driver/entry_sender.ts",
-    find: "if (this.#leadsIn(message.term)) {",
+    find: "if (this.#isLeaderIn(message.term)) {",
     replace: "if (message.term > 0) {",
   },
   {
@@ -127,7 +127,7 @@ const commands: readonly Mutation[] = [
     fault: "a retried command is applied twice",
     trap: 52,
     file: "src/core/state_machine/exactly_once/command_gate.ts",
-    find: "this.#table.remember(bytes, context, result, digest, start);",
+    find: "this.#deduplication.cacheResult(bytes, context, result, digest, start);",
     replace: "",
   },
 ];
@@ -139,7 +139,7 @@ const snapshots: readonly Mutation[] = [
     trap: 52,
     kinds: ["kill", "leader_crash_in_batch", "resets", "power_loss"],
     file: "src/core/state_machine/exactly_once/command_gate.ts",
-    find: "      this.#table = table;\n",
+    find: "      this.#deduplication = table;\n",
     replace: "      void table;\n",
   },
   {

@@ -10,8 +10,8 @@ export const storeMutations: readonly Mutation[] = [
     name: "watch_goes_on_too_late",
     fault: "a watch skips a revision when it resumes on another node",
     file: "src/client/key_value/key_value_watch.ts",
-    find: "this.#receivedTo + 1",
-    replace: "this.#receivedTo + 2",
+    find: "this.#receivedRevision + 1",
+    replace: "this.#receivedRevision + 2",
   },
   {
     name: "etcd_watch_repeats",

@@ -39,7 +39,7 @@ const mutations: readonly Mutation[] = [
     fault: "a snapshot is read with the oldest version instead of the one that wrote it",
     file: "src/core/state_machine/exactly_once/command_gate.ts",
     find: "taken.machineVersion ?? MACHINE_VERSION_MIN",
-    replace: "this.inForce.versions.oldest",
+    replace: "this.activeVersion.versions.oldest",
   },
   {
     name: "first_version_unneeded",

@@ -47,7 +47,7 @@ const storing: readonly Mutation[] = [
     replace: "",
     also: [withoutBaseInvariant, {
       file: "src/core/consensus/install_snapshot.ts",
-      find: "assert(!state.isWitness, () => `a witness compacts its log up to ${index}`);",
+      find: "assert(!state.isWitness, () => `a witness tried to compact its log up to ${index}`);",
       replace: "",
     }],
   },

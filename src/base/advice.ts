@@ -32,7 +32,7 @@ export function cliText(words: Words): string {
 }
 
 /** Builds the library advice to start a server or a witness with `options`. */
-export function startWithOptions(
+export function libraryStartAdvice(
   before: string,
   options: string,
 ): { readonly program: string; readonly witnessProgram: string } {
@@ -43,7 +43,7 @@ export function startWithOptions(
 }
 
 /** Builds the advice for a step that only the CLI can perform. `before` starts the sentence. */
-export function byCommand(before: string, command: string): Words {
+export function cliOnlyAdvice(before: string, command: string): Words {
   return {
     program: `${before}, with the command line: ${command}`,
     command: `${before}: ${command}`,
@@ -72,12 +72,12 @@ export const LISTEN_FIX: ReadonlyMap<string, Words> = new Map<string, Words>([
 ]);
 
 /** Suggests an id for a new member. Gaps are skipped: they may belong to removed members. */
-export function freeId(ids: readonly NodeId[]): NodeId {
+export function suggestNodeId(ids: readonly NodeId[]): NodeId {
   return Math.max(0, ...ids) + 1;
 }
 
 /** The settings that the advice suggests for restarting a node on an empty data directory. */
-export interface NewStart {
+export interface EmptyStartSettings {
   /** An unused node id, or the placeholder `NEW` if none is known. */
   readonly id: NodeId | "NEW";
   readonly data: string;
@@ -94,9 +94,9 @@ export interface NewStart {
  * Returns the steps for starting a node on an empty data directory. `before` starts the first
  * sentence. `how` holds the flag and the addresses with which the node finds the cluster.
  */
-export function startEmpty(
+export function emptyStartAdvice(
   before: string,
-  start: NewStart & { readonly how: readonly ["join" | "peers", string] },
+  start: EmptyStartSettings & { readonly how: readonly ["join" | "peers", string] },
 ): Words[] {
   const { id, data, clusterName, address, listen, how } = start;
   const args = [
@@ -108,7 +108,7 @@ export function startEmpty(
   const formation = how[0] === "join"
     ? `{ kind: "join", endpoints: ["${how[1]}"], learner: false }`
     : `of the kind "peers" with ${how[1]}`;
-  const certify = byCommand(
+  const certify = cliOnlyAdvice(
     `${before}; first issue a certificate for the new id, on the machine that has ca.key`,
     `raft tls issue ${id} --san ${shellQuote(hostOf(address))}`,
   );
@@ -116,7 +116,7 @@ export function startEmpty(
   const options = `${id === "NEW" ? "a new nodeId" : `nodeId ${id}`}, dataPath "${data}", ` +
     `clusterName "${clusterName}" and formation ${formation}`;
   return [...(start.needsCertificate ? [certify] : []), {
-    ...startWithOptions(then, options),
+    ...libraryStartAdvice(then, options),
     command: `${then}: raft start ${args.map(shellQuote).join(" ")}`,
   }];
 }
@@ -129,23 +129,23 @@ export function tlsFlagsFor(id: number | string, flags: readonly string[]): stri
 }
 
 /** An existing member whose id or address is claimed by a node with a different data directory. */
-export interface Holder {
+export interface ConflictingMember {
   readonly id: NodeId;
   readonly address: Address;
   readonly isUp: boolean;
 }
 
-export function holderStatus({ id, address, isUp }: Holder): string {
+export function conflictStatus({ id, address, isUp }: ConflictingMember): string {
   return isUp
     ? `Node ${id} is running at ${address}`
     : `Node ${id} is registered at ${address} and is unreachable`;
 }
 
 /** `instance` is the id of the data directory of `holder`, if known. */
-export function idInUse(holder: Holder, instance = ""): string {
+export function idInUse(holder: ConflictingMember, instance = ""): string {
   const lost =
     ": a node that lost its data must not reuse its id, because it has no record of its votes";
-  return `${holderStatus(holder)}; it is registered with another data ` +
+  return `${conflictStatus(holder)}; it is registered with another data ` +
     `directory${instance && ` (${instance})`}${holder.isUp ? "" : lost}`;
 }
 
@@ -154,8 +154,8 @@ export function idInUse(holder: Holder, instance = ""): string {
  * running node.
  */
 export function idInUseFix(
-  holder: Holder,
-  { member, start }: { readonly member: Address; readonly start: NewStart },
+  holder: ConflictingMember,
+  { member, start }: { readonly member: Address; readonly start: EmptyStartSettings },
 ): Words[] {
   const { id, isUp } = holder;
   const how = ["join", member] as const;
@@ -171,13 +171,13 @@ export function idInUseFix(
     return [
       own,
       { program, command: `${lost}: ${replace}` },
-      ...startEmpty(then, { ...start, how }),
+      ...emptyStartAdvice(then, { ...start, how }),
       {
         program: `or, instead of a new id, reuse the id: remove member ${id} first`,
         command: `or, if node ${id} is permanently lost, reuse its id instead of replacing it: ` +
           `raft member remove ${id} ${at}`,
       },
-      ...startEmpty(then, { ...start, id, needsCertificate: false, how }),
+      ...emptyStartAdvice(then, { ...start, id, needsCertificate: false, how }),
     ];
   }
   // A new node cannot use the member's address. Suggest its listen address, if that is usable.
@@ -186,7 +186,7 @@ export function idInUseFix(
   const address = isOwn ? start.listen : "HOST:PORT";
   const addresses = holder.address === start.address ? { address, listen: address } : {};
   const free = `if this is a new node, use the free id ${start.id}`;
-  const asNew = startEmpty(free, { ...start, ...addresses, how });
+  const asNew = emptyStartAdvice(free, { ...start, ...addresses, how });
   if (isUp) return asNew;
   return [...asNew, `if this is node ${id} at a new address, ${own}`, {
     program:

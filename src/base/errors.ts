@@ -83,7 +83,7 @@ export abstract class RaftError extends Error {
 }
 
 /** Attaches a command id to an error whose `cause` is not a request report with that id. */
-export function ofCommand(error: RaftError, commandId: Uint8Array): RaftError {
+export function withCommandId(error: RaftError, commandId: Uint8Array): RaftError {
   commandIds.set(error, commandId);
   return error;
 }

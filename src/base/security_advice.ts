@@ -1,18 +1,18 @@
 /** Advice for errors about certificates, plaintext connections and access rules. */
-import { byCommand, shellQuote, type Words } from "./advice.ts";
+import { cliOnlyAdvice, shellQuote, type Words } from "./advice.ts";
 import { ANY_ID, type NodeId } from "./types.ts";
 
 /** Advice for a node whose certificate is invalid or was issued for another node. */
 export function certificateFix(id: NodeId): Words {
   if (id === ANY_ID) return HOST_CERTIFICATE_FIX;
-  return byCommand(
+  return cliOnlyAdvice(
     `give the node a certificate with the common name node-${id}, or one that is valid for ` +
       "its advertised host",
     `raft tls issue ${id} --san HOST`,
   );
 }
 
-const HOST_CERTIFICATE_FIX: Words = byCommand(
+const HOST_CERTIFICATE_FIX: Words = cliOnlyAdvice(
   "give the node a certificate that contains no node id and is valid for its advertised host",
   "raft tls host HOST",
 );
@@ -23,7 +23,7 @@ export function renewalCommand(holder: NodeId | string): string {
   return holder === ANY_ID ? renewalCommand("HOST") : `raft tls issue ${holder} --renew`;
 }
 
-export const MAKE_CERTIFICATES_FIX: Words = byCommand(
+export const MAKE_CERTIFICATES_FIX: Words = cliOnlyAdvice(
   "if you have no certificates yet, issue them on the machine that has ca.key",
   "raft tls client NAME; for a node: raft tls issue ID --san HOST",
 );
@@ -47,14 +47,14 @@ export function certificateDatesFix(
   },
 ): Words[] {
   if (!hasExpired) return [clockFix(nowMs)];
-  const own = byCommand(
+  const own = cliOnlyAdvice(
     "renew the certificate on the machine that has ca.key",
     renewalCommand(holder),
   );
   return [isOfAuthority ? EXPIRED_AUTHORITY_FIX : own, clockFix(nowMs)];
 }
 
-export const EXPIRED_AUTHORITY_FIX: Words = byCommand(
+export const EXPIRED_AUTHORITY_FIX: Words = cliOnlyAdvice(
   "renew the CA certificate, and copy it to every node and client",
   "raft tls ca --renew",
 );

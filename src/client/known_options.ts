@@ -20,33 +20,33 @@ interface Feature {
   /** The correct option names for the feature. A given call may accept only some of them. */
   readonly options: readonly string[];
   /** The consequence of ignoring the option. */
-  readonly harm: string;
+  readonly consequence: string;
 }
 
 const LIFETIME: Feature = {
   pattern: /^(ttl|expir|lease|life_?time|time_?to_?live|[ep]x$)/i,
   options: ["lifetime"],
-  harm: "the key never expires",
+  consequence: "the key never expires",
 };
 const CONDITION: Feature = {
   pattern: /^(if|only_?if|unless|cond|compar|expect|prev_?[ver]|(when|revision|cas|nx|xx)$)/i,
   options: ["ifUnchanged", "condition", "compare"],
-  harm: "the write is unconditional",
+  consequence: "the write is unconditional",
 };
 const DRY_RUN: Feature = {
   pattern: /^dry/i,
   options: ["dryRun"],
-  harm: "this is not a dry run",
+  consequence: "this is not a dry run",
 };
 const AMOUNT: Feature = {
   pattern: /^(by|delta|step|amount|increment)$/i,
   options: ["amount"],
-  harm: "the increment is 1",
+  consequence: "the increment is 1",
 };
 const RELATION: Feature = {
   pattern: /^(op|operator|relation|result)$/i,
   options: ["is"],
-  harm: 'the comparison uses "="',
+  consequence: 'the comparison uses "="',
 };
 
 const USAGE: Readonly<Record<string, string>> = {
@@ -84,14 +84,14 @@ export function knownOptions(
     if (reported.has(name) || reported.size >= OPTION_WARNINGS_MAX) return;
     reported.add(name);
     const ignored = `The option "${name}" of ${call} is unknown and ignored`;
-    for (const { pattern, options, harm } of value === false ? [] : features) {
+    for (const { pattern, options, consequence } of value === false ? [] : features) {
       if (!pattern.test(name) && !isMisspelt(name, options)) continue;
       const own = options.filter((option) => names.includes(option));
       // No harm is done if the caller also passed the correct option.
       if (own.some((option) => given[option] !== undefined)) continue;
       const usage = own.map((option) => USAGE[option] ?? option).join(" or ") ||
         `one of ${names.join(", ")}`;
-      warnOnce(`${name} ${harm}`, () => `${ignored}, so ${harm}: expected ${usage}`);
+      warnOnce(`${name} ${consequence}`, () => `${ignored}, so ${consequence}: expected ${usage}`);
       return void warned.add(name);
     }
     // Deduplicate by option name only, because one library call may forward its options to another.
@@ -103,13 +103,13 @@ export function knownOptions(
 /**
  * If `options` is not an object, this only warns, because released versions accept such a value.
  */
-export function warnOfOptions(options: unknown, known: KnownOptions): void {
+export function warnAboutOptions(options: unknown, known: KnownOptions): void {
   if (typeof options === "object") return checkNames(options ?? {}, known);
   const message = () => `The options of ${known.call} are ignored because they are not an object`;
   warnOnce(`options of ${known.call}`, message);
 }
 
-export function warnOfTls(tls: object): void {
+export function warnAboutTlsOptions(tls: object): void {
   checkNames(tls, "ca" in tls ? OPTIONS.tlsTexts : OPTIONS.tlsFiles);
 }
 
@@ -118,11 +118,11 @@ function isMisspelt(name: string, names: readonly string[]): boolean {
   return name.length > 4 && nearestMatch(name, names) !== undefined;
 }
 
-function taking(call: string, ...groups: readonly (readonly string[])[]): KnownOptions {
+function callOptions(call: string, ...groups: readonly (readonly string[])[]): KnownOptions {
   return knownOptions(call, { names: groups.flat() });
 }
 
-function writing(
+function writeCallOptions(
   call: string,
   names: readonly string[],
   ...more: readonly Feature[]
@@ -150,36 +150,46 @@ function forwarded(known: KnownOptions): KnownOptions {
 }
 
 export const OPTIONS = {
-  client: taking("RaftClient", CLIENT, ["isNameRequired", "isAdministrative"]),
-  tlsTexts: taking("tls", ["ca", "certificate", "key", "revoked", "serverName"]),
-  tlsFiles: taking("tls", ["directory", "caFile", "certificateFile", "keyFile", "revokedFile"]),
-  propose: forwarded(taking("propose", PROPOSE)),
-  query: forwarded(taking("query", QUERY)),
-  subscribe: taking("subscribe", QUERY),
-  request: taking("this call", REQUEST),
-  openSession: taking("openSession", REQUEST, ["sessionTimeoutMs"]),
-  status: taking("status", REQUEST, ["endpoint", "activity"]),
-  statusOfAll: taking("statusOfAll", REQUEST, ["patienceMs"]),
+  client: callOptions("RaftClient", CLIENT, ["isNameRequired", "isAdministrative"]),
+  tlsTexts: callOptions("tls", ["ca", "certificate", "key", "revoked", "serverName"]),
+  tlsFiles: callOptions("tls", [
+    "directory",
+    "caFile",
+    "certificateFile",
+    "keyFile",
+    "revokedFile",
+  ]),
+  propose: forwarded(callOptions("propose", PROPOSE)),
+  query: forwarded(callOptions("query", QUERY)),
+  subscribe: callOptions("subscribe", QUERY),
+  request: callOptions("this call", REQUEST),
+  openSession: callOptions("openSession", REQUEST, ["sessionTimeoutMs"]),
+  status: callOptions("status", REQUEST, ["endpoint", "activity"]),
+  statusOfAll: callOptions("statusOfAll", REQUEST, ["patienceMs"]),
   changeMembership: knownOptions("changeMembership", {
     names: [...REQUEST, "force", "isDrain", "isAutomatic"],
     features: [DRY_RUN],
   }),
-  transferLeadership: taking("transferLeadership", REQUEST, ["target"]),
-  triggerSnapshot: taking("triggerSnapshot", REQUEST, ["endpoint"]),
-  openSnapshot: taking("openSnapshot", REQUEST, ["endpoint", "consistency"]),
-  stop: taking("stop", ["handOver", "timeoutMs"]),
+  transferLeadership: callOptions("transferLeadership", REQUEST, ["target"]),
+  triggerSnapshot: callOptions("triggerSnapshot", REQUEST, ["endpoint"]),
+  openSnapshot: callOptions("openSnapshot", REQUEST, ["endpoint", "consistency"]),
+  stop: callOptions("stop", ["handOver", "timeoutMs"]),
 
-  get: taking("a key read", QUERY, ["revision"]),
-  list: taking("list", LIST),
-  lease: taking("lease", QUERY, ["after", "limit"]),
-  watch: taking("watch", WATCH),
-  put: writing("put", PUT, LIFETIME),
-  delete: writing("delete", DELETE),
-  deletePrefix: writing("deletePrefix", [...PROPOSE, "dryRun"]),
-  increment: writing("increment", [...PROPOSE, "amount"], LIFETIME, AMOUNT),
-  transaction: writing("the options of a transaction", [...QUERY, ...COMMAND_ID], LIFETIME),
+  get: callOptions("a key read", QUERY, ["revision"]),
+  list: callOptions("list", LIST),
+  lease: callOptions("lease", QUERY, ["after", "limit"]),
+  watch: callOptions("watch", WATCH),
+  put: writeCallOptions("put", PUT, LIFETIME),
+  delete: writeCallOptions("delete", DELETE),
+  deletePrefix: writeCallOptions("deletePrefix", [...PROPOSE, "dryRun"]),
+  increment: writeCallOptions("increment", [...PROPOSE, "amount"], LIFETIME, AMOUNT),
+  transaction: writeCallOptions(
+    "the options of a transaction",
+    [...QUERY, ...COMMAND_ID],
+    LIFETIME,
+  ),
 
-  steps: writing("a transaction", ["compare", "then", "else"]),
+  steps: writeCallOptions("a transaction", ["compare", "then", "else"]),
   compare: knownOptions("a compare", {
     names: [
       ...["key", "prefix", "is", "exists", "value"],
@@ -187,21 +197,21 @@ export const OPTIONS = {
     ],
     features: [RELATION],
   }),
-  putStep: writing(
+  putStep: writeCallOptions(
     "a put step",
     ["put", "value", "keepValue", "lifetime", "keepLifetime", "returnPrevious"],
     LIFETIME,
   ),
-  deleteStep: writing("a delete step", ["delete", "returnPrevious"]),
-  deletePrefixStep: writing("a deletePrefix step", ["deletePrefix", "returnPrevious"]),
-  getStep: taking("a get step", ["get", "revision"]),
-  listStep: taking(
+  deleteStep: writeCallOptions("a delete step", ["delete", "returnPrevious"]),
+  deletePrefixStep: writeCallOptions("a deletePrefix step", ["deletePrefix", "returnPrevious"]),
+  getStep: callOptions("a get step", ["get", "revision"]),
+  listStep: callOptions(
     "a list step",
     ["list", "limit", "withValues", "order", "createRevisionMax", "revision"],
   ),
-  order: taking("a sort order", ["by", "descending"]),
+  order: callOptions("a sort order", ["by", "descending"]),
 
-  keepLease: taking("keepLease", LEASE, ["leaseId"]),
-  lock: taking("a lock", LEASE, ["value"]),
-  runOnce: taking("runOnce", LEASE, ["value", "withinMs", "retries"]),
+  keepLease: callOptions("keepLease", LEASE, ["leaseId"]),
+  lock: callOptions("a lock", LEASE, ["value"]),
+  runOnce: callOptions("runOnce", LEASE, ["value", "withinMs", "retries"]),
 } as const satisfies Record<string, KnownOptions>;

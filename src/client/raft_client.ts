@@ -53,7 +53,7 @@ import { openSnapshot } from "./administration/open_snapshot.ts";
 import type { SnapshotDownload } from "./administration/snapshot_download.ts";
 import { securedRuntime } from "./connections/secured_runtime.ts";
 import { givenIdOf } from "./idempotency_key.ts";
-import { OPTIONS, warnOfTls } from "./known_options.ts";
+import { OPTIONS, warnAboutTlsOptions } from "./known_options.ts";
 import type { Leader } from "./operations/leader_operation.ts";
 import { CallOperation } from "./operations/call_operation.ts";
 import {
@@ -261,9 +261,9 @@ export class RaftClient {
    * other watches.
    */
   readonly #watchLimiters = new Map<string, WatchLimiter>();
-  #turn = 0;
+  #queryRoundRobin = 0;
   /** Starts at a random value, so that the watches of many clients are spread over the nodes. */
-  #watchTurn: number | null = null;
+  #watchRoundRobin: number | null = null;
 
   /**
    * Creates the client. No connection is opened until the first request.
@@ -301,7 +301,7 @@ export class RaftClient {
     checkText("clusterId", clusterId);
     if (tls !== undefined) {
       checkTlsSource(tls);
-      warnOfTls(tls);
+      warnAboutTlsOptions(tls);
       if (runtime === undefined) checkTlsSupport("client");
     }
     this.#runtime = securedRuntime(runtime ?? detectDialingRuntime(), tls);
@@ -418,7 +418,7 @@ export class RaftClient {
     this.#checkOpen();
     const session: Session = new Session({
       clock: this.#runtime.clock,
-      aborts: this.#scheduler.aborts,
+      aborts: this.#scheduler.abortWatch,
       timeoutMs: this.#timeoutMs,
       propose: (bytes, send) => this.propose(bytes, send),
       query: (bytes, send) => this.query(bytes, send),
@@ -729,20 +729,25 @@ export class RaftClient {
   #watchRoute(options: QueryOptions): ReadRoute {
     const { nearest } = this.#scheduler.directory;
     if (options.endpoint !== undefined || nearest !== null) return this.#route(options);
-    this.#watchTurn = (this.#watchTurn ?? this.#runtime.random.uint32()) + 1;
-    return { pinned: null, turn: this.#watchTurn };
+    this.#watchRoundRobin = (this.#watchRoundRobin ?? this.#runtime.random.uint32()) + 1;
+    return { pinned: null, roundRobinIndex: this.#watchRoundRobin };
   }
 
   #route(options: { readonly endpoint?: Address; readonly spread?: boolean }): ReadRoute {
     if (options.endpoint !== undefined) {
       checkAddress("the endpoint", options.endpoint);
-      return { pinned: this.#scheduler.directory.named(options.endpoint), turn: null };
+      return {
+        pinned: this.#scheduler.directory.forAddress(options.endpoint),
+        roundRobinIndex: null,
+      };
     }
-    return options.spread === true ? { pinned: null, turn: this.#turn++ } : ANY_NODE;
+    return options.spread === true
+      ? { pinned: null, roundRobinIndex: this.#queryRoundRobin++ }
+      : ANY_NODE;
   }
 }
 
-const ANY_NODE: ReadRoute = { pinned: null, turn: null };
+const ANY_NODE: ReadRoute = { pinned: null, roundRobinIndex: null };
 
 function tooLarge(what: string, bytes: Uint8Array): TooLargeError {
   return new TooLargeError(

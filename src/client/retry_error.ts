@@ -11,11 +11,11 @@ import {
   DeniedError,
   InvalidRequestError,
   NotLeaderError,
-  ofCommand,
   RaftError,
   SessionExpiredError,
   ShutdownError,
   UnknownOutcomeError,
+  withCommandId,
 } from "../base/errors.ts";
 import { codedReasonOf } from "../base/reason_codes.ts";
 import { CommandAttempts } from "./retry_rule.ts";
@@ -47,7 +47,7 @@ export function retryError(
   // An idempotency key is also sent with the first attempt, and an invalid command was invalid in
   // any earlier attempt too. If a schema depends on the date, the leader looks up the id first.
   if (hasKey && error instanceof InvalidRequestError) return error;
-  return ofCommand(withUnknownOutcome(error, signal), attempts.id!);
+  return withCommandId(withUnknownOutcome(error, signal), attempts.id!);
 }
 
 export function throwRetryError(thrown: unknown, { commandId, ...retry }: Retry): never {

@@ -27,7 +27,7 @@ import {
 } from "../core/state_machine/exactly_once/command_id.ts";
 import type { Index } from "../base/types.ts";
 import type { QueryOutcome } from "../core/wire/messages/client_messages.ts";
-import { OPTIONS, warnOfOptions } from "./known_options.ts";
+import { OPTIONS, warnAboutOptions } from "./known_options.ts";
 import type { Abortable, AbortWatch } from "./pending/abort_watch.ts";
 import { Fifo } from "../base/collections/fifo.ts";
 import { formatSpan } from "./pending/request_report.ts";
@@ -238,7 +238,7 @@ export class Session implements Proposer {
    * not respond in time, the session expires later.
    */
   async close(options: RequestOptions = {}): Promise<void> {
-    warnOfOptions(options, OPTIONS.request);
+    warnAboutOptions(options, OPTIONS.request);
     if (this.#end !== null) return;
     this.stop();
     await this.#control(SessionControl.close, options).catch(() => {});

@@ -15,7 +15,7 @@ import * as membershipAdvice from "../../src/server/node/membership_advice.ts";
 import * as incidentAdvice from "../../src/tools/incident/incident_advice.ts";
 import { snapshotFix } from "../../src/tools/cli/cluster/machine_view.ts";
 import { rootOwnerNote } from "../../src/tools/cli/commands/snapshot/restored_result.ts";
-import { commandFixOf, errorText, ofCommand } from "../../src/base/errors.ts";
+import { commandFixOf, errorText, withCommandId } from "../../src/base/errors.ts";
 
 const advice = {
   ...baseAdvice,
@@ -81,11 +81,11 @@ const errors: readonly (readonly [library.RaftError, string, library.Applied])[]
 /** Advice that appears only in the CLI, in the status or in the log of a node. */
 type InCommandsOnly =
   | "AUTHORITY_RENEWAL_FIX"
-  | "byCommand"
-  | "freeId"
+  | "cliOnlyAdvice"
+  | "suggestNodeId"
   | "setAddress"
-  | "startEmpty"
-  | "startWithOptions"
+  | "emptyStartAdvice"
+  | "libraryStartAdvice"
   | "certificateRenewalFix"
   | "cliText"
   | "confirmRecovery"
@@ -117,7 +117,7 @@ type InCommandsOnly =
   | "UNKNOWN_MEMBER_FIX";
 
 const named = { clusterId: "c", clusterName: "blue" };
-const start: baseAdvice.NewStart = {
+const start: baseAdvice.EmptyStartSettings = {
   id: 4,
   data: "d",
   clusterName: "blue",
@@ -187,7 +187,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
     advice.twoClusters({ ...named, nodeId: 1, path: "d" }, { ...named, addresses: [] }),
   ],
   untrustedNamed: [advice.untrustedNamed(named, "why")],
-  holderStatus: holders.map(advice.holderStatus),
+  conflictStatus: holders.map(advice.conflictStatus),
   rejoinFix: advice.rejoinFix(3, "a:1"),
   joinSuccessorFix: advice.joinSuccessorFix(3, "a:1", "it may matter"),
   keepingRole: advice.keepingRole({ isWitness: true }, advice.rejoinFix(3, "a:1")),
@@ -250,7 +250,7 @@ describe("errors", () => {
       assert.equal(error.commandId, error.cause === report ? commandId : null, error.name);
     }
     const lost = new library.LeadershipLostError("x");
-    assert.equal(ofCommand(lost, commandId), lost);
+    assert.equal(withCommandId(lost, commandId), lost);
     assert.equal(lost.commandId, commandId);
   });
 

@@ -50,7 +50,7 @@ export interface Exchange {
   refuse(code: ErrorCode, more?: Partial<ErrorResponse>): void;
 }
 
-type Unnumbered<Answer> = Answer extends unknown ? Omit<Answer, "requestId"> : never;
+type Unnumbered<Answer> = Answer extends unknown ? Omit<Answer, "correlationId"> : never;
 
 /** Handles a request. `earlierCount` is the number of requests that it has handled before. */
 type Handler = (exchange: Exchange, earlierCount: number) => void;
@@ -159,9 +159,9 @@ export class ScriptedNode {
   }
 
   #exchange(stream: ByteStream, request: ClientRequest): Exchange {
-    const { requestId } = request;
+    const { correlationId } = request;
     const reply = (answer: Unnumbered<ClientResponse>) =>
-      sendMessage(stream, { ...answer, requestId } as ClientResponse);
+      sendMessage(stream, { ...answer, correlationId } as ClientResponse);
     const atMs = this.#cluster.world.scheduler.nowMs;
     return {
       request,
@@ -221,7 +221,7 @@ export class ScriptedNode {
     };
   }
 
-  get statusAnswer(): Omit<StatusResponse, "requestId"> {
+  get statusAnswer(): Omit<StatusResponse, "correlationId"> {
     const { leaderId, term, nodes, logTimeMs, applied } = this.#cluster;
     return {
       ...plainStatus,
@@ -313,7 +313,7 @@ export class ScriptedCluster {
   /** Applies a command unless it is a duplicate. The response echoes the command. */
   apply(
     request: ProposeRequest,
-  ): Omit<Extract<ClientResponse, { type: "proposeAnswer" }>, "requestId"> {
+  ): Omit<Extract<ClientResponse, { type: "proposeAnswer" }>, "correlationId"> {
     const name = String(request.commandId);
     const before = this.applied.findIndex((other) => String(other.commandId) === name);
     if (before < 0) this.applied.push(request);

@@ -43,9 +43,9 @@ async function serve(input: Uint8Array): Promise<void> {
     },
     forwarder: { proposeTo: (...[, , sink, id]) => sink.proposalFailed(id, stopped) },
     commandIds,
-    judge: null,
+    authorizer: null,
     clientName: "fuzzer",
-    line: { unreadBytes: 0 },
+    connection: { unreadBytes: 0 },
   });
   const context = {
     clock,

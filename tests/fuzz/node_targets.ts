@@ -110,20 +110,20 @@ const conversations: readonly (readonly ClientMessage[])[] = [
   [...requests.slice(0, 2), clientMessages.find(({ type }) => type === "statusAnswer")!],
   kvCommands.map((command, i) => ({
     type: "propose",
-    requestId: i,
+    correlationId: i,
     commandId: commandId.map((byte, at) => at < 6 ? 0 : byte + i),
     command: encodeKvCommand(command),
   })),
-  kvQueries.map((query, requestId) => ({
+  kvQueries.map((query, correlationId) => ({
     type: "query",
-    requestId,
+    correlationId,
     consistency: "linearizable",
     maxAgeMs: 0,
     query: encodeKvQuery(query),
   })),
-  kvWatches.map((watch, requestId) => ({
+  kvWatches.map((watch, correlationId) => ({
     type: "watch",
-    requestId,
+    correlationId,
     consistency: "linearizable",
     maxAgeMs: 0,
     watch: encodeKvWatch(watch),
@@ -133,7 +133,7 @@ const conversations: readonly (readonly ClientMessage[])[] = [
 /** Responses to the first three requests of a connection. */
 const responses = clientMessages.flatMap((message) =>
   /answer|snapshot(Opened|Data)/i.test(message.type)
-    ? [1, 2, 3].map((requestId) => encodeClient({ ...message, requestId } as ClientMessage))
+    ? [1, 2, 3].map((correlationId) => encodeClient({ ...message, correlationId } as ClientMessage))
     : []
 );
 

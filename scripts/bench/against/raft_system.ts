@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { isAbsolute, join } from "node:path";
 import { detectRuntime, KeyValueClient, RaftClient } from "../../../mod.ts";
-import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
+import type { NodeStatus } from "../../../src/core/wire/messages/node_status.ts";
 import { findFreePorts } from "../../../tests/e2e/kit/free_ports.ts";
 import { cleanEnvironment } from "../../../tests/e2e/kit/run_raft.ts";
 import { tlsOption } from "../../../tests/e2e/kit/tls_everywhere.ts";
@@ -105,7 +105,7 @@ class RaftCluster extends Cluster {
     return (await this.#status(address))?.appliedIndex ?? null;
   }
 
-  #status(endpoint: string): Promise<StatusResponse | null> {
+  #status(endpoint: string): Promise<NodeStatus | null> {
     return this.#parts.client.status({ endpoint, timeoutMs: STATUS_TIMEOUT_MS }).catch(() => null);
   }
 

@@ -15,7 +15,7 @@ const TIMEOUT_MS = 10_000;
 /** Watches keys through the raw wire protocol, without the overhead of `RaftClient`. */
 export class RaftWatcher implements WatchConnection {
   readonly #stream: ByteStream;
-  #requestId = 0;
+  #correlationId = 0;
   #begunCount = 0;
   #begun: () => void = () => {};
   onEvents = (_count: number): void => {};
@@ -52,10 +52,10 @@ export class RaftWatcher implements WatchConnection {
     for (const key of keys) {
       const what = { keys: keyRange(key), from: 0, withPrevious: false };
       const watch = encodeKvWatch({ ...what, withoutPuts: false, withoutDeletes: false });
-      this.#requestId += 1;
+      this.#correlationId += 1;
       writeClientMessage(builder, {
         type: "watch",
-        requestId: this.#requestId,
+        correlationId: this.#correlationId,
         watch,
         consistency: "linearizable",
         maxAgeMs: 0,
@@ -77,6 +77,6 @@ export class RaftWatcher implements WatchConnection {
     const watches = 1 + answer.others.length;
     if (result.changes.length > 0) return this.onEvents(watches * result.changes.length);
     this.#begunCount += watches;
-    if (this.#begunCount === this.#requestId) this.#begun();
+    if (this.#begunCount === this.#correlationId) this.#begun();
   }
 }

@@ -13,14 +13,14 @@
 import { assert } from "../assert.ts";
 import type { LogTimeMs } from "../types.ts";
 
-/** Only the queue may modify `queuedMs` and `heapIndex`. */
+/** Only the queue may modify `queuedDeadlineMs` and `heapIndex`. */
 export interface QueuedDeadline {
-  /** Call `moved` on the queue after changing this. */
+  /** Call `deadlineChanged` on the queue after changing this. */
   readonly deadlineMs: LogTimeMs;
   /** The deadline by which the heap orders this item. It is never later than `deadlineMs`. */
-  queuedMs: LogTimeMs;
+  queuedDeadlineMs: LogTimeMs;
   /** -1 if the item is not queued. */
-  queuePlace: number;
+  heapIndex: number;
 }
 
 export class DeadlineQueue<Item extends QueuedDeadline> {
@@ -37,39 +37,39 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
   }
 
   add(item: Item): void {
-    assert(item.queuePlace === -1, () => `an item is queued twice, at ${item.queuePlace}`);
-    item.queuedMs = item.deadlineMs;
+    assert(item.heapIndex === -1, () => `an item is queued twice, at ${item.heapIndex}`);
+    item.queuedDeadlineMs = item.deadlineMs;
     this.#heap.push(item);
     this.#siftUp(item, this.#heap.length - 1);
   }
 
   remove(item: Item): void {
     const index = this.#indexOf(item);
-    item.queuePlace = -1;
+    item.heapIndex = -1;
     const last = this.#heap.pop()!;
     if (last === item) return;
     this.#siftUp(last, index);
-    this.#siftDown(last, last.queuePlace);
+    this.#siftDown(last, last.heapIndex);
   }
 
-  moved(item: Item): void {
+  deadlineChanged(item: Item): void {
     const index = this.#indexOf(item);
-    if (item.deadlineMs >= item.queuedMs) return;
-    item.queuedMs = item.deadlineMs;
+    if (item.deadlineMs >= item.queuedDeadlineMs) return;
+    item.queuedDeadlineMs = item.deadlineMs;
     this.#siftUp(item, index);
   }
 
   first(): Item | undefined {
     for (;;) {
       const item = this.#heap[0];
-      if (item === undefined || item.queuedMs === item.deadlineMs) return item;
+      if (item === undefined || item.queuedDeadlineMs === item.deadlineMs) return item;
       assert(
-        item.queuedMs < item.deadlineMs,
+        item.queuedDeadlineMs < item.deadlineMs,
         () =>
-          `the queued deadline ${item.queuedMs} is not before ` +
+          `the queued deadline ${item.queuedDeadlineMs} is not before ` +
           `the current deadline ${item.deadlineMs}`,
       );
-      item.queuedMs = item.deadlineMs;
+      item.queuedDeadlineMs = item.deadlineMs;
       this.#siftDown(item, 0);
     }
   }
@@ -80,7 +80,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     for (const pending = [0]; pending.length > 0 && count < max;) {
       const at = pending.pop()!;
       const item = this.#heap[at];
-      if (item === undefined || item.queuedMs > timeMs) continue;
+      if (item === undefined || item.queuedDeadlineMs > timeMs) continue;
       if (item.deadlineMs <= timeMs) count += 1;
       pending.push(2 * at + 1, 2 * at + 2);
     }
@@ -88,13 +88,13 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
   }
 
   #indexOf(item: Item): number {
-    const index = item.queuePlace;
+    const index = item.heapIndex;
     assert(this.#heap[index] === item, () => `position ${index} of the queue holds another item`);
     return index;
   }
 
   #isBefore(a: Item, b: Item): boolean {
-    if (a.queuedMs !== b.queuedMs) return a.queuedMs < b.queuedMs;
+    if (a.queuedDeadlineMs !== b.queuedDeadlineMs) return a.queuedDeadlineMs < b.queuedDeadlineMs;
     return this.#precedes(a, b);
   }
 
@@ -105,11 +105,11 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
       const parent = heap[(at - 1) >> 1]!;
       if (!this.#isBefore(item, parent)) break;
       heap[at] = parent;
-      parent.queuePlace = at;
+      parent.heapIndex = at;
       at = (at - 1) >> 1;
     }
     heap[at] = item;
-    item.queuePlace = at;
+    item.heapIndex = at;
   }
 
   #siftDown(item: Item, index: number): void {
@@ -122,10 +122,10 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
       const child = heap[next]!;
       if (!this.#isBefore(child, item)) break;
       heap[at] = child;
-      child.queuePlace = at;
+      child.heapIndex = at;
       at = next;
     }
     heap[at] = item;
-    item.queuePlace = at;
+    item.heapIndex = at;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A table of the in-flight requests of one connection, indexed by request id.
+ * A table of the in-flight requests of one connection, indexed by correlation id.
  *
  * @module
  */
@@ -20,7 +20,7 @@ export class RequestWindow<Request extends object> {
   #ring: (Request | null)[] = new Array(FIRST_CAPACITY).fill(null);
   /** The pending requests with ids below `#first`, in ascending order. */
   readonly #overflow = new Map<number, Request>();
-  /** The lowest request id in the ring, or `#next` if the ring is empty. */
+  /** The lowest correlation id in the ring, or `#next` if the ring is empty. */
   #first = 1;
   #next = 1;
   #size = 0;
@@ -40,48 +40,50 @@ export class RequestWindow<Request extends object> {
     this.#size += 1;
   }
 
-  /** Skips ids so that the next request gets `requestId`. */
-  skipTo(requestId: number): void {
-    if (requestId === this.#next) return;
+  /** Skips ids so that the next request gets `correlationId`. */
+  skipTo(correlationId: number): void {
+    if (correlationId === this.#next) return;
     assert(
-      requestId > this.#next,
-      () => `skipping to id ${requestId} leaves no gap after id ${this.#next - 1}`,
+      correlationId > this.#next,
+      () => `skipping to id ${correlationId} leaves no gap after id ${this.#next - 1}`,
     );
     while (this.#first < this.#next) this.#spillOldest();
-    this.#first = requestId;
-    this.#next = requestId;
+    this.#first = correlationId;
+    this.#next = correlationId;
   }
 
-  get(requestId: number): Request | null {
-    if (requestId < this.#first) return this.#overflow.get(requestId) ?? null;
-    if (requestId >= this.#next) return null;
-    return this.#ring[requestId & (this.#ring.length - 1)]!;
+  get(correlationId: number): Request | null {
+    if (correlationId < this.#first) return this.#overflow.get(correlationId) ?? null;
+    if (correlationId >= this.#next) return null;
+    return this.#ring[correlationId & (this.#ring.length - 1)]!;
   }
 
-  take(requestId: number): Request | null {
-    const request = this.get(requestId);
+  take(correlationId: number): Request | null {
+    const request = this.get(correlationId);
     if (request === null) return null;
     this.#size -= 1;
-    if (requestId < this.#first) {
-      this.#overflow.delete(requestId);
+    if (correlationId < this.#first) {
+      this.#overflow.delete(correlationId);
     } else {
-      this.#ring[requestId & (this.#ring.length - 1)] = null;
-      if (requestId === this.#first) this.#advance();
+      this.#ring[correlationId & (this.#ring.length - 1)] = null;
+      if (correlationId === this.#first) this.#advance();
     }
     return request;
   }
 
   /** Returns the ids in ascending order. */
-  requestIds(): number[] {
-    const requestIds = [...this.#overflow.keys()];
-    for (let requestId = this.#first; requestId < this.#next; requestId += 1) {
-      if (this.#ring[requestId & (this.#ring.length - 1)] !== null) requestIds.push(requestId);
+  correlationIds(): number[] {
+    const correlationIds = [...this.#overflow.keys()];
+    for (let correlationId = this.#first; correlationId < this.#next; correlationId += 1) {
+      if (this.#ring[correlationId & (this.#ring.length - 1)] !== null) {
+        correlationIds.push(correlationId);
+      }
     }
     assert(
-      requestIds.length === this.#size,
-      () => `found ${requestIds.length} ids for ${this.#size} requests`,
+      correlationIds.length === this.#size,
+      () => `found ${correlationIds.length} ids for ${this.#size} requests`,
     );
-    return requestIds;
+    return correlationIds;
   }
 
   #advance(): void {
@@ -101,8 +103,8 @@ export class RequestWindow<Request extends object> {
     const mask = ring.length - 1;
     if (2 * (this.#size - this.#overflow.size) < ring.length) return this.#spillOldest();
     const grown: (Request | null)[] = new Array(2 * ring.length).fill(null);
-    for (let requestId = this.#first; requestId < this.#next; requestId += 1) {
-      grown[requestId & (grown.length - 1)] = ring[requestId & mask]!;
+    for (let correlationId = this.#first; correlationId < this.#next; correlationId += 1) {
+      grown[correlationId & (grown.length - 1)] = ring[correlationId & mask]!;
     }
     this.#ring = grown;
   }

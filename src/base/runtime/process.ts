@@ -112,7 +112,7 @@ export interface HelperPipe {
 }
 
 export interface HelperProcess {
-  readonly line: HelperPipe;
+  readonly pipe: HelperPipe;
   /** Never rejects. */
   readonly ended: Promise<void>;
 }
@@ -209,7 +209,7 @@ export interface UserModuleOptions {
   readonly copy?: number;
 }
 
-export interface ModuleSum {
+export interface ModuleChecksum {
   /** Checksums from different methods are not comparable. */
   readonly way: string;
   readonly sum: number;
@@ -248,7 +248,7 @@ export interface HostProcess {
   readonly standardOutput: OutputStream;
   readonly standardError: OutputStream;
   readonly files: UserFiles;
-  readonly machine: HostResources;
+  readonly resources: HostResources;
   /** A monotonic time. */
   nowMs(): number;
   usage(): ProcessUsage;
@@ -277,7 +277,7 @@ export interface HostProcess {
   /** Rejects with the module's exception or the runtime's parse error. */
   importModule(options: UserModuleOptions): Promise<Readonly<Record<string, unknown>>>;
   /** Computes a checksum over the code of a module and its imports. */
-  sumModule(options: UserModuleOptions): Promise<ModuleSum>;
+  checksumModule(options: UserModuleOptions): Promise<ModuleChecksum>;
   spawn(options: SpawnOptions): ChildProcess;
   /**
    * True if standard input is a terminal that sends signals to this process and all its children.

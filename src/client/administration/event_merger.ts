@@ -91,10 +91,10 @@ export class EventMerger {
   readonly #recoveries = new Map<string, NodeEvent>();
   /** This set and the next two suppress duplicate reports. */
   readonly #leaderless = new Set<NodeId>();
-  readonly #lost = new Set<NodeId>();
+  readonly #disconnected = new Set<NodeId>();
   readonly #alarms = new Set<string>();
   /** The reason of the last `voters_wait` event, which each new leader repeats. */
-  #votersWait: string | undefined = undefined;
+  #votersWaitReason: string | undefined = undefined;
 
   /** `nowMs` is the wall-clock time at which the response arrived. */
   add({ nodeId, events }: EventsResponse, nowMs: number): void {
@@ -139,7 +139,7 @@ export class EventMerger {
       case "no_leader":
         this.#leaderless.add(nodeId);
         if (this.#leaderless.size > 1) return [];
-        return [ofNode(event, "has no leader")];
+        return [nodeReport(event, "has no leader")];
       case "members":
         // A node omits the member list from the event if the list is very long.
         if (details["members"] === undefined) return [];
@@ -147,19 +147,21 @@ export class EventMerger {
       case "disconnected": {
         const peer = details.peer!;
         const isMember = this.#members?.members.some(({ id }) => id === peer) ?? true;
-        if (this.#lost.has(peer) || !isMember) return [];
-        this.#lost.add(peer);
-        return [ofNode(event, `lost the connection to node ${peer}`)];
+        if (this.#disconnected.has(peer) || !isMember) return [];
+        this.#disconnected.add(peer);
+        return [nodeReport(event, `lost the connection to node ${peer}`)];
       }
       case "connected": {
         const peer = details.peer!;
-        return this.#lost.delete(peer) ? [ofNode(event, `reconnected to node ${peer}`)] : [];
+        return this.#disconnected.delete(peer)
+          ? [nodeReport(event, `reconnected to node ${peer}`)]
+          : [];
       }
       case "alarm":
         return this.#reportAlarm(details);
       case "one_copy":
       case "witness_filling":
-        return [{ ...ofNode(event, ""), message: `ALARM: ${details.reason}` }];
+        return [{ ...nodeReport(event, ""), message: `ALARM: ${details.reason}` }];
       case "recovered":
       case "restored":
       case "retired":
@@ -172,11 +174,11 @@ export class EventMerger {
       case "learner_removed":
       case "hold_kept":
       case "witness_removed":
-        return [{ ...ofNode(event, ""), message: uncapitalized(event.message) }];
+        return [{ ...nodeReport(event, ""), message: uncapitalized(event.message) }];
       case "voters_wait":
-        if (details.reason === this.#votersWait) return [];
-        this.#votersWait = details.reason;
-        return [{ ...ofNode(event, ""), message: details.reason ?? event.message }];
+        if (details.reason === this.#votersWaitReason) return [];
+        this.#votersWaitReason = details.reason;
+        return [{ ...nodeReport(event, ""), message: details.reason ?? event.message }];
       case "machine_version": {
         const { machineVersion = 0 } = details;
         if (machineVersion <= this.#machineVersion) return [];
@@ -185,7 +187,7 @@ export class EventMerger {
         return [{ event: name, message, fields: details }];
       }
       default:
-        return [ofNode(event, describe(event))];
+        return [nodeReport(event, describe(event))];
     }
   }
 
@@ -215,7 +217,7 @@ export class EventMerger {
     const before = this.#members;
     if (before !== null && now.index <= before.index) return [];
     this.#members = now;
-    if (votersOf(before) !== votersOf(now)) this.#votersWait = undefined;
+    if (votersOf(before) !== votersOf(now)) this.#votersWaitReason = undefined;
     if (before !== null) return changesBetween(before, now);
     const ids = now.members.map(({ id }) => id).join(", ");
     const message = `the members are ${now.members.length === 1 ? "node" : "nodes"} ${ids}`;
@@ -231,7 +233,7 @@ function votersOf(known: KnownMembers | null): string {
   return known?.members.filter(({ voter }) => voter).map(({ id }) => id).join() ?? "";
 }
 
-function ofNode({ name: event, nodeId: node, details }: NodeEvent, what: string): Report {
+function nodeReport({ name: event, nodeId: node, details }: NodeEvent, what: string): Report {
   return { event, message: `node ${node} ${what}`, fields: { node, ...details } };
 }
 

@@ -124,13 +124,13 @@ export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership
 }
 
 /** True if the configuration is committed, is not joint, and reflects all of `changes`. */
-function isChanged(membership: Membership, changes: readonly MemberChange[]): boolean {
+function areChangesCommitted(membership: Membership, changes: readonly MemberChange[]): boolean {
   const { isJoint, configurationIndex, commitIndex } = membership;
   if (isJoint || configurationIndex > commitIndex) return false;
-  return changes.every((change) => isMade(membership, change));
+  return changes.every((change) => isChangeApplied(membership, change));
 }
 
-function isMade({ members }: Membership, { action, id, address }: MemberChange): boolean {
+function isChangeApplied({ members }: Membership, { action, id, address }: MemberChange): boolean {
   const member = members.find((other) => other.id === id);
   if (action === "remove") return member === undefined;
   if (member === undefined) return false;
@@ -177,16 +177,16 @@ export async function changeMembership(
   change: Required<ChangeArguments>,
 ): Promise<MembershipOutcome> {
   const { changes } = change;
-  const [needed] = changes.flatMap(needOf).sort((a, b) => b.format - a.format);
+  const [needed] = changes.flatMap(formatRequirementsOf).sort((a, b) => b.format - a.format);
   if (needed !== undefined) call = await checkFormat(call, needed);
-  const request = { type: "changeMembership", requestId: 0, ...change } as const;
+  const request = { type: "changeMembership", correlationId: 0, ...change } as const;
   const subject = "the membership change";
   return await sendThenPoll(call, { request, subject }, {
-    ofResponse: (answer) =>
+    fromResponse: (answer) =>
       answer.type === "membershipAnswer" ? { configurationIndex: answer.configurationIndex } : null,
-    ofStatus: (leader) => {
+    fromStatus: (leader) => {
       const membership = membershipOf(leader);
-      return isChanged(membership, changes)
+      return areChangesCommitted(membership, changes)
         ? { configurationIndex: membership.configurationIndex }
         : null;
     },
@@ -197,12 +197,12 @@ export async function changeMembership(
 }
 
 /** The data format from which every possible leader supports a change. */
-interface FormatNeed {
+interface FormatRequirement {
   readonly format: Format;
   readonly what: string;
 }
 
-function needOf({ action, id }: MemberChange): FormatNeed[] {
+function formatRequirementsOf({ action, id }: MemberChange): FormatRequirement[] {
   if (id === ANY_ID) return [{ format: SPARE_FORMAT, what: "request an automatic node id" }];
   if (action === "addSpare") return [{ format: SPARE_FORMAT, what: "add a spare" }];
   if (action === "suspend") return [{ format: SPARE_FORMAT, what: "suspend a vote" }];
@@ -213,7 +213,7 @@ function needOf({ action, id }: MemberChange): FormatNeed[] {
  * An older leader would close the connection without an error message, so the client checks the
  * format first. Returns `call` with the remaining timeout.
  */
-async function checkFormat(call: CallContext, needed: FormatNeed): Promise<CallContext> {
+async function checkFormat(call: CallContext, needed: FormatRequirement): Promise<CallContext> {
   const { clock } = call.host;
   const endMs = clock.nowMs() + call.timeoutMs;
   const { id, status: { format, formatWaits } } = await findLeader(call);
@@ -242,13 +242,13 @@ export async function transferLeadership(
   const endMs = clock.nowMs() + call.timeoutMs;
   const before = await findLeader(call);
   if (before.id === target) return { leaderId: before.id, term: before.term };
-  const request = { type: "transferLeadership", requestId: 0, target: target ?? 0 } as const;
+  const request = { type: "transferLeadership", correlationId: 0, target: target ?? 0 } as const;
   const left = { ...call, timeoutMs: Math.max(1, endMs - clock.nowMs()) };
   const subject = "the leadership transfer";
   return await sendThenPoll(left, { request, subject }, {
-    ofResponse: (answer) =>
+    fromResponse: (answer) =>
       answer.type === "transferAnswer" ? { leaderId: answer.leaderId, term: answer.term } : null,
-    ofStatus: ({ id, term }) =>
+    fromStatus: ({ id, term }) =>
       (target === null ? id !== before.id : id === target) ? { leaderId: id, term } : null,
     describe: ({ id, term }) => `node ${id} is the leader in term ${term}`,
   });
@@ -259,8 +259,8 @@ export async function transferLeadership(
  * null if its input does not show success.
  */
 interface OutcomeCheck<Outcome> {
-  readonly ofResponse: (answer: LeaderResult) => Outcome | null;
-  readonly ofStatus: (leader: LeaderStatus) => Outcome | null;
+  readonly fromResponse: (answer: LeaderResult) => Outcome | null;
+  readonly fromStatus: (leader: LeaderStatus) => Outcome | null;
   /** Describes the current state if the outcome stays unknown. */
   readonly describe: (leader: LeaderStatus) => string;
 }
@@ -268,7 +268,7 @@ interface OutcomeCheck<Outcome> {
 async function sendThenPoll<Outcome>(
   call: CallContext,
   sent: { readonly request: LeaderRequest; readonly subject: string },
-  { ofResponse, ofStatus, describe }: OutcomeCheck<Outcome>,
+  { fromResponse, fromStatus, describe }: OutcomeCheck<Outcome>,
 ): Promise<Outcome> {
   const { timeoutMs, signal } = call;
   const { clock } = call.host;
@@ -280,7 +280,7 @@ async function sendThenPoll<Outcome>(
       { ...call, timeoutMs: sendMs },
       (options) => new LeaderRequestOperation({ ...options, ...sent }),
     );
-    const outcome = ofResponse(answer);
+    const outcome = fromResponse(answer);
     if (outcome !== null) return outcome;
     lost = new UnknownOutcomeError(
       `The outcome of ${sent.subject} is unknown: the node sent an unexpected response`,
@@ -292,7 +292,7 @@ async function sendThenPoll<Outcome>(
   let found = "no leader has been reachable since then";
   for (;;) {
     const leader = await leaderOrNull({ ...call, timeoutMs: deadlineMs - clock.nowMs() });
-    const outcome = leader === null ? null : ofStatus(leader);
+    const outcome = leader === null ? null : fromStatus(leader);
     if (outcome !== null) return outcome;
     if (signal?.aborted === true) throw new AbortedError(signal, "unknown", { cause: lost.cause });
     if (leader !== null) found = describe(leader);

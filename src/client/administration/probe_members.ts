@@ -95,7 +95,7 @@ class StatusRound implements Abortable {
   start(): void {
     const signal = this.#signal;
     if (signal?.aborted === true) return this.#outcome.reject(new AbortedError(signal, "no"));
-    if (signal !== null) this.#host.aborts.add(signal, this);
+    if (signal !== null) this.#host.abortWatch.add(signal, this);
     this.#host.processHold.enter();
     this.probeNew();
   }
@@ -121,7 +121,7 @@ class StatusRound implements Abortable {
   #end(): void {
     this.#timer.clear();
     this.#host.processHold.leave();
-    if (this.#signal !== null) this.#host.aborts.remove(this.#signal, this);
+    if (this.#signal !== null) this.#host.abortWatch.remove(this.#signal, this);
   }
 
   #probe(endpoint: Endpoint): void {
@@ -142,7 +142,7 @@ class StatusRound implements Abortable {
   }
 
   #send(endpoint: Endpoint, to: Pick<ConnectionRequest, "responded" | "failed">): void {
-    const message: OutgoingRequest = { type: "status", requestId: 0 };
+    const message: OutgoingRequest = { type: "status", correlationId: 0 };
     const deadlineMs = this.#deadlineMs;
     if (endpoint.connect().send({ message, deadlineMs, connectByMs: deadlineMs, ...to })) return;
     to.failed({ kind: "unreachable", sent: false, reason: "too many requests" });

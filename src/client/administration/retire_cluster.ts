@@ -84,7 +84,7 @@ export function retireSide(
 }
 
 async function statusOf(link: Link, { timeoutMs }: RetireTarget): Promise<StatusResponse> {
-  const answer = await link.request({ type: "status", requestId: 0 }, { timeoutMs });
+  const answer = await link.request({ type: "status", correlationId: 0 }, { timeoutMs });
   if (answer.type !== "statusAnswer") throw unexpected(answer);
   return answer;
 }
@@ -99,7 +99,7 @@ async function retire(link: Link, target: RetireTarget): Promise<string> {
       [],
     );
   }
-  const request = { type: "retire", requestId: 0, clusterId: target.clusterId } as const;
+  const request = { type: "retire", correlationId: 0, clusterId: target.clusterId } as const;
   const answer = await link.request(request, { timeoutMs: target.timeoutMs + RETIRE_BACKUPS_MS });
   if (answer.type !== "retireAnswer") throw unexpected(answer);
   return answer.backupFailure;

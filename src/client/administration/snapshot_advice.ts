@@ -1,5 +1,5 @@
 /** Advice for a stale snapshot that lacks entries of the log of its node. */
-import { byCommand, shellQuote, type Words } from "../../base/advice.ts";
+import { cliOnlyAdvice, shellQuote, type Words } from "../../base/advice.ts";
 import { RefusedError } from "../../base/errors.ts";
 import type { ClusterId, Index, NodeId } from "../../base/types.ts";
 import { flagsText } from "../../base/tls_advice.ts";
@@ -25,12 +25,15 @@ export function saveWholeLogFix(node: SourceNode): Words[] {
   const copy = `--data ${copyPath} --id ${nodeId}`;
   return [
     "if a majority of the voters can run, start them, and try again",
-    byCommand(
+    cliOnlyAdvice(
       `otherwise, to save the whole log, stop node ${nodeId} and copy its data directory` +
         (node.dataPath === undefined ? " DIR" : ""),
       `cp -a ${shellQuote(dataPath)} ${copyPath}`,
     ),
-    byCommand("turn the copy into a cluster", `raft recover apply ${copy} --confirm ${clusterId}`),
+    cliOnlyAdvice(
+      "turn the copy into a cluster",
+      `raft recover apply ${copy} --confirm ${clusterId}`,
+    ),
     ...saveCopySteps({ nodeId, copyPath, flags: node.flags ?? [] }),
   ];
 }
@@ -55,11 +58,11 @@ export function saveCopySteps(
   const hasTls = flags.some((flag) => flag.startsWith("--tls-"));
   return [
     // With the node's RAFT_BACKUP, the copy would write backups that compete with the cluster's own.
-    byCommand(
+    cliOnlyAdvice(
       `start the copy without the node's other settings${machine}`,
       `env -i PATH="$PATH" raft start ${copy}${flagsText(flags)}`,
     ),
-    byCommand(
+    cliOnlyAdvice(
       `save its data${hasTls ? ", using your client certificate" : ""}`,
       `raft snapshot save FILE -e ${COPY_ADDRESS}`,
     ),

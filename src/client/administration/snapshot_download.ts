@@ -147,7 +147,7 @@ export class SnapshotDownload {
   }
 
   async #readChunk(offset: number): Promise<ReadSnapshotResponse> {
-    const message = { type: "readSnapshot" as const, requestId: 0, offset };
+    const message = { type: "readSnapshot" as const, correlationId: 0, offset };
     const answer = await this.#link.request(message, { timeoutMs: CHUNK_TIMEOUT_MS });
     if (answer.type !== "snapshotData") throw unexpected(answer);
     return answer;
@@ -158,10 +158,10 @@ async function requestSnapshot(
   link: Link,
   { consistency, connectTimeoutMs }: { consistency: Consistency; connectTimeoutMs: number },
 ): Promise<Opened> {
-  const message = { type: "openSnapshot" as const, requestId: 0, consistency };
+  const message = { type: "openSnapshot" as const, correlationId: 0, consistency };
   const answer = await link.request(message, { timeoutMs: Infinity, connectTimeoutMs });
   if (answer.type !== "snapshotOpened") throw unexpected(answer);
-  const { type: _type, requestId: _id, ...opened } = answer;
+  const { type: _type, correlationId: _id, ...opened } = answer;
   return opened;
 }
 
@@ -175,7 +175,7 @@ async function openStale(
 ): Promise<Opened> {
   const status = async (): Promise<StatusResponse> => {
     const limits = { timeoutMs: Infinity, connectTimeoutMs };
-    const answer = await link.request({ type: "status", requestId: 0 }, limits);
+    const answer = await link.request({ type: "status", correlationId: 0 }, limits);
     if (answer.type !== "statusAnswer") throw unexpected(answer);
     return answer;
   };

@@ -90,7 +90,7 @@ export function viewWitness(statuses: readonly Status[]): WitnessView | null {
     state === "full" ? ", full" : fullInMs === null ? "" : `, full in ${formatDuration(fullInMs)}`,
   ].join("");
   const idle = { "unknown": "unreachable", "no_vote": "without a vote", "at_rest": "idle" };
-  const alarms: WitnessAlarm[] = hasOneCopy(chosen) ? [oneCopy(chosen)] : [];
+  const alarms: WitnessAlarm[] = hasOneCopy(chosen) ? [oneCopyAlarm(chosen)] : [];
   if (own !== undefined && isFilling(own)) {
     const message = `${NOTE_PREFIXES["witness_filling"]}${formatSize(storedBytes!)} of ` +
       `${formatSize(storeBytesMax!)}: when its store is full, the unreachable server loses ` +
@@ -112,7 +112,7 @@ export function viewWitness(statuses: readonly Status[]): WitnessView | null {
   };
 }
 
-function oneCopy({ members, witness }: Status): WitnessAlarm {
+function oneCopyAlarm({ members, witness }: Status): WitnessAlarm {
   const node = members.find(({ voter }) => voter)!.id;
   const { oneCopySinceMs, isOneCopyOlder } = witness!;
   const time = new Date(oneCopySinceMs).toISOString().slice(0, 16).replace("T", " ");

@@ -1,6 +1,6 @@
 /**
  * One connection from a client to one node. It carries many concurrent requests, which are matched
- * to their responses by request id.
+ * to their responses by correlation id.
  *
  * Connecting: the round-trip time is still unknown, so a slow attempt is not cancelled. Another
  * attempt starts in parallel every {@linkcode CONNECT_TIMEOUT_MS}, and the first response wins.
@@ -21,7 +21,7 @@
  * Watches do not count towards the request limit. After its first response a watch moves to a
  * separate map, which the deadline scan skips.
  *
- * Dismissal: if the client's certificate expires, the node sends errors for request id 0 (see
+ * Dismissal: if the client's certificate expires, the node sends errors for correlation id 0 (see
  * node/clients/client_service_connection.ts). Responses to requests in progress still arrive.
  *
  * @module
@@ -98,9 +98,9 @@ const INFO_TYPES: ReadonlySet<string> = new Set<OutgoingRequest["type"]>([
 
 const TEMPORARY_REFUSALS: ReadonlySet<string> = new Set(["notReady", "tooManyConnections"]);
 
-/** A request type with a writable `requestId`, which the connection assigns. */
+/** A request type with a writable `correlationId`, which the connection assigns. */
 export type Unnumbered<Request> = Request extends unknown
-  ? Omit<Request, "requestId"> & { requestId: number }
+  ? Omit<Request, "correlationId"> & { correlationId: number }
   : never;
 
 export type OutgoingRequest = Unnumbered<Exclude<ClientRequest, CancelWatchRequest>>;
@@ -156,7 +156,7 @@ export interface ConnectionRequest {
   /** Called just before a queued request is sent. It may still modify `message`. */
   handshakeDone?(): void;
   /** Called before the first response of a watch. */
-  served?(progress: SharedProgress): void;
+  watchStarted?(progress: SharedProgress): void;
   failed(failure: SendFailure): void;
 }
 
@@ -228,7 +228,7 @@ export class ClientConnection {
   readonly #pending = new RequestWindow<ConnectionRequest>();
   /** The number of watches in `#pending`. */
   #newWatchCount = 0;
-  /** The watches that have had their first response, by request id. */
+  /** The watches that have had their first response, by correlation id. */
   readonly #watches = new Map<number, ConnectionRequest>();
   readonly #progress: { result: Uint8Array | null } = { result: null };
   readonly #cancelled: number[] = [];
@@ -293,7 +293,7 @@ export class ClientConnection {
 
   get isOverdue(): boolean {
     if (this.#clock.nowMs() < this.#overdueAtMs) return false;
-    return this.#pending.requestIds().some((id) => isMovable(this.#pending.get(id)));
+    return this.#pending.correlationIds().some((id) => canFailOver(this.#pending.get(id)));
   }
 
   get #overdueAtMs(): number {
@@ -307,12 +307,14 @@ export class ClientConnection {
   failOver(): void {
     if (!this.isOverdue) return;
     const reason = "no response, and another node is now the leader";
-    for (const requestId of this.#pending.requestIds()) {
-      if (!isMovable(this.#pending.get(requestId)) || this.#isRunning(requestId)) continue;
-      const sent = requestId < this.#firstUnsentId;
-      if (sent && this.#pending.get(requestId)?.message.type === "call") continue;
+    for (const correlationId of this.#pending.correlationIds()) {
+      if (!canFailOver(this.#pending.get(correlationId)) || this.#isRunning(correlationId)) {
+        continue;
+      }
+      const sent = correlationId < this.#firstUnsentId;
+      if (sent && this.#pending.get(correlationId)?.message.type === "call") continue;
       this.#hasAbandoned ||= sent;
-      this.#take(requestId)?.failed({ kind: "lost", sent, ...noResponse(reason) });
+      this.#take(correlationId)?.failed({ kind: "lost", sent, ...noResponse(reason) });
     }
     if (!this.isOpen || this.pendingCount > 0) return;
     // An unresponsive node is detected only while a request is pending. Without this probe, the
@@ -342,7 +344,7 @@ export class ClientConnection {
     const wasIdle = this.pendingCount === 0 && !this.#hasAbandoned;
     if (wasIdle) this.#waitStartMs = this.#clock.nowMs();
     // Arm the overdue timer only for the first request. Otherwise it could fire on every send.
-    if ((this.#firstSentMs === null || this.pendingCount === 0) && isMovable(request)) {
+    if ((this.#firstSentMs === null || this.pendingCount === 0) && canFailOver(request)) {
       this.#firstSentMs ??= wasIdle ? this.#waitStartMs : this.#clock.nowMs();
       this.#timer.arm(this.#overdueAtMs);
     }
@@ -359,12 +361,12 @@ export class ClientConnection {
    * this connection and the node may have received it.
    */
   withdraw(request: ConnectionRequest): boolean {
-    const { requestId } = request.message;
-    if (this.#get(requestId) !== request) return false;
-    this.#take(requestId);
-    const isSent = requestId < this.#firstUnsentId;
+    const { correlationId } = request.message;
+    if (this.#get(correlationId) !== request) return false;
+    this.#take(correlationId);
+    const isSent = correlationId < this.#firstUnsentId;
     if (isSent && request.message.type === "watch" && this.#state === "open") {
-      this.#cancelled.push(requestId);
+      this.#cancelled.push(correlationId);
       this.#scheduleFlush();
     }
     return isSent;
@@ -381,7 +383,7 @@ export class ClientConnection {
    */
   closeIfStale(hosts: readonly string[]): void {
     if (!this.isOpen || hosts.includes(hostOf(this.#stream!.remoteAddress))) return;
-    const requests = this.#pending.requestIds().flatMap((id) => this.#pending.get(id) ?? []);
+    const requests = this.#pending.correlationIds().flatMap((id) => this.#pending.get(id) ?? []);
     if (!requests.every(isRetryable)) return;
     const reason = "its host name now resolves to another address";
     this.#end({ kind: "lost", sent: true, reason, isDismissed: true });
@@ -393,45 +395,46 @@ export class ClientConnection {
     // Avoid a graceful close if possible, because a paused node would keep this process from
     // exiting.
     const isInUse = this.#state === "open" &&
-      this.#pending.requestIds().some((requestId) =>
-        !INFO_TYPES.has(this.#pending.get(requestId)?.message.type ?? "status")
+      this.#pending.correlationIds().some((correlationId) =>
+        !INFO_TYPES.has(this.#pending.get(correlationId)?.message.type ?? "status")
       );
     if (isInUse) this.#flush();
     const how = isInUse ? "close" : "destroy";
     this.#end({ kind: "lost", sent: true, reason: "closed by this client" }, how);
   }
 
-  #isRunning(requestId: number): boolean {
-    return requestId < this.#runningBelowId &&
-      this.#pending.get(requestId)?.message.type === "query";
+  #isRunning(correlationId: number): boolean {
+    return correlationId < this.#runningBelowId &&
+      this.#pending.get(correlationId)?.message.type === "query";
   }
 
   get #hasRunningQuery(): boolean {
-    return this.#runningBelowId > 0 && this.#pending.requestIds().some((id) => this.#isRunning(id));
+    return this.#runningBelowId > 0 &&
+      this.#pending.correlationIds().some((id) => this.#isRunning(id));
   }
 
-  #get(requestId: number): ConnectionRequest | null {
-    return this.#watches.get(requestId) ?? this.#pending.get(requestId);
+  #get(correlationId: number): ConnectionRequest | null {
+    return this.#watches.get(correlationId) ?? this.#pending.get(correlationId);
   }
 
-  #take(requestId: number): ConnectionRequest | null {
-    const request = this.#pending.take(requestId);
+  #take(correlationId: number): ConnectionRequest | null {
+    const request = this.#pending.take(correlationId);
     if (request !== null) {
       if (this.#newWatchCount > 0 && request.message.type === "watch") this.#newWatchCount -= 1;
       return request;
     }
-    const watch = this.#watches.get(requestId) ?? null;
-    this.#watches.delete(requestId);
+    const watch = this.#watches.get(correlationId) ?? null;
+    this.#watches.delete(correlationId);
     return watch;
   }
 
   /** Established watches come last, so that the other requests are retried first. */
-  #requestIds(): number[] {
-    return [...this.#pending.requestIds(), ...this.#watches.keys()];
+  #correlationIds(): number[] {
+    return [...this.#pending.correlationIds(), ...this.#watches.keys()];
   }
 
   #enqueue(request: ConnectionRequest): void {
-    request.message.requestId = this.#pending.next;
+    request.message.correlationId = this.#pending.next;
     this.#pending.add(request);
     this.#timer.arm(Math.min(request.deadlineMs, this.#waitStartMs + this.#probeAfterMs));
     if (this.#state === "open") this.#scheduleFlush();
@@ -475,14 +478,14 @@ export class ClientConnection {
    * request.
    */
   #writeProbes(builder: ByteBuilder): number {
-    let requestId = this.#firstUnsentId;
-    for (; requestId < this.#pending.next; requestId += 1) {
-      const request = this.#pending.get(requestId);
+    let correlationId = this.#firstUnsentId;
+    for (; correlationId < this.#pending.next; correlationId += 1) {
+      const request = this.#pending.get(correlationId);
       if (request === null) continue;
       if (request.message.type !== "status") break;
       writeClientMessage(builder, request.message);
     }
-    return requestId;
+    return correlationId;
   }
 
   #onData(decoder: FrameDecoder, chunk: Uint8Array): void {
@@ -536,14 +539,16 @@ export class ClientConnection {
   }
 
   #onResponse(answer: ClientResponse): void {
-    if (answer.requestId >= this.#firstUnsentId) {
+    if (answer.correlationId >= this.#firstUnsentId) {
       throw new ProtocolError(
-        `Received a response to request ${answer.requestId}, which was not sent`,
+        `Received a response to request ${answer.correlationId}, which was not sent`,
       );
     }
-    if (answer.requestId === 0 && answer.type === "errorAnswer") return this.#onDismissed(answer);
+    if (answer.correlationId === 0 && answer.type === "errorAnswer") {
+      return this.#onDismissed(answer);
+    }
     // The request is null if it has already timed out.
-    const request = this.#take(answer.requestId);
+    const request = this.#take(answer.correlationId);
     if (this.#dismissal !== null && isNotAccepted(answer)) request?.failed(this.#dismissal);
     else request?.responded(answer, this.#waitStartMs);
   }
@@ -554,36 +559,36 @@ export class ClientConnection {
     this.#dismissal = failure;
     this.#options.owner.connectionDismissed?.(failure);
     // Watches and event polls will receive nothing more on this connection.
-    for (const requestId of this.#requestIds()) {
-      const type = this.#get(requestId)?.message.type;
-      if (type === "watch" || type === "events") this.#take(requestId)?.failed(failure);
+    for (const correlationId of this.#correlationIds()) {
+      const type = this.#get(correlationId)?.message.type;
+      if (type === "watch" || type === "events") this.#take(correlationId)?.failed(failure);
     }
   }
 
   /** A response for a cancelled watch can still arrive, and is ignored. */
   #onWatchResponse(answer: WatchResponse): void {
-    if (answer.requestId === EVERY_WATCH) {
+    if (answer.correlationId === EVERY_WATCH) {
       this.#progress.result = new Uint8Array(answer.result);
       // One watch is enough to trigger the periodic work that the client does while watching.
       return this.#watches.values().next().value?.responded(answer, this.#waitStartMs);
     }
-    this.#deliver(answer.requestId, answer);
-    for (const requestId of answer.others) this.#deliver(requestId, answer);
+    this.#deliver(answer.correlationId, answer);
+    for (const correlationId of answer.others) this.#deliver(correlationId, answer);
   }
 
-  #deliver(requestId: number, answer: WatchResponse): void {
-    const served = this.#watches.get(requestId);
+  #deliver(correlationId: number, answer: WatchResponse): void {
+    const served = this.#watches.get(correlationId);
     if (served !== undefined) return served.responded(answer, this.#waitStartMs);
-    const request = this.#pending.get(requestId);
-    if (requestId >= this.#firstUnsentId || (request && request.message.type !== "watch")) {
+    const request = this.#pending.get(correlationId);
+    if (correlationId >= this.#firstUnsentId || (request && request.message.type !== "watch")) {
       throw new ProtocolError(
-        `Received a watch event for request ${requestId}, which is not a watch`,
+        `Received a watch event for request ${correlationId}, which is not a watch`,
       );
     }
     if (request === null) return;
-    this.#take(requestId);
-    this.#watches.set(requestId, request);
-    request.served?.(this.#progress);
+    this.#take(correlationId);
+    this.#watches.set(correlationId, request);
+    request.watchStarted?.(this.#progress);
     request.responded(answer, this.#waitStartMs);
   }
 
@@ -634,7 +639,7 @@ export class ClientConnection {
       closed: (error) => this.#onLost(error),
     });
     this.#options.owner.connectionOpened(reply);
-    for (const id of this.#pending.requestIds()) this.#pending.get(id)?.handshakeDone?.();
+    for (const id of this.#pending.correlationIds()) this.#pending.get(id)?.handshakeDone?.();
     if (this.#pending.size > 0) this.#scheduleFlush();
     this.#readResponses(decoder);
   }
@@ -663,14 +668,14 @@ export class ClientConnection {
   #flush(): void {
     assert(this.#stream !== null, "an open connection has no stream");
     if (this.#cancelled.length > 0) {
-      for (const requestId of this.#cancelled.splice(0)) {
-        writeClientMessage(this.#builder, { type: "cancelWatch", requestId });
+      for (const correlationId of this.#cancelled.splice(0)) {
+        writeClientMessage(this.#builder, { type: "cancelWatch", correlationId });
       }
     }
     // Encode late, because a request that failed while queued was reported as not sent.
     const nextId = this.#pending.next;
-    for (let requestId = this.#firstUnsentId; requestId < nextId; requestId += 1) {
-      const request = this.#pending.get(requestId);
+    for (let correlationId = this.#firstUnsentId; correlationId < nextId; correlationId += 1) {
+      const request = this.#pending.get(correlationId);
       if (request !== null) writeClientMessage(this.#builder, request.message);
     }
     this.#firstUnsentId = nextId;
@@ -681,24 +686,24 @@ export class ClientConnection {
     const nowMs = this.#clock.nowMs();
     let earliestMs = Infinity;
     let hasMovable = false;
-    for (const requestId of this.#pending.requestIds()) {
-      const request = this.#pending.get(requestId);
+    for (const correlationId of this.#pending.correlationIds()) {
+      const request = this.#pending.get(correlationId);
       if (request === null) continue;
       if (request.deadlineMs > nowMs) {
-        hasMovable ||= isMovable(request);
+        hasMovable ||= canFailOver(request);
         earliestMs = Math.min(earliestMs, request.deadlineMs);
         continue;
       }
-      const isRunning = this.#isRunning(requestId);
-      this.#take(requestId);
-      const sent = requestId < this.#firstUnsentId;
+      const isRunning = this.#isRunning(correlationId);
+      this.#take(correlationId);
+      const sent = correlationId < this.#firstUnsentId;
       this.#hasAbandoned ||= sent && this.#state === "open";
       const failure: SendFailure = { kind: "deadline", sent, ...noResponse("request timed out") };
       request.failed(isRunning ? { ...failure, isRunning } : failure);
       if (this.isClosed) return;
     }
     if (this.#state === "connecting") {
-      if (nowMs >= this.#nextDialMs) this.#delayed(nowMs);
+      if (nowMs >= this.#nextDialMs) this.#onDialDelayed(nowMs);
       earliestMs = Math.min(earliestMs, this.#nextDialMs);
     } else if (this.pendingCount > 0) {
       earliestMs = Math.min(earliestMs, this.#checkLiveness(nowMs));
@@ -714,14 +719,14 @@ export class ClientConnection {
   }
 
   /** Fails the requests that can go to another node, and starts a parallel attempt. */
-  #delayed(nowMs: number): void {
+  #onDialDelayed(nowMs: number): void {
     const isDialed = [...this.#attempts].some(({ dial }) => dial.reachedAtMs !== null);
     const reason = noResponse(isDialed ? "handshake timed out" : "connection timed out");
     const failure: SendFailure = { kind: "unreachable", sent: false, ...reason };
     this.#options.owner.connectionDelayed(failure);
-    for (const requestId of this.#pending.requestIds()) {
-      const waitsUntilMs = this.#pending.get(requestId)?.connectByMs ?? 0;
-      if (waitsUntilMs <= nowMs) this.#take(requestId)?.failed(failure);
+    for (const correlationId of this.#pending.correlationIds()) {
+      const waitsUntilMs = this.#pending.get(correlationId)?.connectByMs ?? 0;
+      if (waitsUntilMs <= nowMs) this.#take(correlationId)?.failed(failure);
     }
     if (this.isClosed) return;
     const isOver = nowMs >= this.#connectDeadlineMs;
@@ -763,16 +768,16 @@ export class ClientConnection {
     if (this.#isDetached) return;
     this.#isDetached = true;
     this.#options.owner.connectionDismissed?.(failure);
-    for (const requestId of this.#requestIds()) {
-      if (this.#isRunning(requestId)) continue;
-      this.#take(requestId)?.failed({ ...failure, sent: requestId < this.#firstUnsentId });
+    for (const correlationId of this.#correlationIds()) {
+      if (this.#isRunning(correlationId)) continue;
+      this.#take(correlationId)?.failed({ ...failure, sent: correlationId < this.#firstUnsentId });
     }
   }
 
   /** Any data that arrives after the probe proves that the node is responsive. */
   #probe(): void {
     this.#enqueue({
-      message: { type: "status", requestId: 0 },
+      message: { type: "status", correlationId: 0 },
       deadlineMs: Infinity,
       responded: (answer) => {
         if (answer.type === "statusAnswer") this.#options.owner.connectionProbed?.(answer);
@@ -807,22 +812,22 @@ export class ClientConnection {
     this.#stream?.[how]();
     this.#abandonDials();
     this.#options.owner.connectionClosed(failure);
-    for (const requestId of this.#requestIds()) {
-      const sent = failure.sent && requestId < this.#firstUnsentId;
-      this.#take(requestId)?.failed({ ...failure, sent });
+    for (const correlationId of this.#correlationIds()) {
+      const sent = failure.sent && correlationId < this.#firstUnsentId;
+      this.#take(correlationId)?.failed({ ...failure, sent });
     }
   }
 }
 
 /** True for a request whose delay makes the client look for another leader. */
-function isMovable(request: ConnectionRequest | null): boolean {
+function canFailOver(request: ConnectionRequest | null): boolean {
   const type = request?.message.type;
   return type === "propose" || type === "call" || (type === "query" && !request?.connectByMs);
 }
 
 function isRetryable(request: ConnectionRequest): boolean {
   const { type } = request.message;
-  return (isMovable(request) && type !== "call") || INFO_TYPES.has(type) || type === "events";
+  return (canFailOver(request) && type !== "call") || INFO_TYPES.has(type) || type === "events";
 }
 
 function isNotAccepted(answer: ClientResponse): boolean {

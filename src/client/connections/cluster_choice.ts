@@ -23,12 +23,12 @@ import type { Endpoint } from "./endpoint.ts";
 const MEMBER_WAIT_MS = 50;
 
 export class ClusterChoice {
-  isMade: boolean;
+  isDecided: boolean;
   readonly #isGiven: boolean;
   /** The result of each endpoint's last dial. Null if the endpoint was unreachable. */
   readonly #seen = new Map<Endpoint, NodeIdentity | null>();
   /** Unreachable seeds that may belong to a different cluster than the chosen one. */
-  #suspects: readonly Endpoint[] = [];
+  #unverifiedSeeds: readonly Endpoint[] = [];
   #members: readonly NodeId[] = [];
   #dialStartMs: number | null = null;
   #firstReplyMs: number | null = null;
@@ -38,7 +38,7 @@ export class ClusterChoice {
   constructor(clock: Clock, clusterId: ClusterId | "") {
     this.#clock = clock;
     this.#isGiven = clusterId !== "";
-    this.isMade = this.#isGiven;
+    this.isDecided = this.#isGiven;
   }
 
   /** `seen` is null if the dial failed or is slow. */
@@ -49,25 +49,25 @@ export class ClusterChoice {
   }
 
   /** Records the member list that a node reported. */
-  learned(members: readonly { readonly id: NodeId }[]): void {
+  recordMembers(members: readonly { readonly id: NodeId }[]): void {
     if (members.length > 0) this.#members = members.map(({ id }) => id);
-    for (const endpoint of this.#suspects) endpoint.connect();
+    for (const endpoint of this.#unverifiedSeeds) endpoint.connect();
   }
 
   /** Chooses the cluster if enough endpoints have responded. Returns an error if they conflict. */
   evaluate(endpoints: readonly Endpoint[]): DeniedError | null {
     if (this.#isGiven) return null;
-    const clusters = this.#clusters(this.isMade ? this.#relevant(endpoints) : endpoints);
+    const clusters = this.#clusters(this.isDecided ? this.#relevant(endpoints) : endpoints);
     if (clusters.size > 1) return conflictError(clusters);
-    if (this.isMade || clusters.size === 0) return null;
+    if (this.isDecided || clusters.size === 0) return null;
     const missing = endpoints.filter((one) => one.isSeed && !this.#seen.get(one)?.clusterId);
     const reached = new Set(endpoints.map((one) => this.#seen.get(one)?.nodeId));
     const unreachedCount = this.#members.filter((id) => !reached.has(id)).length;
     const isSuspect = missing.length > unreachedCount;
     const isPending = missing.some((one) => !this.#seen.has(one));
     if (isPending && (isSuspect || this.#shouldWait)) return null;
-    this.isMade = true;
-    this.#suspects = isSuspect ? missing : [];
+    this.isDecided = true;
+    this.#unverifiedSeeds = isSuspect ? missing : [];
     return null;
   }
 
@@ -78,8 +78,8 @@ export class ClusterChoice {
 
   /** Undoes the choice, so that the next request checks again. */
   reset(): void {
-    this.isMade = this.#isGiven;
-    this.#suspects = [];
+    this.isDecided = this.#isGiven;
+    this.#unverifiedSeeds = [];
     this.#dialStartMs = null;
     this.#firstReplyMs = null;
     for (const endpoint of this.#seen.keys()) if (!endpoint.isOpen) this.#seen.delete(endpoint);
@@ -93,7 +93,7 @@ export class ClusterChoice {
   }
 
   #relevant(endpoints: readonly Endpoint[]): Endpoint[] {
-    return endpoints.filter((one) => one.isOpen || this.#suspects.includes(one));
+    return endpoints.filter((one) => one.isOpen || this.#unverifiedSeeds.includes(one));
   }
 
   #clusters(endpoints: readonly Endpoint[]): Map<ClusterId, Endpoint[]> {

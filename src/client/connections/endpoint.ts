@@ -20,7 +20,7 @@ import {
   type SendFailure,
 } from "./client_connection.ts";
 import { liveLeader } from "./live_leader.ts";
-import { isName } from "./name_check.ts";
+import { hasHostName } from "./name_check.ts";
 import { withoutQuorumSteps } from "../../core/wire/messages/legacy_text.ts";
 import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
 
@@ -60,15 +60,15 @@ export class Endpoint {
   respondedMs = -Infinity;
   isProbed = false;
   /** The monotonic time since which every dial has failed. Null after a successful dial. */
-  unreachedSinceMs: number | null = null;
+  unreachableSinceMs: number | null = null;
   /** The monotonic time at which the current dial started. Null if no dial is in progress. */
   dialedSinceMs: number | null = null;
   /** The duration of the last successful dial, including the handshake. */
-  dialTookMs = 0;
+  dialDurationMs = 0;
   /**
    * The node id from the last handshake, or 0. Unlike `nodeId`, the member list does not set it.
    */
-  helloId: NodeId = 0;
+  handshakeNodeId: NodeId = 0;
   /** For a forwarding endpoint (see `forwarder`), the normal endpoint of the same node. */
   readonly direct: Endpoint | null;
   readonly #context: EndpointContext;
@@ -182,7 +182,7 @@ export class Endpoint {
   recheckName(): void {
     const { clock, network: { routes } } = this.#context.runtime;
     const connection = this.#connection;
-    if (routes === undefined || connection?.isOpen !== true || !isName(this.address)) return;
+    if (routes === undefined || connection?.isOpen !== true || !hasHostName(this.address)) return;
     if (clock.nowMs() < this.#nameCheckDueMs) return;
     this.#nameCheckDueMs = clock.nowMs() + NAME_RECHECK_MS;
     routes.lookUp(hostOf(this.address)).then((hosts) => connection.closeIfStale(hosts), () => {
@@ -232,11 +232,11 @@ export class Endpoint {
     this.isDown = false;
     this.denial = null;
     this.nodeId = reply.nodeId;
-    this.helloId = reply.nodeId;
-    this.unreachedSinceMs = null;
+    this.handshakeNodeId = reply.nodeId;
+    this.unreachableSinceMs = null;
     this.protocol = reply.protocol;
     this.respondedMs = this.#context.runtime.clock.nowMs();
-    this.dialTookMs = this.respondedMs - (this.dialedSinceMs ?? this.respondedMs);
+    this.dialDurationMs = this.respondedMs - (this.dialedSinceMs ?? this.respondedMs);
     this.dialedSinceMs = null;
     this.#seen = { text: "connected" };
     this.#context.opened(this, reply);
@@ -244,7 +244,7 @@ export class Endpoint {
 
   #delayed(failure: SendFailure): void {
     this.isDown = true;
-    this.unreachedSinceMs ??= this.#context.runtime.clock.nowMs();
+    this.unreachableSinceMs ??= this.#context.runtime.clock.nowMs();
     this.#seen = { text: failure.reason, failure: probeFailureOf(failure) };
     this.#context.closed(this, failure);
   }
@@ -253,7 +253,7 @@ export class Endpoint {
     this.#connection = null;
     this.dialedSinceMs = null;
     this.isDown = failure.kind !== "lost";
-    if (this.isDown) this.unreachedSinceMs ??= this.#context.runtime.clock.nowMs();
+    if (this.isDown) this.unreachableSinceMs ??= this.#context.runtime.clock.nowMs();
     this.denial = failure.kind === "denied" ? failure.reason : null;
     const text = failure.kind === "denied"
       ? `refuses this client: ${failure.reason}`
@@ -285,7 +285,7 @@ export class EndpointDirectory implements Dialer {
   ) {
     this.#context = context;
     for (const address of endpoints) this.#add(address, true);
-    this.nearest = nearest === null ? null : this.named(nearest);
+    this.nearest = nearest === null ? null : this.forAddress(nearest);
   }
 
   values(): IterableIterator<Endpoint> {
@@ -297,12 +297,12 @@ export class EndpointDirectory implements Dialer {
   }
 
   /** Returns the endpoint for an address from the user. A new address is added as a seed. */
-  named(address: Address): Endpoint {
+  forAddress(address: Address): Endpoint {
     return this.#endpoints.get(address) ?? this.#add(address, true);
   }
 
   /** Returns or adds the endpoint for a leader hint. Returns null if the hint is not usable. */
-  hinted(leaderId: NodeId, address: Address | ""): Endpoint | null {
+  forLeaderHint(leaderId: NodeId, address: Address | ""): Endpoint | null {
     if (leaderId === 0) return null;
     if (address === "") return this.#byNodeId(leaderId);
     const known = this.#endpoints.get(address);
@@ -381,7 +381,7 @@ export class EndpointDirectory implements Dialer {
     const matches = members.filter(({ address }) => address === member.address);
     if (matches.length === 1 || member.address === "") return member;
     const endpoint = this.#endpoints.get(member.address);
-    return matches.find(({ id }) => endpoint?.isOpen && id === endpoint.helloId) ??
+    return matches.find(({ id }) => endpoint?.isOpen && id === endpoint.handshakeNodeId) ??
       matches.find(({ reachable }) => reachable) ??
       matches.reduce((one, other) => other.id > one.id ? other : one);
   }
@@ -394,7 +394,7 @@ export class EndpointDirectory implements Dialer {
     const endpoint = known ?? this.#add(member.address, false);
     endpoint.nodeId = member.id;
     endpoint.voter = member.voter;
-    if (endpoint.helloId !== member.id) endpoint.recheckName();
+    if (endpoint.handshakeNodeId !== member.id) endpoint.recheckName();
   }
 
   #add(address: Address, isSeed: boolean): Endpoint {

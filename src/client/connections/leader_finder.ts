@@ -66,7 +66,7 @@ export interface LeaderFinderOwner {
   /** True while any request is waiting. The search stops when this becomes false. */
   readonly isWaiting: boolean;
   /** Called when waiting requests should be retried. */
-  progressed(): void;
+  retryWaiting(): void;
   /** Called if at least one endpoint rejects this client and the rest are unreachable. */
   denied(reason: string): void;
   learned(status: StatusResponse): void;
@@ -83,7 +83,7 @@ export class LeaderFinder {
   /** The term that the leader reported. 0 if the leader is known only from another node's hint. */
   #leaderTerm: Term = 0;
   /** The previous leader and the time of the change, unless that leader was already overdue. */
-  #former: { readonly endpoint: Endpoint; readonly atMs: number } | null = null;
+  #previousLeader: { readonly endpoint: Endpoint; readonly atMs: number } | null = null;
   #round = 0;
   #lastRoundMs = -Infinity;
   /** The time at which the member list was last requested, or received from a leader. */
@@ -118,7 +118,7 @@ export class LeaderFinder {
     this.#backoff ??= new Backoff(this.#random, {
       firstMs: BACKOFF_FIRST_MS,
       maxMs: BACKOFF_MAX_MS,
-      isFirstAtOnce: true,
+      isFirstImmediate: true,
     });
     const delayMs = this.#backoff.nextMs();
     if (delayMs === 0) this.#clock.defer(() => this.#startRound());
@@ -136,10 +136,10 @@ export class LeaderFinder {
       if (nowMs - this.#lastRoundMs < BACKOFF_MAX_MS) return;
       // Add jitter, because all clients of a slow leader get here at the same time.
       this.#timer.arm(nowMs + this.#jittered(Math.max(0, receivedMs + SUSPECT_MS_MAX - nowMs)));
-    } else if (endpoint === this.#former?.endpoint) {
+    } else if (endpoint === this.#previousLeader?.endpoint) {
       // Long after the leader change, the node is a follower on which a slow query is legitimate.
-      const isRecent = nowMs - this.#former.atMs < FORMER_MS;
-      this.#former = null;
+      const isRecent = nowMs - this.#previousLeader.atMs < FORMER_MS;
+      this.#previousLeader = null;
       if (isRecent) endpoint.failOver();
     }
   }
@@ -160,7 +160,7 @@ export class LeaderFinder {
   follow(refuser: Endpoint, hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
     this.dismiss(refuser);
     if (this.#leader !== null) return;
-    const named = this.#directory.hinted(hint.leaderId, hint.leaderAddress);
+    const named = this.#directory.forLeaderHint(hint.leaderId, hint.leaderAddress);
     if (named === null || named === refuser || named.isDown) return;
     // Probe the hinted node instead of queueing requests on it, because it may be unreachable. This
     // adds no delay, because the status arrives with the handshake.
@@ -196,7 +196,7 @@ export class LeaderFinder {
         if (endpoint !== this.#leader) this.#probe(endpoint);
       }
     }
-    this.#owner.progressed();
+    this.#owner.retryWaiting();
     if (this.#owner.isWaiting) this.wake();
   }
 
@@ -204,7 +204,7 @@ export class LeaderFinder {
     if (endpoint.isProbed) return;
     const deadlineMs = this.#clock.nowMs() + PROBE_TIMEOUT_MS;
     endpoint.isProbed = endpoint.connect().send({
-      message: { type: "status", requestId: 0 },
+      message: { type: "status", correlationId: 0 },
       deadlineMs,
       connectByMs: deadlineMs,
       responded: (answer) => this.#onProbed(endpoint, answer),
@@ -227,7 +227,7 @@ export class LeaderFinder {
         if (!other.isOpen && !other.isDown && other !== endpoint) this.#probe(other);
       }
     }
-    this.#owner.progressed();
+    this.#owner.retryWaiting();
   }
 
   /** Schedules the next round for shortly after the expected election. */
@@ -263,7 +263,7 @@ export class LeaderFinder {
       // Compare the node ids too, because one node may be known at two addresses.
       if (former === null || former === this.#leader || former.nodeId === status.nodeId) return;
       if (former.isOverdue) former.failOver();
-      else this.#former = { endpoint: former, atMs: this.#clock.nowMs() };
+      else this.#previousLeader = { endpoint: former, atMs: this.#clock.nowMs() };
     }
   }
 
@@ -283,25 +283,25 @@ export class LeaderFinder {
 
   /** True if a follower is in contact with its leader, but this client cannot reach that leader. */
   #needsForwarding(
-    { dialTookMs }: Endpoint,
+    { dialDurationMs }: Endpoint,
     { leaderId, leaderAddress, leaderContactAgeMs }: StatusResponse,
   ): boolean {
-    const target = this.#directory.hinted(leaderId, leaderAddress);
+    const target = this.#directory.forLeaderHint(leaderId, leaderAddress);
     if (target === null) return true;
     // A different node may respond at the leader's address.
-    if (target.isOpen) return target.helloId !== leaderId;
+    if (target.isOpen) return target.handshakeNodeId !== leaderId;
     const receivedMs = this.#clock.nowMs() - leaderContactAgeMs;
-    const waitMs = Math.max(DIAL_WAIT_MS, 2 * dialTookMs);
-    const sinceMs = target.unreachedSinceMs ?? (target.dialedSinceMs ?? Infinity) + waitMs;
+    const waitMs = Math.max(DIAL_WAIT_MS, 2 * dialDurationMs);
+    const sinceMs = target.unreachableSinceMs ?? (target.dialedSinceMs ?? Infinity) + waitMs;
     return receivedMs > sinceMs;
   }
 
   /** Probes the leader directly while requests are being forwarded. */
   #tryDirect({ leaderId, leaderAddress }: StatusResponse): void {
-    const target = this.#directory.hinted(leaderId, leaderAddress);
+    const target = this.#directory.forLeaderHint(leaderId, leaderAddress);
     const nowMs = this.#clock.nowMs();
-    if (target === null || (target.isOpen && target.helloId !== leaderId)) return;
-    if (target.unreachedSinceMs !== null && nowMs - this.#triedDirectMs < RETRY_DIRECT_MS) return;
+    if (target === null || (target.isOpen && target.handshakeNodeId !== leaderId)) return;
+    if (target.unreachableSinceMs !== null && nowMs - this.#triedDirectMs < RETRY_DIRECT_MS) return;
     this.#triedDirectMs = nowMs;
     target.isDown = false;
     this.#probe(target);

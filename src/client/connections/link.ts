@@ -33,7 +33,7 @@ export class Link {
   readonly #runtime: DialingRuntime;
   readonly #address: Address;
   readonly #connection: ClientConnection;
-  readonly #hold: ProcessHold;
+  readonly #processHold: ProcessHold;
   readonly #signal: AbortSignal | null;
   readonly #abort = (): void => this.close();
   #failure: SendFailure | null = null;
@@ -42,7 +42,7 @@ export class Link {
     const { address, clusterId, clusterName, isNameRequired = false, signal = null } = options;
     this.#runtime = runtime;
     this.#address = address;
-    this.#hold = new ProcessHold(runtime.clock);
+    this.#processHold = new ProcessHold(runtime.clock);
     this.#signal = signal;
     this.throwIfAborted();
     signal?.addEventListener("abort", this.#abort);
@@ -73,7 +73,7 @@ export class Link {
     { timeoutMs, connectTimeoutMs = 0 }: { timeoutMs: number; connectTimeoutMs?: number },
   ): Promise<ClientResponse> {
     const nowMs = this.#runtime.clock.nowMs();
-    this.#hold.enter();
+    this.#processHold.enter();
     const response = new Promise<ClientResponse>((resolve, reject) => {
       const isSent = this.#connection.send({
         message,
@@ -88,7 +88,7 @@ export class Link {
       const over = { kind: "lost", sent: false, reason: "the connection is closed" } as const;
       if (!isSent) reject(this.#lost(this.#failure ?? over));
     });
-    return response.finally(() => this.#hold.leave());
+    return response.finally(() => this.#processHold.leave());
   }
 
   close(): void {

@@ -17,12 +17,12 @@ import { Link } from "./link.ts";
 const CHECK_MS_MAX = 250;
 
 /** Returns no names if the runtime cannot resolve them. */
-export function namesAmong(runtime: DialingRuntime, endpoints: readonly Address[]): Address[] {
+export function hostNamesAmong(runtime: DialingRuntime, endpoints: readonly Address[]): Address[] {
   if (runtime.network.routes === undefined) return [];
-  return endpoints.filter(isName);
+  return endpoints.filter(hasHostName);
 }
 
-export function isName(address: Address): boolean {
+export function hasHostName(address: Address): boolean {
   return !/^(\[|[\d.]+:)/.test(address);
 }
 
@@ -48,7 +48,7 @@ export async function checkNames(
       const address = joinAddress({ host: one, port });
       const options = { address, clusterId: "", clusterName, signal, isAdministrative: false };
       const link = new Link(dialing, options);
-      const answer = await link.request({ type: "status", requestId: 0 }, {
+      const answer = await link.request({ type: "status", correlationId: 0 }, {
         timeoutMs: CHECK_MS_MAX,
       })
         .finally(() => link.close());

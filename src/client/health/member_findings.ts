@@ -50,12 +50,12 @@ export function unreadyFindings(state: ClusterState): HealthFinding[] {
       ? ["apply_behind", "its state machine is behind in applying the log"] as const
       : [null, "it is not up to date with the leader"] as const;
     const message = `${nameOf(voter, state)} cannot cover for a failed voter: ${why}`;
-    const actions = code === null ? [waitToFollow(id)] : actionsFor(code, id);
+    const actions = code === null ? [waitForLeaderAction(id)] : actionsFor(code, id);
     return finding(code ?? "member_not_following", message, { nodes: [id], actions });
   });
 }
 
-function waitToFollow(id: NodeId): HealthAction {
+function waitForLeaderAction(id: NodeId): HealthAction {
   return action("wait", `wait until node ${id} follows the leader; if this persists, read its log`);
 }
 
@@ -109,20 +109,20 @@ function memberFinding(member: MemberState, state: AssessedState): HealthFinding
   const { leader } = state;
   const name = nameOf(member, state);
   const nodes = [id];
-  if (presence === "down" || presence === "unreachable") return absenceFinding(member, state);
+  if (presence === "down" || presence === "unreachable") return unreachableFinding(member, state);
   if (member.voter && !member.isAdmitted) {
     const message = `${name} is waiting for the leader to admit it: it cannot vote yet`;
     return finding("member_not_admitted", message, {
       nodes,
-      actions: state.canCommit ? [waitToFollow(id)] : [],
+      actions: state.canCommit ? [waitForLeaderAction(id)] : [],
     });
   }
   if (leader === null || id === leader.nodeId) return null;
   if (!member.reachable) {
     // Suggest a downgrade as the cause, because a downgraded node cannot report it.
     const guess = own !== null && own.format < leader.format
-      ? `: it may run an older release. The cluster uses data format ${leader.format}, so upgrade ` +
-        "the node"
+      ? `: it may run an older release. The cluster uses data format ${leader.format}, so ` +
+        "upgrade the node"
       : "";
     const message = `${name} is running, but leader ${leader.nodeId} has no connection to it`;
     const check = action("check_network", `check the network of node ${id}`, "raft doctor");
@@ -130,7 +130,7 @@ function memberFinding(member: MemberState, state: AssessedState): HealthFinding
   }
   if (own !== null && own.leaderId !== leader.nodeId) {
     const message = `${name} is a ${own.role} that does not follow leader ${leader.nodeId}`;
-    return finding("member_not_following", message, { nodes, actions: [waitToFollow(id)] });
+    return finding("member_not_following", message, { nodes, actions: [waitForLeaderAction(id)] });
   }
   const lag = lagOf(leader, member);
   if (lag <= LAG_MAX) return null;
@@ -140,7 +140,7 @@ function memberFinding(member: MemberState, state: AssessedState): HealthFinding
   });
 }
 
-function absenceFinding(member: MemberState, state: AssessedState): HealthFinding {
+function unreachableFinding(member: MemberState, state: AssessedState): HealthFinding {
   const { id, failure, presence } = member;
   const isDown = presence === "down";
   const detail = failure === null ? "" : `: ${failure.detail}`;

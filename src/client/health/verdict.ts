@@ -54,12 +54,12 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
     canWrite: blockers.length === 0 &&
       !findings.some(({ code }) => code === "store_full" || code === "sql_unavailable"),
     failuresTolerated: blockers.length > 0 ? 0 : failuresTolerated(state),
-    findings: findings.map((found) => keepingFlags(found, { usesTls, runsSql })),
+    findings: findings.map((found) => withClusterFlags(found, { usesTls, runsSql })),
   };
 }
 
 /** Adds the cluster's flags to the start commands of a finding. */
-function keepingFlags(
+function withClusterFlags(
   found: HealthFinding,
   { usesTls, runsSql }: { readonly usesTls: boolean; readonly runsSql: boolean },
 ): HealthFinding {
@@ -72,7 +72,9 @@ function keepingFlags(
 }
 
 /** The result covers that node's connections, but not faults that only another node can report. */
-export function assessFromNode(reported: Omit<WireStatus, "type" | "requestId">): HealthVerdict {
+export function assessFromNode(
+  reported: Omit<WireStatus, "type" | "correlationId">,
+): HealthVerdict {
   const status = nodeStatusOf(reported);
   const failure = { code: "not_ready", detail: "it belongs to no cluster", isEmpty: true } as const;
   const empty = (status.emptyMembers ?? []).map((id) => ({

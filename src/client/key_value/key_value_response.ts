@@ -67,7 +67,7 @@ export function resultOf<Type extends KvResult["type"]>(
 ): Extract<KvResult, { readonly type: Type }> {
   const applied = "commandId" in outcome ? "yes" : "no";
   const result = readResult(outcome.result, applied);
-  if (isOf(result, type)) return result;
+  if (hasType(result, type)) return result;
   if (result.type === "conditionFailed") {
     throw new ConditionFailedError(result.revision, result.current);
   }
@@ -111,7 +111,7 @@ export function olderNodeError(why: string): RefusedError {
   });
 }
 
-function isOf<Type extends KvResult["type"]>(
+function hasType<Type extends KvResult["type"]>(
   result: KvResult,
   type: Type,
 ): result is Extract<KvResult, { readonly type: Type }> {

@@ -78,24 +78,26 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   readonly #changes = this.#run();
   readonly #reader: WatchReader = {
     request: () => this.#request(),
-    told: (bytes) => this.#onResponse(bytes),
+    onResult: (bytes) => this.#onResponse(bytes),
     lost: () => void (this.#isCutOff = true),
     failed: (error) => this.#failed(error),
   };
-  /** The application has already consumed the changes before index `#taken`. */
+  /** The application has already consumed the changes before index `#takenCount`. */
   #queue: KvChange[] = [];
-  #taken = 0;
+  #takenCount = 0;
   #queuedBytes = 0;
   /** All changes up to this revision have been received. Null until the start revision is known. */
-  #receivedTo: Index | null;
-  /** The number of changes received after `#receivedTo`, from a possibly incomplete revision. */
-  #aheadCount = 0;
+  #receivedRevision: Index | null;
+  /**
+   * The number of changes received after `#receivedRevision`, from a possibly incomplete revision.
+   */
+  #partialRevisionCount = 0;
   /** The number of changes to skip after a reconnect, because the new node sends them again. */
   #repeatedCount = 0;
   #lastRevision = Infinity;
   #isServed = false;
   #isCutOff = false;
-  #open: OpenWatch | null = null;
+  #openWatch: OpenWatch | null = null;
   #failure: RaftError | null = null;
   #isClosed = false;
   #firstPage: Promise<KvRangeResult> | null = null;
@@ -117,7 +119,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     this.#source = source;
     this.#keys = keys;
     this.#options = options;
-    this.#receivedTo = from === undefined ? null : from - 1;
+    this.#receivedRevision = from === undefined ? null : from - 1;
   }
 
   /**
@@ -128,9 +130,9 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
    * it is 0, start the new watch with the same options as this watch.
    */
   get revision(): Index {
-    this.#open?.catchUp();
-    const next = this.#queue[this.#taken];
-    return Math.min(this.#receivedTo ?? 0, next === undefined ? Infinity : next.revision - 1);
+    this.#openWatch?.catchUp();
+    const next = this.#queue[this.#takenCount];
+    return Math.min(this.#receivedRevision ?? 0, next === undefined ? Infinity : next.revision - 1);
   }
 
   /** True while the watch is looking for a new node. Changes are delayed, but not lost. */
@@ -169,11 +171,11 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
 
   /** Closes the watch. Pending calls of `next` resolve with `done: true`. */
   close(): void {
-    this.#open?.catchUp();
+    this.#openWatch?.catchUp();
     this.#isClosed = true;
     this.#pause();
     // Rewind `revision`, so that a watch that resumes from it delivers the unconsumed changes.
-    if (this.#taken < this.#queue.length) this.#receivedTo = this.revision;
+    if (this.#takenCount < this.#queue.length) this.#receivedRevision = this.revision;
     this.#queue = [];
     this.#notify();
   }
@@ -194,7 +196,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
       while (!this.#isClosed && this.revision < this.#lastRevision) {
         const { signal } = this.#options;
         if (signal?.aborted === true) throw new AbortedError(signal, "no");
-        if (this.#taken < this.#queue.length) yield this.#take();
+        if (this.#takenCount < this.#queue.length) yield this.#take();
         else if (this.#failure !== null) throw this.#failure;
         else await this.#awaitUpdate();
       }
@@ -211,13 +213,13 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
       const last = page.entries.at(-1);
       for (const entry of page.entries) {
         if (this.#isClosed) return;
-        if (entry === last && !page.more) this.#receivedTo = revision;
+        if (entry === last && !page.more) this.#receivedRevision = revision;
         yield { op: "put", ...entry, previous: null };
       }
       if (!page.more || last === undefined) break;
       page = await this.#source.read(keysAfter(last, this.#keys), revision);
     }
-    this.#receivedTo = revision;
+    this.#receivedRevision = revision;
   }
 
   #readFirst(): Promise<KvRangeResult> {
@@ -225,11 +227,11 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 
   #take(): KvChange {
-    const change = this.#queue[this.#taken]!;
-    this.#taken += 1;
-    if (this.#taken === this.#queue.length) {
+    const change = this.#queue[this.#takenCount]!;
+    this.#takenCount += 1;
+    if (this.#takenCount === this.#queue.length) {
       this.#queue = [];
-      this.#taken = 0;
+      this.#takenCount = 0;
       this.#queuedBytes = 0;
     }
     return change;
@@ -244,31 +246,31 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
       };
     });
     this.#resume();
-    const hold = this.#options.keepsProcess === false ? null : this.#open?.processHold;
+    const hold = this.#options.keepsProcess === false ? null : this.#openWatch?.processHold;
     hold?.enter();
     await update;
     hold?.leave();
   }
 
   #resume(): void {
-    if (this.#open !== null || this.#failure !== null || this.#isClosed) return;
+    if (this.#openWatch !== null || this.#failure !== null || this.#isClosed) return;
     const timeoutMs = this.#isServed ? { timeoutMs: Infinity } : {};
     const open = this.#source.open(this.#reader, { ...this.#options, ...timeoutMs });
     // `open` may have reported a failure synchronously.
-    if (this.#failure === null) this.#open = open;
+    if (this.#failure === null) this.#openWatch = open;
   }
 
   #pause(): void {
     this.#isCutOff = false;
-    this.#open?.close();
-    this.#open = null;
+    this.#openWatch?.close();
+    this.#openWatch = null;
   }
 
   #request(): Uint8Array {
-    this.#repeatedCount = this.#aheadCount;
+    this.#repeatedCount = this.#partialRevisionCount;
     return encodeKvWatch({
       keys: this.#keys,
-      from: this.#receivedTo === null ? 0 : this.#receivedTo + 1,
+      from: this.#receivedRevision === null ? 0 : this.#receivedRevision + 1,
       withPrevious: this.#options.withPrevious ?? false,
       withoutPuts: false,
       withoutDeletes: false,
@@ -293,7 +295,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
 
   #failed(error: RaftError): void {
     this.#failure = error;
-    this.#open = null;
+    this.#openWatch = null;
     this.#notify();
   }
 
@@ -313,15 +315,15 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
         this.#repeatedCount -= 1;
         continue;
       }
-      this.#aheadCount += 1;
+      this.#partialRevisionCount += 1;
       this.#queue.push(change);
       const { key, value, previous } = change;
       const valueBytes = value.length + (previous?.value.length ?? 0);
       this.#queuedBytes += key.length + valueBytes + CHANGE_BYTES;
     }
-    if (revision > (this.#receivedTo ?? -1)) {
-      this.#receivedTo = revision;
-      this.#aheadCount = changes.filter((change) => change.revision > revision).length;
+    if (revision > (this.#receivedRevision ?? -1)) {
+      this.#receivedRevision = revision;
+      this.#partialRevisionCount = changes.filter((change) => change.revision > revision).length;
     }
     if (this.#queuedBytes > WATCH_QUEUE_BYTES_MAX) this.#pause();
     if (isUpdate) this.#notify();

@@ -97,7 +97,7 @@ class Leave {
   async run(): Promise<void> {
     const { id } = this.#options;
     for (;;) {
-      const membership = await this.#cluster.members(this.#within(Infinity));
+      const membership = await this.#cluster.members(this.#requestOptions(Infinity));
       const { isJoint, configurationIndex, commitIndex, members } = membership;
       if (!isJoint && configurationIndex <= commitIndex) {
         const own = members.find((member) => member.id === id);
@@ -169,7 +169,7 @@ class Leave {
   /** A member that does not respond is assumed to keep running. */
   async #probe({ id, address }: ClusterMember): Promise<void> {
     if (this.#stopping.has(id)) return;
-    const within = this.#within(Math.min(PROBE_TIMEOUT_MS, this.#remainingMs / 2));
+    const within = this.#requestOptions(Math.min(PROBE_TIMEOUT_MS, this.#remainingMs / 2));
     const answer = await this.#cluster.events({ ...within, endpoint: address }).catch(() => null);
     if (answer?.nodeId !== id) return;
     if (answer.events.some(({ name }) => name === "stopping")) this.#stopping.add(id);
@@ -178,7 +178,7 @@ class Leave {
   /** A removed leader also transfers leadership, but only if a follower has every entry. */
   async #transfer(target: NodeId): Promise<RoundResult> {
     this.#hasTriedTransfer = true;
-    const within = this.#within(Math.min(STEP_TIMEOUT_MS, this.#remainingMs / 2));
+    const within = this.#requestOptions(Math.min(STEP_TIMEOUT_MS, this.#remainingMs / 2));
     await this.#cluster.transferLeadership({ ...within, target }).catch(() => {});
     return "again";
   }
@@ -201,7 +201,7 @@ class Leave {
     ];
     try {
       // The node must be able to rejoin at its next start.
-      const options = { ...this.#within(STEP_TIMEOUT_MS), isAutomatic: true };
+      const options = { ...this.#requestOptions(STEP_TIMEOUT_MS), isAutomatic: true };
       await this.#cluster.changeMembership(changes, options);
       return "left";
     } catch (error) {
@@ -214,7 +214,9 @@ class Leave {
     return this.#endMs - this.#options.clock.nowMs();
   }
 
-  #within(timeoutMsMax: number): { readonly timeoutMs: number; readonly signal: AbortSignal } {
+  #requestOptions(
+    timeoutMsMax: number,
+  ): { readonly timeoutMs: number; readonly signal: AbortSignal } {
     const timeoutMs = Math.max(1, Math.min(timeoutMsMax, this.#remainingMs));
     return { timeoutMs, signal: this.#options.signal };
   }

@@ -18,14 +18,14 @@ import { LeaderOperation } from "./leader_operation.ts";
 import type { OperationOptions } from "./operation.ts";
 
 export class CallOperation extends LeaderOperation<Uint8Array> {
-  readonly message: { readonly type: "call"; requestId: number; readonly request: Uint8Array };
+  readonly message: { readonly type: "call"; correlationId: number; readonly request: Uint8Array };
   readonly #timeoutMs: number;
   #retryUntilMs: number | null = null;
 
   constructor(options: OperationOptions<Uint8Array>, request: Uint8Array) {
     super({ ...options, bytes: request.length });
     this.#timeoutMs = options.timeoutMs;
-    this.message = { type: "call", requestId: 0, request: options.host.slab.copy(request) };
+    this.message = { type: "call", correlationId: 0, request: options.host.slab.copy(request) };
   }
 
   protected override sendTo(endpoint: Endpoint): boolean {

@@ -89,7 +89,7 @@ export interface LeaderStatus extends Leader {
 
 /** Finds the leader, and confirms the result with a status request. */
 export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
-  readonly message = { type: "status" as const, requestId: 0 };
+  readonly message = { type: "status" as const, correlationId: 0 };
 
   responded(status: ClientResponse): void {
     const { endpoint } = this;

@@ -16,13 +16,13 @@ import type { SendFailure, Unnumbered } from "../connections/client_connection.t
 import { ReadOperation, type ReadOptions } from "./read_operation.ts";
 
 export class StatusOperation extends ReadOperation<StatusResponse> {
-  readonly message: { type: "status" | "activity"; requestId: number };
+  readonly message: { type: "status" | "activity"; correlationId: number };
   readonly #type: "status" | "activity";
 
   constructor(options: ReadOptions<StatusResponse> & { readonly activity: boolean }) {
     super(options);
     this.#type = options.activity ? "activity" : "status";
-    this.message = { type: this.#type, requestId: 0 };
+    this.message = { type: this.#type, correlationId: 0 };
   }
 
   override dispatch(): boolean {
@@ -59,7 +59,7 @@ export class EventsOperation extends ReadOperation<EventsResponse> {
   constructor(options: ReadOptions<EventsResponse> & Pick<EventsRequest, "after" | "waitMs">) {
     super(options);
     const { after, waitMs } = options;
-    this.message = { type: "events", requestId: 0, after, waitMs };
+    this.message = { type: "events", correlationId: 0, after, waitMs };
   }
 
   responded(answer: ClientResponse): void {
@@ -75,7 +75,7 @@ export class EventsOperation extends ReadOperation<EventsResponse> {
 
 /** The request is safe to retry. */
 export class TriggerSnapshotOperation extends ReadOperation<SnapshotResponse> {
-  readonly message = { type: "triggerSnapshot" as const, requestId: 0 };
+  readonly message = { type: "triggerSnapshot" as const, correlationId: 0 };
   #isSent = false;
 
   responded(answer: ClientResponse): void {

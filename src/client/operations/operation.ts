@@ -41,7 +41,7 @@ export interface OperationHost {
   /** Requests to the cluster wait until the client knows which cluster its endpoints belong to. */
   readonly isClusterKnown: boolean;
   readonly slab: ByteSlab;
-  readonly aborts: AbortWatch;
+  readonly abortWatch: AbortWatch;
   readonly processHold: ProcessHold;
   /** Parks an operation until a connection or the leader has changed. */
   wait(operation: Operation): void;

@@ -24,7 +24,7 @@ import type { OperationOptions } from "./operation.ts";
 export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   readonly message: {
     readonly type: "propose";
-    requestId: number;
+    correlationId: number;
     commandId: Uint8Array;
     readonly command: Uint8Array;
   };
@@ -47,7 +47,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     this.#hasKey = options.hasKey;
     this.message = {
       type: "propose",
-      requestId: 0,
+      correlationId: 0,
       commandId: givenId ?? NO_ID,
       command: slab.keep(options.command),
     };

@@ -21,7 +21,7 @@ export interface ReadRoute {
   /** The only endpoint to use, or null for any endpoint. */
   readonly pinned: Endpoint | null;
   /** A round-robin counter that spreads reads over all endpoints, or null to prefer the leader. */
-  readonly turn: number | null;
+  readonly roundRobinIndex: number | null;
 }
 
 export type ReadOptions<Outcome> = OperationOptions<Outcome> & { readonly route: ReadRoute };
@@ -83,9 +83,9 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
 
   /** Returns null if no endpoint is left in this probing round. */
   protected choose(): Endpoint | null {
-    const { pinned, turn } = this.#route;
+    const { pinned, roundRobinIndex } = this.#route;
     if (pinned !== null) return this.#isEligible(pinned) ? pinned : null;
-    if (turn !== null) return this.#roundRobin(turn);
+    if (roundRobinIndex !== null) return this.#roundRobin(roundRobinIndex);
     const { nearest } = this.host.directory;
     if (nearest !== null && nearest.isOpen && this.#isEligible(nearest)) return nearest;
     return this.chooseOpen();
@@ -100,9 +100,9 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     return null;
   }
 
-  #roundRobin(turn: number): Endpoint | null {
+  #roundRobin(roundRobinIndex: number): Endpoint | null {
     const choices = [...this.host.directory.values()].filter((other) => this.#isEligible(other));
-    return choices[turn % choices.length] ?? null;
+    return choices[roundRobinIndex % choices.length] ?? null;
   }
 
   #isEligible(endpoint: Endpoint): boolean {
@@ -125,7 +125,7 @@ export class QueryOperation extends ReadOperation<QueryOutcome> {
     super(options);
     const { consistency, maxAgeMs } = options;
     const query = options.host.slab.keep(options.query);
-    this.message = { type: "query", requestId: 0, consistency, maxAgeMs, query };
+    this.message = { type: "query", correlationId: 0, consistency, maxAgeMs, query };
   }
 
   responded(answer: ClientResponse, atMs: number): void {

@@ -16,7 +16,7 @@ import type { NodeIdentity } from "../connections/client_connection.ts";
 import { ClusterChoice } from "../connections/cluster_choice.ts";
 import { type Endpoint, type EndpointContext, EndpointDirectory } from "../connections/endpoint.ts";
 import { LeaderFinder, type LeaderFinderOwner } from "../connections/leader_finder.ts";
-import { checkNames, namesAmong } from "../connections/name_check.ts";
+import { checkNames, hostNamesAmong } from "../connections/name_check.ts";
 import { AbortWatch } from "../pending/abort_watch.ts";
 import { ByteSlab } from "../pending/byte_slab.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
@@ -47,9 +47,9 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   readonly finder: LeaderFinder;
   readonly directory: EndpointDirectory;
   readonly slab = new ByteSlab();
-  readonly aborts = new AbortWatch();
+  readonly abortWatch = new AbortWatch();
   readonly processHold: ProcessHold;
-  readonly #choice: ClusterChoice;
+  readonly #clusterChoice: ClusterChoice;
   /** Host names that could still resolve to nodes of several clusters. */
   #uncheckedNames: readonly Address[];
   #isCheckingNames = false;
@@ -87,8 +87,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
         this.#recordDial(endpoint, cluster);
       },
     };
-    this.#choice = new ClusterChoice(runtime.clock, options.clusterId);
-    this.#uncheckedNames = options.clusterId === "" ? namesAmong(runtime, options.endpoints) : [];
+    this.#clusterChoice = new ClusterChoice(runtime.clock, options.clusterId);
+    this.#uncheckedNames = options.clusterId === ""
+      ? hostNamesAmong(runtime, options.endpoints)
+      : [];
     this.directory = new EndpointDirectory(options, this.context);
     this.processHold = new ProcessHold(runtime.clock, this.directory);
     this.finder = new LeaderFinder(runtime, this);
@@ -108,11 +110,11 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       if (!this.#isCheckingNames) void this.#checkNames();
       return false;
     }
-    if (this.#choice.isMade) return true;
+    if (this.#clusterChoice.isDecided) return true;
     const endpoints = [...this.directory.values()];
-    this.#choice.evaluate(endpoints);
-    if (!this.#choice.isMade) this.#choice.dialSeeds(endpoints);
-    return this.#choice.isMade;
+    this.#clusterChoice.evaluate(endpoints);
+    if (!this.#clusterChoice.isDecided) this.#clusterChoice.dialSeeds(endpoints);
+    return this.#clusterChoice.isDecided;
   }
 
   get isWaiting(): boolean {
@@ -133,7 +135,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     const { signal } = operation;
     if (signal !== null) {
       if (signal.aborted) return operation.aborted(signal);
-      this.aborts.add(signal, operation);
+      this.abortWatch.add(signal, operation);
     }
     // A watch does not count towards the in-flight limits, and `settled` does not wait for it.
     if (operation.isLongLived) return operation.retry();
@@ -215,7 +217,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       settling.left -= 1;
       if (settling.left === 0) settling.resolve();
     }
-    if (operation.signal !== null) this.aborts.remove(operation.signal, operation);
+    if (operation.signal !== null) this.abortWatch.remove(operation.signal, operation);
     if (this.#waiting.size > 0) this.#waiting.delete(operation);
     if (!operation.isAdmitted) return void this.#queue?.remove(operation);
     this.#count--;
@@ -224,7 +226,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     if (operation.isAwaited) this.processHold.leave();
   }
 
-  progressed(): void {
+  retryWaiting(): void {
     const nowMs = this.clock.nowMs();
     for (const operation of this.#waiting) {
       if (operation.heldUntilRound > this.finder.round) continue;
@@ -242,7 +244,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
 
   /** Only the leader's log time is authoritative. */
   learned(status: StatusResponse): void {
-    this.#choice.learned(status.members);
+    this.#clusterChoice.recordMembers(status.members);
     if (status.role === "leader") this.setLogTime(status.logTimeMs);
   }
 
@@ -276,19 +278,19 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
 
   /** Fails the waiting operations if the endpoints belong to different clusters. */
   #recordDial(endpoint: Endpoint, cluster: NodeIdentity | null): void {
-    const wasMade = this.#choice.isMade;
-    this.#choice.recordDial(endpoint, cluster);
+    const wasMade = this.#clusterChoice.isDecided;
+    this.#clusterChoice.recordDial(endpoint, cluster);
     const endpoints = [...this.directory.values()];
-    const refusal = this.#choice.evaluate(endpoints);
+    const refusal = this.#clusterChoice.evaluate(endpoints);
     // If all connections close before a cluster is chosen, forget the first cluster's id.
-    if (!this.#choice.isMade && !endpoints.some(({ isOpen }) => isOpen)) {
+    if (!this.#clusterChoice.isDecided && !endpoints.some(({ isOpen }) => isOpen)) {
       this.context.clusterId = "";
     }
     if (refusal === null) {
-      if (!wasMade && this.#waiting.size > 0) this.clock.defer(() => this.progressed());
+      if (!wasMade && this.#waiting.size > 0) this.clock.defer(() => this.retryWaiting());
       return;
     }
-    this.#choice.reset();
+    this.#clusterChoice.reset();
     if (this.finder.leader !== null) this.finder.dismiss(this.finder.leader);
     this.#refuseWaiting(refusal);
   }
@@ -300,7 +302,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.#isCheckingNames = false;
     if (refusal !== null) return this.#refuseWaiting(refusal);
     this.#uncheckedNames = [];
-    this.progressed();
+    this.retryWaiting();
   }
 
   #refuseWaiting(refusal: DeniedError): void {
@@ -321,7 +323,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       this.setLogTime(reply.logTimeMs);
     }
     // Defer sending until the connection has finished processing the handshake.
-    if (this.#waiting.size > 0) this.clock.defer(() => this.progressed());
+    if (this.#waiting.size > 0) this.clock.defer(() => this.retryWaiting());
   }
 
   #onTimer(): void {

@@ -37,7 +37,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   /** Null while no node serves this watch. */
   #progress: SharedProgress | null = null;
   /** The last shared progress notification that the reader has received or does not need. */
-  #known: Uint8Array | null = null;
+  #lastProgress: Uint8Array | null = null;
   #wasQueued = false;
   /** The probing round in which the watch chose a node that is not connected yet, or null. */
   #chosenRound: number | null = null;
@@ -59,7 +59,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.#limiter = options.limiter;
     this.#extensionMs = options.extensionMs;
     this.#timeoutMs = options.timeoutMs;
-    this.message = { type: "watch", requestId: 0, consistency, maxAgeMs, watch: EMPTY };
+    this.message = { type: "watch", correlationId: 0, consistency, maxAgeMs, watch: EMPTY };
   }
 
   override get isLongLived(): boolean {
@@ -92,16 +92,16 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     super.tryAnother();
   }
 
-  served(progress: SharedProgress): void {
+  watchStarted(progress: SharedProgress): void {
     this.#progress = progress;
   }
 
   /** Passes the latest shared progress notification to the reader, unless the reader is ahead. */
   catchUp(): void {
     const result = this.#progress?.result ?? null;
-    if (result === null || result === this.#known) return;
-    this.#known = result;
-    this.#reader.told(result as Bytes);
+    if (result === null || result === this.#lastProgress) return;
+    this.#lastProgress = result;
+    this.#reader.onResult(result as Bytes);
   }
 
   /** Later progress notifications from the current node do not apply to this watch. */
@@ -153,9 +153,9 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     switch (answer.type) {
       case "watchAnswer":
         if (!this.#isServed) this.#onStarted(atMs);
-        this.#known = this.#progress?.result ?? null;
+        this.#lastProgress = this.#progress?.result ?? null;
         if (this.endpoint !== null) this.host.finder.refreshMembers(atMs, this.endpoint);
-        return this.#reader.told(this.host.slab.detach(answer.result));
+        return this.#reader.onResult(this.host.slab.detach(answer.result));
       case "errorAnswer":
         if (answer.code === "overloaded") this.#limiter.respondedMs = atMs;
         if (

@@ -20,7 +20,7 @@ import type { Index } from "../../base/types.ts";
 import type { KvLease } from "../../core/wire/messages/kv_messages.ts";
 import { LeaseNotFoundError } from "../key_value/key_value_response.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
-import { OPTIONS, warnOfOptions } from "../known_options.ts";
+import { OPTIONS, warnAboutOptions } from "../known_options.ts";
 import type { ProposeOptions } from "../proposer.ts";
 
 const TTL_MS = 10_000;
@@ -224,8 +224,8 @@ export class KeptLease {
   #renewed(sentAtMs: number): void {
     this.#renewedAtMs = sentAtMs;
     this.#clearTimers();
-    this.#after(LOST_SHARE, () => this.#lose(this.#failure));
-    this.#after(RENEWAL_SHARE, () => void this.#renew());
+    this.#atTtlFraction(LOST_SHARE, () => this.#lose(this.#failure));
+    this.#atTtlFraction(RENEWAL_SHARE, () => void this.#renew());
     for (const callback of this.#listeners) callback(this);
   }
 
@@ -245,13 +245,13 @@ export class KeptLease {
       // An unknown outcome does not explain why the lease was lost.
       if (!(error instanceof UnknownOutcomeError)) this.#failure = error;
       const share = (sentAtMs - this.#renewedAtMs) / this.ttlMs;
-      this.#after(share + RETRY_SHARE, () => void this.#renew());
+      this.#atTtlFraction(share + RETRY_SHARE, () => void this.#renew());
     }
   }
 
-  /** Calls `callback` at `share` × TTL after the last renewal. */
-  #after(share: number, callback: () => void): void {
-    const atMs = this.#renewedAtMs + this.ttlMs * share;
+  /** Calls `callback` at `fraction` × TTL after the last renewal. */
+  #atTtlFraction(fraction: number, callback: () => void): void {
+    const atMs = this.#renewedAtMs + this.ttlMs * fraction;
     const timer = this.#clock.setTimer(callback, Math.max(0, atMs - this.#clock.nowMs()));
     this.#clock.unref?.(timer);
     this.#timers.push(timer);
@@ -320,7 +320,7 @@ export async function keepLease(
   store: LeaseStore,
   options: KeepLeaseOptions = {},
 ): Promise<KeptLease> {
-  warnOfOptions(options, OPTIONS.keepLease);
+  warnAboutOptions(options, OPTIONS.keepLease);
   const { clock } = options.runtime ?? await detectRuntime();
   const { leaseId, ttlMs = TTL_MS, signal, timeoutMs } = options;
   const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };

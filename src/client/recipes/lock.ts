@@ -17,7 +17,7 @@ import type { Bytes, BytesOrText, Index } from "../../base/types.ts";
 import type { KvEntry } from "../../core/wire/messages/kv_messages.ts";
 import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_response.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
-import { OPTIONS, warnOfOptions, warnOnce } from "../known_options.ts";
+import { OPTIONS, warnAboutOptions, warnOnce } from "../known_options.ts";
 import type { QueryOptions, RequestOptions } from "../proposer.ts";
 import { keepLease, type KeptLease, type LeaseStore, revokeReleased } from "./kept_lease.ts";
 
@@ -318,7 +318,7 @@ interface LockRequest extends LockOptions {
  * @returns Null if the lock is held and the caller does not wait. "late" if the lease must be
  * renewed first, or its entry no longer exists.
  */
-async function queueUp(
+async function waitInLockQueue(
   store: LockStore,
   lease: KeptLease,
   request: LockRequest,
@@ -363,7 +363,7 @@ async function acquire(
   let lock: HeldLock | null = null;
   try {
     for (;;) {
-      const place = await queueUp(store, lease, request).catch((error) => {
+      const place = await waitInLockQueue(store, lease, request).catch((error) => {
         const isLost = lease.lost.aborted || error instanceof LeaseNotFoundError;
         if (!isLost || signal?.aborted === true) throw error;
         return "late" as const;
@@ -440,7 +440,7 @@ export async function acquireLock(
   options: LockOptions = {},
 ): Promise<HeldLock> {
   checkLockName(name);
-  warnOfOptions(options, OPTIONS.lock);
+  warnAboutOptions(options, OPTIONS.lock);
   return (await acquire(store, name, { ...options, isBlocking: true }))!;
 }
 
@@ -462,7 +462,7 @@ export async function tryLock(
   options: LockOptions = {},
 ): Promise<HeldLock | null> {
   checkLockName(name);
-  warnOfOptions(options, OPTIONS.lock);
+  warnAboutOptions(options, OPTIONS.lock);
   const { signal, timeoutMs } = options;
   const send = timeoutMs === undefined ? { signal } : { signal, timeoutMs };
   await revokeReleased(store, send);

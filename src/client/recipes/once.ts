@@ -115,7 +115,7 @@ class ScheduledRun {
   readonly #keys: JobKeys;
   readonly #options: OnceOptions;
   /** Runs that started at or after this revision belong to this caller's scheduled run. */
-  #from: Index = 0;
+  #firstRevision: Index = 0;
   #delayMs = 0;
 
   constructor(store: LockStore, name: string, options: OnceOptions & { readonly clock: Clock }) {
@@ -127,7 +127,7 @@ class ScheduledRun {
     this.#options = options;
   }
 
-  /** Makes the caller's first read, which determines `#from`. Returns the last run. */
+  /** Makes the caller's first read, which determines `#firstRevision`. Returns the last run. */
   async firstRead(): Promise<StoredRun | null> {
     const { signal, timeoutMs } = this.#options;
     const { name, clock, calledAtMs } = this.#caller;
@@ -135,7 +135,7 @@ class ScheduledRun {
     const { last, hasSpan, revision } = await readJob(this.#store, name, send);
     this.#delayMs = clock.nowMs() - calledAtMs;
     // Do not use the span key's revision, because it changes if the keys are deleted and restored.
-    this.#from = hasSpan && last ? last.startedAt : revision + 1;
+    this.#firstRevision = hasSpan && last ? last.startedAt : revision + 1;
     return last;
   }
 
@@ -144,18 +144,20 @@ class ScheduledRun {
     const options = { timeoutMs: Infinity, signal: lock.lost };
     const state = await readJob(this.#store, this.#caller.name, options);
     const { last } = state;
-    if (last === null || last.startedAt >= this.#from || this.#delayMs <= LATE_MS) return state;
+    if (last === null || last.startedAt >= this.#firstRevision || this.#delayMs <= LATE_MS) {
+      return state;
+    }
     // Renewing the lock is a write, so it also updates the clock of any follower that may serve the
     // next read.
     const term = await this.#currentTerm(lock);
     const source = { store: this.#store, term, delayMs: this.#delayMs, options };
-    if (await calledInTime(this.#caller, last, source)) this.#from = last.startedAt;
+    if (await calledInTime(this.#caller, last, source)) this.#firstRevision = last.startedAt;
     return state;
   }
 
   /** Returns null if the job still has to run. */
   outcomeOf(last: StoredRun | null): OnceOutcome<never> | null {
-    if (!this.#counts(last) || last.state === "running") return null;
+    if (!this.#belongsToRun(last) || last.state === "running") return null;
     if (last.state === "failed" && last.failures <= (this.#options.retries ?? 0)) return null;
     const outcome = { state: last.state, by: last.by };
     const isOverdue = (wallMsAfterSpan(this.#caller, last) ?? 0) > 0;
@@ -166,7 +168,7 @@ class ScheduledRun {
    * Records the start of a run, or abandons the job. Returns null if the caller must read again.
    */
   async begin(lock: HeldLock, { last, unchanged }: JobState): Promise<StoredRun | null> {
-    const { attempts, failures } = this.#counts(last) ? last : { attempts: 0, failures: 0 };
+    const { attempts, failures } = this.#belongsToRun(last) ? last : { attempts: 0, failures: 0 };
     const send = { timeoutMs: Infinity, signal: lock.lost };
     if (attempts - failures > RESTARTS_MAX) {
       const then = [this.#resultStep({ ...last!, state: "abandoned" })];
@@ -251,8 +253,8 @@ class ScheduledRun {
     }
   }
 
-  #counts(last: StoredRun | null): last is StoredRun {
-    return last !== null && last.startedAt >= this.#from;
+  #belongsToRun(last: StoredRun | null): last is StoredRun {
+    return last !== null && last.startedAt >= this.#firstRevision;
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The pending timers and effects of a typed state machine. They are replicated, hashed and stored in
- * snapshots, like the application's state.
+ * The pending timers and effects of a typed state machine. They are replicated, hashed and stored
+ * in snapshots, like the application's state.
  *
  * @module
  */
@@ -151,8 +151,17 @@ export class Agenda {
     this.#timers.delete(key);
     if (timer === null) return;
     const { name, input, timeMs, deadlineMs } = timer;
-    const [sequence, queuedMs] = [this.#sequence++, deadlineMs];
-    const queued = { key, name, input, timeMs, deadlineMs, sequence, queuedMs, queuePlace: -1 };
+    const [sequence, queuedDeadlineMs] = [this.#sequence++, deadlineMs];
+    const queued = {
+      key,
+      name,
+      input,
+      timeMs,
+      deadlineMs,
+      sequence,
+      queuedDeadlineMs,
+      heapIndex: -1,
+    };
     this.#timers.set(key, queued);
     this.#queue.add(queued);
     if (deadlineMs >= BLOCKED_MS) this.#blocked.add(queued);

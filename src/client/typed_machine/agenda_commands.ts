@@ -5,8 +5,8 @@
  * ```
  * fire the first timer   { "then": "timer" }
  * effect succeeded       { "then": { "id": ID, "ok": true, "result": VALUE } }
- * effect failed          { "then": { "id": ID, "ok": false, "error": { "message": …, "code": … } } }
- * ```
+ * effect failed          { "then": { "id": ID, "ok": false, "error": { "message": …, "code": … } }
+ * } ```
  *
  * @module
  */
@@ -38,7 +38,7 @@ export const BLOCKED_REASON = "no definition for the current state accepts the i
   "version whose schema also accepts the older input";
 
 /** The timer or effect that an internal command finishes. */
-interface Finished {
+interface FinishedItem {
   /** Describes the handler, for an error message. */
   readonly subject: string;
   /** Applies even if the handler throws, because another attempt would throw again. */
@@ -158,7 +158,11 @@ export class AgendaCommands implements MachineAgenda {
   }
 
   /** Returns null if no timer is due, or if the effect already has an outcome. */
-  read(input: unknown, version: MachineVersion, { timeMs, seed }: LoggedValues): Finished | null {
+  read(
+    input: unknown,
+    version: MachineVersion,
+    { timeMs, seed }: LoggedValues,
+  ): FinishedItem | null {
     if (input === "timer") {
       const timer = this.#agenda.firstTimer;
       return timer === undefined || timer.deadlineMs > timeMs ? null : {

@@ -60,7 +60,7 @@ interface Subscriber extends NamedWatch {
 }
 
 /** The subscribers of one query on one connection. They share each message. */
-interface Audience {
+interface SubscriberGroup {
   readonly query: SharedQuery;
   readonly reader: WatchReader;
   readonly subscribers: Set<Subscriber>;
@@ -68,7 +68,7 @@ interface Audience {
 
 class SharedQuery {
   readonly text: string;
-  readonly audiences = new Map<WatchReader, Audience>();
+  readonly groups = new Map<WatchReader, SubscriberGroup>();
   result: Uint8Array = new Uint8Array(0);
   /** An applied index at which `result` was current. */
   index: Index = -1;
@@ -109,9 +109,9 @@ export class LiveQueries implements MachineWatches {
   readonly #queries = new Map<string, SharedQuery>();
   readonly #tracker = new ReadTracker<SharedQuery>();
   readonly #toRun = new WorkQueue<SharedQuery>();
-  readonly #toSend = new WorkQueue<Audience>();
+  readonly #toSend = new WorkQueue<SubscriberGroup>();
   /** The audiences that wait because their reader applies backpressure. */
-  readonly #blocked = new Map<WatchReader, Set<Audience>>();
+  readonly #blocked = new Map<WatchReader, Set<SubscriberGroup>>();
   #unblockAtMs = 0;
   /** The size of all queries and results. */
   #bytes = 0;
@@ -134,9 +134,9 @@ export class LiveQueries implements MachineWatches {
     const text = textOf(decodeLiveMessage(request)!.body);
     if (this.count >= WATCHES_MAX) throw this.#overloaded();
     const query = this.#queries.get(text) ?? this.#add(text);
-    const audience = query.audiences.get(reader) ?? { query, reader, subscribers: new Set() };
+    const audience = query.groups.get(reader) ?? { query, reader, subscribers: new Set() };
     const subscriber = { requestId, startIndex: this.#host.appliedIndex(), sentCount: 0 };
-    query.audiences.set(reader, audience);
+    query.groups.set(reader, audience);
     audience.subscribers.add(subscriber);
     this.count += 1;
     if (query.readsClock) this.#invalidate(query);
@@ -178,16 +178,16 @@ export class LiveQueries implements MachineWatches {
     return query;
   }
 
-  #remove(audience: Audience, subscriber: Subscriber): void {
-    const { query, reader, subscribers } = audience;
+  #remove(group: SubscriberGroup, subscriber: Subscriber): void {
+    const { query, reader, subscribers } = group;
     if (!subscribers.delete(subscriber)) return;
     this.count -= 1;
     if (subscribers.size > 0) return;
-    this.#toSend.delete(audience);
+    this.#toSend.delete(group);
     const blocked = this.#blocked.get(reader);
-    if (blocked?.delete(audience) && blocked.size === 0) this.#blocked.delete(reader);
-    query.audiences.delete(reader);
-    if (query.audiences.size > 0) return;
+    if (blocked?.delete(group) && blocked.size === 0) this.#blocked.delete(reader);
+    query.groups.delete(reader);
+    if (query.groups.size > 0) return;
     this.#clearTimer(query);
     this.#toRun.delete(query);
     this.#tracker.forget(query);
@@ -207,7 +207,7 @@ export class LiveQueries implements MachineWatches {
     this.#clearTimer(query);
     if (startMs < query.pausedUntilMs) return this.#runAfter(query, query.pausedUntilMs - startMs);
     query.isOutdated = query.readsClock = false;
-    const result = this.#checked(
+    const result = this.#enforceLimits(
       query,
       this.#runQuery(query.text, queryContext(), {
         onRead: this.#tracker.track(query),
@@ -228,11 +228,11 @@ export class LiveQueries implements MachineWatches {
       query.changeCount += 1;
     } else if (!query.isAwaited) return;
     query.isAwaited = false;
-    for (const audience of query.audiences.values()) this.#toSend.add(audience);
+    for (const audience of query.groups.values()) this.#toSend.add(audience);
   }
 
   /** Replaces a result that exceeds a limit with an error. */
-  #checked(query: SharedQuery, result: Uint8Array | RaftError): Uint8Array | RaftError {
+  #enforceLimits(query: SharedQuery, result: Uint8Array | RaftError): Uint8Array | RaftError {
     if (result instanceof RaftError) return result;
     if (result.length > LIVE_RESULT_BYTES_MAX) {
       return new TooLargeError(
@@ -258,12 +258,12 @@ export class LiveQueries implements MachineWatches {
     query.timer = null;
   }
 
-  #send(audience: Audience): void {
-    const { query: { index, result, changeCount }, reader, subscribers } = audience;
+  #send(group: SubscriberGroup): void {
+    const { query: { index, result, changeCount }, reader, subscribers } = group;
     if (!reader.takesMore) {
       return void this.#blocked.set(
         reader,
-        (this.#blocked.get(reader) ?? new Set<Audience>()).add(audience),
+        (this.#blocked.get(reader) ?? new Set<SubscriberGroup>()).add(group),
       );
     }
     const due: Subscriber[] = [];
@@ -288,7 +288,7 @@ export class LiveQueries implements MachineWatches {
   }
 
   #fail(query: SharedQuery, error: RaftError): void {
-    for (const audience of [...query.audiences.values()]) {
+    for (const audience of [...query.groups.values()]) {
       for (const subscriber of [...audience.subscribers]) {
         this.#remove(audience, subscriber);
         audience.reader.failed?.(subscriber, error);

@@ -85,7 +85,7 @@ export function findSections(bytes: Uint8Array): PageScan {
     section.hasFault ||= (page[5]! & HAS_FAULT) !== 0;
     section.isFollowed = (page[5]! & FOLLOWED) !== 0;
     section.endMs = getUint64(page, 16);
-    isOpen = usedOf(page) === CONTENT_BYTES;
+    isOpen = usedBytesOf(page) === CONTENT_BYTES;
   }
   const lastNumber = pages.at(-1)?.number ?? 0;
   return { sections, lastNumber, hasNewerPages: pages.length < all.length };
@@ -95,7 +95,7 @@ export function findSections(bytes: Uint8Array): PageScan {
 export function contentOf(bytes: Uint8Array, { slots }: Section): Uint8Array {
   return joinBytes(slots.map((slot) => {
     const page = pageAt(bytes, slot);
-    return page.subarray(HEADER_BYTES, HEADER_BYTES + usedOf(page));
+    return page.subarray(HEADER_BYTES, HEADER_BYTES + usedBytesOf(page));
   }));
 }
 
@@ -148,8 +148,8 @@ export class Pages {
     this.#flag(FOLLOWED);
     const number = this.#lastNumber += 1;
     this.#sections.push({ number, slots: [], hasFault: false, isFollowed: false, endMs: atMs });
-    const { calm } = this.#classify();
-    for (const old of calm) if (old.endMs < atMs - BLACK_BOX_CALM_MS) this.#drop(old);
+    const { faultFree } = this.#classify();
+    for (const old of faultFree) if (old.endMs < atMs - BLACK_BOX_CALM_MS) this.#drop(old);
     this.#addPage();
   }
 
@@ -157,10 +157,10 @@ export class Pages {
     const section = this.#sections.at(-1)!;
     section.endMs = atMs;
     for (let done = 0; done < bytes.length;) {
-      if (this.#page !== null && usedOf(this.#page) === CONTENT_BYTES) this.#addPage();
+      if (this.#page !== null && usedBytesOf(this.#page) === CONTENT_BYTES) this.#addPage();
       const page = this.#page;
       if (page === null) return;
-      const used = usedOf(page);
+      const used = usedBytesOf(page);
       const part = bytes.subarray(done, done + CONTENT_BYTES - used);
       page.set(part, HEADER_BYTES + used);
       page[6] = (used + part.length) & 255;
@@ -217,20 +217,20 @@ export class Pages {
   }
 
   #evict(): void {
-    const { calm, kept } = this.#classify();
+    const { faultFree, kept } = this.#classify();
     const keptCount = kept.reduce((sum, { slots }) => sum + slots.length, 0);
-    const oldest = keptCount > this.#countMax / 2 ? kept[0] : calm[0] ?? kept[0];
+    const oldest = keptCount > this.#countMax / 2 ? kept[0] : faultFree[0] ?? kept[0];
     if (oldest !== undefined) this.#drop(oldest);
   }
 
   /** Splits the finished sections into those at or next to a fault (`kept`), and the others. */
-  #classify(): { readonly calm: Section[]; readonly kept: Section[] } {
+  #classify(): { readonly faultFree: Section[]; readonly kept: Section[] } {
     const sections = this.#sections;
     const faulty = new Set(sections.filter((one) => one.hasFault).map((one) => one.number));
     const isKept = ({ number }: Section): boolean =>
       faulty.has(number - 1) || faulty.has(number) || faulty.has(number + 1);
     const before = sections.slice(0, -1);
-    return { calm: before.filter((one) => !isKept(one)), kept: before.filter(isKept) };
+    return { faultFree: before.filter((one) => !isKept(one)), kept: before.filter(isKept) };
   }
 
   #drop(section: Section): void {
@@ -244,10 +244,10 @@ function pageAt(bytes: Uint8Array, slot: number): Uint8Array {
   return bytes.subarray(slot * PAGE_BYTES, (slot + 1) * PAGE_BYTES);
 }
 
-function usedOf(page: Uint8Array): number {
+function usedBytesOf(page: Uint8Array): number {
   return Math.min(CONTENT_BYTES, page[6]! | page[7]! << 8);
 }
 
 function checksumOf(page: Uint8Array): number {
-  return crc32(page.subarray(4, HEADER_BYTES + usedOf(page)));
+  return crc32(page.subarray(4, HEADER_BYTES + usedBytesOf(page)));
 }

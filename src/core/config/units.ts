@@ -51,7 +51,7 @@ interface Quantity {
   readonly units: ReadonlyMap<string, number>;
   readonly format: (amount: number) => string;
   /** Returns the units to suggest if the user wrote `number` without a unit. */
-  readonly guesses: (number: number) => readonly string[];
+  readonly suggestedUnits: (number: number) => readonly string[];
 }
 
 const DURATION: Quantity = {
@@ -59,7 +59,7 @@ const DURATION: Quantity = {
   forms: DURATION_FORMS,
   units: DURATION_UNITS_MS,
   format: formatDuration,
-  guesses: (number) => Number.isInteger(number) ? ["ms", "s"] : ["s"],
+  suggestedUnits: (number) => Number.isInteger(number) ? ["ms", "s"] : ["s"],
 };
 const SIZE: Quantity = {
   what: "a size",
@@ -67,7 +67,7 @@ const SIZE: Quantity = {
   units: SIZE_UNITS_BYTES,
   format: formatSize,
   // A number of 1024 or more probably means bytes, so do not suggest MiB.
-  guesses: (number) => number < 1024 ? ["B", "MiB"] : ["B"],
+  suggestedUnits: (number) => number < 1024 ? ["B", "MiB"] : ["B"],
 };
 
 /** Converts `1h30m` or `5 minutes` to `<number>ms`. Returns invalid text unchanged. */
@@ -95,7 +95,7 @@ function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): 
   }
   if (unit === "" && Number(number) > 0) {
     throw new UsageError(`Cannot use "${text}" as ${what}: the unit is missing`, {
-      fix: [adviseUnit(number, quantity, range)],
+      fix: [suggestUnit(number, quantity, range)],
     });
   }
   const amount = Math.round(Number(number) * (units.get(unit) ?? 0));
@@ -121,10 +121,10 @@ function rangeText({ format }: Quantity, { min = 0, max = INTEGER_MAX }: Quantit
 }
 
 /** The parser only suggests a unit, because a wrong guess would be off by a factor of 1000. */
-function adviseUnit(number: string, quantity: Quantity, range: QuantityRange): string {
-  const { forms, units, format, guesses } = quantity;
+function suggestUnit(number: string, quantity: Quantity, range: QuantityRange): string {
+  const { forms, units, format, suggestedUnits } = quantity;
   const amountIn = (unit: string): number => Math.round(Number(number) * units.get(unit)!);
-  const near = guesses(Number(number)).filter((unit) => isWithin(amountIn(unit), range));
+  const near = suggestedUnits(Number(number)).filter((unit) => isWithin(amountIn(unit), range));
   if (near.length === 0) return `expected ${rangeText(quantity, range)}`;
   const meant = near.filter((unit) => isMultiple(amountIn(unit), range));
   if (meant.length === 0) return `expected ${stepText(quantity, range)}`;

@@ -9,7 +9,7 @@ import type { UpgradeWait } from "./change_refusal.ts";
 export interface ChangeFacts {
   readonly isUp: (id: NodeId) => boolean;
   /** For a member whose address changes: true if it already responds at the new address. */
-  readonly isReached: (id: NodeId) => boolean;
+  readonly respondsAtNewAddress: (id: NodeId) => boolean;
   /** True if the members use discovery (`--find`). */
   readonly isFound?: boolean;
   /** True if the leader has only just contacted the member, so its reachability is unknown. */

@@ -245,7 +245,7 @@ export class Consensus {
       latest,
       committed,
       hasJoined,
-      isRemoved: hasJoined && !isChanging && !state.isIn(latest.configuration),
+      isRemoved: hasJoined && !isChanging && !state.isMemberOf(latest.configuration),
     };
   }
 

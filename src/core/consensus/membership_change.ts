@@ -61,7 +61,7 @@ export function stepChangeMembership(
   );
   const plan = planChange(latest.configuration, input.changes, {
     isUp: (id) => isUp(state, id) && !input.unconnected?.includes(id),
-    isReached: (id) => input.reached?.includes(id) ?? false,
+    respondsAtNewAddress: (id) => input.reached?.includes(id) ?? false,
     isFound: input.isFound ?? false,
     isAwaited: (id) => state.leader.progress.get(id)?.isAwaited ?? false,
     isCaughtUp: (id) => isReplacement ? hasLog(state, id) : isCaughtUp(state, id),

@@ -18,7 +18,7 @@ import type { ConsensusState } from "./state.ts";
 import {
   checkWitnessNeed,
   checkWitnessSpace,
-  isOfWitness,
+  isWitnessFollower,
   prepareWitnessSend,
   skipCommitted,
 } from "./witness_replication.ts";
@@ -182,7 +182,9 @@ function receiveRejection(
     : state.log.lastIndexOfTermAtMost(hint, response.hintTerm);
   const agreed = Math.max(candidate, progress.matchIndex);
   // Witness only: it does not need committed entries.
-  if (agreed < state.commitIndex && isOfWitness(progress)) return skipCommitted(state, progress);
+  if (agreed < state.commitIndex && isWitnessFollower(progress)) {
+    return skipCommitted(state, progress);
+  }
   if (agreed < state.log.baseIndex) return progress.needSnapshot();
   // If index and term match, the logs are identical up to that entry (Log Matching, §5.3).
   const isProven = agreed === progress.matchIndex ||

@@ -164,7 +164,7 @@ export class ConsensusState {
   get mayCampaign(): boolean {
     return this.hasJoined && !this.health.stateDiverged &&
       this.membership.held.some(({ configuration }) =>
-        isVoter(configuration, this.nodeId) && this.isIn(configuration)
+        isVoter(configuration, this.nodeId) && this.isMemberOf(configuration)
       );
   }
 
@@ -195,7 +195,7 @@ export class ConsensusState {
   }
 
   /** A member with the same id but another data directory does not count as this node. */
-  isIn(configuration: Configuration): boolean {
+  isMemberOf(configuration: Configuration): boolean {
     const own = memberOf(configuration, this.nodeId);
     if (own === null) return false;
     return [own.instanceId, this.#instanceId].includes("") || own.instanceId === this.#instanceId;

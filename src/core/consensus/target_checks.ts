@@ -78,7 +78,7 @@ function checkAddresses(
   const mayShare = facts.isFound === true && current.format >= SPARE_FORMAT;
   for (const { id, address, instanceId } of members) {
     if (memberOf(current, id)?.address === address) continue;
-    if (mayShare && facts.isReached(id)) continue;
+    if (mayShare && facts.respondsAtNewAddress(id)) continue;
     const holders = members.filter((other) => other.id !== id && other.address === address);
     const inherits = asked.some((change) =>
       change.instanceId === instanceId && instanceId !== "" &&
@@ -99,7 +99,7 @@ function checkVoters(
   { changes, facts }: Request,
 ): ChangeRefusal | null {
   const moved = new Set(
-    [...movedVoters(current, target)].filter((id) => !facts.isReached(id)),
+    [...movedVoters(current, target)].filter((id) => !facts.respondsAtNewAddress(id)),
   );
   if (facts.force || (hasSameVoters(current, target) && moved.size === 0)) return null;
   const behind = changes.find(({ action, id }) =>

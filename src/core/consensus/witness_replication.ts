@@ -25,7 +25,7 @@ import { hasQuorumOfServers } from "./witness_quorum.ts";
 
 type WitnessFollower = Progress & { readonly witness: WitnessProgress };
 
-export function isOfWitness(progress: Progress): progress is WitnessFollower {
+export function isWitnessFollower(progress: Progress): progress is WitnessFollower {
   return progress.witness !== null;
 }
 
@@ -34,7 +34,7 @@ export function isOfWitness(progress: Progress): progress is WitnessFollower {
  * Returns false for a server.
  */
 export function prepareWitnessSend(state: ConsensusState, to: NodeId, progress: Progress): boolean {
-  if (!isOfWitness(progress)) return false;
+  if (!isWitnessFollower(progress)) return false;
   assert(progress.mode !== "snapshot", "tried to send a snapshot to witness {}", to);
   sendBaseOrResume(state, to, progress);
   const { isHeartbeatDue } = progress.witness;
@@ -97,7 +97,7 @@ function sendBase(state: ConsensusState, to: NodeId, progress: WitnessFollower):
  */
 export function checkWitnessNeed(state: ConsensusState): void {
   for (const [id, progress] of state.leader.progress) {
-    if (isOfWitness(progress)) checkNeed(state, id, progress);
+    if (isWitnessFollower(progress)) checkNeed(state, id, progress);
   }
 }
 
@@ -112,16 +112,18 @@ function checkNeed(state: ConsensusState, id: NodeId, progress: WitnessFollower)
   witness.isHeartbeatDue = true;
   if (!isVoter(state.membership.latest.configuration, id)) deactivate(state, witness);
   else if (progress.storageFull) handleFullWitness(state, progress);
-  else if (!serversHave(state, heartbeatIndex)) activate(state, progress);
+  else if (!serversHaveEntry(state, heartbeatIndex)) activate(state, progress);
 }
 
 /** Called after a connection is lost, so that activation need not wait for the next heartbeat. */
 export function activateWitnessIfNeeded(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const { witness } = configuration;
-  if (witness === undefined || !isVoter(configuration, witness) || serversHave(state, 0)) return;
+  if (witness === undefined || !isVoter(configuration, witness) || serversHaveEntry(state, 0)) {
+    return;
+  }
   const progress = state.leader.progress.get(witness);
-  if (progress !== undefined && isOfWitness(progress)) activate(state, progress);
+  if (progress !== undefined && isWitnessFollower(progress)) activate(state, progress);
 }
 
 /**
@@ -142,7 +144,7 @@ export function checkWitnessIdle(state: ConsensusState): void {
  * before the next heartbeat, because the remaining space is reserved for a change of voters.
  */
 export function checkWitnessSpace(state: ConsensusState, progress: Progress): void {
-  if (isOfWitness(progress) && progress.witness.isActive) handleFullWitness(state, progress);
+  if (isWitnessFollower(progress) && progress.witness.isActive) handleFullWitness(state, progress);
 }
 
 /**
@@ -151,9 +153,9 @@ export function checkWitnessSpace(state: ConsensusState, progress: Progress): vo
  */
 function handleFullWitness(state: ConsensusState, progress: WitnessFollower): void {
   const { witness } = progress;
-  if (serversHave(state, witness.checkedIndex)) return deactivate(state, witness);
+  if (serversHaveEntry(state, witness.checkedIndex)) return deactivate(state, witness);
   activate(state, progress);
-  demoteLaggingServers(state, (id) => !serverHas(state, id, witness.checkedIndex));
+  demoteLaggingServers(state, (id) => !serverHasEntry(state, id, witness.checkedIndex));
 }
 
 function activate(state: ConsensusState, progress: WitnessFollower): void {
@@ -176,12 +178,12 @@ function deactivate(state: ConsensusState, witness: WitnessProgress): void {
   witness.idleNoopIndex = witness.wantedIndex;
 }
 
-function serversHave(state: ConsensusState, index: Index): boolean {
+function serversHaveEntry(state: ConsensusState, index: Index): boolean {
   const { configuration } = state.membership.latest;
-  return hasQuorumOfServers(configuration, (id) => serverHas(state, id, index));
+  return hasQuorumOfServers(configuration, (id) => serverHasEntry(state, id, index));
 }
 
-function serverHas(state: ConsensusState, id: NodeId, index: Index): boolean {
+function serverHasEntry(state: ConsensusState, id: NodeId, index: Index): boolean {
   const progress = state.leader.progress.get(id);
   // The leader always counts itself. Activating the witness would not help if the leader's own disk
   // is slow.

@@ -60,7 +60,7 @@ export const NO_ACTIVITY: NodeActivity = {
   commitMs: [],
 };
 
-interface Watched {
+interface ActivitySources {
   readonly clock: Clock;
   readonly consensus: Consensus;
   readonly transport: Transport;
@@ -71,7 +71,7 @@ type Timed<Value> = Value & { readonly atMs: number };
 
 /** Recording starts in the constructor. */
 export class ActivityRecorder implements SendWatcher {
-  readonly #watched: Watched;
+  readonly #sources: ActivitySources;
   #readAtMs = 0;
   #messageCount = 0;
   readonly #messages: Timed<Omit<ShownMessage, "ageMs">>[] = [];
@@ -79,13 +79,13 @@ export class ActivityRecorder implements SendWatcher {
   readonly #sampledAtMs = new Map<NodeId, Partial<Record<ShownMessageKind, number>>>();
   readonly #commits: Timed<{ readonly tookMs: number }>[] = [];
   /** The entry whose commit latency is being measured. */
-  #awaited: Timed<{ readonly index: Index }> | null = null;
+  #timedEntry: Timed<{ readonly index: Index }> | null = null;
   #lastIndex: Index;
 
-  constructor(watched: Watched) {
-    this.#watched = watched;
-    this.#lastIndex = watched.consensus.lastIndex;
-    watched.transport.watcher = this;
+  constructor(sources: ActivitySources) {
+    this.#sources = sources;
+    this.#lastIndex = sources.consensus.lastIndex;
+    sources.transport.watcher = this;
   }
 
   sent(to: NodeId, message: PeerPayload): void {
@@ -94,7 +94,7 @@ export class ActivityRecorder implements SendWatcher {
     const entries = carried === null ? 0 : carried.lastIndex - carried.firstIndex + 1;
     const isHeartbeat = message.type === "appendEntriesRequest" && entries === 0;
     const kind = isHeartbeat ? "heartbeat" : KINDS[message.type];
-    const atMs = this.#watched.clock.nowMs();
+    const atMs = this.#sources.clock.nowMs();
     let sampled = this.#sampledAtMs.get(to);
     if (sampled === undefined) this.#sampledAtMs.set(to, sampled = {});
     // Record every vote message. An election has only a few messages, and each one matters.
@@ -112,21 +112,21 @@ export class ActivityRecorder implements SendWatcher {
    * more.
    */
   afterTurn(): boolean {
-    const { clock, transport, consensus: { isLeader, lastIndex, commitIndex } } = this.#watched;
+    const { clock, transport, consensus: { isLeader, lastIndex, commitIndex } } = this.#sources;
     const atMs = clock.nowMs();
     if (atMs - this.#readAtMs > IDLE_MS) {
       transport.watcher = null;
       return false;
     }
-    const awaited = this.#awaited;
-    if (!isLeader) this.#awaited = null;
+    const awaited = this.#timedEntry;
+    if (!isLeader) this.#timedEntry = null;
     else if (awaited !== null && commitIndex >= awaited.index) {
       this.#commits.push({ tookMs: atMs - awaited.atMs, atMs });
       if (this.#commits.length > COMMITS_MAX) this.#commits.shift();
-      this.#awaited = null;
+      this.#timedEntry = null;
     }
-    if (isLeader && this.#awaited === null && lastIndex > this.#lastIndex) {
-      this.#awaited = { index: lastIndex, atMs };
+    if (isLeader && this.#timedEntry === null && lastIndex > this.#lastIndex) {
+      this.#timedEntry = { index: lastIndex, atMs };
     }
     this.#lastIndex = lastIndex;
     return true;
@@ -134,7 +134,7 @@ export class ActivityRecorder implements SendWatcher {
 
   /** Returns the recent activity, and keeps the recorder running. */
   read(): NodeActivity {
-    const { clock, consensus, timers } = this.#watched;
+    const { clock, consensus, timers } = this.#sources;
     const nowMs = clock.nowMs();
     this.#readAtMs = nowMs;
     const isRecent = ({ atMs }: Timed<unknown>): boolean => nowMs - atMs <= RECENT_MS;

@@ -1,5 +1,5 @@
 /** Advice for requests that a running node rejects: disk faults, limits, and diverged state. */
-import { byCommand, type Words } from "../../base/advice.ts";
+import { cliOnlyAdvice, type Words } from "../../base/advice.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 
 export function holdsFormatFix(id: NodeId): Words {
@@ -34,7 +34,7 @@ export function directoryGoneFix(id: NodeId): Words[] {
   const replace = "only after the data is saved, stop the node and replace it";
   return [
     "put the directory back, if it still exists: the node resumes automatically within seconds",
-    byCommand(save, "raft snapshot save FILE"),
+    cliOnlyAdvice(save, "raft snapshot save FILE"),
     {
       program: replace,
       command: `${replace}: raft member replace ${id} NEW HOST:PORT, or, for a single-node ` +

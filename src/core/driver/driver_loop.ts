@@ -75,43 +75,43 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   readonly timers: Timers;
   readonly logTime: LogTime;
   readonly clusterClock: ClusterClock;
-  readonly ticks: TickTimer;
+  readonly tickTimer: TickTimer;
   readonly cache: TailCache;
   readonly proposals = new Proposals();
   /** Null unless this node is a witness. */
   readonly witness: WitnessStore | null;
-  readonly writer: LogWriter;
+  readonly logWriter: LogWriter;
   readonly sender: EntrySender;
-  readonly taker: SnapshotTaker;
-  readonly faults: SnapshotFaults;
+  readonly snapshotTaker: SnapshotTaker;
+  readonly snapshotFaults: SnapshotFaults;
   readonly snapshotSender: SnapshotSender;
   readonly snapshotIntake: SnapshotIntake;
   readonly applyLoop: ApplyLoop;
   readonly applyLag: ApplyLag | null;
   readonly reads: Reads;
-  readonly states: StateComparison;
+  readonly stateComparison: StateComparison;
   readonly stuckNodes: StuckNodes;
   readonly lease: LeaderLease;
-  readonly contact: LeaderContact;
+  readonly leaderContact: LeaderContact;
   readonly leaderRequests: LeaderRequests;
   readonly watches: Watches;
-  readonly shares: ClientShares;
+  readonly clientShares: ClientShares;
   readonly admission: Admission;
 
   readonly #options: DriverOptions;
-  readonly #turns: TurnSchedule;
+  readonly #turnSchedule: TurnSchedule;
   readonly #backlog: Backlog;
   /** Null unless the state machine takes its date and randomness from the log. */
   readonly #stamper: Stamper | null;
   /** Null unless the state machine keeps its files across restarts. */
-  readonly #keeper: StateKeeper | null;
+  readonly #stateKeeper: StateKeeper | null;
   /** The index of the last snapshot from a leader that replaced the log. */
   #installedIndex: Index = 0;
   #membershipVersion: number;
   /** The term in which this node leads, according to the latest soft state. */
   #leadingTerm: Term | null = null;
   #inputs: Input[] = [];
-  #isTurning = false;
+  #isInTurn = false;
   /** True while the hard state is being saved to disk. Inputs stay queued during that time. */
   #blocked = false;
   #stopped = false;
@@ -127,13 +127,13 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   constructor(options: DriverOptions) {
     this.#options = options;
     this.#membershipVersion = options.consensus.membershipVersion;
-    this.#turns = new TurnSchedule(options.clock, () => this.#turn());
+    this.#turnSchedule = new TurnSchedule(options.clock, () => this.#turn());
     this.#backlog = new Backlog(options.clock, this.proposals);
     const { clock, lastTimestampMs, tailCacheBytesMax = TAIL_CACHE_BYTES_MAX } = options;
     this.timers = new Timers(options, this);
     this.logTime = new LogTime(clock, lastTimestampMs);
     this.clusterClock = new ClusterClock(options);
-    this.ticks = new TickTimer(options, this, this.logTime);
+    this.tickTimer = new TickTimer(options, this, this.logTime);
     const { isWitness } = options.consensus;
     // A witness rarely sends entries, so its cache holds only the last batch.
     this.cache = new TailCache(isWitness ? 1 : tailCacheBytesMax);
@@ -143,38 +143,38 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const stamper = this.#stamper = isWitness || options.gate.stamping === null
       ? null
       : new Stamper(options, this, { proposals, readClock });
-    this.writer = new LogWriter(options, this, { cache, logTime, proposals, witness, stamper });
+    this.logWriter = new LogWriter(options, this, { cache, logTime, proposals, witness, stamper });
     this.sender = new EntrySender(options, this, cache);
-    this.taker = new SnapshotTaker(options, this);
-    this.faults = new SnapshotFaults(options, this, this.taker);
-    this.snapshotSender = new SnapshotSender(options, this, this.faults);
-    this.snapshotIntake = new SnapshotIntake(options, this, this.faults);
+    this.snapshotTaker = new SnapshotTaker(options, this);
+    this.snapshotFaults = new SnapshotFaults(options, this, this.snapshotTaker);
+    this.snapshotSender = new SnapshotSender(options, this, this.snapshotFaults);
+    this.snapshotIntake = new SnapshotIntake(options, this, this.snapshotFaults);
     this.applyLoop = new ApplyLoop(options, this, { cache, proposals });
     this.applyLag = isWitness ? null : new ApplyLag(options, this);
-    const tooEarly = () => tooEarlyError(options.consensus);
+    const formatError = () => tooEarlyError(options.consensus);
     const hold = (isHeld: boolean): void => this.applyLoop.hold(isHeld);
-    this.reads = new Reads(options, this, { tooEarly, hold });
-    this.states = new StateComparison(options, this, this.reads);
+    this.reads = new Reads(options, this, { tooEarlyError: formatError, hold });
+    this.stateComparison = new StateComparison(options, this, this.reads);
     this.stuckNodes = new StuckNodes(options, this);
     this.lease = new LeaderLease(clock);
-    this.contact = new LeaderContact(options, this);
-    this.leaderRequests = new LeaderRequests(this, this.contact);
+    this.leaderContact = new LeaderContact(options, this);
+    this.leaderRequests = new LeaderRequests(this, this.leaderContact);
     const { gate } = options;
-    this.shares = new ClientShares({
+    this.clientShares = new ClientShares({
       ...options,
       exists: (grant, index) => gate.isGranted(grant, index),
     });
-    const { reads, contact, shares } = this;
+    const { reads, leaderContact, clientShares } = this;
     this.watches = new Watches(options, this, {
       reads,
-      contact,
-      shares,
+      leaderContact,
+      clientShares,
       submit: (query, freshness) => this.query(query, freshness),
-      tooEarly,
+      tooEarlyError: formatError,
       hold,
     });
-    this.admission = new Admission(options, this, { contact, shares });
-    this.#keeper = options.persistent ? new StateKeeper(options, this) : null;
+    this.admission = new Admission(options, this, { leaderContact, clientShares });
+    this.#stateKeeper = options.persistent ? new StateKeeper(options, this) : null;
   }
 
   get isLeader(): boolean {
@@ -211,7 +211,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   get stateAgeMs(): number {
-    return this.contact.stateAgeMs;
+    return this.leaderContact.stateAgeMs;
   }
 
   get logTimeMs(): LogTimeMs {
@@ -219,27 +219,27 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   start(): void {
-    this.#keeper?.start();
-    this.states.start();
+    this.#stateKeeper?.start();
+    this.stateComparison.start();
     this.clusterClock.start();
     this.#options.log.watchShortage?.(() => this.#spaceChanged());
     if (this.witness !== null) {
-      this.taker.stop();
-      void this.witness.watchDisk().then(() => this.writer.reportSpace());
+      this.snapshotTaker.stop();
+      void this.witness.watchDisk().then(() => this.logWriter.reportSpace());
     }
-    if (this.writer.isFull) this.#spaceChanged();
+    if (this.logWriter.isFull) this.#spaceChanged();
     this.wake();
   }
 
   #turn(): void {
     if (this.#blocked || this.#stopped) return;
-    this.#isTurning = true;
+    this.#isInTurn = true;
     try {
       do {
         this.#stepInputs();
         const effects = this.#options.consensus.takeEffects();
         assert(!this.#stopped, "a stopped node tried to perform effects");
-        const saving = this.writer.save(effects);
+        const saving = this.logWriter.save(effects);
         if (saving !== null) return this.#performAfter(saving, effects);
         this.#perform(effects);
       } while (this.#inputs.length > 0 && !this.#stopped);
@@ -250,52 +250,52 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       // An invariant is violated. Stop the node before it causes damage.
       this.fail(error);
     } finally {
-      this.#isTurning = false;
+      this.#isInTurn = false;
       // Schedule another iteration for inputs that were queued during the last steps above.
-      if (this.#inputs.length > 0) this.#turns.wakeNow();
+      if (this.#inputs.length > 0) this.#turnSchedule.wakeNow();
     }
   }
 
   #stepInputs(): void {
     const { consensus } = this.#options;
-    const { timers, contact, reads, proposals, writer, applyLag } = this;
+    const { timers, leaderContact, reads, proposals, logWriter, applyLag } = this;
     const inputs = this.#inputs;
     this.#inputs = [];
     applyLag?.report();
     for (const input of inputs) {
       if (input.type === "timer" && timers.takeObsolete(input.timer)) continue;
       applyLag?.beforeStep(input);
-      contact.step(input);
+      leaderContact.step(input);
       this.#trackSnapshots(input);
     }
     // More client requests may be about to arrive. Wait, so that they join the same batch.
-    if (this.#turns.isBatching) return;
-    if (reads.hasQueries && reads.isDue && !this.#turns.queries.mayGrow(reads)) {
+    if (this.#turnSchedule.isBatching) return;
+    if (reads.hasQueries && reads.isDue && !this.#turnSchedule.queries.mayGrow(reads)) {
       consensus.step({ type: "readIndex", readId: reads.startBatch() });
       this.#armReadTimer();
     }
     // Commands proposed during an fsync wait for the next batch, because they could not become
     // durable any sooner. A full disk is the exception: the fsync may take very long, so the
     // waiting clients should receive an error instead.
-    const mayHold = consensus.isLeader && !writer.isFull;
-    if (!proposals.isWaiting || (mayHold && writer.isSyncing)) return;
+    const mayHold = consensus.isLeader && !logWriter.isFull;
+    if (!proposals.isWaiting || (mayHold && logWriter.isSyncing)) return;
     if (this.#backlog.holds(mayHold)) return;
-    if (!mayHold || !this.#turns.commands.mayGrow(proposals)) this.#stepProposals();
+    if (!mayHold || !this.#turnSchedule.commands.mayGrow(proposals)) this.#stepProposals();
   }
 
   #stepProposals(): void {
-    const { proposals, writer } = this;
+    const { proposals, logWriter } = this;
     const stamper = this.isLeader ? this.#stamper : null;
     if (stamper === null) this.#stepBatch(proposals.takeBatch(UNIT_BYTES_MAX));
     else if (stamper.isReady) {
       const { accepted, refused } = stamper.stampCommands(proposals.takeWaiting(UNIT_BYTES_MAX));
       if (accepted.length > 0) this.#stepBatch(proposals.startBatch(accepted));
-      for (const [{ sink, requestId }, refusal] of refused) {
-        sink.proposalFailed(requestId, this.admission.stampError(refusal));
+      for (const [{ sink, correlationId }, refusal] of refused) {
+        sink.proposalFailed(correlationId, this.admission.stampError(refusal));
       }
     } else {
       // The commands wait until `applied` is called. With a full disk, that may never happen.
-      if (writer.isFull) proposals.failWaiting(() => writer.refusal());
+      if (logWriter.isFull) proposals.failWaiting(() => logWriter.refusal());
       return;
     }
     if (proposals.isWaiting) this.wake();
@@ -328,28 +328,28 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   /** Follows the order that consensus/effects.ts specifies. The hard state must be durable. */
   #perform(effects: Effects): void {
-    const { writer, applyLoop, proposals, lease, timers } = this;
+    const { logWriter, applyLoop, proposals, lease, timers } = this;
     const { observer, transport } = this.#options;
     if (this.#activity?.afterTurn() === false) this.#activity = null;
     const lostLeadership = this.#trackLeadership(effects.softState);
     let appended = false;
     for (const change of effects.logChanges) {
       if (change.type === "installSnapshot") this.#install(change.source as ReceivedSnapshot);
-      else appended = writer.change(change) || appended;
+      else appended = logWriter.change(change) || appended;
     }
     if (effects.roundStarted !== null) lease.roundStarted(effects.roundStarted);
     for (const send of effects.messagesNow) this.#send(send);
     if (appended) {
       // Send before the local fsync, so that the followers write in parallel with this node.
       transport.flush();
-      writer.sync(effects.sequence);
+      logWriter.sync(effects.sequence);
     }
     for (const chunk of effects.snapshotChunks) {
       observer?.receiving?.(chunk.request);
       this.snapshotIntake.enqueue(chunk);
     }
     if (effects.appliableIndex !== null) {
-      observer?.committed(effects.appliableIndex, writer.durableTerm);
+      observer?.committed(effects.appliableIndex, logWriter.durableTerm);
       if (this.witness === null) applyLoop.advance(effects.appliableIndex);
     }
     if (effects.roundPromised !== null) lease.roundPromised(effects.roundPromised);
@@ -371,11 +371,11 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   push(input: Input): void {
     if (this.#stopped) return;
     this.#inputs.push(input);
-    if (!this.#isTurning) this.#turns.wakeNow();
+    if (!this.#isInTurn) this.#turnSchedule.wakeNow();
   }
 
   wake(): void {
-    this.#turns.wake();
+    this.#turnSchedule.wake();
   }
 
   /** After a storage error, a leader first tries to transfer leadership. */
@@ -391,16 +391,16 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   /** The proposal's sink is called exactly once. */
   propose(proposal: Proposal): void {
     if (this.witness !== null) {
-      return proposal.sink.proposalFailed(proposal.requestId, this.contact.notLeader());
+      return proposal.sink.proposalFailed(proposal.correlationId, this.leaderContact.notLeader());
     }
-    if (this.#keeper !== null && this.isRestoring && !this.#isClosed) {
+    if (this.#stateKeeper !== null && this.isRestoring && !this.#isClosed) {
       // Admission would call the state machine, whose files may be closed.
-      const error = this.isLeader ? rebuildingError() : this.contact.notLeader();
-      return proposal.sink.proposalFailed(proposal.requestId, error);
+      const error = this.isLeader ? rebuildingError() : this.leaderContact.notLeader();
+      return proposal.sink.proposalFailed(proposal.correlationId, error);
     }
     const admitted = this.#isClosed ? this.#shutdown() : this.admission.check(proposal);
     if (admitted instanceof RaftError) {
-      return proposal.sink.proposalFailed(proposal.requestId, admitted);
+      return proposal.sink.proposalFailed(proposal.correlationId, admitted);
     }
     this.proposals.add(admitted);
     this.wake();
@@ -419,9 +419,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   /** The query's sink is called exactly once. */
   query(query: Query, { consistency, maxAgeMs }: QueryFreshness): void {
     const { reads } = this;
-    const refusal = this.witness === null ? reads.refusal : this.contact.notLeader();
+    const refusal = this.witness === null ? reads.refusal : this.leaderContact.notLeader();
     const error = refusal ?? (this.#stopped ? this.#shutdown() : null);
-    if (error !== null) query.sink.queryFailed(query.requestId, error);
+    if (error !== null) query.sink.queryFailed(query.correlationId, error);
     else if (consistency === "stale") reads.addStale(query, maxAgeMs);
     else if (consistency === "lease" && this.#holdsLease) {
       // The leader lease is valid, so the query needs no round trip to a quorum.
@@ -435,17 +435,27 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       this.lease.isHeldIn(this.term);
   }
 
-  watch(request: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
-    if (this.witness !== null) return sink.watchFailed(requestId, this.contact.notLeader());
-    this.watches.open(request, freshness, sink, requestId);
+  watch(
+    request: Uint8Array,
+    freshness: QueryFreshness,
+    sink: WatchSink,
+    correlationId: number,
+  ): void {
+    if (this.witness !== null) {
+      return sink.watchFailed(correlationId, this.leaderContact.notLeader());
+    }
+    this.watches.open(request, freshness, sink, correlationId);
   }
 
   #confirm(query: Query): void {
-    const { writer, reads, contact } = this;
+    const { logWriter, reads, leaderContact } = this;
     // A follower with a full disk may never reach the read index, so redirect the client.
-    const isStuck = writer.isFull && !this.isLeader;
+    const isStuck = logWriter.isFull && !this.isLeader;
     if (this.#isClosed || isStuck) {
-      query.sink.queryFailed(query.requestId, isStuck ? contact.notLeader() : this.#shutdown());
+      query.sink.queryFailed(
+        query.correlationId,
+        isStuck ? leaderContact.notLeader() : this.#shutdown(),
+      );
       return;
     }
     reads.add(query);
@@ -490,17 +500,17 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const shutdown = this.#shutdown;
     const { proposals, leaderRequests, reads } = this;
     this.applyLoop.stop();
-    this.#keeper?.stop(failure);
-    this.taker.stop();
-    this.states.close();
+    this.#stateKeeper?.stop(failure);
+    this.snapshotTaker.stop();
+    this.stateComparison.close();
     this.clusterClock.close();
     this.stuckNodes.close();
     this.snapshotSender.stop();
     this.snapshotIntake.stop();
-    this.faults.close();
+    this.snapshotFaults.close();
     this.timers.close();
-    this.ticks.close();
-    this.writer.close();
+    this.tickTimer.close();
+    this.logWriter.close();
     this.witness?.close();
     if (this.#readTimer !== null) this.#options.clock.clearTimer(this.#readTimer);
     proposals.failWaiting(shutdown);
@@ -517,22 +527,22 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   hashDue(index: Index): void {
-    this.states.hashAt(index);
+    this.stateComparison.hashAt(index);
   }
 
   ticked(logTimeMs: LogTimeMs): void {
-    this.ticks.ticked(logTimeMs);
+    this.tickTimer.ticked(logTimeMs);
   }
 
   applied(position: AppliedPosition): void {
-    const { cache, ticks, reads, watches, taker, states } = this;
+    const { cache, tickTimer, reads, watches, snapshotTaker, stateComparison } = this;
     cache.release(Math.min(position.index, this.compactableIndex));
-    ticks.update();
+    tickTimer.update();
     if (reads.hasQueries) reads.applied();
     if (watches.hasReaders) watches.applied();
-    taker.applied(position);
-    this.#keeper?.applied();
-    if (states.awaitsEntries) states.applied(position.index);
+    snapshotTaker.applied(position);
+    this.#stateKeeper?.applied();
+    if (stateComparison.awaitsEntries) stateComparison.applied(position.index);
     this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
@@ -541,14 +551,14 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   restored(position: AppliedPosition): void {
-    if (this.#keeper?.repairIfDamaged()) return;
-    this.#keeper?.restored(position);
-    const { ticks, reads, taker, states } = this;
-    ticks.update();
+    if (this.#stateKeeper?.repairIfDamaged()) return;
+    this.#stateKeeper?.restored(position);
+    const { tickTimer, reads, snapshotTaker, stateComparison } = this;
+    tickTimer.update();
     reads.applied();
     this.watches.applied();
-    taker.restored(position);
-    states.restored();
+    snapshotTaker.restored(position);
+    stateComparison.restored();
     this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
@@ -562,7 +572,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     // The files may be the cause, and corrected code may need to apply earlier entries again.
     this.#options.persistent?.distrust();
     if (allMembers(this.#options.consensus.configuration).length === 1) return this.fail(error);
-    this.ticks.close();
+    this.tickTimer.close();
     this.proposals.failLogged(this.appliedIndex, `The command is in the log: ${error.message}`);
     this.stuckNodes.begin(error);
   }
@@ -572,7 +582,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.reads.refuse(error);
     this.reads.failAll(() => error);
     this.watches.failAll(() => error);
-    this.taker.refuse(error);
+    this.snapshotTaker.refuse(error);
     this.proposals.failWaiting(() => error);
     this.#checkDrained();
   }
@@ -596,23 +606,23 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   /** `loss` describes how the data directory disappeared, and is null if it is back. */
   directoryChanged(loss: string | null): void {
     if (this.#stopped) return;
-    this.writer.directoryChanged(loss);
+    this.logWriter.directoryChanged(loss);
     // Free space now. After a long wait, the log only rarely retries creating its next segment.
-    if (loss === null) this.taker.reclaim();
+    if (loss === null) this.snapshotTaker.reclaim();
   }
 
   #spaceChanged(): void {
     if (this.#stopped) return;
-    const { writer, taker } = this;
-    writer.spaceChanged();
-    if (writer.isFull) taker.reclaim();
+    const { logWriter, snapshotTaker } = this;
+    logWriter.spaceChanged();
+    if (logWriter.isFull) snapshotTaker.reclaim();
   }
 
   #reportMembership(): void {
     const version = this.#options.consensus.membershipVersion;
     if (version === this.#membershipVersion || this.#stopped) return;
     this.#membershipVersion = version;
-    this.states.membersChanged();
+    this.stateComparison.membersChanged();
     this.clusterClock.membersChanged();
     this.#options.node.membersChanged();
   }
@@ -634,14 +644,14 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   /** Replaces the log with the leader's snapshot, and schedules the state machine's restore. */
   #install(received: ReceivedSnapshot): void {
-    const { writer, applyLoop, proposals } = this;
+    const { logWriter, applyLoop, proposals } = this;
     const { meta } = received.stored;
     proposals.failLogged(
       applyLoop.appliedIndex,
       "A snapshot from the leader replaced the log that contained the command: the command may " +
         "have been applied",
     );
-    writer.restart(meta);
+    logWriter.restart(meta);
     if (this.witness !== null) return;
     if (this.stuckNodes.isStuck) {
       // Do not touch a stuck state machine. The node restores the snapshot at its next start.
@@ -654,7 +664,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   async #restore({ stored, from, startMs }: ReceivedSnapshot): Promise<AppliedPosition | void> {
     const { clock, logger, snapshots, gate } = this.#options;
     const restoreStartMs = clock.nowMs();
-    const reached = await (this.#keeper?.rebuild() ??
+    const reached = await (this.#stateKeeper?.rebuild() ??
       gate.restoreSnapshot(snapshots.state(stored), stored.meta.configuration));
     if (this.#stopped) return;
     logger.info("Installed a snapshot", {
@@ -685,7 +695,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const isPreVote = (message.type === "requestVoteRequest" ||
       message.type === "requestVoteResponse") && message.preVote;
     if (isPreVote) return;
-    const { durableTerm } = this.writer;
+    const { durableTerm } = this.logWriter;
     assert(
       message.term <= durableTerm,
       "tried to send a {} of term {}, but the durable term is {}",
@@ -704,13 +714,13 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   #refusalError(reason: Refusal["reason"]): RaftError {
     switch (reason) {
       case "not_leader":
-        return this.contact.notLeader();
+        return this.leaderContact.notLeader();
       case "transferring":
         return new TransferUnderWayError(
           "Cannot accept the command during a leadership transfer",
         );
       case "no_room":
-        return this.writer.refusal();
+        return this.logWriter.refusal();
       case "overloaded":
         return new OverloadedError(
           "Cannot accept the command because too many log entries are waiting to be committed",
@@ -720,9 +730,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   #roleChanged(state: SoftState): void {
     this.#options.observer?.roleChanged(state);
-    this.ticks.update();
+    this.tickTimer.update();
     if (this.#backlog.roleChanged()) this.wake();
-    this.contact.roleChanged(state);
+    this.leaderContact.roleChanged(state);
     this.#options.node.roleChanged();
   }
 

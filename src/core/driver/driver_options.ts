@@ -124,7 +124,7 @@ export interface DriverOptions extends NodeSettings {
    * How long the node must not vote after startup, because a leader lease that it granted before
    * the restart may still be valid. Default: 0.
    */
-  readonly owedMs?: number;
+  readonly startupPromiseMs?: number;
   /** The index at which a divergence of this node was detected before the restart, or 0. */
   readonly deviatesSince: Index;
   readonly node: DriverNode;
@@ -146,7 +146,7 @@ export interface DriverNode {
   /** Records that this node's state has diverged from the other nodes since entry `index`. */
   diverged(index: Index): void;
   /** Called for a new alarm, which is visible by the end of the current driver loop iteration. */
-  alarmed?(): void;
+  alarmRaised?(): void;
   /** Called once if the driver has stopped because of a fatal error. */
   failed(error: Error): void;
 }

@@ -57,14 +57,14 @@ export class EntrySender {
     }, (error) => {
       // If this node no longer leads in that term, a newer leader may have replaced the log during
       // the read, so the error is not fatal.
-      if (this.#leadsIn(effect.message.term)) this.#driver.fail(error);
+      if (this.#isLeaderIn(effect.message.term)) this.#driver.fail(error);
       else this.#report(effect, firstIndex - 1, 0);
     });
   }
 
   #sendParts(effect: SendEntries, records: RecordParts): void {
     const { message, to } = effect;
-    if (this.#leadsIn(message.term)) {
+    if (this.#isLeaderIn(message.term)) {
       const entries = {
         firstIndex: message.prevLogIndex + 1,
         lastIndex: records.lastIndex,
@@ -83,7 +83,7 @@ export class EntrySender {
     this.#driver.push({ type: "sent", peer, term, lastIndex, bytes });
   }
 
-  #leadsIn(term: Term): boolean {
+  #isLeaderIn(term: Term): boolean {
     return this.#driver.isLeader && this.#driver.term === term;
   }
 }

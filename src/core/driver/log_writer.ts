@@ -77,7 +77,7 @@ export class LogWriter {
   #sinceMs = 0;
   #timer: TimerHandle | null = null;
   /** Describes how the data directory disappeared. Null while it exists. */
-  #loss: string | null = null;
+  #directoryLoss: string | null = null;
   /** The sequence number of the latest sync while the data directory was missing, or 0. */
   #heldSequence = 0;
 
@@ -90,11 +90,11 @@ export class LogWriter {
   }
 
   get isFull(): boolean {
-    return this.#loss !== null || this.#shortage !== null;
+    return this.#directoryLoss !== null || this.#shortage !== null;
   }
 
   get isDirectoryGone(): boolean {
-    return this.#loss !== null;
+    return this.#directoryLoss !== null;
   }
 
   get isSyncing(): boolean {
@@ -108,8 +108,11 @@ export class LogWriter {
   }
 
   get notes(): Note[] {
-    if (this.#loss !== null) {
-      return [{ code: "data_directory_lost", message: `${this.#loss}: ${DIR_MISSING_FIX}` }];
+    if (this.#directoryLoss !== null) {
+      return [{
+        code: "data_directory_lost",
+        message: `${this.#directoryLoss}: ${DIR_MISSING_FIX}`,
+      }];
     }
     const shortage = this.#shortage;
     if (shortage !== null) {
@@ -194,7 +197,7 @@ export class LogWriter {
       this.#completed();
       if (error !== null) return this.#driver.fail(error);
       synced?.();
-      if (this.#loss === null) this.#driver.push({ type: "durable", sequence });
+      if (this.#directoryLoss === null) this.#driver.push({ type: "durable", sequence });
       else this.#heldSequence = sequence;
     });
   }
@@ -205,7 +208,7 @@ export class LogWriter {
    */
   directoryChanged(loss: string | null): void {
     const { logger, consensus } = this.#options;
-    this.#loss = loss;
+    this.#directoryLoss = loss;
     this.reportSpace();
     if (loss !== null) {
       logger.error("The data directory is missing: this node rejects writes", {
@@ -287,7 +290,7 @@ export class LogWriter {
     const { logger, consensus } = this.#options;
     this.reportSpace();
     // A missing data directory causes this shortage too, and has already been logged.
-    if (this.#loss !== null) return;
+    if (this.#directoryLoss !== null) return;
     if (shortage === null) {
       const fields = { event: "disk_has_room" };
       logger.info("Space for the log is available again: this node accepts writes", fields);
@@ -307,9 +310,9 @@ export class LogWriter {
   refusal(): RefusedError {
     const shortage = this.#shortage;
     const { nodeId, withoutRoom, configuration } = this.#options.consensus.status();
-    if (this.#loss !== null) {
+    if (this.#directoryLoss !== null) {
       const message = "The command was not applied because the node cannot store it durably";
-      return new RefusedError(message, [this.#loss], { fix: directoryGoneFix(nodeId) });
+      return new RefusedError(message, [this.#directoryLoss], { fix: directoryGoneFix(nodeId) });
     }
     if (shortage !== null) {
       return new RefusedError(

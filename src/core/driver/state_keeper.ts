@@ -33,12 +33,12 @@ import { type ApplyLoop, NOTHING_APPLIED } from "./apply/apply_loop.ts";
 import type { PersistentState } from "./persistent/persistent_state.ts";
 import { positionOf, replayLog } from "./apply/restore_state.ts";
 
-interface KeptDriver {
+interface StateKeeperDriver {
   readonly applyLoop: ApplyLoop;
-  readonly taker: SnapshotTaker;
-  readonly faults: SnapshotFaults;
+  readonly snapshotTaker: SnapshotTaker;
+  readonly snapshotFaults: SnapshotFaults;
   readonly proposals: Proposals;
-  readonly writer: LogWriter;
+  readonly logWriter: LogWriter;
   readonly isLeader: boolean;
   transferLeadership(target: null): Promise<unknown>;
 }
@@ -49,7 +49,7 @@ export function rebuildingError(): OverloadedError {
 
 export class StateKeeper {
   readonly #options: DriverOptions;
-  readonly #driver: KeptDriver;
+  readonly #driver: StateKeeperDriver;
   readonly #state: PersistentState;
   readonly #stopping = new AbortController();
   #timer: TimerHandle | null = null;
@@ -57,16 +57,16 @@ export class StateKeeper {
   #damagedAtMs: number[] = [];
   #releaseSnapshots: () => void = () => {};
 
-  constructor(options: DriverOptions, driver: KeptDriver) {
+  constructor(options: DriverOptions, driver: StateKeeperDriver) {
     this.#options = options;
     this.#driver = driver;
     this.#state = options.persistent!;
   }
 
   start(): void {
-    const { applyLoop, taker } = this.#driver;
+    const { applyLoop, snapshotTaker } = this.#driver;
     this.#state.source = () =>
-      applyLoop.isReadable ? { ...applyLoop.position, ...taker.growth } : null;
+      applyLoop.isReadable ? { ...applyLoop.position, ...snapshotTaker.growth } : null;
     this.#state.onDamage = () => this.repairIfDamaged();
     void this.#watchSpace();
     let firstCheck: Promise<void> | null = null;
@@ -108,29 +108,29 @@ export class StateKeeper {
    */
   async #watchSpace(): Promise<void> {
     const { clock } = this.#options;
-    const { writer, taker } = this.#driver;
+    const { logWriter, snapshotTaker } = this.#driver;
     const { signal } = this.#stopping;
     const reason = "the disk of the state machine's files is full";
     const neededBytes = STATE_FREE_BYTES_MIN;
     for (; !signal.aborted; await pause(STATE_SPACE_CHECK_MS, { clock, signal })) {
       const freeBytes = await this.#state.freeBytes();
       const isShort = freeBytes !== null && freeBytes < neededBytes;
-      if (signal.aborted || isShort === (writer.stateShortage !== null)) continue;
-      writer.stateShortage = isShort ? { reason, isDisk: true, neededBytes, freeBytes } : null;
-      writer.spaceChanged();
-      if (isShort) taker.reclaim();
+      if (signal.aborted || isShort === (logWriter.stateShortage !== null)) continue;
+      logWriter.stateShortage = isShort ? { reason, isDisk: true, neededBytes, freeBytes } : null;
+      logWriter.spaceChanged();
+      if (isShort) snapshotTaker.reclaim();
     }
   }
 
   /** A resumed start has read neither the files nor the snapshot. */
   async #verify(): Promise<void> {
-    const { faults, taker } = this.#driver;
+    const { snapshotFaults, snapshotTaker } = this.#driver;
     // A snapshot of unverified files could replace the only intact copy.
-    taker.postpone(new Promise((resolve) => this.#releaseSnapshots = resolve));
+    snapshotTaker.postpone(new Promise((resolve) => this.#releaseSnapshots = resolve));
     await this.#state.verify();
     this.#releaseSnapshots();
     const { signal } = this.#stopping;
-    if (!signal.aborted && this.#state.damage === null) await faults.verifyNewest(signal);
+    if (!signal.aborted && this.#state.damage === null) await snapshotFaults.verifyNewest(signal);
   }
 
   /** With few writes, months can pass before a snapshot reads the files. */

@@ -63,7 +63,7 @@ type SuccessionOptions = Pick<DriverOptions, "random" | "heartbeatMs"> & {
 
 type TimerOptions =
   & SuccessionOptions
-  & Pick<DriverOptions, "clock" | "electionTimeoutMs" | "owedMs">
+  & Pick<DriverOptions, "clock" | "electionTimeoutMs" | "startupPromiseMs">
   & { readonly consensus: Pick<Consensus, "term"> };
 
 interface ArmedTimer {
@@ -79,7 +79,7 @@ export class Timers {
   readonly #options: TimerOptions;
   readonly #driver: Pick<Inbox, "push">;
   readonly #succession: SuccessionTurns;
-  readonly #owedUntilMs: number;
+  readonly #startupPromiseEndMs: number;
   readonly #timers = new Map<Timer, ArmedTimer>();
   /** Timers that have expired, but whose expiry the core has not processed yet. */
   readonly #due = new Set<Timer>();
@@ -91,13 +91,13 @@ export class Timers {
   /** The last time that a message from the leader arrived late. */
   #lateAtMs = -Infinity;
   /** The timer for this node's turn to campaign after the leader has timed out. */
-  #turn: TimerHandle | null = null;
+  #campaignTimer: TimerHandle | null = null;
 
   constructor(options: TimerOptions, driver: Pick<Inbox, "push">) {
     this.#options = options;
     this.#driver = driver;
     this.#succession = new SuccessionTurns(options);
-    this.#owedUntilMs = options.clock.nowMs() + (options.owedMs ?? 0);
+    this.#startupPromiseEndMs = options.clock.nowMs() + (options.startupPromiseMs ?? 0);
   }
 
   change(change: TimerChange): void {
@@ -112,8 +112,8 @@ export class Timers {
     timer.deadlineMs = nowMs + timer.durationMs;
     if (change.timer === "leaderContact") this.#onContact(nowMs);
     // A new, shorter promise not to vote must not cut short a promise made before the restart.
-    if (change.timer === "promise" && timer.deadlineMs < this.#owedUntilMs) {
-      timer.deadlineMs = this.#owedUntilMs;
+    if (change.timer === "promise" && timer.deadlineMs < this.#startupPromiseEndMs) {
+      timer.deadlineMs = this.#startupPromiseEndMs;
     }
     if (timer.handle !== null && timer.firesAtMs <= timer.deadlineMs) return;
     this.#set(change.timer, timer);
@@ -208,16 +208,16 @@ export class Timers {
     this.#set("election", election);
     if (!isSteady) return;
     const dueMs = nowMs - lateMs + turnMs * (1 + rankOf(consensus));
-    this.#turn = clock.setTimer(() => {
-      this.#turn = null;
+    this.#campaignTimer = clock.setTimer(() => {
+      this.#campaignTimer = null;
       if (clock.nowMs() - dueMs <= heartbeatMs) this.#driver.push({ type: "leaderSilent" });
     }, Math.max(0, dueMs - nowMs));
   }
 
   #cancelTurn(): void {
-    if (this.#turn === null) return;
-    this.#options.clock.clearTimer(this.#turn);
-    this.#turn = null;
+    if (this.#campaignTimer === null) return;
+    this.#options.clock.clearTimer(this.#campaignTimer);
+    this.#campaignTimer = null;
   }
 
   #delayMs(timer: Timer): number {

@@ -35,7 +35,7 @@ const ETCD_ALIASES = {
 };
 
 /** Produces one sample per peer, labeled with the peer's id in hexadecimal, as in etcd. */
-function ofPeers<Key extends keyof PeerReadings>(label: "To" | "From", key: Key): {
+function perPeer<Key extends keyof PeerReadings>(label: "To" | "From", key: Key): {
   readonly labels: readonly string[];
   readonly read: (readings: MetricReadings) => readonly Sample<PeerReadings[Key]>[];
 } {
@@ -69,22 +69,22 @@ export const etcdMetrics: readonly Metric[] = [
     name: "etcd_network_peer_round_trip_time_seconds",
     help: "Time from a heartbeat to the peer's response, measured while this node is the leader",
     alert: "the 99th percentile is near the heartbeat interval",
-    ...ofPeers("To", "roundTrips"),
+    ...perPeer("To", "roundTrips"),
   },
   labeled("counter", "etcd_network_peer_sent_failures_total", {
     help: "Messages that were dropped because the peer was not connected",
     alert: "it increases for longer than a restart takes",
-    ...ofPeers("To", "droppedCount"),
+    ...perPeer("To", "droppedCount"),
   }),
   labeled("counter", "etcd_network_peer_sent_bytes_total", {
     help: "Bytes of Raft messages sent to the peer",
     alert: "the rate is near the network bandwidth",
-    ...ofPeers("To", "sentBytes"),
+    ...perPeer("To", "sentBytes"),
   }),
   labeled("counter", "etcd_network_peer_received_bytes_total", {
     help: "Bytes of Raft messages received from the peer",
     alert: "the rate is near the network bandwidth",
-    ...ofPeers("From", "receivedBytes"),
+    ...perPeer("From", "receivedBytes"),
   }),
   clientTraffic("sent"),
   clientTraffic("received"),

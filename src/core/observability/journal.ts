@@ -12,7 +12,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import type { WireEvent } from "../wire/messages/client_messages.ts";
 import { type LogFields, type Logger, silentLogger } from "./logger.ts";
 
-type KeptEvent = Omit<WireEvent, "ageMs"> & { readonly atMs: number };
+type StoredEvent = Omit<WireEvent, "ageMs"> & { readonly atMs: number };
 
 /**
  * The events that `raft events` shows. Lines that a client can cause, or that repeat during a
@@ -79,8 +79,8 @@ export class Journal implements Logger {
   listener: ((name: string, fields: LogFields) => void) | null = null;
   readonly #logger: Logger;
   readonly #clock: Clock;
-  #events: KeptEvent[] = [];
-  readonly #lasting = new Map<string, KeptEvent>();
+  #events: StoredEvent[] = [];
+  readonly #lasting = new Map<string, StoredEvent>();
   #last = 0;
   readonly #urgent: Set<string>;
   readonly #waiters = new Set<() => void>();

@@ -214,7 +214,7 @@ export function labelsOf(
   };
 }
 
-function leads({ status }: MetricReadings): boolean {
+function isLeader({ status }: MetricReadings): boolean {
   return status.role === "leader";
 }
 
@@ -299,7 +299,7 @@ export const metricCatalogue: readonly Metric[] = [
   gauge("raft_is_leader", {
     help: "1 if this node is the leader, otherwise 0",
     alert: "the sum over the cluster differs from 1 for several seconds",
-    value: leads,
+    value: isLeader,
   }),
   gauge("raft_has_leader", {
     help: "1 if this node knows a leader, otherwise 0",
@@ -434,18 +434,18 @@ export const metricCatalogue: readonly Metric[] = [
   ofPeers("raft_peer_match_index", {
     help: "Index of the last log entry that the peer is known to have; leader only",
     alert: "it stops increasing while it increases for other peers",
-    value: ({ matchIndex }, readings) => leads(readings) ? matchIndex : null,
+    value: ({ matchIndex }, readings) => isLeader(readings) ? matchIndex : null,
   }),
   ofPeers("raft_peer_lag_entries", {
     help: "Number of log entries by which the peer is behind; leader only",
     alert: "above 100,000, or continuously growing",
-    value: (peer, readings) => leads(readings) ? lagOf(readings.status, peer) : null,
+    value: (peer, readings) => isLeader(readings) ? lagOf(readings.status, peer) : null,
   }),
   gauge("raft_witness_stands_in", {
     help: "Number of servers that the witness currently covers for; leader only",
     alert: "above 0 for longer than a restart takes",
     value: (readings) =>
-      leads(readings) ? readings.status.witness?.standsInFor.length ?? null : null,
+      isLeader(readings) ? readings.status.witness?.standsInFor.length ?? null : null,
   }),
   gauge("raft_witness_stored_bytes", {
     help: "Size of the log entries that the witness stores; witness only",

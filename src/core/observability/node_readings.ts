@@ -115,7 +115,7 @@ export interface BackupReadings {
 }
 
 export interface NodeReadings {
-  readonly status: Omit<StatusResponse, "type" | "requestId">;
+  readonly status: Omit<StatusResponse, "type" | "correlationId">;
   /** Null until the node has become part of a cluster. */
   readonly raft: RaftReadings | null;
   /** Set while the node is joining an existing cluster and has not copied the data yet. */

@@ -59,17 +59,17 @@ export class ActiveVersion {
     return this.isVersioned ? [{ version: Math.max(this.#version, this.versions.oldest) }] : [];
   }
 
-  ofQuery(context: QueryContext): QueryContext {
+  queryContext(context: QueryContext): QueryContext {
     return this.isVersioned ? { ...context, ...this.args[0] } : context;
   }
 
-  ofEntry({ index, term, logTimeMs }: ApplyContext): Versioned<ApplyContext> {
+  applyContext({ index, term, logTimeMs }: ApplyContext): Versioned<ApplyContext> {
     const version = this.#version;
     if (this.isTooOld) this.#check(`apply entry ${index}`, version);
     return { index, term, logTimeMs, version };
   }
 
-  ofSnapshot(): VersionArgs {
+  snapshotArgs(): VersionArgs {
     this.#check("take a snapshot", this.#version);
     return this.args;
   }
@@ -95,7 +95,7 @@ export class ActiveVersion {
       const needed = { oldest: this.#first, newest: version };
       checkVersions(`apply entry ${context.index}`, { needed, own: this.versions });
     }
-    this.raise(version, context);
+    this.upgradeTo(version, context);
   }
 
   /**
@@ -104,7 +104,7 @@ export class ActiveVersion {
    * @throws {BadDataError} If the version is not supported. Other errors come from the state
    * machine.
    */
-  raise(version: MachineVersion, { index, term, logTimeMs }: ApplyContext): void {
+  upgradeTo(version: MachineVersion, { index, term, logTimeMs }: ApplyContext): void {
     assert(
       version >= this.#version,
       () => `the version would decrease from ${this.#version} to ${version}`,

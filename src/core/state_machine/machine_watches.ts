@@ -13,6 +13,7 @@ import type { QueryContext } from "./state_machine.ts";
 
 /** A watch, identified by the request that opened it. */
 export interface NamedWatch {
+  /** The correlation id of that request on its connection. It is not a deduplication id. */
   readonly requestId: number;
 }
 

@@ -1,5 +1,5 @@
 /** Advice texts for data directory errors: damage, recovery and file ownership. */
-import { byCommand, shellQuote, START_ONCE, type Words } from "../../base/advice.ts";
+import { cliOnlyAdvice, shellQuote, START_ONCE, type Words } from "../../base/advice.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import { flagsText } from "../../base/tls_advice.ts";
 
@@ -42,11 +42,11 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
     command: "if the other members are a majority, replace this node (raft status lists its id " +
       "as the unreachable member): raft member replace ID NEW_ID HOST:PORT",
   },
-  byCommand(
+  cliOnlyAdvice(
     "if there is no quorum without this node, compare the data directories of the other nodes",
     "raft recover plan DIR…",
   ),
-  byCommand(
+  cliOnlyAdvice(
     "only if no other data directory is left, restore a backup (later writes are lost)",
     "raft snapshot restore FILE --data NEW_DIR --id ID",
   ),
@@ -71,7 +71,7 @@ function interruption(path: string, command: string, args: string): Interruption
     : "the directory is incomplete";
   return [
     `Cannot use "${path}": raft ${command} was interrupted, and ${state}`,
-    [byCommand("run it again", `raft ${command} ${args}`)],
+    [cliOnlyAdvice("run it again", `raft ${command} ${args}`)],
   ];
 }
 
@@ -86,7 +86,7 @@ export function rejoinInterrupted(path: string): Interruption {
 export function restoreInterrupted(path: string): Interruption {
   const [message, fix] = interruption(path, "snapshot restore", `FILE --data ${path} --id N`);
   const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${path} --id N`;
-  return [message, [...fix, byCommand("or, for a backup destination", fromBackups)]];
+  return [message, [...fix, cliOnlyAdvice("or, for a backup destination", fromBackups)]];
 }
 
 /** Advice for a directory that cannot be used to recover a cluster. */
@@ -106,7 +106,7 @@ export function tlsRequiredFix(file: string, flags: readonly string[]): Words[] 
       command: `start the node with its certificate:${flagsText(flags)}`,
     },
     { program: `${disable} tlsOptional: true`, command: `${disable} --tls-optional` },
-    byCommand(
+    cliOnlyAdvice(
       "if all certificates are lost, create a new CA and issue new ones; the data is not encrypted",
       "raft tls ca",
     ),

@@ -12,7 +12,7 @@ export interface BackoffOptions {
   readonly firstMs: number;
   readonly maxMs: number;
   /** If true, the first delay is 0. */
-  readonly isFirstAtOnce?: boolean;
+  readonly isFirstImmediate?: boolean;
 }
 
 const TWO_POW_32 = 4294967296;
@@ -43,6 +43,6 @@ export class Backoff {
   }
 
   reset(): void {
-    this.#nextMs = this.#options.isFirstAtOnce === true ? 0 : this.#options.firstMs;
+    this.#nextMs = this.#options.isFirstImmediate === true ? 0 : this.#options.firstMs;
   }
 }

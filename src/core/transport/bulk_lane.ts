@@ -47,7 +47,7 @@ export interface BulkLaneOptions {
   readonly unreceivedBytesMax: number;
   readonly handler: Pick<TransportHandler, "hello" | "sentAhead">;
   /** Called if an established bulk connection ends. Messages sent on it may be lost. */
-  readonly broken: (error: Error) => void;
+  readonly onBroken: (error: Error) => void;
 }
 
 export class BulkLane implements PeerConnectionOwner {
@@ -151,7 +151,7 @@ export class BulkLane implements PeerConnectionOwner {
     const failure = this.#failure ?? new Error("The connection for large messages was closed");
     if (connection.wasAccepted) {
       this.#clear();
-      this.#options.broken(failure);
+      this.#options.onBroken(failure);
       return;
     }
     this.#fallBack();

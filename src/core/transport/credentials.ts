@@ -100,7 +100,7 @@ export class Credentials {
     this.connections = new TrustedConnections({
       clock: options.clock,
       logger: options.logger,
-      objectionTo: (peer) => this.#objectionTo(peer),
+      distrustReason: (peer) => this.#distrustReason(peer),
       reload: isPem(source) || options.isReloadedByOwner ? null : () => this.latest(),
     });
   }
@@ -147,7 +147,7 @@ export class Credentials {
     return () => void this.#listeners.delete(listener);
   }
 
-  #objectionTo(peer: PeerCertificate): string | null {
+  #distrustReason(peer: PeerCertificate): string | null {
     if (peer.ids?.some((id) => this.#revoked.has(id))) return "has been revoked";
     return this.facts?.trusts?.(peer) === false ? "comes from a CA that was removed" : null;
   }
@@ -165,7 +165,7 @@ export class Credentials {
       const current = this.#current = { ...set.value?.tls ?? before!, revoked: [...revoked] };
       if (set.value) this.facts = set.value.facts;
       this.#revoked = revoked;
-      this.connections.review();
+      this.connections.recheckAll();
       for (const listener of this.#listeners) listener(current);
     }
     if (failure !== undefined) throw failure;
@@ -229,7 +229,7 @@ export class Credentials {
       });
     };
     const pair = source.certificateFile === undefined && directory !== undefined
-      ? await this.#pairIn(files, directory)
+      ? await this.#findKeyPair(files, directory)
       : PAIRS[this.#options.holder][0];
     const caFile = source.caFile ?? inDirectory("ca.crt", "the certificate authority");
     const ownFile = source.certificateFile ?? inDirectory(`${pair}.crt`, "the certificate");
@@ -246,7 +246,7 @@ export class Credentials {
     return { ca, certificate, key };
   }
 
-  async #pairIn(files: ReadableFiles, directory: string): Promise<string> {
+  async #findKeyPair(files: ReadableFiles, directory: string): Promise<string> {
     const pairs = PAIRS[this.#options.holder];
     const names = await files.readDirectory(directory).catch((cause) => {
       throw unreadable(cause);

@@ -107,8 +107,8 @@ export class PeerConnection {
   #sentBytes = 0;
   #receivedBytes = 0;
   /** The value of `#receivedBytes`, and the time, at the last throughput measurement. */
-  #ratedBytes = 0;
-  #ratedAtMs = 0;
+  #rateSampleBytes = 0;
+  #rateSampleAtMs = 0;
   #bytesPerMs = 0;
   #window: SendWindow | null = null;
   /** From the latest keepalive. */
@@ -303,7 +303,7 @@ export class PeerConnection {
     }
     owner.replyReceived(this, reply);
     this.#acceptedAtMs = runtime.clock.nowMs();
-    this.#ratedAtMs = this.#acceptedAtMs;
+    this.#rateSampleAtMs = this.#acceptedAtMs;
     this.#hasKeepalives = reply.protocol >= KEEPALIVE_PROTOCOL;
     if (!this.#hasKeepalives) return;
     this.#waitingSinceMs = this.#acceptedAtMs;
@@ -330,12 +330,12 @@ export class PeerConnection {
   /** The estimate drops by at most half each time, because a briefly idle link is not slower. */
   #measureRate(): void {
     const nowMs = this.#options.runtime.clock.nowMs();
-    const passedMs = nowMs - this.#ratedAtMs;
+    const passedMs = nowMs - this.#rateSampleAtMs;
     if (passedMs < RATE_MS_MIN) return;
-    const measured = (this.#receivedBytes - this.#ratedBytes) / passedMs;
+    const measured = (this.#receivedBytes - this.#rateSampleBytes) / passedMs;
     this.#bytesPerMs = Math.max(measured, this.#bytesPerMs / 2);
-    this.#ratedBytes = this.#receivedBytes;
-    this.#ratedAtMs = nowMs;
+    this.#rateSampleBytes = this.#receivedBytes;
+    this.#rateSampleAtMs = nowMs;
   }
 
   #checkBacklog(bytes: number): void {

@@ -23,7 +23,7 @@ import type { TransportHandler } from "./transport.ts";
 const REDIAL_FIRST_MS = 50;
 const REDIAL_MAX_MS = 1_000;
 
-export interface PeerLinkOptions extends Omit<BulkLaneOptions, "handler" | "broken"> {
+export interface PeerLinkOptions extends Omit<BulkLaneOptions, "handler" | "onBroken"> {
   readonly handler: Omit<TransportHandler, "message" | "gone" | "failed">;
   /** Called if a connection fails or the peer rejects it. */
   readonly failed: (error: Error) => void;
@@ -55,7 +55,7 @@ export class PeerLink implements PeerConnectionOwner {
     });
     this.#bulk = new BulkLane({
       ...options,
-      broken: (error) => this.#connection?.fail(error),
+      onBroken: (error) => this.#connection?.fail(error),
     });
     this.#dial();
   }

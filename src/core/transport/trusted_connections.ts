@@ -33,7 +33,7 @@ export interface TrustedConnectionsOptions {
   readonly clock: Clock;
   readonly logger?: ClosureLogger | undefined;
   /** Returns the reason why the peer is no longer trusted, or null. */
-  readonly objectionTo: (peer: PeerCertificate) => string | null;
+  readonly distrustReason: (peer: PeerCertificate) => string | null;
   /** Called periodically while a connection is open. It must not reject. */
   readonly reload: (() => Promise<unknown>) | null;
 }
@@ -61,7 +61,7 @@ export class TrustedConnections {
   }
 
   /** Call this after the trusted CAs or the revocation list have changed. */
-  review(): void {
+  recheckAll(): void {
     for (const stream of this.#open) this.#check(stream);
   }
 
@@ -85,9 +85,9 @@ export class TrustedConnections {
   /** Returns false if the connection is being closed. */
   #check(stream: ByteStream): boolean {
     if (this.#dismissed.has(stream)) return false;
-    const { clock, logger, objectionTo } = this.#options;
+    const { clock, logger, distrustReason } = this.#options;
     const { certificate, remoteAddress } = stream;
-    const objection = certificate ? objectionTo(certificate) : null;
+    const objection = certificate ? distrustReason(certificate) : null;
     if (objection === null) return true;
     const reason = `the certificate of "${certificate!.commonName}" ${objection}`;
     logger?.warn("Closing a connection that is no longer trusted", {

@@ -103,7 +103,7 @@ export class AdminClient {
     return Promise.all([...new Set(addresses)].map(async (address): Promise<ProbeOutcome> => {
       try {
         const { reply, answer } = await this.#request(address, {
-          request: (reply) => this.#isOwn(reply) ? { type: "status", requestId: 1 } : null,
+          request: (reply) => this.#isOwn(reply) ? { type: "status", correlationId: 1 } : null,
           timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
         });
         return { address, reply, status: answer?.type === "statusAnswer" ? answer : null };
@@ -147,7 +147,7 @@ export class AdminClient {
     change: MemberChange,
     clusterId?: ClusterId,
   ): Promise<ChangeAttempt> {
-    const request = { type: "changeMembership", requestId: 1, force: false } as const;
+    const request = { type: "changeMembership", correlationId: 1, force: false } as const;
     const isOwn = (reply: HelloReply): boolean =>
       this.#isOwn(reply) && reply.clusterId === (clusterId ?? reply.clusterId);
     const lacksStore = ({ formatMax }: HelloReply): boolean =>

@@ -87,7 +87,7 @@ export async function restoreFrom(
     segmentBytes,
     // Leave a large gap, because the old cluster may have accepted writes after its last backup.
     above: Math.max(above, highestRevisionOf(files) + INDEX_LEAP / 2),
-    aboveOf: (kept) => issuedRevisions(runtime, kept),
+    revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
   }).catch(explained);
 }
 

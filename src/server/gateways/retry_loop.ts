@@ -41,7 +41,7 @@ export interface ClusterAccess {
   readonly forwarder: Pick<Requests, "proposeTo">;
   readonly commandIds: RequestIds;
   /** Null if the client may do everything. */
-  readonly judge: Authorizer | null;
+  readonly authorizer: Authorizer | null;
   /** The certificate name or the address, for per-client limits. */
   readonly clientName: string | undefined;
 }
@@ -74,7 +74,7 @@ export interface GatewayProtocol<Caller> {
 interface Pending<Caller> {
   readonly caller: Caller;
   /** An encoded command or query, or a function that makes one attempt. */
-  readonly request: Uint8Array | ((requestId: number) => void);
+  readonly request: Uint8Array | ((correlationId: number) => void);
   /** Null unless the request is a command. */
   readonly attempts: CommandAttempts | null;
   /** Null unless the request is a query. */
@@ -85,7 +85,7 @@ interface Pending<Caller> {
 }
 
 export class RetryLoop<Caller> implements ProposalSink, QuerySink {
-  readonly judge: Authorizer | null;
+  readonly authorizer: Authorizer | null;
   readonly clientName: string | undefined;
   readonly #access: ClusterAccess;
   readonly #protocol: GatewayProtocol<Caller>;
@@ -101,7 +101,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   #leaderLogTimeMs: LogTimeMs = 0;
 
   constructor(access: ClusterAccess, protocol: GatewayProtocol<Caller>) {
-    this.judge = access.judge;
+    this.authorizer = access.authorizer;
     this.clientName = access.clientName;
     this.#access = access;
     this.#protocol = protocol;
@@ -121,13 +121,13 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
    * Runs another kind of read, such as the start of a watch. Each attempt must end with a call of
    * `take` or `queryFailed`.
    */
-  read(attempt: (requestId: number) => void, caller: Caller): void {
+  read(attempt: (correlationId: number) => void, caller: Caller): void {
     this.#begin(attempt, null, null, caller);
   }
 
   /** Ends a read without reporting an outcome. Returns null if the read has already ended. */
-  take(requestId: number): Caller | null {
-    return this.#succeed(requestId)?.caller ?? null;
+  take(correlationId: number): Caller | null {
+    return this.#succeed(correlationId)?.caller ?? null;
   }
 
   /** Fails all pending requests. Later requests may still clean up after the client. */
@@ -136,35 +136,35 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     this.#tickTimer = null;
     if (this.#retryTimer !== null) this.#access.clock.clearTimer(this.#retryTimer);
     this.#retryTimer = null;
-    for (const requestId of this.#pending.requestIds()) {
-      this.#fail(requestId, new ShutdownError("The connection was closed"));
+    for (const correlationId of this.#pending.correlationIds()) {
+      this.#fail(correlationId, new ShutdownError("The connection was closed"));
     }
   }
 
-  proposalApplied(requestId: number, outcome: ProposalOutcome): void {
-    const pending = this.#succeed(requestId);
+  proposalApplied(correlationId: number, outcome: ProposalOutcome): void {
+    const pending = this.#succeed(correlationId);
     if (pending !== null) this.#protocol.applied(pending.caller, outcome, pending.attempts!);
   }
 
-  queryAnswered(requestId: number, outcome: QueryOutcome<Uint8Array>): void {
-    const pending = this.#succeed(requestId);
+  queryAnswered(correlationId: number, outcome: QueryOutcome<Uint8Array>): void {
+    const pending = this.#succeed(correlationId);
     if (pending !== null) this.#protocol.answered(pending.caller, outcome);
   }
 
-  proposalFailed(requestId: number, error: RaftError): void {
-    const pending = this.#pending.get(requestId);
+  proposalFailed(correlationId: number, error: RaftError): void {
+    const pending = this.#pending.get(correlationId);
     if (pending === null) return;
     pending.isInFlight = false;
     pending.lastError = error;
-    if (!this.#mayRetry(pending, error)) return this.#fail(requestId, error);
-    this.#toRetry.push(requestId);
+    if (!this.#mayRetry(pending, error)) return this.#fail(correlationId, error);
+    this.#toRetry.push(correlationId);
     if (this.#retryTimer !== null) return;
     this.#retryTimer = this.#access.clock.setTimer(() => this.#retry(), this.#retryMs);
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
   }
 
-  queryFailed(requestId: number, error: RaftError): void {
-    this.proposalFailed(requestId, error);
+  queryFailed(correlationId: number, error: RaftError): void {
+    this.proposalFailed(correlationId, error);
   }
 
   #begin(
@@ -173,7 +173,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     freshness: QueryFreshness | null,
     caller: Caller,
   ): void {
-    const requestId = this.#pending.next;
+    const correlationId = this.#pending.next;
     // A tick that has already begun does not count.
     const deadlineTick = this.#tick + this.#timeoutTicks + (this.#tickTimer === null ? 0 : 1);
     const pending: Pending<Caller> = {
@@ -187,22 +187,22 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     };
     this.#pending.add(pending);
     if (this.#tickTimer === null) this.#armTick();
-    this.#attempt(requestId, pending);
+    this.#attempt(correlationId, pending);
   }
 
-  #attempt(requestId: number, pending: Pending<Caller>): void {
+  #attempt(correlationId: number, pending: Pending<Caller>): void {
     const { request, attempts, freshness, lastError } = pending;
     const { requests, forwarder, commandIds } = this.#access;
     pending.isInFlight = true;
-    if (typeof request === "function") return request(requestId);
-    if (attempts === null) return requests.queryTo(request, freshness!, this, requestId);
+    if (typeof request === "function") return request(correlationId);
+    if (attempts === null) return requests.queryTo(request, freshness!, this, correlationId);
     if (attempts.needsId) {
       const logTimeMs = lastError === null
         ? Math.max(requests.logTimeMs, this.#leaderLogTimeMs)
         : this.#logTimeOf(lastError);
       attempts.useId(commandIds.next(logTimeMs));
     }
-    forwarder.proposeTo(attempts.id!, request, this, requestId);
+    forwarder.proposeTo(attempts.id!, request, this, correlationId);
   }
 
   #mayRetry({ attempts }: Pending<Caller>, error: RaftError): boolean {
@@ -226,13 +226,13 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
 
   #retry(): void {
     this.#retryTimer = null;
-    const requestIds = this.#toRetry;
+    const correlationIds = this.#toRetry;
     this.#toRetry = [];
-    for (const requestId of requestIds) {
-      const pending = this.#pending.get(requestId);
+    for (const correlationId of correlationIds) {
+      const pending = this.#pending.get(correlationId);
       if (pending === null) continue;
-      if (this.#protocol.isGone?.(pending.caller)) this.#fail(requestId, null);
-      else this.#attempt(requestId, pending);
+      if (this.#protocol.isGone?.(pending.caller)) this.#fail(correlationId, null);
+      else this.#attempt(correlationId, pending);
     }
   }
 
@@ -241,22 +241,22 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
       this.#tick += 1;
       this.#tickTimer = null;
       if (this.#pending.size > 0) this.#armTick();
-      for (const requestId of this.#pending.requestIds()) {
-        if ((this.#pending.get(requestId)?.deadlineTick ?? 0) > this.#tick) break;
-        this.#fail(requestId, null);
+      for (const correlationId of this.#pending.correlationIds()) {
+        if ((this.#pending.get(correlationId)?.deadlineTick ?? 0) > this.#tick) break;
+        this.#fail(correlationId, null);
       }
     }, TICK_MS);
   }
 
   /** Returns null for a late result of a request that has already failed. */
-  #succeed(requestId: number): Pending<Caller> | null {
+  #succeed(correlationId: number): Pending<Caller> | null {
     this.#retryMs = RETRY_MS;
-    return this.#pending.take(requestId);
+    return this.#pending.take(correlationId);
   }
 
   /** `finalError` is null after a timeout. */
-  #fail(requestId: number, finalError: RaftError | null): void {
-    const pending = this.#pending.take(requestId);
+  #fail(correlationId: number, finalError: RaftError | null): void {
+    const pending = this.#pending.take(correlationId);
     if (pending === null) return;
     const { caller, attempts } = pending;
     if (pending.isInFlight) attempts?.lost();

@@ -6,7 +6,7 @@
 import { checkObject, checkOptions, copyBytes, isBytes } from "../../base/checks.ts";
 import type { MembershipOutcome, TransferOutcome } from "../../client/administration/membership.ts";
 import { givenIdOf } from "../../client/idempotency_key.ts";
-import { OPTIONS, warnOfOptions } from "../../client/known_options.ts";
+import { OPTIONS, warnAboutOptions } from "../../client/known_options.ts";
 import {
   clusterClient,
   type ProposeOptions,
@@ -336,7 +336,7 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   ready(readiness: Readiness = "leader", options: WaitOptions = {}): Promise<void> {
-    if (typeof options === "object") warnOfOptions(options, OPTIONS.request);
+    if (typeof options === "object") warnAboutOptions(options, OPTIONS.request);
     return this.#lifecycle.acrossRestarts(options, (node, within) => node.ready(readiness, within));
   }
 
@@ -573,7 +573,7 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   status(options: Pick<StatusOptions, "activity"> = {}): NodeStatus {
-    warnOfOptions(options, OPTIONS.status);
+    warnAboutOptions(options, OPTIONS.status);
     const { activity = false } = options;
     const status = this.#node.status();
     return nodeStatusOf(activity ? { ...status, activity: this.#node.activity() } : status);
@@ -613,7 +613,7 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   stop(options: StopOptions = {}): Promise<void> {
-    warnOfOptions(options, OPTIONS.stop);
+    warnAboutOptions(options, OPTIONS.stop);
     return this.#lifecycle.stop(options);
   }
 
@@ -705,9 +705,9 @@ export class Raft extends EventTarget implements Proposer {
     commandId: Uint8Array,
     command: Uint8Array,
     sink: ProposalSink,
-    requestId: number,
+    correlationId: number,
   ): void {
-    this.#node.proposeTo(commandId, command, sink, requestId);
+    this.#node.proposeTo(commandId, command, sink, correlationId);
   }
 
   /**
@@ -718,9 +718,9 @@ export class Raft extends EventTarget implements Proposer {
     query: Uint8Array,
     freshness: QueryFreshness,
     sink: QuerySink,
-    requestId: number,
+    correlationId: number,
   ): void {
-    this.#node.queryTo(query, freshness, sink, requestId);
+    this.#node.queryTo(query, freshness, sink, correlationId);
   }
 
   /**

@@ -155,7 +155,7 @@ export async function recover(options: RecoverDirectoryOptions): Promise<Recover
     nodeId,
     confirm,
     ...(above !== undefined && { above }),
-    aboveOf: (kept) => issuedRevisions(runtime, kept),
+    revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
   });
   return { clusterId, lastIndex, lockedOut };
 }

@@ -98,7 +98,7 @@ export class AgendaService implements NodeService {
           this.#wake();
         }),
       logTimeMs: () => running.driver.logTimeMs,
-      version: () => running.gate.inForce.version,
+      version: () => running.gate.activeVersion.version,
       jitter: () => runtime.random.uint32() / 2 ** 32,
       propose: (command) => this.#propose(running, command),
       effectFailed: (message, reason) => logger.warn(message, { event: "effect_failed", reason }),
@@ -117,7 +117,12 @@ export class AgendaService implements NodeService {
         },
         proposalFailed: () => resolve(false),
       };
-      driver.propose({ commandId: this.#ids.next(driver.logTimeMs), command, sink, requestId: 0 });
+      driver.propose({
+        commandId: this.#ids.next(driver.logTimeMs),
+        command,
+        sink,
+        correlationId: 0,
+      });
     });
   }
 }

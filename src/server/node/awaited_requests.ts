@@ -6,7 +6,7 @@
 import { checkFreshness } from "../../base/checks.ts";
 import type { ProposeOutcome } from "../../client/proposer.ts";
 import type { ProposalSink, QuerySink, Requests } from "../../core/driver/requests/requests.ts";
-import { ofCommand } from "../../base/errors.ts";
+import { withCommandId } from "../../base/errors.ts";
 import type { Bytes } from "../../base/types.ts";
 import type { QueryFreshness, QueryOutcome } from "../../core/wire/messages/client_messages.ts";
 
@@ -21,7 +21,7 @@ export function awaitProposal(
       client: node,
       proposalApplied: (_, { index, term, duplicate, result }) =>
         resolve({ index, term, duplicate, result: result.slice(), commandId }),
-      proposalFailed: (_, error) => reject(ofCommand(error, commandId)),
+      proposalFailed: (_, error) => reject(withCommandId(error, commandId)),
     };
     node.proposeTo(commandId, command, sink, 0);
   });

@@ -57,7 +57,7 @@ export class CallService implements NodeService {
     for (let heldMs = 0; !this.#admits(request); heldMs += CHECK_MS) {
       const { driver } = this.#node.running!;
       if (this.#isClosed) throw new ShutdownError("The node is stopping");
-      if (!driver.isLeader) throw driver.contact.notLeader();
+      if (!driver.isLeader) throw driver.leaderContact.notLeader();
       if (heldMs >= HOLD_MS) {
         const reason = "The leader is applying its log, or is transferring leadership";
         throw new OverloadedError(driver.reads.refusal?.message ?? reason);
@@ -155,7 +155,7 @@ export class CallService implements NodeService {
             proposalFailed: (_, error) => reject(error),
           };
           const commandId = this.#ids.next(driver.logTimeMs);
-          driver.propose({ commandId, command, sink, requestId: 0 });
+          driver.propose({ commandId, command, sink, correlationId: 0 });
         }),
       confirm: () =>
         new Promise((resolve, reject) => {
@@ -165,7 +165,7 @@ export class CallService implements NodeService {
             queryAnswered: () => isOver() ? reject(new NotLeaderError(null, null)) : resolve(),
             queryFailed: (_, error) => reject(error),
           };
-          const query = { query: READ_POINT, sink, requestId: 0, askedAtMs: clock.nowMs() };
+          const query = { query: READ_POINT, sink, correlationId: 0, arrivedAtMs: clock.nowMs() };
           driver.query(query, LINEARIZABLE);
         }),
       resign: () => {

@@ -31,13 +31,13 @@ export async function awaitCompleteState(node: ThisNode, { driver }: Running): P
   for (;;) {
     if (node.stopping.aborted) throw new ShutdownError("Cannot take a snapshot: the node stopped");
     if (driver.reads.refusal !== null) throw driver.reads.refusal;
-    const { appliedIndex, commitIndex, contact } = driver;
+    const { appliedIndex, commitIndex, leaderContact } = driver;
     const { lastIndex } = log;
     if (appliedIndex !== progress.appliedIndex || driver.isRestoring) {
       progress = { appliedIndex, atMs: clock.nowMs() };
     }
     const isStalled = clock.nowMs() - progress.atMs > STALLED_ELECTION_TIMEOUTS * electionTimeoutMs;
-    const hasLeader = contact.leader !== null && contact.ageMs < electionTimeoutMs;
+    const hasLeader = leaderContact.leader !== null && leaderContact.ageMs < electionTimeoutMs;
     const isComplete = driver.stateAgeMs === Infinity
       ? !hasLeader && appliedIndex >= lastIndex
       : appliedIndex >= Math.min(requestedIndex, hasLeader && !isStalled ? lastIndex : commitIndex);

@@ -37,7 +37,7 @@ export function createRunning(
   const { heartbeatMs, electionTimeoutMs } = timing;
   const contents = init.contents();
   const owesNothing = init.hasFormed || wasAlwaysAlone(nodeId, contents);
-  const owedMs = owesNothing ? 0 : owedMsOf(identity, timing);
+  const startupPromiseMs = owesNothing ? 0 : owedMsOf(identity, timing);
   const coreOptions: ConsensusOptions = {
     nodeId,
     instanceId,
@@ -50,7 +50,7 @@ export function createRunning(
     commitIndex: Math.max(contents.commitIndex, appliedPosition.index),
     ...(options.tracer === undefined ? {} : { tracer: options.tracer }),
     promiseMs: promiseMsOf(timing),
-    mayHavePromised: owedMs > 0,
+    mayHavePromised: startupPromiseMs > 0,
     heartbeatsPerAnswer: heartbeatsPerAnswerOf(timing),
     ...declarationOf(options),
     ...(gate.stamping?.needsUpgradeStamp && { versionFormat: TYPED_FORMAT }),
@@ -68,7 +68,7 @@ export function createRunning(
     limitReports: node.port.limitReports,
     consensus,
     transport,
-    owedMs,
+    startupPromiseMs,
     gate,
     persistent,
     clusterId,

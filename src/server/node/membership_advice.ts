@@ -3,16 +3,16 @@
  * have one wording for the library and one for the CLI.
  */
 import {
-  byCommand,
+  cliOnlyAdvice,
   cliText,
-  type Holder,
-  holderStatus,
+  type ConflictingMember,
+  conflictStatus,
+  emptyStartAdvice,
+  type EmptyStartSettings,
   idInUseFix,
-  type NewStart,
+  libraryStartAdvice,
   setAddress,
   shellQuote,
-  startEmpty,
-  startWithOptions,
   type Words,
 } from "../../base/advice.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
@@ -29,7 +29,7 @@ function startJoining(
   const who = id === "NEW" ? "a new nodeId" : `nodeId ${id}`;
   const options = `${who} and formation { kind: "join", endpoints: ["${join}"], learner: false }`;
   return {
-    ...startWithOptions(before, options),
+    ...libraryStartAdvice(before, options),
     command: `${before}: raft start --id ${id} --data ${data} --join ${join} --listen ${listen}`,
   };
 }
@@ -105,7 +105,10 @@ export function wrongRoleFix(id: NodeId, member: Address, isWitness: boolean): r
   const before = `to join as ${isWitness ? "the witness" : "a server"}, with an empty directory`;
   return [
     ...keepingRole({ isWitness }, [startJoining(before, { id, data: "NEW_DIR", join: member })]),
-    byCommand("if it was added with the wrong role, remove it first", `raft member remove ${id}`),
+    cliOnlyAdvice(
+      "if it was added with the wrong role, remove it first",
+      `raft member remove ${id}`,
+    ),
   ];
 }
 
@@ -150,7 +153,7 @@ export function noQuorumToReplaceFix(id: NodeId, member: Address): Words[] {
     `start node ${id} with its original data directory, which may have been moved or not mounted`,
     `the other voters have no quorum, so node ${id} cannot be replaced now: start the voters ` +
     "that are down, then start this node again to see the next steps",
-    byCommand(
+    cliOnlyAdvice(
       "if a majority of the disks is permanently lost, see the steps for a recovery",
       `raft health -e ${shellQuote(member)}`,
     ),
@@ -185,7 +188,7 @@ export function wrongBootstrapFix(
     `mount or find the original data directory of node ${id}, and start the node with it`,
     checkFirst(id, member),
     ...replaceIfLost(id, member),
-    byCommand(
+    cliOnlyAdvice(
       "if you intended a new cluster, use an empty directory and an id or address that the " +
         "other cluster does not use; or, to keep the data that was written here",
       `raft recover apply --data ${shellQuote(path)} --id ${id} --confirm ${clusterId}`,
@@ -242,11 +245,11 @@ export const FORMER_CLUSTER_FIX = "this cluster was restored or recovered to rep
 
 /** The settings with which a node could join the other cluster that its options point to. */
 export interface JoinAdvice {
-  readonly start: NewStart;
+  readonly start: EmptyStartSettings;
   /** `join` with a member's address, or `peers` with the list if that cluster is bootstrapping. */
   readonly how: readonly ["join" | "peers", string];
   /** The member that the other cluster has registered at this node's address. */
-  readonly holder: Holder | null;
+  readonly holder: ConflictingMember | null;
 }
 
 /**
@@ -262,19 +265,19 @@ export function switchClusterFix(
   const before = served === null
     ? `${meant} join it with an empty directory`
     : `then stop ${stop}, keep the old data, and join with an empty directory`;
-  const join = holder === null ? startEmpty(before, { ...start, how }) : [
-    `${before}; the other cluster reports: ${holderStatus(holder)}`,
+  const join = holder === null ? emptyStartAdvice(before, { ...start, how }) : [
+    `${before}; the other cluster reports: ${conflictStatus(holder)}`,
     ...idInUseFix(holder, { member: how[1], start }),
   ];
   if (served === null) return join;
   const file = `cluster-${served.clusterId.slice(0, 8)}.snapshot`;
   return [
-    byCommand(
+    cliOnlyAdvice(
       `${meant} redirect the clients that write here, and save this cluster's data`,
       `raft snapshot save ${file} -e ${shellQuote(start.address)}`,
     ),
     ...join,
-    byCommand(
+    cliOnlyAdvice(
       "keys are not copied automatically, and an import overwrites keys with the same name; " +
         "review them first",
       `raft export --snapshot ${file}`,

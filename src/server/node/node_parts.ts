@@ -222,7 +222,7 @@ export class NodeParts {
   get #isBlank(): boolean {
     if (this.store?.hasNeverHadKey) return true;
     return this.startPosition.index === 0 &&
-      this.node.running?.driver.applyLoop.hasFedMachine === false;
+      this.node.running?.driver.applyLoop.hasAppliedToMachine === false;
   }
 
   /** Called after the node has bootstrapped, joined or resumed its cluster. */
@@ -261,8 +261,8 @@ export class NodeParts {
         },
         saveFormat: (format) => members.saveFormat(format),
         diverged: (index) => members.markDiverged(index),
-        alarmed: () => {
-          if (node.running?.driver.states.isInDoubt) this.persistent?.distrust();
+        alarmRaised: () => {
+          if (node.running?.driver.stateComparison.isInDoubt) this.persistent?.distrust();
           // A node that has diverged starts to refuse requests only after this callback.
           if (this.#agenda !== null) node.clock.defer(() => this.#agenda!.update());
           if (this.calls !== null) node.clock.defer(() => this.calls!.update());

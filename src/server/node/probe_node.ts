@@ -10,7 +10,7 @@ import type { ThisNode } from "./this_node.ts";
 
 /** Requests the node's status, unless the node rejects the handshake. */
 export function statusRequest({ refusal }: HelloReply): ReturnType<NodeCall["request"]> {
-  return refusal === "none" ? { type: "status", requestId: 1 } : null;
+  return refusal === "none" ? { type: "status", correlationId: 1 } : null;
 }
 
 /** Without a `request`, only performs the handshake. */

@@ -304,42 +304,54 @@ export class RaftNode implements ServedNode {
     commandId: Uint8Array,
     command: Uint8Array,
     sink: ProposalSink,
-    requestId: number,
+    correlationId: number,
   ): void {
-    if (this.#running === null) sink.proposalFailed(requestId, this.#parts.init.notFormed());
-    else if (this.#parts.calls !== null) sink.proposalFailed(requestId, onlySqlError());
-    else this.#running.driver.propose({ commandId, command, sink, requestId });
+    if (this.#running === null) sink.proposalFailed(correlationId, this.#parts.init.notFormed());
+    else if (this.#parts.calls !== null) sink.proposalFailed(correlationId, onlySqlError());
+    else this.#running.driver.propose({ commandId, command, sink, correlationId });
   }
 
-  queryTo(query: Uint8Array, freshness: QueryFreshness, sink: QuerySink, requestId: number): void {
-    if (this.#running === null) return sink.queryFailed(requestId, this.#parts.init.notFormed());
-    if (this.#parts.calls !== null && query !== READ_POINT) {
-      return sink.queryFailed(requestId, onlySqlError());
+  queryTo(
+    query: Uint8Array,
+    freshness: QueryFreshness,
+    sink: QuerySink,
+    correlationId: number,
+  ): void {
+    if (this.#running === null) {
+      return sink.queryFailed(correlationId, this.#parts.init.notFormed());
     }
-    const askedAtMs = this.#node.clock.nowMs();
-    this.#running.driver.query({ query, sink, requestId, askedAtMs }, freshness);
+    if (this.#parts.calls !== null && query !== READ_POINT) {
+      return sink.queryFailed(correlationId, onlySqlError());
+    }
+    const arrivedAtMs = this.#node.clock.nowMs();
+    this.#running.driver.query({ query, sink, correlationId, arrivedAtMs }, freshness);
   }
 
-  watchTo(watch: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
-    if (this.#running === null) sink.watchFailed(requestId, this.#parts.init.notFormed());
-    else if (this.#parts.calls !== null) sink.watchFailed(requestId, onlySqlError());
-    else this.#running.driver.watch(watch, freshness, sink, requestId);
+  watchTo(
+    watch: Uint8Array,
+    freshness: QueryFreshness,
+    sink: WatchSink,
+    correlationId: number,
+  ): void {
+    if (this.#running === null) sink.watchFailed(correlationId, this.#parts.init.notFormed());
+    else if (this.#parts.calls !== null) sink.watchFailed(correlationId, onlySqlError());
+    else this.#running.driver.watch(watch, freshness, sink, correlationId);
   }
 
   call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
     if (this.#running === null) return Promise.reject(this.#parts.init.notFormed());
     const { consensus, driver } = this.#running;
     return this.#parts.calls?.call(request, caller) ??
-      Promise.reject(consensus.isWitness ? driver.contact.notLeader() : noSqlStoreError());
+      Promise.reject(consensus.isWitness ? driver.leaderContact.notLeader() : noSqlStoreError());
   }
 
-  /** Cancels all watches of `sink` if `requestId` is null. */
-  cancelWatch(sink: WatchSink, requestId: number | null): void {
-    this.#running?.driver.watches.cancel(sink, requestId);
+  /** Cancels all watches of `sink` if `correlationId` is null. */
+  cancelWatch(sink: WatchSink, correlationId: number | null): void {
+    this.#running?.driver.watches.cancel(sink, correlationId);
   }
 
-  askProgress(sink: WatchSink): void {
-    this.#running?.driver.watches.askProgress(sink);
+  requestProgress(sink: WatchSink): void {
+    this.#running?.driver.watches.requestProgress(sink);
   }
 
   /** On the leader, applies all changes atomically, and resolves after they are committed. */
@@ -369,7 +381,7 @@ export class RaftNode implements ServedNode {
 
   /** If the snapshot cannot be written, this throws a StorageError and the node keeps running. */
   async triggerSnapshot(): Promise<StoredSnapshot> {
-    return await this.#withState().driver.taker.trigger();
+    return await this.#withState().driver.snapshotTaker.trigger();
   }
 
   /**
@@ -381,7 +393,7 @@ export class RaftNode implements ServedNode {
     const running = this.#withState();
     if (consistency === "stale") await awaitCompleteState(this.#node, running);
     else await awaitQuery(this, READ_POINT, LINEARIZABLE);
-    return await running.driver.faults.openNewest();
+    return await running.driver.snapshotFaults.openNewest();
   }
 
   /** Resolves when this node could serve a query with this freshness. */
@@ -439,7 +451,7 @@ export class RaftNode implements ServedNode {
   get versioned(): (() => VersionedNode) | undefined {
     const { gate } = this.#parts;
     const own = { gate, node: this.#node, limiter: this.limiter };
-    return gate.inForce.isVersioned ? () => own : undefined;
+    return gate.activeVersion.isVersioned ? () => own : undefined;
   }
 
   /** The embedded client, which is created lazily and closed with the node. */

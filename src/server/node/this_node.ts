@@ -112,7 +112,7 @@ export class ThisNode {
   }
 
   get leader(): LeaderHint | null {
-    const leader = this.running?.driver.contact.leader ?? null;
+    const leader = this.running?.driver.leaderContact.leader ?? null;
     // A node that was just restored from a backup has not registered its address yet.
     const isUnknown = leader?.id === this.options.nodeId && leader.address === "";
     return isUnknown ? { ...leader, address: this.address } : leader;

@@ -5,7 +5,7 @@
  */
 import { checkOptions, type KnownOptions } from "../../base/checks.ts";
 import { AbortWatch } from "../../client/pending/abort_watch.ts";
-import { AbortedError, ofCommand, type RaftError } from "../../base/errors.ts";
+import { AbortedError, type RaftError, withCommandId } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 
 /** Limits how long a call waits. */
@@ -52,7 +52,7 @@ export class WaitLimiter {
       if (timeoutMs === null && signal === null) return resolve(begin());
       if (signal?.aborted) throw new AbortedError(signal, "no");
       const fail = (error: RaftError): void =>
-        finish(() => reject(commandId === undefined ? error : ofCommand(error, commandId)));
+        finish(() => reject(commandId === undefined ? error : withCommandId(error, commandId)));
       const abortable = { aborted: (by: AbortSignal): void => fail(new AbortedError(by, applied)) };
       const timer = timeoutMs === null
         ? null

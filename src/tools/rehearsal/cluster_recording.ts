@@ -118,7 +118,10 @@ async function open(
 ): Promise<OpenRecordingResponse> {
   // Learn the node's protocol version first. An older node would silently close the connection on
   // an unknown request.
-  await link.request({ type: "status", requestId: 0 }, { timeoutMs, connectTimeoutMs: timeoutMs });
+  await link.request({ type: "status", correlationId: 0 }, {
+    timeoutMs,
+    connectTimeoutMs: timeoutMs,
+  });
   if (link.protocol < RECORDING_PROTOCOL) {
     throw new RefusedError(
       "Cannot read log entries from the cluster: its nodes run an older release that does not " +
@@ -131,7 +134,7 @@ async function open(
       },
     );
   }
-  const response = await link.request({ type: "openRecording", requestId: 0, version }, {
+  const response = await link.request({ type: "openRecording", correlationId: 0, version }, {
     timeoutMs,
   });
   if (response.type === "recordingOpened") return response;
@@ -148,7 +151,7 @@ async function download(source: Source, spool: Spool): Promise<Recording> {
   recording.epochWallMs = source.wallMs - source.logTimeMs;
   while (recording.lastIndex < lastIndex && !recording.isTruncated) {
     const index = recording.lastIndex + 1;
-    const bytes = await read(source, { type: "readEntries", requestId: 0, index });
+    const bytes = await read(source, { type: "readEntries", correlationId: 0, index });
     for (const offset of verifyRecords(bytes, index).offsets) {
       if (!recording.add(recordHeader(bytes, offset), recordPayload(bytes, offset))) break;
     }
@@ -162,7 +165,7 @@ async function downloadSnapshot(source: Source, spool: Spool): Promise<RecordedS
   const writer = spool.begin();
   try {
     for (let offset = 0; offset < source.snapshotBytes;) {
-      const bytes = await read(source, { type: "readSnapshot", requestId: 0, offset });
+      const bytes = await read(source, { type: "readSnapshot", correlationId: 0, offset });
       for (const chunk of scanner.push(bytes.slice())) writer.append(chunk);
       offset += bytes.length;
     }

@@ -72,7 +72,7 @@ export class MachineCode {
   private constructor(factory: Factory, first: Replica) {
     this.#factory = factory;
     this.#current = first;
-    this.versions = first.gate.inForce.versions;
+    this.versions = first.gate.activeVersion.versions;
     this.isTyped = first.gate.stamping !== null;
   }
 
@@ -119,7 +119,7 @@ export class MachineCode {
     const replica = await this.make(globals);
     const first = this.#initial;
     if (first !== null && first !== this.snapshotOf(replica).bytes) {
-      await replica.machine.restoreSnapshot(chunksOf(first), ...replica.gate.inForce.args);
+      await replica.machine.restoreSnapshot(chunksOf(first), ...replica.gate.activeVersion.args);
     }
     return replica;
   }
@@ -156,16 +156,16 @@ export class MachineCode {
   }
 
   /** Fixes the clock, because a state machine may write the current time into its snapshots. */
-  snapshotOf({ machine, gate: { format, inForce } }: Replica): MachineSnapshot {
-    const bytes = this.#store(() => beginSnapshot(machine, ...inForce.args));
+  snapshotOf({ machine, gate: { format, activeVersion } }: Replica): MachineSnapshot {
+    const bytes = this.#store(() => beginSnapshot(machine, ...activeVersion.args));
     this.#isLarge ||= bytes.length > REHEARSAL_MEMORY_BYTES_MAX;
-    return { bytes, format, version: inForce.version };
+    return { bytes, format, version: activeVersion.version };
   }
 
   /** Returns null if the state machine has no `canonicalState` method. */
-  canonicalStateOf({ machine, gate: { inForce } }: Replica): SpooledBytes | null {
+  canonicalStateOf({ machine, gate: { activeVersion } }: Replica): SpooledBytes | null {
     if (machine.canonicalState === undefined) return null;
-    return this.#store(() => canonicalChunks(machine, ...inForce.args));
+    return this.#store(() => canonicalChunks(machine, ...activeVersion.args));
   }
 
   #store(begin: () => Iterator<Uint8Array, void>): SpooledBytes {
@@ -178,7 +178,7 @@ async function restoreMachine(
   { gate, machine }: Replica,
   { bytes, format, version }: MachineSnapshot,
 ): Promise<void> {
-  gate.inForce.restore(version);
+  gate.activeVersion.restore(version);
   gate.useFormat(format);
-  await machine.restoreSnapshot(chunksOf(bytes), ...gate.inForce.args);
+  await machine.restoreSnapshot(chunksOf(bytes), ...gate.activeVersion.args);
 }

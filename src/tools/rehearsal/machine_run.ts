@@ -159,14 +159,14 @@ export class MachineRun {
         await this.#yield(this.position - from);
       }
       if (this.failure !== null) return;
-      if (before.gate.inForce.isTooOld) continue;
+      if (before.gate.activeVersion.isTooOld) continue;
       const after: Replica | null = restarts?.at.includes(stop)
         ? await this.#attempt("restart", () => this.#restart(before, restarts.code))
         : before;
       replica = after && await this.#attempt("look", () => this.#capture(after));
     }
     const { timerErrorsMax: errorsMax = 0 } = this.plan;
-    if (replica === null || replica.gate.inForce.isTooOld || errorsMax === 0) return;
+    if (replica === null || replica.gate.activeVersion.isTooOld || errorsMax === 0) return;
     const { lastIncludedIndex: index = 0, lastIncludedTerm: term = 0, logTimeMs = 0 } =
       this.#context.snapshot?.meta ?? {};
     this.timerErrors = firePendingTimers(
@@ -244,10 +244,10 @@ export class MachineRun {
     const { payload } = step;
     const [id, command] = [payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES)];
     const needed = gate.versionOf(id, command);
-    const reason = needed > gate.inForce.version
+    const reason = needed > gate.activeVersion.version
       ? `versionOf reports that it needs version ${needed}`
       : gate.stamping !== null && loggedStampOf(step) !== null
-      ? restamped(step, gate.stamping, { version: gate.inForce.version }).refusal ?? null
+      ? restamped(step, gate.stamping, { version: gate.activeVersion.version }).refusal ?? null
       : gate.refusal(id, command);
     if (reason !== null) this.refused = { position: this.position, reason };
   }
@@ -281,7 +281,7 @@ export class MachineRun {
       // A simulated upgrade may have activated a newer format than the recorded one.
       gate.useFormat(Math.max(step.format ?? 0, this.#upgraded === 0 ? 0 : gate.format));
       gate.stamping?.useUpgradeStamp(step.stamp ?? null);
-      gate.inForce.raise(Math.max(step.version, this.#upgraded), context);
+      gate.activeVersion.upgradeTo(Math.max(step.version, this.#upgraded), context);
     }
     return "";
   }
@@ -349,5 +349,5 @@ export class MachineRun {
 }
 
 function takenOf({ gate }: Replica): SavedState["taken"] {
-  return { format: gate.format, machineVersion: gate.inForce.version };
+  return { format: gate.format, machineVersion: gate.activeVersion.version };
 }

@@ -17,7 +17,7 @@ export function firePendingTimers(
   last: ApplyContext,
   { errorsMax }: { readonly errorsMax: number },
 ): string[] {
-  const { stamping, inForce: { version } } = gate;
+  const { stamping, activeVersion: { version } } = gate;
   const agenda = agendaOf(machine);
   if (agenda === null || stamping === null) return [];
   const errors: string[] = [];

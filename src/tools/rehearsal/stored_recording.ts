@@ -11,7 +11,10 @@ import { DAMAGED_DIRECTORY_FIX } from "../../core/storage/storage_advice.ts";
 import { BadDataError, StorageError } from "../../base/errors.ts";
 import { REHEARSAL_READS_MAX } from "../../base/limits.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
-import { refuseBase, refuseWitness } from "../../core/storage/directory/witness_files.ts";
+import {
+  refuseWitness,
+  refuseWitnessSnapshot,
+} from "../../core/storage/directory/witness_files.ts";
 import { findSnapshots, readOwner } from "../../core/storage/inspection/directory_contents.ts";
 import { LogView } from "../../core/storage/inspection/log_view.ts";
 import { readEntries } from "../../core/storage/inspection/log_walk.ts";
@@ -34,7 +37,7 @@ export async function recordBackup(
   { path, spool }: Omit<DirectorySource, "version">,
 ): Promise<Recording> {
   const { meta } = await readBackupEnds(runtime, path);
-  refuseBase(path, meta);
+  refuseWitnessSnapshot(path, meta);
   const recording = new Recording(`the backup ${path}`, meta.lastIncludedIndex);
   recording.snapshot = { meta, bytes: await spool.storeAsync(readBackup(runtime, path)) };
   recording.isBackup = true;

@@ -380,7 +380,7 @@ export class MachineChecker {
     if (format !== undefined) machine.useFormat?.(format);
     stampingOf(machine)?.useUpgradeStamp(upgradeStamp);
     try {
-      if (active.isVersioned) active.raise(version, context);
+      if (active.isVersioned) active.upgradeTo(version, context);
       if (command === "upgrade") return NO_RESULT;
       const own = typeof command === "string" ? command : command.slice();
       return feed(machine, { command: own, context: { ...context, ...active.args[0] } }).slice();

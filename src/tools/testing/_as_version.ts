@@ -28,16 +28,16 @@ export function asVersion(
   let version = given ?? active.versions.newest;
   /** Upgrades lazily, because a state machine that starts from a snapshot must not be upgraded. */
   const current = (): ActiveVersion => {
-    active.raise(version, FIRST_ENTRY);
+    active.upgradeTo(version, FIRST_ENTRY);
     return active;
   };
   const { refusal, nextDeadlineMs, tick, stateHash, canonicalState } = machine;
   return {
     isTooEarly: (command) => active.neededBy(command) > version,
-    raise: (next, context) => current().raise(version = next, context),
+    raise: (next, context) => current().upgradeTo(version = next, context),
     skipTo: (next) => void (version = next),
-    apply: (command, context) => machine.apply(command, current().ofEntry(context)),
-    query: (query, context) => machine.query(query, current().ofQuery(context)),
+    apply: (command, context) => machine.apply(command, current().applyContext(context)),
+    query: (query, context) => machine.query(query, current().queryContext(context)),
     takeSnapshot: () => machine.takeSnapshot(...current().args),
     restoreSnapshot: (chunks) => {
       active.restore(version);
@@ -50,7 +50,7 @@ export function asVersion(
         return nextDeadlineMs.call(machine);
       },
     }),
-    ...(tick && { tick: (context) => tick.call(machine, current().ofEntry(context)) }),
+    ...(tick && { tick: (context) => tick.call(machine, current().applyContext(context)) }),
     ...(stateHash && { stateHash: () => stateHash.call(machine, ...current().args) }),
     ...(canonicalState &&
       { canonicalState: () => canonicalState.call(machine, ...current().args) }),

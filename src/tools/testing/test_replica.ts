@@ -63,7 +63,7 @@ export class TestReplica implements Proposer {
     }
     await to.restoreSnapshot(chunks(), {
       format: FORMAT_MAX,
-      machineVersion: from.inForce.version,
+      machineVersion: from.activeVersion.version,
     });
     this.gate = this.#activate(to);
   }
@@ -74,7 +74,7 @@ export class TestReplica implements Proposer {
   ): Promise<ProposeOutcome<Uint8Array>> {
     const { gate, logTimeMs } = this;
     const commandId = givenIdOf(options) ?? this.#ids.next(logTimeMs);
-    const { version } = gate.inForce;
+    const { version } = gate.activeVersion;
     let entry = gate.stamping!.stamp(command, { ...this.#stamp(), logTimeMs, version });
     if ("reason" in entry) {
       if (!entry.retryEntry || !gate.hasResult(commandId)) {
@@ -108,7 +108,7 @@ export class TestReplica implements Proposer {
     gate.useFormat(FORMAT_MAX);
     gate.stamping!.attach(() => ({ wallMs: this.dateMs, isAgreed: true }));
     gate.stamping!.useUpgradeStamp(this.#stamp());
-    gate.inForce.raise(gate.inForce.versions.newest, this.#nextPosition());
+    gate.activeVersion.upgradeTo(gate.activeVersion.versions.newest, this.#nextPosition());
     this.#subscriptions.attach(gate, this);
     return gate;
   }

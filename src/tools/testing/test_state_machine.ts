@@ -147,7 +147,7 @@ class MachineTest {
       isDrill: false,
       dateCheckMs: Infinity,
       logTimeMs: () => replica.logTimeMs,
-      version: () => replica.gate.inForce.version,
+      version: () => replica.gate.activeVersion.version,
       jitter: () => 0,
       propose: async (command) => {
         const error = agenda.errorIn((await replica.propose(command)).result);

@@ -30,7 +30,7 @@ export class TestSubscriptions {
     this.#watches.serveQueries!({
       clock: replica.clock,
       appliedIndex: () => replica.index,
-      queryContext: () => gate.inForce.ofQuery({ logTimeMs: replica.logTimeMs }),
+      queryContext: () => gate.activeVersion.queryContext({ logTimeMs: replica.logTimeMs }),
       wake: () => this.deliver(),
     });
     for (const reader of this.#handles.keys()) this.#start(reader);
@@ -59,7 +59,7 @@ export class TestSubscriptions {
     this.#handles.get(reader)?.end();
     const handle = this.#watches.open(reader.request(), {
       takesMore: true,
-      told: (_, result) => reader.told(result as Bytes),
+      told: (_, result) => reader.onResult(result as Bytes),
       ended: () => {},
       failed: (_, error) => {
         this.#handles.delete(reader);

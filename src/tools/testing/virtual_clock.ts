@@ -23,13 +23,19 @@ export class VirtualClock {
 
   setTimer(callback: () => void, delayMs: number): TimerHandle {
     const deadlineMs = this.#nowMs + Math.ceil(delayMs);
-    const timer = { callback, deadlineMs, sequence: this.#sequence++, queuedMs: 0, queuePlace: -1 };
+    const timer = {
+      callback,
+      deadlineMs,
+      sequence: this.#sequence++,
+      queuedDeadlineMs: 0,
+      heapIndex: -1,
+    };
     this.#queue.add(timer);
     return timer;
   }
 
   clearTimer(timer: TimerHandle): void {
-    if ((timer as VirtualTimer).queuePlace >= 0) this.#queue.remove(timer as VirtualTimer);
+    if ((timer as VirtualTimer).heapIndex >= 0) this.#queue.remove(timer as VirtualTimer);
   }
 
   defer(callback: () => void): void {

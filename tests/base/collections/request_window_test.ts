@@ -5,7 +5,7 @@ import { RequestWindow } from "../../../src/base/collections/request_window.ts";
 
 function request(): ConnectionRequest {
   return {
-    message: { type: "status", requestId: 0 },
+    message: { type: "status", correlationId: 0 },
     deadlineMs: 0,
     responded: () => {},
     failed: () => {},
@@ -13,7 +13,7 @@ function request(): ConnectionRequest {
 }
 
 describe("RequestWindow", () => {
-  it("assigns request ids starting at 1, and take returns each request only once", () => {
+  it("assigns correlation ids starting at 1, and take returns each request only once", () => {
     const window = new RequestWindow<ConnectionRequest>();
     const [first, second] = [request(), request()];
     assert.equal(window.next, 1);
@@ -25,13 +25,13 @@ describe("RequestWindow", () => {
     assert.equal(window.take(2), null);
     assert.equal(window.get(1), first);
     assert.equal(window.size, 1);
-    assert.deepEqual(window.requestIds(), [1]);
+    assert.deepEqual(window.correlationIds(), [1]);
   });
 
   it("returns null for an id that has not been assigned", () => {
     const window = new RequestWindow<ConnectionRequest>();
     window.add(request());
-    for (const requestId of [0, 2, 65, 129]) assert.equal(window.take(requestId), null);
+    for (const correlationId of [0, 2, 65, 129]) assert.equal(window.take(correlationId), null);
     assert.equal(window.size, 1);
   });
 
@@ -39,7 +39,7 @@ describe("RequestWindow", () => {
     const window = new RequestWindow<ConnectionRequest>();
     const requests = Array.from({ length: 1_000 }, request);
     for (const each of requests) window.add(each);
-    assert.deepEqual(window.requestIds(), requests.map((_, i) => i + 1));
+    assert.deepEqual(window.correlationIds(), requests.map((_, i) => i + 1));
     for (const step of [7, 3, 2, 1]) {
       for (let i = 0; i < requests.length; i += step) {
         const taken = window.take(i + 1);
@@ -47,7 +47,7 @@ describe("RequestWindow", () => {
       }
     }
     assert.equal(window.size, 0);
-    assert.deepEqual(window.requestIds(), []);
+    assert.deepEqual(window.correlationIds(), []);
   });
 
   it("still finds old pending requests by id after thousands of later requests have been added and taken", () => {
@@ -61,11 +61,11 @@ describe("RequestWindow", () => {
       assert.equal(window.take(window.next - 1), quick);
     }
     const slowIds = [1, 5_002];
-    assert.deepEqual(window.requestIds(), slowIds);
+    assert.deepEqual(window.correlationIds(), slowIds);
     assert.equal(window.size, 2);
-    assert.deepEqual(slowIds.map((requestId) => window.get(requestId)), slow);
-    assert.deepEqual(slowIds.map((requestId) => window.take(requestId)), slow);
-    assert.deepEqual(slowIds.map((requestId) => window.take(requestId)), [null, null]);
+    assert.deepEqual(slowIds.map((correlationId) => window.get(correlationId)), slow);
+    assert.deepEqual(slowIds.map((correlationId) => window.take(correlationId)), slow);
+    assert.deepEqual(slowIds.map((correlationId) => window.take(correlationId)), [null, null]);
     assert.equal(window.size, 0);
   });
 
@@ -86,12 +86,12 @@ describe("RequestWindow", () => {
       } else {
         // Usually take one of the oldest requests, and sometimes a random one.
         const [oldest = 1] = model.keys();
-        const requestId = draw(10) < 7 ? oldest + draw(3) : 1 + draw(window.next);
-        assert.equal(window.take(requestId), model.get(requestId) ?? null);
-        model.delete(requestId);
+        const correlationId = draw(10) < 7 ? oldest + draw(3) : 1 + draw(window.next);
+        assert.equal(window.take(correlationId), model.get(correlationId) ?? null);
+        model.delete(correlationId);
       }
       assert.equal(window.size, model.size);
     }
-    assert.deepEqual(window.requestIds(), [...model.keys()]);
+    assert.deepEqual(window.correlationIds(), [...model.keys()]);
   });
 });

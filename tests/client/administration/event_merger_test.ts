@@ -15,7 +15,7 @@ function merged(events: readonly NodeEvent[], untilMs?: number): string[] {
     const ageMs = 1000 * secondsAgo;
     const number = NOW_MS - ageMs + SKEW_MS[nodeId]!;
     const event = { number, ageMs, name, message: "Said", details: JSON.stringify(details) };
-    const answer = { type: "eventsAnswer", requestId: 1, nodeId, events: [event] } as const;
+    const answer = { type: "eventsAnswer", correlationId: 1, nodeId, events: [event] } as const;
     merger.add(answer, NOW_MS);
   }
   return merger.take(untilMs).map(({ timeMs, event, message }) =>

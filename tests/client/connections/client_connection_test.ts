@@ -30,7 +30,7 @@ class RecordedRequest implements ConnectionRequest {
     this.deadlineMs = deadlineMs;
     this.message = {
       type: "query",
-      requestId: 0,
+      correlationId: 0,
       consistency: "linearizable",
       maxAgeMs: 0,
       query: new Uint8Array([content, content >> 8]),
@@ -319,7 +319,7 @@ describe("ClientConnection", () => {
 
   it("close shuts the socket down gracefully if requests are in flight, and destroys it otherwise", async () => {
     const question: ConnectionRequest = {
-      message: { type: "status", requestId: 0 },
+      message: { type: "status", correlationId: 0 },
       deadlineMs: Infinity,
       responded: () => {},
       failed: () => {},
@@ -354,7 +354,7 @@ describe("ClientConnection", () => {
     const result = new Uint8Array(0);
     sendMessage(other, {
       type: "queryAnswer",
-      requestId: 77,
+      correlationId: 77,
       servedBy: 1,
       index: 1,
       ageMs: 0,
@@ -371,7 +371,7 @@ describe("ClientConnection", () => {
     const deadlineMs = cluster.runtime.clock.nowMs() + 100;
     const watch = new Uint8Array();
     connection.send({
-      message: { type: "watch", requestId: 0, consistency: "stale", maxAgeMs: 0, watch },
+      message: { type: "watch", correlationId: 0, consistency: "stale", maxAgeMs: 0, watch },
       deadlineMs,
       responded: () => {},
       failed: () => {},

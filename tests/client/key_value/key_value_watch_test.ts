@@ -135,7 +135,7 @@ describe("KeyValueClient.watch", () => {
     const requested = cluster.received("watch");
     const broadcast = (revision: number) => {
       const result = encodeKvResult({ type: "changes", revision, changes: [] });
-      const answer = { requestId: EVERY_WATCH, servedBy: 1, others: [], result };
+      const answer = { correlationId: EVERY_WATCH, servedBy: 1, others: [], result };
       sendMessage(requested[0]!.stream, { type: "watchAnswer", ...answer });
     };
     for (const exchange of requested.slice(0, 3)) notify(exchange, 5);
@@ -212,7 +212,7 @@ describe("KeyValueClient.watch", () => {
     await world.cluster.settle(first);
     await world.cluster.run(100);
     const [cancel] = world.cluster.received("cancelWatch");
-    assert.equal(cancel?.request.requestId, exchange.request.requestId);
+    assert.equal(cancel?.request.correlationId, exchange.request.correlationId);
     // A response that was already in flight still arrives.
     notify(exchange, 4, [changeOf(4)]);
     assert.deepEqual(await world.take(watch, 2), [2, 3]);
@@ -337,9 +337,9 @@ describe("KeyValueClient.watch", () => {
     await world.requested(5);
     for (const node of world.cluster.nodes) {
       const [one, other] = node.received("watch");
-      const { requestId } = other!.request;
+      const { correlationId } = other!.request;
       const result = encodeKvResult({ type: "changes", revision: 9, changes: [changeOf(9)] });
-      one!.reply({ type: "watchAnswer", servedBy: node.id, others: [requestId], result });
+      one!.reply({ type: "watchAnswer", servedBy: node.id, others: [correlationId], result });
     }
     const results = await world.cluster.settle(first);
     assert.deepEqual(results.map(({ value }) => value?.revision), Array(6).fill(9));

@@ -45,7 +45,7 @@ function planChange(...request: Parameters<typeof planWithCodes>) {
 
 const allUp: ChangeFacts = {
   isUp: () => true,
-  isReached: () => false,
+  respondsAtNewAddress: () => false,
   isAwaited: () => false,
   isCaughtUp: () => true,
   replaces: [],
@@ -59,7 +59,7 @@ function facts(options: { down?: readonly NodeId[]; behind?: readonly NodeId[] }
   const { down = [], behind = [] } = options;
   return {
     isUp: (id) => !down.includes(id),
-    isReached: () => false,
+    respondsAtNewAddress: () => false,
     isAwaited: () => false,
     isCaughtUp: (id) => !down.includes(id) && !behind.includes(id),
     replaces: [],
@@ -737,7 +737,7 @@ describe("planChange with an address that another member uses", () => {
       assert.match(outcome(latest, [memberChange({ action, id: 4, address })], given), taken);
     }
     assert.match(outcome(latest, move, given), taken);
-    assert.match(outcome(latest, move, { ...given, isReached: () => true }), taken);
+    assert.match(outcome(latest, move, { ...given, respondsAtNewAddress: () => true }), taken);
     const twins = [4, 5].map((id) => memberChange({ action: "add", id, address: "other:1" }));
     assert.match(
       outcome(latest, twins),
@@ -758,7 +758,7 @@ describe("planChange with an address that another member uses", () => {
   });
 
   it("lets members swap addresses if they use discovery and the format supports it", () => {
-    const given = { isReached: () => true, isFound: true };
+    const given = { respondsAtNewAddress: () => true, isFound: true };
     assert.equal(after(latest, move, given).voters[1]!.address, address);
     assert.match(outcome(latest, move, { isFound: true }), taken);
     assert.match(outcome({ ...latest, format: SPARE_FORMAT - 1 }, move, given), taken);

@@ -260,11 +260,11 @@ export class DriverWorld {
 
   /** Proposes a counter increment and returns the request id. */
   propose(): number {
-    const requestId = this.#nextProposal;
+    const correlationId = this.#nextProposal;
     this.#nextProposal += 1;
     const commandId = new Uint8Array(16);
     commandId[7] = 1;
-    commandId[15] = requestId;
+    commandId[15] = correlationId;
     const end = (id: number, result: RequestResult) => {
       assert.ok(!this.results.has(id), `proposal ${id} was answered twice`);
       this.results.set(id, result);
@@ -272,19 +272,19 @@ export class DriverWorld {
     this.driver.propose({
       commandId,
       command: Uint8Array.of(1),
-      requestId,
+      correlationId,
       sink: {
         proposalApplied: (id, outcome) =>
           end(id, { outcome: { ...outcome, result: outcome.result.slice() } }),
         proposalFailed: (id, error) => end(id, { error }),
       },
     });
-    return requestId;
+    return correlationId;
   }
 
   /** Submits a query and returns the request id. */
   query(consistency: "linearizable" | "lease" | "stale" = "linearizable"): number {
-    const requestId = this.#nextQuery;
+    const correlationId = this.#nextQuery;
     this.#nextQuery += 1;
     const end = (id: number, result: "answered" | RaftError) => {
       assert.ok(!this.queryResults.has(id), `query ${id} was answered twice`);
@@ -292,15 +292,15 @@ export class DriverWorld {
     };
     const query: Query = {
       query: READ_POINT,
-      requestId,
-      askedAtMs: this.clock.atMs,
+      correlationId,
+      arrivedAtMs: this.clock.atMs,
       sink: {
         queryAnswered: (id) => end(id, "answered"),
         queryFailed: (id, error) => end(id, error),
       },
     };
     this.driver.query(query, { consistency, maxAgeMs: 0 });
-    return requestId;
+    return correlationId;
   }
 
   errorOf(proposal: number): RaftError {

@@ -49,18 +49,29 @@ class TimersWorld {
   /** The random value, from 0 to 1, that determines the next election timeout. */
   fraction = 0.5;
 
-  constructor(owedMs = 0, consensus: Facts = factsOf({ voters: [], nodeId: 1, leaderId: null })) {
+  constructor(
+    startupPromiseMs = 0,
+    consensus: Facts = factsOf({ voters: [], nodeId: 1, leaderId: null }),
+  ) {
     const random: Random = {
       uint32: () => Math.floor(this.fraction * 0xffffffff),
       fill: (target) => target,
     };
-    this.timers = new Timers({ ...OPTIONS, clock: this.clock, random, owedMs, consensus }, {
-      push: (input) => {
-        if (input.type === "leaderSilent") return void this.expired.push(["turn", this.clock.atMs]);
-        assert.ok(input.type === "timer");
-        this.expired.push([input.timer, this.clock.atMs]);
+    this.timers = new Timers(
+      { ...OPTIONS, clock: this.clock, random, startupPromiseMs, consensus },
+      {
+        push: (input) => {
+          if (input.type === "leaderSilent") {
+            return void this.expired.push([
+              "turn",
+              this.clock.atMs,
+            ]);
+          }
+          assert.ok(input.type === "timer");
+          this.expired.push([input.timer, this.clock.atMs]);
+        },
       },
-    });
+    );
   }
 
   names(): string[] {
@@ -93,8 +104,10 @@ class TimersWorld {
 
 describe("Timers", () => {
   it("a new lease promise does not shorten a longer promise that was made before the restart", () => {
-    for (const [owedMs, wanted] of [[0, [1_400, 7_000]], [5_000, [5_000, 7_000]]] as const) {
-      const world = new TimersWorld(owedMs);
+    for (
+      const [startupPromiseMs, wanted] of [[0, [1_400, 7_000]], [5_000, [5_000, 7_000]]] as const
+    ) {
+      const world = new TimersWorld(startupPromiseMs);
       world.arm("promise");
       world.clock.advance(400);
       world.arm("promise");

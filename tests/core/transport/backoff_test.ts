@@ -36,8 +36,8 @@ describe("Backoff", () => {
     assert.deepEqual(delays(backoff, 2), [25, 50]);
   });
 
-  it("makes the first delay zero if isFirstAtOnce is set, also after a reset", () => {
-    const backoff = new Backoff(constantRandom(0), { ...bounds, isFirstAtOnce: true });
+  it("makes the first delay zero if isFirstImmediate is set, also after a reset", () => {
+    const backoff = new Backoff(constantRandom(0), { ...bounds, isFirstImmediate: true });
     assert.deepEqual(delays(backoff, 3), [0, 25, 50]);
     backoff.reset();
     assert.deepEqual(delays(backoff, 2), [0, 25]);

@@ -24,7 +24,7 @@ function setUp() {
   } as unknown as Clock;
   const connections = new TrustedConnections({
     clock,
-    objectionTo: ({ commonName }) => distrusted.has(commonName) ? "has been revoked" : null,
+    distrustReason: ({ commonName }) => distrusted.has(commonName) ? "has been revoked" : null,
     reload: () => Promise.resolve(events.push("reload")),
   });
   const open = (commonName: string) => {
@@ -51,8 +51,8 @@ describe("TrustedConnections", () => {
     open("kept");
     onDistrust(open("slow").stream, () => events.push("dismiss slow"));
     distrusted.add("slow");
-    connections.review();
-    connections.review();
+    connections.recheckAll();
+    connections.recheckAll();
     assert.deepEqual(events, ["dismiss slow"]);
     fire(DISTRUSTED_GRACE_MS);
     assert.deepEqual(events, ["dismiss slow", "destroy slow"]);
@@ -62,7 +62,7 @@ describe("TrustedConnections", () => {
   it("delivers no data of a peer whose handshake finished after it lost trust", () => {
     const { events, distrusted, connections, open } = setUp();
     distrusted.add("late");
-    connections.review();
+    connections.recheckAll();
     for (const name of ["late", "kept"]) open(name).handler.data(Uint8Array.of(1));
     assert.deepEqual(events, ["destroy late", "data kept"]);
   });

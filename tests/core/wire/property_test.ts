@@ -52,7 +52,7 @@ const id = fc.uint8Array({ minLength: 16, maxLength: 16 });
 const hexId = id.map((value) =>
   Array.from(value, (byte) => byte.toString(16).padStart(2, "0")).join("")
 );
-const requestId = integer;
+const correlationId = integer;
 const bool = fc.boolean();
 
 const peerMessage: fc.Arbitrary<PeerPayload | Keepalive> = fc.oneof(
@@ -148,38 +148,38 @@ const memberChange: fc.Arbitrary<MemberChange> = record({
 
 const clientMessage: fc.Arbitrary<ClientMessage> = fc.oneof(
   tagged("changeMembership", {
-    requestId,
+    correlationId,
     changes: fc.array(memberChange, { minLength: 1, maxLength: 4 }),
     force: bool,
   }),
-  tagged("transferLeadership", { requestId, target: integer }),
-  tagged("triggerSnapshot", { requestId }),
-  tagged("membershipAnswer", { requestId, configurationIndex: integer }),
-  tagged("transferAnswer", { requestId, leaderId: integer, term: integer }),
-  tagged("snapshotAnswer", { requestId, index: integer }),
-  tagged("propose", { requestId, commandId: id, command: bytes }),
+  tagged("transferLeadership", { correlationId, target: integer }),
+  tagged("triggerSnapshot", { correlationId }),
+  tagged("membershipAnswer", { correlationId, configurationIndex: integer }),
+  tagged("transferAnswer", { correlationId, leaderId: integer, term: integer }),
+  tagged("snapshotAnswer", { correlationId, index: integer }),
+  tagged("propose", { correlationId, commandId: id, command: bytes }),
   tagged("query", {
-    requestId,
+    correlationId,
     consistency: fc.constantFrom("linearizable" as const, "lease" as const, "stale" as const),
     maxAgeMs: integer,
     query: bytes,
   }),
   tagged("proposeAnswer", {
-    requestId,
+    correlationId,
     index: integer,
     term: integer,
     duplicate: bool,
     result: bytes,
   }),
   tagged("queryAnswer", {
-    requestId,
+    correlationId,
     servedBy: integer,
     index: integer,
     ageMs: integer,
     result: bytes,
   }),
   tagged("statusAnswer", {
-    requestId,
+    correlationId,
     nodeId: integer,
     role: fc.constantFrom("follower" as const, "candidate" as const, "leader" as const),
     term: integer,

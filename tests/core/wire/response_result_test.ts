@@ -15,10 +15,10 @@ const small = new Uint8Array(RESULT_COPIED_BYTES_MAX).fill(1);
 const large = new Uint8Array(RESULT_COPIED_BYTES_MAX + 1).fill(2);
 
 const propose = (result: Uint8Array): ProposeResponse => (
-  { type: "proposeAnswer", requestId: 1, index: 2, term: 3, duplicate: true, result }
+  { type: "proposeAnswer", correlationId: 1, index: 2, term: 3, duplicate: true, result }
 );
 const query = (result: Uint8Array): QueryResponse => (
-  { type: "queryAnswer", requestId: 1, servedBy: 2, index: 3, ageMs: 4, result }
+  { type: "queryAnswer", correlationId: 1, servedBy: 2, index: 3, ageMs: 4, result }
 );
 
 describe("decodeClientMessage", () => {

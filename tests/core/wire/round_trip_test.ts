@@ -359,7 +359,7 @@ test("spares and the last id round-trip, and a spare must be a learner", () => {
 test("client messages about spare nodes round-trip, and adding a member with id 0 and no instance id fails to decode", () => {
   for (const one of spareMessages) assert.deepEqual(decodeClientMessage(encodeClient(one)), one);
   const changes = [{ action: "add", id: 0, address: "a:1", instanceId: "" }] as const;
-  const frame = encodeClient({ type: "changeMembership", requestId: 1, changes, force: false });
+  const frame = encodeClient({ type: "changeMembership", correlationId: 1, changes, force: false });
   assert.throws(() => decodeClientMessage(frame), /member id 0: expected 1 or higher/);
 });
 
@@ -393,7 +393,10 @@ test("truncated, overlong or unsorted stored state throws a ProtocolError", () =
   // Puts the first two voter ids out of order by changing 4 to 1.
   const swapped = bytes.slice();
   swapped[swapped.indexOf(4, 48)] = 1;
-  assert.throws(() => storage.decodeConfiguration(swapped), /member 1 after 1: expected ascending/);
+  assert.throws(
+    () => storage.decodeConfiguration(swapped),
+    /Member 1 is listed after member 1: expected ascending/,
+  );
 });
 
 test("a query's maxAgeMs is rounded up and clamped to the range from 0 to MAX_SAFE_INTEGER on the wire", () => {

@@ -72,21 +72,26 @@ function gatewayWorld(script: Script, ids: Uint8Array[]) {
   const clock = new ManualClock();
   const { random } = new SimulatedWorld({ seed: 7, drain }).addMachine("n1").boot();
   const requests = Object.assign(new ManualBackend(), { logTimeMs: LATE_MS / 2 });
-  const proposeTo: Requests["proposeTo"] = (id, _, sink, requestId) => {
+  const proposeTo: Requests["proposeTo"] = (id, _, sink, correlationId) => {
     const step = nextStep(script, ids, id);
-    if (step === "apply") sink.proposalApplied(requestId, OUTCOME);
+    if (step === "apply") sink.proposalApplied(correlationId, OUTCOME);
     if (typeof step === "string") return;
     const answer = { applied: "no", logTimeMs: LATE_MS / 2, fix: [], why: [], ...step };
-    sink.proposalFailed(requestId, new ForwardedError(answer as ErrorResponse));
+    sink.proposalFailed(correlationId, new ForwardedError(answer as ErrorResponse));
   };
   const finish = (sender: { close(): void }): void => {
     clock.advance(clock.nowMs() + 1_000);
     if (script.closes) sender.close();
     clock.advance(clock.nowMs() + 10_000);
   };
-  const shared = { requests, forwarder: { proposeTo }, judge: null, clientName: "test" };
-  const line = { unreadBytes: 0 };
-  const calls = new ClusterCalls({ ...shared, clock, line, commandIds: new RequestIds(random) });
+  const shared = { requests, forwarder: { proposeTo }, authorizer: null, clientName: "test" };
+  const connection = { unreadBytes: 0 };
+  const calls = new ClusterCalls({
+    ...shared,
+    clock,
+    connection,
+    commandIds: new RequestIds(random),
+  });
   const node = { clock, maxRequestBytes: 1024 } as unknown as EtcdNode;
   return { clock, requests, finish, calls, etcd: new ClusterClient({ ...shared, node, random }) };
 }
@@ -185,8 +190,8 @@ describe("RetryLoop", () => {
     clock.advance(3_000);
     const reads = [1, 2].map(() => codeOf(calls.query(COMMAND, STALE)));
     clock.advance(7_000);
-    const { sink, requestId } = requests.taken[1]!;
-    sink.queryAnswered(requestId, { ...OUTCOME, servedBy: 1, ageMs: 0 });
+    const { sink, correlationId } = requests.taken[1]!;
+    sink.queryAnswered(correlationId, { ...OUTCOME, servedBy: 1, ageMs: 0 });
     clock.advance(8_500);
     assert.deepEqual(await Promise.all([write, ...reads]), ["unknown_outcome", "no_quorum", "ok"]);
     assert.equal(clock.waiting, 0);

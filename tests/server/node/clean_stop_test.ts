@@ -78,7 +78,7 @@ class StopWorld extends ClusterWorld {
       const random = this.#client.random.fill(new Uint8Array(REQUEST_ID_RANDOM_BYTES));
       const commandId = makeRequestId(running!.status().logTimeMs, random);
       const isSent = connection.send({
-        message: { type: "propose", requestId: 0, commandId, command: PUT },
+        message: { type: "propose", correlationId: 0, commandId, command: PUT },
         deadlineMs: Infinity,
         responded: (answer) => {
           this.writtenCount += 1;

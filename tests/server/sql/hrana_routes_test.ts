@@ -147,7 +147,7 @@ describe("the SQL store's routes", () => {
           const { answer } = await callNode(runtime, {
             address: node.address,
             hello: { ...helloOfClient({ clusterId: "", clusterName: "" }), forwarding: "wanted" },
-            request: () => ({ type: "call", requestId: 1, request }),
+            request: () => ({ type: "call", correlationId: 1, request }),
             connectTimeoutMs: WAIT.timeoutMs,
             ...WAIT,
           });

@@ -11,7 +11,7 @@ import type {
   LineEditor,
   LineEditorOptions,
   LinePipe,
-  ModuleSum,
+  ModuleChecksum,
   OutputStream,
   ProcessGroup,
   ProcessUsage,
@@ -134,7 +134,7 @@ export class FakeHost implements HostProcess {
   readonly files = new FakeFiles();
   /** The result of importing each path. */
   readonly modules = new Map<string, () => Promise<Readonly<Record<string, unknown>>>>();
-  readonly machine: HostResources = {
+  readonly resources: HostResources = {
     diskSpace: () => Promise.resolve({ freeBytes: 50e9, totalBytes: 100e9 }),
     ownership: () => Promise.resolve({ isOwn: true, mode: 0o700 }),
     openFilesMax: () => Promise.resolve(65_536),
@@ -204,7 +204,7 @@ export class FakeHost implements HostProcess {
     return this.modules.get(path)!();
   }
 
-  sumModule(): Promise<ModuleSum> {
+  checksumModule(): Promise<ModuleChecksum> {
     return Promise.resolve({ way: "fake", sum: 0x3b8ba7c7 });
   }
 

@@ -53,6 +53,8 @@ export class FakeWatches {
   /** Delivers these changes to a watch and marks it as current up to `revision`. */
   static send(reader: WatchReader, revision: number, ...lines: readonly string[]): void {
     const changes = lines.map(changeOf);
-    reader.told(encodeKvResult({ type: "changes", revision, changes }) as Uint8Array<ArrayBuffer>);
+    reader.onResult(
+      encodeKvResult({ type: "changes", revision, changes }) as Uint8Array<ArrayBuffer>,
+    );
   }
 }

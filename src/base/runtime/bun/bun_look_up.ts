@@ -17,11 +17,11 @@ import { SystemClock } from "../system_clock.ts";
 const SHARED_POOL_VERSIONS = /^1\.[0-4]\./;
 
 /** Call this only once per process, because the thread pool is process-wide. */
-export function createBunLookUp(version: string, askSystem: LookUp = lookUpBySystem): LookUp {
+export function createBunLookUp(version: string, systemLookUp: LookUp = lookUpBySystem): LookUp {
   return new NameResolver({
     clock: new SystemClock(),
-    askSystem: SHARED_POOL_VERSIONS.test(version) ? oneAtATime(askSystem) : askSystem,
-    askFallback: lookUpByResolver,
+    systemLookUp: SHARED_POOL_VERSIONS.test(version) ? oneAtATime(systemLookUp) : systemLookUp,
+    fallbackLookUp: lookUpByResolver,
   }).lookUp;
 }
 

@@ -18,7 +18,9 @@ import { networkError } from "../shared/system_error.ts";
 
 interface BunStreamOptions {
   readonly certificate?: PeerCertificate | null;
-  /** True if outbound. Only inbound connections can be half-closed, and are monitored for stalls. */
+  /**
+   * True if outbound. Only inbound connections can be half-closed, and are monitored for stalls.
+   */
   readonly isDialed?: boolean;
 }
 
@@ -32,18 +34,18 @@ export class BunStream implements ByteStream, BunSocketEvents {
   #queuedBytes = 0;
   #handler: ByteStreamHandler | null = null;
   /** True after `handler.closed` was called. */
-  #ended = false;
+  #isCloseReported = false;
   /** True after `close` or `destroy` was called. No more data is written or delivered. */
-  #closing = false;
+  #isClosing = false;
   #isClosed = false;
   #hasRemoteEnded = false;
   /** True if the FIN has been sent, or will be sent after the queued data. */
-  #finishing = false;
+  #isSendingFin = false;
   #lingering: Linger | null = null;
   /** The chunks that arrived before `start`. Reading is paused until they are delivered. */
-  readonly #early: Uint8Array[] = [];
+  readonly #earlyChunks: Uint8Array[] = [];
   /** Stores how the stream ended, in case no handler is attached yet. */
-  #ending: { readonly error: Error | null } | null = null;
+  #closeResult: { readonly error: Error | null } | null = null;
 
   constructor(socket: BunSocket, { certificate = null, isDialed = false }: BunStreamOptions = {}) {
     this.#socket = socket;
@@ -60,20 +62,21 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   start(handler: ByteStreamHandler): void {
-    const hasEvents = this.#early.length > 0 || this.#ending !== null || this.#hasRemoteEnded;
+    const hasEvents = this.#earlyChunks.length > 0 || this.#closeResult !== null ||
+      this.#hasRemoteEnded;
     if (!hasEvents) return void (this.#handler = handler);
     // The handler must not be called before `start` returns.
     queueMicrotask(() => {
       this.#handler = handler;
       this.resume();
-      for (const chunk of this.#early.splice(0)) this.received(chunk);
-      if (this.#ending !== null) this.#end(this.#ending.error);
+      for (const chunk of this.#earlyChunks.splice(0)) this.received(chunk);
+      if (this.#closeResult !== null) this.#end(this.#closeResult.error);
       else if (this.#hasRemoteEnded) this.#onRemoteEnd();
     });
   }
 
   write(bytes: Uint8Array): boolean {
-    if (this.#closing || this.#ending !== null || bytes.length === 0) return true;
+    if (this.#isClosing || this.#closeResult !== null || bytes.length === 0) return true;
     this.#queue.push(bytes);
     this.#queuedBytes += bytes.length;
     if (this.#queue.length === 1) this.drained();
@@ -81,20 +84,20 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   unref(): void {
-    if (!this.#closing) this.#socket.unref();
+    if (!this.#isClosing) this.#socket.unref();
   }
 
   pause(): void {
-    if (!this.#closing) this.#socket.pause();
+    if (!this.#isClosing) this.#socket.pause();
   }
 
   resume(): void {
-    if (!this.#closing) this.#socket.resume();
+    if (!this.#isClosing) this.#socket.resume();
   }
 
   close(): void {
-    if (this.#closing) return;
-    this.#closing = true;
+    if (this.#isClosing) return;
+    this.#isClosing = true;
     // Keep the process alive until the queued data has been sent.
     this.#socket.ref();
     this.#socket.resume();
@@ -103,21 +106,21 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   destroy(): void {
-    this.#closing = true;
+    this.#isClosing = true;
     if (this.#isClosed) return;
     // A reset would discard the kernel's send buffer, which can hold the end of a response.
-    const isFinished = this.#finishing && this.#queue.length === 0;
+    const isFinished = this.#isSendingFin && this.#queue.length === 0;
     if (this.#accepted === null || isFinished) this.#socket.close();
     else this.#socket.terminate();
   }
 
   received(chunk: Uint8Array): void {
-    if (this.#closing || this.#ended) {
+    if (this.#isClosing || this.#isCloseReported) {
       if (this.#lingering !== null) this.#lingering.hasReceived = true;
       return;
     }
     if (this.#handler !== null) return this.#handler.data(plainBytes(chunk));
-    this.#early.push(chunk);
+    this.#earlyChunks.push(chunk);
     this.pause();
   }
 
@@ -132,7 +135,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
       }
       this.#queue.shift();
     }
-    if (this.#finishing) this.#socket.shutdown();
+    if (this.#isSendingFin) this.#socket.shutdown();
   }
 
   remoteEnded(): void {
@@ -142,18 +145,18 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   #onRemoteEnd(): void {
     const isAccepted = this.#accepted !== null;
-    if (isAccepted && !this.#closing && this.#handler?.halfClosed !== undefined) {
+    if (isAccepted && !this.#isClosing && this.#handler?.halfClosed !== undefined) {
       return this.#handler.halfClosed();
     }
     this.#linger();
-    if (isAccepted && this.#queue.length > 0) this.#closing = true;
+    if (isAccepted && this.#queue.length > 0) this.#isClosing = true;
     else this.#end(null);
     this.#finish();
   }
 
   #finish(): void {
-    if (this.#finishing || this.#isClosed) return;
-    this.#finishing = true;
+    if (this.#isSendingFin || this.#isClosed) return;
+    this.#isSendingFin = true;
     if (this.#queue.length === 0) this.#socket.shutdown();
   }
 
@@ -169,14 +172,14 @@ export class BunStream implements ByteStream, BunSocketEvents {
       ? null
       : networkError(`Connection to "${this.remoteAddress}" failed`, error);
     // Defer, because the handler may have called `terminate`, which calls this synchronously.
-    queueMicrotask(() => this.#end(this.#closing ? null : failure));
+    queueMicrotask(() => this.#end(this.#isClosing ? null : failure));
   }
 
   #end(error: Error | null): void {
-    this.#ending ??= { error };
-    if (this.#ended || this.#handler === null) return;
-    this.#ended = true;
-    this.#handler.closed(this.#ending.error);
+    this.#closeResult ??= { error };
+    if (this.#isCloseReported || this.#handler === null) return;
+    this.#isCloseReported = true;
+    this.#handler.closed(this.#closeResult.error);
   }
 }
 

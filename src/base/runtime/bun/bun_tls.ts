@@ -63,7 +63,7 @@ class PendingSocket implements BunSocketEvents {
   readonly opening: OpeningStream;
   readonly #socket: UpgradableSocket;
   /** After the TLS upgrade, closing the raw socket has no effect. Close this socket instead. */
-  #last: BunSocket;
+  #activeSocket: BunSocket;
   readonly #options: ListenOptions;
   readonly #security: () => Security;
   #error: Error | null = null;
@@ -74,11 +74,11 @@ class PendingSocket implements BunSocketEvents {
   constructor(socket: UpgradableSocket, options: ListenOptions, security: () => Security) {
     socket.data = this;
     this.#socket = socket;
-    this.#last = socket;
+    this.#activeSocket = socket;
     this.#options = options;
     this.#security = security;
     this.opening = new OpeningStream(remoteAddressOf(socket), options, () => {
-      this.#last.terminate();
+      this.#activeSocket.terminate();
     });
   }
 
@@ -96,7 +96,7 @@ class PendingSocket implements BunSocketEvents {
   drained(): void {}
 
   remoteEnded(): void {
-    this.#last.terminate();
+    this.#activeSocket.terminate();
   }
 
   closed(error: Error | null): void {
@@ -154,13 +154,13 @@ class PendingSocket implements BunSocketEvents {
         error: (_, error) => this.#error ??= error,
       },
     });
-    this.#last = encrypted;
+    this.#activeSocket = encrypted;
   }
 
   #onHandshake(socket: SecureSocket, certError: Error | null, trust: Trust): void {
     const result = checkHandshake({
       shown: socket.getPeerCertificate(false),
-      verdict: certError === null ? null : systemErrorCode(certError),
+      verifyError: certError === null ? null : systemErrorCode(certError),
       isResumed: socket.isSessionReused(),
       ...trust,
       side: "dialer",
@@ -176,7 +176,7 @@ class PendingSocket implements BunSocketEvents {
  */
 class BunTlsStream extends BunStream {
   #isPaused = false;
-  readonly #held: (() => void)[] = [];
+  readonly #heldEvents: (() => void)[] = [];
 
   override pause(): void {
     this.#isPaused = true;
@@ -187,7 +187,7 @@ class BunTlsStream extends BunStream {
     super.resume();
     this.#isPaused = false;
     // Defer, because `resume` may be called from inside a handler callback.
-    if (this.#held.length > 0) queueMicrotask(() => this.#release());
+    if (this.#heldEvents.length > 0) queueMicrotask(() => this.#release());
   }
 
   override close(): void {
@@ -196,13 +196,13 @@ class BunTlsStream extends BunStream {
   }
 
   override received(chunk: Uint8Array): void {
-    if (this.#mayPass) super.received(chunk);
-    else this.#held.push(() => super.received(chunk));
+    if (this.#mayDeliver) super.received(chunk);
+    else this.#heldEvents.push(() => super.received(chunk));
   }
 
   override remoteEnded(): void {
-    if (this.#mayPass) super.remoteEnded();
-    else this.#held.push(() => super.remoteEnded());
+    if (this.#mayDeliver) super.remoteEnded();
+    else this.#heldEvents.push(() => super.remoteEnded());
   }
 
   override closed(error: Error | null): void {
@@ -211,12 +211,12 @@ class BunTlsStream extends BunStream {
     super.closed(error);
   }
 
-  get #mayPass(): boolean {
-    return !this.#isPaused && this.#held.length === 0;
+  get #mayDeliver(): boolean {
+    return !this.#isPaused && this.#heldEvents.length === 0;
   }
 
   #release(): void {
-    while (!this.#isPaused && this.#held.length > 0) this.#held.shift()!();
+    while (!this.#isPaused && this.#heldEvents.length > 0) this.#heldEvents.shift()!();
   }
 }
 

@@ -120,7 +120,7 @@ export interface LockContender {
   /** Listens on a Unix socket as proof that this process is alive. See lock_record.ts. */
   holdSocket(path: string): (() => void) | null;
   /** The name of the previous holder's socket if it was found closed, otherwise null. */
-  readonly goneSocket: string | null;
+  readonly closedSocket: string | null;
 }
 
 export type LockFiles =
@@ -145,9 +145,9 @@ export async function acquireFileLock(
   return { release: async () => held.release() };
 }
 
-export function takeFileLock(path: string, starter: LockContender): HeldFileLock {
+export function takeFileLock(path: string, contender: LockContender): HeldFileLock {
   try {
-    return new LockAttempt(path, starter).acquire();
+    return new LockAttempt(path, contender).acquire();
   } catch (error) {
     if (error instanceof LockedError) throw error;
     throw fileError({ verb: "lock", path, error });
@@ -163,10 +163,10 @@ async function thisProcess(path: string, kernelLock: KernelLock | null): Promise
   const isOtherAlive = (other: ProcessIdentity) => isAlive(other, own);
   const files = { ...fs, createFileSync };
   const parts = { kernelLock, own, files, isAlive: isOtherAlive, holdSocket };
-  const starter: LockContender = { ...parts, goneSocket: null };
+  const starter: LockContender = { ...parts, closedSocket: null };
   const socket = new LockAttempt(path, starter).newestSocket();
   if (socket === null || await isSocketHeld(join(dirname(path), socket))) return starter;
-  return { ...starter, goneSocket: socket };
+  return { ...starter, closedSocket: socket };
 }
 
 /** Returns null if the lock is free. Rejects with a `FileError`. */
@@ -187,13 +187,13 @@ class LockAttempt {
   readonly #directory: string;
   /** The common prefix of the lock's file names, such as `LOCK.`. */
   readonly #prefix: string;
-  readonly #starter: LockContender;
+  readonly #contender: LockContender;
 
-  constructor(path: string, starter: LockContender) {
+  constructor(path: string, contender: LockContender) {
     this.#path = path;
     this.#directory = dirname(path);
     this.#prefix = `${basename(path)}.`;
-    this.#starter = starter;
+    this.#contender = contender;
   }
 
   acquire(): HeldFileLock {
@@ -221,7 +221,7 @@ class LockAttempt {
   }
 
   #read(generation: number): LockRecord | null {
-    return parseLockRecord(this.#starter.files.readFileSync(this.#pathOf(generation), "utf8"));
+    return parseLockRecord(this.#contender.files.readFileSync(this.#pathOf(generation), "utf8"));
   }
 
   #newestGeneration(): number {
@@ -229,7 +229,7 @@ class LockAttempt {
   }
 
   #names(): string[] {
-    const names = this.#starter.files.readdirSync(this.#directory);
+    const names = this.#contender.files.readdirSync(this.#directory);
     return names.filter((name) => name.startsWith(this.#prefix));
   }
 
@@ -239,7 +239,7 @@ class LockAttempt {
   }
 
   #temporaryPath(): string {
-    return `${this.#path}.new-${this.#starter.own.pid}-${new SystemRandom().uint32()}`;
+    return `${this.#path}.new-${this.#contender.own.pid}-${new SystemRandom().uint32()}`;
   }
 
   #pathOf(generation: number): string {
@@ -262,18 +262,18 @@ class LockAttempt {
   }
 
   #isHeld(path: string, record: LockRecord | null): boolean {
-    if (this.#starter.kernelLock !== null && (record === null || record.kernelLock)) {
-      const isHeld = this.#starter.kernelLock.isHeld(path);
+    if (this.#contender.kernelLock !== null && (record === null || record.kernelLock)) {
+      const isHeld = this.#contender.kernelLock.isHeld(path);
       if (isHeld !== null) return isHeld;
     }
-    return record !== null && (this.#starter.isAlive(record) || this.#holdsSocket(record));
+    return record !== null && (this.#contender.isAlive(record) || this.#holdsSocket(record));
   }
 
   /** True if the holder is in another pid namespace and its socket was not found closed. */
   #holdsSocket({ socket, bootId, pidNamespace }: LockRecord): boolean {
-    const { own, goneSocket } = this.#starter;
+    const { own, closedSocket } = this.#contender;
     if (socket === null || bootId !== own.bootId || pidNamespace === own.pidNamespace) return false;
-    return socket !== goneSocket;
+    return socket !== closedSocket;
   }
 
   /** Returns null if another process created the same or a higher generation. */
@@ -282,15 +282,15 @@ class LockAttempt {
     const { temporary, drop } = this.#writeTemporary();
     try {
       if (this.#link(temporary, path)) {
-        if (this.#newestGeneration() === generation) return this.#held(path, drop);
+        if (this.#newestGeneration() === generation) return this.#heldLock(path, drop);
         // The holder of the newest generation may already have deleted this file.
-        this.#starter.files.rmSync(path, { force: true });
+        this.#contender.files.rmSync(path, { force: true });
       }
     } catch (error) {
       drop?.();
       throw error;
     } finally {
-      this.#starter.files.unlinkSync(temporary);
+      this.#contender.files.unlinkSync(temporary);
     }
     drop?.();
     return null;
@@ -299,47 +299,47 @@ class LockAttempt {
   /** Writes the lock record to a temporary file. `drop` releases its flock or socket. */
   #writeTemporary(): { temporary: string; drop: (() => void) | null } {
     const temporary = this.#temporaryPath();
-    const descriptor = this.#starter.files.createFileSync(temporary, FILE_MODE);
+    const descriptor = this.#contender.files.createFileSync(temporary, FILE_MODE);
     let drop: (() => void) | null = null;
     try {
-      drop = this.#starter.kernelLock?.hold(temporary) ?? null;
+      drop = this.#contender.kernelLock?.hold(temporary) ?? null;
       const kernelLock = drop !== null;
       let socket: string | null = null;
       if (!kernelLock) {
         const path = `${this.#path}.socket-${new SystemRandom().uint32()}`;
-        drop = this.#starter.holdSocket(path);
+        drop = this.#contender.holdSocket(path);
         if (drop !== null) socket = basename(path);
       }
-      const record = { ...this.#starter.own, kernelLock, socket, released: false };
-      this.#starter.files.writeSync(descriptor, formatLockRecord(record));
-      this.#starter.files.fsyncSync(descriptor);
+      const record = { ...this.#contender.own, kernelLock, socket, released: false };
+      this.#contender.files.writeSync(descriptor, formatLockRecord(record));
+      this.#contender.files.fsyncSync(descriptor);
       return { temporary, drop };
     } catch (error) {
       drop?.();
-      this.#starter.files.unlinkSync(temporary);
+      this.#contender.files.unlinkSync(temporary);
       throw error;
     } finally {
-      this.#starter.files.closeSync(descriptor);
+      this.#contender.files.closeSync(descriptor);
     }
   }
 
-  #held(path: string, drop: (() => void) | null): HeldFileLock {
+  #heldLock(path: string, drop: (() => void) | null): HeldFileLock {
     let released = false;
     const release = (): void => {
       if (released) return;
       released = true;
-      const record = { ...this.#starter.own, kernelLock: false, socket: null, released: true };
+      const record = { ...this.#contender.own, kernelLock: false, socket: null, released: true };
       const temporary = this.#temporaryPath();
       try {
         // The data directory may have been replaced by one that another process has locked.
         if (!this.#isOwn(path)) return;
-        const descriptor = this.#starter.files.createFileSync(temporary, FILE_MODE);
+        const descriptor = this.#contender.files.createFileSync(temporary, FILE_MODE);
         try {
-          this.#starter.files.writeSync(descriptor, formatLockRecord(record));
+          this.#contender.files.writeSync(descriptor, formatLockRecord(record));
         } finally {
-          this.#starter.files.closeSync(descriptor);
+          this.#contender.files.closeSync(descriptor);
         }
-        this.#starter.files.renameSync(temporary, path);
+        this.#contender.files.renameSync(temporary, path);
       } catch (error) {
         // Ignore ENOENT: the directory was deleted together with the lock.
         if (systemErrorCode(error) !== "ENOENT") {
@@ -354,8 +354,8 @@ class LockAttempt {
 
   /** If flock is in use, a mere copy of this process's lock file gives false. */
   #isOwn(path: string): boolean {
-    const record = parseLockRecord(this.#starter.files.readFileSync(path, "utf8"));
-    const { own: { pid, startTime }, kernelLock } = this.#starter;
+    const record = parseLockRecord(this.#contender.files.readFileSync(path, "utf8"));
+    const { own: { pid, startTime }, kernelLock } = this.#contender;
     if (record?.pid !== pid || record.startTime !== startTime) return false;
     return !record.kernelLock || kernelLock?.isHeld(path) !== false;
   }
@@ -367,8 +367,8 @@ class LockAttempt {
       const generation = this.#generationOf(name);
       if (generation === null ? this.#isAbandoned(path) : generation < newest) {
         const socket = generation === null ? null : this.#read(generation)?.socket ?? null;
-        if (socket !== null) this.#starter.files.rmSync(join(this.#directory, socket), FORCE);
-        this.#starter.files.rmSync(path, { force: true });
+        if (socket !== null) this.#contender.files.rmSync(join(this.#directory, socket), FORCE);
+        this.#contender.files.rmSync(path, { force: true });
       }
     }
   }
@@ -377,17 +377,17 @@ class LockAttempt {
   #isAbandoned(path: string): boolean {
     if (!path.startsWith(`${this.#path}.new-`)) return false;
     // The file may be missing or unreadable. An empty string parses as null.
-    const text = orElse(() => this.#starter.files.readFileSync(path, "utf8"), "");
+    const text = orElse(() => this.#contender.files.readFileSync(path, "utf8"), "");
     const record = parseLockRecord(text);
     // The creator of a file from another pid namespace cannot be checked, and may still be running.
-    if (record === null || record.pidNamespace !== this.#starter.own.pidNamespace) return false;
-    return !this.#starter.isAlive(record);
+    if (record === null || record.pidNamespace !== this.#contender.own.pidNamespace) return false;
+    return !this.#contender.isAlive(record);
   }
 
   /** Returns false if `to` already exists. */
   #link(from: string, to: string): boolean {
     try {
-      this.#starter.files.linkSync(from, to);
+      this.#contender.files.linkSync(from, to);
       return true;
     } catch (error) {
       if (systemErrorCode(error) === "EEXIST") return false;

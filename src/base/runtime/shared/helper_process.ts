@@ -39,7 +39,7 @@ export function startSystemHelper(
   // The helper may have exited.
   for (const stream of [inbound, outbound]) stream.on("error", () => {});
   return {
-    line: {
+    pipe: {
       write: (text) => void outbound.write(text),
       chunks: () => readChunks(inbound),
       close: () => [inbound, outbound].forEach((stream) => stream.destroy()),

@@ -32,7 +32,7 @@ export class Linger {
   readonly #close: () => void;
   #timer: ReturnType<typeof setTimeout>;
   #waitedMs = 0;
-  #silentMs = 0;
+  #idleMs = 0;
 
   /** `accepted` is null for an outbound socket. */
   constructor(accepted: AcceptedConnection | null, close: () => void) {
@@ -49,9 +49,9 @@ export class Linger {
     const accepted = this.#accepted;
     if (accepted === null) return this.#close();
     this.#waitedMs += TICK_MS;
-    this.#silentMs = this.hasReceived ? 0 : this.#silentMs + TICK_MS;
+    this.#idleMs = this.hasReceived ? 0 : this.#idleMs + TICK_MS;
     this.hasReceived = false;
-    if (this.#silentMs < LINGER_MS && this.#waitedMs < RECEIVING_MS_MAX) {
+    if (this.#idleMs < LINGER_MS && this.#waitedMs < RECEIVING_MS_MAX) {
       this.#timer = setTimeout(() => this.#check(), TICK_MS);
     } else if (accepted.unsentBytes > 0 || accepted.writtenBytes > SMALL_BYTES) {
       accepted.isClosing = true;

@@ -7,7 +7,7 @@
 import { readFile } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { crc32 } from "../checksum.ts";
-import type { ModuleSum, UserModuleOptions } from "../process.ts";
+import type { ModuleChecksum, UserModuleOptions } from "../process.ts";
 
 interface BunBundler {
   readonly version: string;
@@ -26,7 +26,9 @@ const RELATIVE_IMPORTS = /\b(?:from|import|require)\s*\(?\s*["'](\.\.?\/[^"'\n]+
  * On Bun, the checksum covers the bundled code without comments, types or whitespace, and may
  * differ between Bun versions. Otherwise, or if bundling fails, it covers the source text.
  */
-export async function sumModule({ path, libraryName }: UserModuleOptions): Promise<ModuleSum> {
+export async function checksumModule(
+  { path, libraryName }: UserModuleOptions,
+): Promise<ModuleChecksum> {
   const { Bun } = globalThis as unknown as { Bun?: BunBundler };
   const file = resolve(path);
   const bundle = Bun && await bundleOf(Bun, { file, libraryName }).catch(() => undefined);

@@ -62,22 +62,22 @@ export class NameDialer {
     }
   }
 
-  async #dial(options: ConnectOptions, ending: AbortSignal): Promise<ByteStream> {
+  async #dial(options: ConnectOptions, stopSignal: AbortSignal): Promise<ByteStream> {
     const { host, timeoutMs } = options;
     const lookup = this.#lookUp(host);
     const known = this.#lastGood.get(host);
     if (known === undefined) {
-      const addresses = await within(lookup, ending, timeoutMs);
-      return await this.#dialFirst({ ...options, signal: ending }, addresses);
+      const addresses = await withTimeout(lookup, stopSignal, timeoutMs);
+      return await this.#dialFirst({ ...options, signal: stopSignal }, addresses);
     }
     const waitMs = Math.min(LOOK_UP_TIMEOUT_MS, timeoutMs / 2);
     let failure: unknown = null;
-    const addresses = await within(lookup, ending, waitMs).catch((error) => {
+    const addresses = await withTimeout(lookup, stopSignal, waitMs).catch((error) => {
       if (!(error instanceof NameError)) failure = error;
       return [known];
     });
     try {
-      return await this.#dialFirst({ ...options, signal: ending }, addresses);
+      return await this.#dialFirst({ ...options, signal: stopSignal }, addresses);
     } catch (error) {
       // The DNS error is more informative than a failure to reach the old address.
       throw failure ?? error;
@@ -129,16 +129,16 @@ export class NameDialer {
 
 class NameError extends Error {}
 
-/** Rejects with a `NameError` after `waitMs`, or if `ending` is aborted. */
-function within<T>(lookup: Promise<T>, ending: AbortSignal, waitMs: number): Promise<T> {
+/** Rejects with a `NameError` after `waitMs`, or if `stopSignal` is aborted. */
+function withTimeout<T>(lookup: Promise<T>, stopSignal: AbortSignal, waitMs: number): Promise<T> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
       clearTimeout(timer);
       reject(new NameError("The DNS lookup timed out"));
     };
     const timer = setTimeout(end, waitMs);
-    ending.addEventListener("abort", end, { once: true });
-    if (ending.aborted) end();
+    stopSignal.addEventListener("abort", end, { once: true });
+    if (stopSignal.aborted) end();
     lookup.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

@@ -19,9 +19,9 @@ export const LATE_RESULT_MS = 60_000;
 
 export interface NameResolverOptions {
   readonly clock: Clock;
-  readonly askSystem: LookUp;
+  readonly systemLookUp: LookUp;
   /** Used while the system resolver is slow. Its results may be cached. */
-  readonly askFallback?: LookUp;
+  readonly fallbackLookUp?: LookUp;
 }
 
 interface LateResult {
@@ -37,20 +37,20 @@ export class NameResolver {
    * Results that arrived too late for their caller. If the first name server is down, every lookup
    * takes seconds, so only a later caller can use the new address.
    */
-  readonly #late = new Map<string, LateResult>();
+  readonly #lateResults = new Map<string, LateResult>();
 
   constructor(options: NameResolverOptions) {
     this.#options = options;
   }
 
   readonly lookUp: LookUp = (host) => {
-    const { clock, askFallback } = this.#options;
+    const { clock, fallbackLookUp } = this.#options;
     return new Promise((resolve, reject) => {
       const timer = clock.setTimer(() => {
-        const late = this.#late.get(host);
+        const late = this.#lateResults.get(host);
         if (late !== undefined && late.expiresAtMs > clock.nowMs()) return resolve(late.addresses);
         // If the fallback fails, the caller keeps waiting for the system resolver.
-        askFallback?.(host).then((found) => found.length > 0 && resolve(found), () => {});
+        fallbackLookUp?.(host).then((found) => found.length > 0 && resolve(found), () => {});
       }, SLOW_LOOKUP_MS);
       const running = this.#running.get(host) ?? this.#start(host);
       void running.then(resolve, reject).finally(() => clock.clearTimer(timer));
@@ -58,24 +58,24 @@ export class NameResolver {
   };
 
   #start(host: string): Promise<readonly string[]> {
-    const { clock, askSystem } = this.#options;
+    const { clock, systemLookUp } = this.#options;
     const startMs = clock.nowMs();
-    const running = askSystem(host).finally(() => {
+    const running = systemLookUp(host).finally(() => {
       this.#running.delete(host);
-      this.#late.delete(host);
+      this.#lateResults.delete(host);
     }).then((addresses) => {
-      if (clock.nowMs() - startMs >= SLOW_LOOKUP_MS) this.#keepLate(host, addresses);
+      if (clock.nowMs() - startMs >= SLOW_LOOKUP_MS) this.#cacheLateResult(host, addresses);
       return addresses;
     });
     this.#running.set(host, running);
     return running;
   }
 
-  #keepLate(host: string, addresses: readonly string[]): void {
+  #cacheLateResult(host: string, addresses: readonly string[]): void {
     const nowMs = this.#options.clock.nowMs();
-    for (const [name, { expiresAtMs }] of this.#late) {
-      if (expiresAtMs <= nowMs) this.#late.delete(name);
+    for (const [name, { expiresAtMs }] of this.#lateResults) {
+      if (expiresAtMs <= nowMs) this.#lateResults.delete(name);
     }
-    this.#late.set(host, { addresses, expiresAtMs: nowMs + LATE_RESULT_MS });
+    this.#lateResults.set(host, { addresses, expiresAtMs: nowMs + LATE_RESULT_MS });
   }
 }

@@ -45,7 +45,7 @@ export class SocketNetwork implements Network {
 
   constructor(
     lookUp: LookUp =
-      new NameResolver({ clock: new SystemClock(), askSystem: lookUpBySystem }).lookUp,
+      new NameResolver({ clock: new SystemClock(), systemLookUp: lookUpBySystem }).lookUp,
     dialAddress: DialAddress = dialSocket,
   ) {
     this.#dialAddress = dialAddress;

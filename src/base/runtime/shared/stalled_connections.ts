@@ -43,18 +43,18 @@ export interface AcceptedConnection {
 }
 
 /** The state of a connection with unacknowledged data in the latest check. */
-interface Finding {
+interface ConnectionSample {
   readonly unacknowledgedBytes: number;
   readonly writtenBytes: number;
   /** Retransmissions and probes without a response. */
-  readonly unansweredTries: number;
+  readonly unacknowledgedTries: number;
   /** The time since which the connection has made no progress. */
   readonly sinceMs: number;
 }
 
 export class StalledConnections {
   readonly #connections = new Set<AcceptedConnection>();
-  #findings = new Map<AcceptedConnection, Finding>();
+  #samples = new Map<AcceptedConnection, ConnectionSample>();
   #timer: ReturnType<typeof setInterval> | null = null;
 
   add(connection: AcceptedConnection): void {
@@ -68,7 +68,7 @@ export class StalledConnections {
 
   remove(connection: AcceptedConnection): void {
     this.#connections.delete(connection);
-    this.#findings.delete(connection);
+    this.#samples.delete(connection);
     if (this.#connections.size > 0 || this.#timer === null) return;
     clearInterval(this.#timer);
     this.#timer = null;
@@ -76,8 +76,8 @@ export class StalledConnections {
 
   /** Closes the connections that have been stalled for too long, and returns their number. */
   check(tables: string, nowMs: number): number {
-    const before = this.#findings;
-    this.#findings = new Map();
+    const before = this.#samples;
+    this.#samples = new Map();
     const rows = readRows(tables);
     for (const connection of this.#connections) {
       const { writtenBytes, unsentBytes } = connection;
@@ -89,17 +89,17 @@ export class StalledConnections {
       }
       const finding = {
         unacknowledgedBytes: unsentBytes,
-        unansweredTries: 0,
+        unacknowledgedTries: 0,
         ...row,
         writtenBytes,
       };
       const last = before.get(connection);
       const sinceMs = last !== undefined && isStalled(last, finding) ? last.sinceMs : nowMs;
-      this.#findings.set(connection, { ...finding, sinceMs });
+      this.#samples.set(connection, { ...finding, sinceMs });
     }
     let endedCount = 0;
-    for (const [connection, { unansweredTries, sinceMs }] of this.#findings) {
-      if (nowMs - sinceMs < (unansweredTries > 0 ? UNACKED_MS_MAX : UNREAD_MS_MAX)) continue;
+    for (const [connection, { unacknowledgedTries, sinceMs }] of this.#samples) {
+      if (nowMs - sinceMs < (unacknowledgedTries > 0 ? UNACKED_MS_MAX : UNREAD_MS_MAX)) continue;
       endedCount += 1;
       connection.destroy();
     }
@@ -133,20 +133,20 @@ export function watchSocket(
 }
 
 /** Returns the connections with unacknowledged data, by {@linkcode keyOf}. */
-function readRows(tables: string): Map<string, Omit<Finding, "writtenBytes" | "sinceMs">> {
+function readRows(tables: string): Map<string, Omit<ConnectionSample, "writtenBytes" | "sinceMs">> {
   return new Map([...tables.matchAll(UNACKNOWLEDGED)].map((row) => {
     const [, port = "", host = "", remotePort = "", bytes = "", again = "", probes] = row;
     return [`${Number.parseInt(port, 16)} ${Number.parseInt(remotePort, 16)} ${hostOf(host)}`, {
       unacknowledgedBytes: Number.parseInt(bytes, 16),
-      unansweredTries: Number.parseInt(again, 16) + Number(probes),
+      unacknowledgedTries: Number.parseInt(again, 16) + Number(probes),
     }];
   }));
 }
 
 /** True if the host stayed unresponsive between two checks, or accepted no data. */
-function isStalled(last: Finding, now: Omit<Finding, "sinceMs">): boolean {
-  if (last.unansweredTries > 0) return now.unansweredTries >= last.unansweredTries;
-  return now.unansweredTries === 0 && now.unacknowledgedBytes === last.unacknowledgedBytes &&
+function isStalled(last: ConnectionSample, now: Omit<ConnectionSample, "sinceMs">): boolean {
+  if (last.unacknowledgedTries > 0) return now.unacknowledgedTries >= last.unacknowledgedTries;
+  return now.unacknowledgedTries === 0 && now.unacknowledgedBytes === last.unacknowledgedBytes &&
     now.writtenBytes === last.writtenBytes;
 }
 

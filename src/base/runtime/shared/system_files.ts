@@ -234,7 +234,7 @@ export class SystemFile implements File {
   #openDescriptor: number | null;
   readonly #calls: SystemFileCalls;
   /** The cached identity of the open file. It is refreshed if the path shows different values. */
-  #own: Pick<fs.BigIntStats, "dev" | "ino"> | null = null;
+  #fileIdentity: Pick<fs.BigIntStats, "dev" | "ino"> | null = null;
 
   constructor(calls: SystemFileCalls, descriptor: number, path: string) {
     this.#calls = calls;
@@ -242,7 +242,9 @@ export class SystemFile implements File {
     this.path = path;
   }
 
-  /** Throws after `close`, because the system reuses the number for the next file that is opened. */
+  /**
+   * Throws after `close`, because the system reuses the number for the next file that is opened.
+   */
   get #descriptor(): number {
     if (this.#openDescriptor === null) throw this.#closedError();
     return this.#openDescriptor;
@@ -332,9 +334,11 @@ export class SystemFile implements File {
   async isInPlace(): Promise<boolean | null> {
     try {
       const { dev, ino } = await stat(this.path, EXACT);
-      if (this.#own?.ino !== ino || this.#own.dev !== dev) this.#own = await this.#exactStatus();
-      if (this.#own.ino === 0n) return null;
-      return this.#own.ino === ino && this.#own.dev === dev;
+      if (this.#fileIdentity?.ino !== ino || this.#fileIdentity.dev !== dev) {
+        this.#fileIdentity = await this.#exactStatus();
+      }
+      if (this.#fileIdentity.ino === 0n) return null;
+      return this.#fileIdentity.ino === ino && this.#fileIdentity.dev === dev;
     } catch (error) {
       return NOT_FOUND.includes(systemErrorCode(error)) ? false : null;
     }

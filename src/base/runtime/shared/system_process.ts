@@ -21,7 +21,7 @@ import type {
   LineEditor,
   LineEditorOptions,
   LinePipe,
-  ModuleSum,
+  ModuleChecksum,
   OutputStream,
   ProcessGroup,
   ProcessUsage,
@@ -56,7 +56,7 @@ export class SystemProcess implements HostProcess {
   readonly standardOutput: OutputStream = this.#output;
   readonly standardError: OutputStream = this.#errors;
   readonly files: UserFiles = new SystemUserFiles();
-  readonly machine: HostResources = systemMachine;
+  readonly resources: HostResources = systemMachine;
   readonly pid = process.pid;
   readonly isAtTerminal: boolean = isAtTerminal();
   readonly arguments = exactArguments();
@@ -121,8 +121,8 @@ export class SystemProcess implements HostProcess {
     return await (await import("./user_module.ts")).importUserModule(options);
   }
 
-  async sumModule(options: UserModuleOptions): Promise<ModuleSum> {
-    return await (await import("./module_sum.ts")).sumModule(options);
+  async checksumModule(options: UserModuleOptions): Promise<ModuleChecksum> {
+    return await (await import("./module_sum.ts")).checksumModule(options);
   }
 
   spawn(options: SpawnOptions): ChildProcess {

@@ -227,7 +227,7 @@ function checkSocket(
   return checkHandshake({
     ...options,
     shown,
-    verdict: authorized && !mismatch
+    verifyError: authorized && !mismatch
       ? null
       : String((error as { code?: string } | null)?.code ?? error),
     isResumed: socket.isSessionReused(),

@@ -47,8 +47,8 @@ export interface Handshake extends Trust {
   /** The peer's chain. Null or an empty object if the peer presented none. */
   readonly shown: Partial<RawCertificate> | null | undefined;
   /** The runtime's verification error code, or null if the runtime trusts the peer. */
-  readonly verdict: string | null;
-  /** `verdict` is meaningless for a resumed session. */
+  readonly verifyError: string | null;
+  /** `verifyError` is meaningless for a resumed session. */
   readonly isResumed: boolean;
   /** The role of the peer. */
   readonly side: Side;
@@ -57,7 +57,7 @@ export interface Handshake extends Trust {
 }
 
 export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailure {
-  const { verdict, side, isResumed, authorities } = handshake;
+  const { verifyError, side, isResumed, authorities } = handshake;
   const chain = chainOf(handshake.shown);
   const [shown] = chain;
   if (shown === undefined) {
@@ -70,15 +70,15 @@ export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailu
     ...refusal(`the certificate of "${name}" ${problem}`),
     ...(reasonCode && { reasonCode }),
   });
-  const refuseFor = (verdict: string): TlsFailure =>
-    refuse(...whyRefused({ ...handshake, verdict }, chain, certificate));
+  const refuseFor = (verifyError: string): TlsFailure =>
+    refuse(...rejectionReason({ ...handshake, verifyError }, chain, certificate));
   if (!hasExtensions(shown.raw)) {
     return refuse(
       "has no X.509 extensions for host names and key usage: issue a version 3 certificate " +
         "with these extensions",
     );
   }
-  if (verdict !== null) return refuseFor(verdict);
+  if (verifyError !== null) return refuseFor(verifyError);
   if (certificate.ids?.some((id) => handshake.revoked.has(id))) {
     return refuse("has been revoked", "certificate_revoked");
   }
@@ -117,8 +117,8 @@ function refusal(reason: string): TlsFailure {
   return { code: "ETLSCERTIFICATE", reason };
 }
 
-function whyRefused(
-  { verdict, side, host, authorities }: Handshake & { readonly verdict: string },
+function rejectionReason(
+  { verifyError, side, host, authorities }: Handshake & { readonly verifyError: string },
   chain: readonly RawCertificate[],
   { hosts, expiresAtMs }: PeerCertificate,
 ): Problem {
@@ -139,27 +139,27 @@ function whyRefused(
       `lacks ${use}`,
     ];
   }
-  if (/ALTNAME|HOSTNAME/.test(verdict)) {
+  if (/ALTNAME|HOSTNAME/.test(verifyError)) {
     return [`is not valid for "${host}": it lists ${hosts.join(", ") || "no host"}`];
   }
   // A runtime may report an expired or not yet valid CA as unknown, so check the dates.
   const path = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
-  if (path === null ? /EXPIRED/.test(verdict) : path.expiresAtMs <= nowMs) {
+  if (path === null ? /EXPIRED/.test(verifyError) : path.expiresAtMs <= nowMs) {
     return ["comes from an authority whose own certificate has expired", "authority_expired"];
   }
-  if (path === null ? /NOT_YET_VALID/.test(verdict) : path.startsAtMs > nowMs) {
+  if (path === null ? /NOT_YET_VALID/.test(verifyError) : path.startsAtMs > nowMs) {
     return [
       `comes from an authority that is not valid yet: ${CLOCK_QUESTION}`,
       "certificate_not_yet_valid",
     ];
   }
-  if (/ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY|SIGNATURE/.test(verdict)) {
+  if (/ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY|SIGNATURE/.test(verifyError)) {
     const text = `comes from "${commonNameOf(shown.issuer)}", which is none of the trusted ` +
       `authorities; ${issuerAdvice(chain, authorities)}`;
     return [text, "untrusted_authority"];
   }
-  const text = `was rejected (${verdict})`;
-  return verdict === "CERT_NOT_YET_VALID" ? [text, "certificate_not_yet_valid"] : [text];
+  const text = `was rejected (${verifyError})`;
+  return verifyError === "CERT_NOT_YET_VALID" ? [text, "certificate_not_yet_valid"] : [text];
 }
 
 /** Suggests appending the intermediate CA only if that could complete a trusted chain. */

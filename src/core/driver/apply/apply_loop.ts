@@ -110,7 +110,7 @@ interface Restore {
 
 export class ApplyLoop {
   /** True if the state machine has received a command or tick since the node started. */
-  hasFedMachine = false;
+  hasAppliedToMachine = false;
   #lastWriteIndex: Index = 0;
   /** The monotonic times of the last write and of the start of the current `#run` call. */
   #lastWriteAtMs = 0;
@@ -135,7 +135,7 @@ export class ApplyLoop {
   #stopped = false;
   #isPartial = false;
   /** The number of readers that have paused the loop with `hold`. */
-  #holderCount = 0;
+  #pauseCount = 0;
   #isRestoring = false;
   #nextRestore: Restore | null = null;
   /** The batch of entries that was last read from storage. */
@@ -236,9 +236,9 @@ export class ApplyLoop {
    * Calls can be nested.
    */
   hold(isHeld: boolean): void {
-    this.#holderCount += isHeld ? 1 : -1;
-    assert(this.#holderCount >= 0, "the apply loop was resumed more often than it was paused");
-    if (this.#holderCount === 0 && !this.#running) this.#run();
+    this.#pauseCount += isHeld ? 1 : -1;
+    assert(this.#pauseCount >= 0, "the apply loop was resumed more often than it was paused");
+    if (this.#pauseCount === 0 && !this.#running) this.#run();
   }
 
   stop(): void {
@@ -301,7 +301,7 @@ export class ApplyLoop {
   }
 
   get #mayApply(): boolean {
-    return !this.#stopped && !this.#isRestoring && this.#holderCount === 0;
+    return !this.#stopped && !this.#isRestoring && this.#pauseCount === 0;
   }
 
   #batchAt(index: Index): RecordBatch | null {
@@ -368,7 +368,7 @@ export class ApplyLoop {
     let offset = offsetOf(batch, index);
     this.#appliedBytes -= offset;
     try {
-      for (let groupEnd = index; index <= last && this.#holderCount === 0; index += 1) {
+      for (let groupEnd = index; index <= last && this.#pauseCount === 0; index += 1) {
         if (index === groupEnd) {
           groupEnd = this.#ahead.prefetch(batch.bytes, offset, index, last);
         }
@@ -413,9 +413,9 @@ export class ApplyLoop {
       this.#configuration = { index: header.index, configuration };
       this.#options.gate.useFormat(configuration.format);
       this.#options.gate.stamping?.useUpgradeStamp(decodeUpgradeStamp(payload));
-      this.#options.gate.inForce.follow(configuration, context);
+      this.#options.gate.activeVersion.follow(configuration, context);
     } else if (header.kind === EntryKind.command || header.kind === EntryKind.tick) {
-      this.hasFedMachine = true;
+      this.hasAppliedToMachine = true;
       if (header.kind === EntryKind.tick) {
         this.#options.gate.tick(context);
         this.#listener.ticked(context.logTimeMs);
@@ -478,18 +478,18 @@ function describeEntry(bytes: Uint8Array, offset: number): string {
 }
 
 function respond(
-  { sink, requestId }: Proposal,
+  { sink, correlationId }: Proposal,
   outcome: ApplyOutcome,
   { index, term }: { readonly index: Index; readonly term: Term },
 ): void {
   if (outcome.type === "applied") {
-    sink.proposalApplied(requestId, { index, term, duplicate: false, result: outcome.result });
+    sink.proposalApplied(correlationId, { index, term, duplicate: false, result: outcome.result });
   } else if (outcome.type === "duplicate") {
     const { index, term, result } = outcome;
-    const denied = sink.judge?.replayError(result) ?? null;
-    if (denied !== null) return sink.proposalFailed(requestId, denied);
-    sink.proposalApplied(requestId, { index, term, duplicate: true, result });
-  } else sink.proposalFailed(requestId, outcomeError(outcome));
+    const denied = sink.authorizer?.replayError(result) ?? null;
+    if (denied !== null) return sink.proposalFailed(correlationId, denied);
+    sink.proposalApplied(correlationId, { index, term, duplicate: true, result });
+  } else sink.proposalFailed(correlationId, outcomeError(outcome));
 }
 
 function outcomeError(

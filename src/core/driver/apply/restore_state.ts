@@ -3,9 +3,9 @@
  *
  * # Renumbering after a restore or recovery
  *
- * A restored or recovered cluster must not reuse the indexes of the old cluster (see `leapFrom`).
- * At its first start, its only node therefore jumps to a higher index, `renumberTo` in the identity
- * file.
+ * A restored or recovered cluster must not reuse the indexes of the old cluster (see
+ * `indexAfterRestore`). At its first start, its only node therefore jumps to a higher index,
+ * `renumberTo` in the identity file.
  *
  * A log cannot have gaps. The node therefore applies the whole log, writes a snapshot at the new
  * index, and restarts the log after it. This happens at startup because only the application that

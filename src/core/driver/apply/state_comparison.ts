@@ -65,7 +65,7 @@ type StateComparisonOptions =
     readonly transport: Pick<Transport, "send" | "peerReply" | "isConnected" | "flush">;
     readonly consensus: Pick<Consensus, "nodeId" | "configuration">;
     readonly gate: Pick<CommandGate, "stateHash" | "writeHistory">;
-    readonly node: Pick<DriverNode, "diverged" | "alarmed">;
+    readonly node: Pick<DriverNode, "diverged" | "alarmRaised">;
     /** This node's software version, for alarm messages. */
     readonly version?: string;
   };
@@ -132,7 +132,7 @@ export class StateComparison {
   }
 
   /** The index at which this node's divergence was detected, or 0. */
-  get deviatesSince(): Index {
+  get divergedSince(): Index {
     return this.#divergedSince;
   }
 
@@ -180,7 +180,7 @@ export class StateComparison {
    * Called if a peer is stuck at `index`. If this node has applied that entry, it sends a newer
    * hash as proof.
    */
-  sendPast(index: Index): void {
+  sendHashAfter(index: Index): void {
     const { readableIndex } = this.#driver;
     if (this.#hashedIndex < index && readableIndex >= index) this.hashAt(readableIndex);
   }
@@ -403,7 +403,7 @@ export class StateComparison {
     const fields = { event: "alarm", node: nodeId, index, reason: message };
     this.#options.logger.error("State divergence detected between nodes", fields);
     this.#options.observer?.alarmed?.({ nodeId, index, message }, "diverged");
-    this.#options.node.alarmed?.();
+    this.#options.node.alarmRaised?.();
   }
 
   /** Lists each node's software version for an alarm. Empty if fewer than two are known. */

@@ -56,17 +56,17 @@ interface StuckDriver extends Pick<DriverView, "appliedIndex" | "isLeader" | "te
   refuseRequests(error: RaftError): void;
 }
 
-type Stuck = Pick<StuckMessage, "index" | "reason">;
+type ApplyFailure = Pick<StuckMessage, "index" | "reason">;
 
 export class StuckNodes {
   readonly #options: StuckNodesOptions;
   readonly #driver: StuckDriver;
-  readonly #peers = new Map<NodeId, Stuck & { readonly receivedMs: number }>();
+  readonly #peers = new Map<NodeId, ApplyFailure & { readonly receivedMs: number }>();
   /** The highest index that each peer is known to have applied, even before a restart. */
   readonly #applied = new Map<NodeId, Index>();
   /** The highest index that some node has applied, as relayed by stuck peers. */
   #relayed: { readonly id: NodeId; readonly index: Index } = { id: 0, index: 0 };
-  #own: Stuck | null = null;
+  #ownFailure: ApplyFailure | null = null;
   /** The last logged alarm about this node, kept to avoid duplicate log lines. */
   #logged = "";
   #isTransferring = false;
@@ -78,7 +78,7 @@ export class StuckNodes {
   }
 
   get isStuck(): boolean {
-    return this.#own !== null;
+    return this.#ownFailure !== null;
   }
 
   get all(): StuckNode[] {
@@ -86,7 +86,7 @@ export class StuckNodes {
       const stuck = this.#stuckOf(nodeId);
       if (stuck === null) return [];
       const { index, reason } = stuck;
-      return [{ nodeId, index, reason, passed: this.#past(nodeId, index).passed }];
+      return [{ nodeId, index, reason, passed: this.#progressPast(nodeId, index).passed }];
     });
   }
 
@@ -96,22 +96,22 @@ export class StuckNodes {
 
   /** Marks this node as stuck, and starts notifying the peers. */
   begin({ index, message, cause }: StateMachineError): void {
-    this.#own = { index, reason: message.slice(0, STUCK_REASON_LENGTH_MAX) };
+    this.#ownFailure = { index, reason: message.slice(0, STUCK_REASON_LENGTH_MAX) };
     const { consensus, logger, node } = this.#options;
     logger.error("This node is stuck: its state machine has failed", {
       event: "alarm",
       node: consensus.nodeId,
-      ...this.#own,
+      ...this.#ownFailure,
       stuck: true,
       thrown: topFrames(cause).join(", ").slice(0, STUCK_REASON_LENGTH_MAX),
     });
-    this.#notify(this.#own);
-    node.alarmed?.();
+    this.#notify(this.#ownFailure);
+    node.alarmRaised?.();
   }
 
   receive(from: NodeId, { index, reason, passedBy }: StuckMessage): void {
     if (!this.#memberIds.includes(from)) return;
-    if (this.#stuckOf(from)?.index !== index) this.#options.node.alarmed?.();
+    if (this.#stuckOf(from)?.index !== index) this.#options.node.alarmRaised?.();
     if (passedBy > 0 && index > this.#relayed.index) this.#relayed = { id: passedBy, index };
     this.#peers.set(from, { index, reason, receivedMs: this.#options.clock.nowMs() });
     this.applied(from, index - 1);
@@ -121,7 +121,7 @@ export class StuckNodes {
     if (!this.#memberIds.includes(from)) return;
     this.#applied.set(from, Math.max(index, this.#applied.get(from) ?? 0));
     if (index >= (this.#peers.get(from)?.index ?? Infinity)) this.#peers.delete(from);
-    if (this.#own !== null && this.#timer !== null) this.#update(this.#own);
+    if (this.#ownFailure !== null && this.#timer !== null) this.#update(this.#ownFailure);
   }
 
   close(): void {
@@ -129,10 +129,10 @@ export class StuckNodes {
     this.#timer = null;
   }
 
-  #notify(own: Stuck): void {
+  #notify(own: ApplyFailure): void {
     const { clock, electionTimeoutMs, transport } = this.#options;
     this.#timer = clock.setTimer(() => this.#notify(own), electionTimeoutMs / NOTICES_PER_TIMEOUT);
-    const [passedBy = 0] = this.#passed(this.#options.consensus.nodeId, own.index);
+    const [passedBy = 0] = this.#nodesPast(this.#options.consensus.nodeId, own.index);
     for (const id of this.#memberIds) {
       const isUnderstood = (transport.peerReply(id)?.protocol ?? 0) >= STUCK_PROTOCOL;
       if (!isUnderstood || !transport.isConnected(id)) continue;
@@ -146,7 +146,7 @@ export class StuckNodes {
    * Updates the alarm and the error that clients receive. If this node is the leader, it transfers
    * leadership to a voter that has applied the failed entry.
    */
-  #update(own: Stuck): void {
+  #update(own: ApplyFailure): void {
     const { consensus, logger, observer, transport } = this.#options;
     const alarm = this.#alarmFor(consensus.nodeId, own);
     const able = this.#memberIds.filter((id) =>
@@ -155,7 +155,7 @@ export class StuckNodes {
     // If another node may be able to serve the client, return an error that makes the client try
     // that node. Otherwise reject the request immediately with the reason.
     const { message } = alarm;
-    const fix = stuckAdvice(this.#past(consensus.nodeId, own.index));
+    const fix = stuckAdvice(this.#progressPast(consensus.nodeId, own.index));
     const coded: CodedReason = { reasonCode: "node_stuck", reasonArgs: [own.reason, fix] };
     const error = able.length > 0
       ? new NoQuorumError(message, coded)
@@ -180,15 +180,15 @@ export class StuckNodes {
     });
   }
 
-  #alarmFor(nodeId: NodeId, { index, reason }: Stuck): WireAlarm {
-    const message = stuckMessage([nodeId], { reason, ...this.#past(nodeId, index) });
+  #alarmFor(nodeId: NodeId, { index, reason }: ApplyFailure): WireAlarm {
+    const message = stuckMessage([nodeId], { reason, ...this.#progressPast(nodeId, index) });
     return { nodeId, index, message };
   }
 
-  #past(nodeId: NodeId, index: Index): PastEntry {
+  #progressPast(nodeId: NodeId, index: Index): PastEntry {
     const others = this.#memberIds.filter((id) => id !== nodeId);
     return {
-      passed: this.#passed(nodeId, index),
+      passed: this.#nodesPast(nodeId, index),
       unknown: others.filter((id) => this.#stuckOf(id) === null),
     };
   }
@@ -197,7 +197,7 @@ export class StuckNodes {
    * Returns the nodes known to have applied the entry at which `nodeId` is stuck. The result can be
    * `nodeId` itself, if it applied the entry before a restart.
    */
-  #passed(nodeId: NodeId, index: Index): NodeId[] {
+  #nodesPast(nodeId: NodeId, index: Index): NodeId[] {
     const seen = this.#memberIds.filter((id) => id !== nodeId && this.#appliedAt(id) >= index);
     return seen.length === 0 && this.#relayed.index >= index ? [this.#relayed.id] : seen;
   }
@@ -208,9 +208,9 @@ export class StuckNodes {
   }
 
   /** Ignores an old report, because the peer may have restarted with different code. */
-  #stuckOf(id: NodeId): Stuck | null {
+  #stuckOf(id: NodeId): ApplyFailure | null {
     const { clock, consensus, electionTimeoutMs } = this.#options;
-    if (id === consensus.nodeId) return this.#own;
+    if (id === consensus.nodeId) return this.#ownFailure;
     const stuck = this.#peers.get(id);
     const sinceMs = clock.nowMs() - EXPIRY_TIMEOUTS * electionTimeoutMs;
     return stuck !== undefined && stuck.receivedMs >= sinceMs ? stuck : null;

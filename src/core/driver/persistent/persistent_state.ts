@@ -138,7 +138,7 @@ export class PersistentState {
 
   async #save(): Promise<void> {
     const { gate, logger, storage: { directory: { identity } } } = this.#parts;
-    const position = this.#damage === null && !gate.inForce.isTooOld ? this.#position : null;
+    const position = this.#damage === null && !gate.activeVersion.isTooOld ? this.#position : null;
     if (!position?.configuration || this.#opening === null) throw noMarkError();
     const meta = {
       snapshotId: identity.instanceId,
@@ -152,7 +152,7 @@ export class PersistentState {
     const tables = gate.encodeTables();
     try {
       await this.#machine.saveState(
-        encodeMark({ ...position, meta, tables, firstVersion: gate.inForce.first }),
+        encodeMark({ ...position, meta, tables, firstVersion: gate.activeVersion.first }),
       );
       if (this.#isTrusted && !this.#isComplete) await this.#files.setComplete();
     } catch (error) {

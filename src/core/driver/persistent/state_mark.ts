@@ -19,7 +19,9 @@ const MAGIC = "statemrk";
 const FORMAT_VERSION = 1;
 const NUMBERS_BYTES = 32;
 
-/** The log bytes that were applied since two snapshots, which are the same unless one is running. */
+/**
+ * The log bytes that were applied since two snapshots, which are the same unless one is running.
+ */
 export interface LogGrowth {
   readonly sinceStoredBytes: number;
   readonly begunIndex: Index;

@@ -45,8 +45,8 @@ const UPGRADING = "Cannot validate the command while the state machine version i
 type AdmissionOptions = Pick<DriverOptions, "consensus" | "gate" | "limitReports">;
 
 interface AdmissionParts {
-  readonly contact: LeaderContact;
-  readonly shares: ClientShares;
+  readonly leaderContact: LeaderContact;
+  readonly clientShares: ClientShares;
 }
 
 export class Admission {
@@ -54,14 +54,18 @@ export class Admission {
   refusal: RaftError | null = null;
   readonly #options: AdmissionOptions;
   readonly #driver: DriverView;
-  readonly #contact: LeaderContact;
-  readonly #shares: ClientShares;
+  readonly #leaderContact: LeaderContact;
+  readonly #clientShares: ClientShares;
 
-  constructor(options: AdmissionOptions, driver: DriverView, { contact, shares }: AdmissionParts) {
+  constructor(
+    options: AdmissionOptions,
+    driver: DriverView,
+    { leaderContact, clientShares }: AdmissionParts,
+  ) {
     this.#options = options;
     this.#driver = driver;
-    this.#contact = contact;
-    this.#shares = shares;
+    this.#leaderContact = leaderContact;
+    this.#clientShares = clientShares;
   }
 
   /** Returns the proposal to queue, or the error that rejects it. */
@@ -76,9 +80,9 @@ export class Admission {
     }
     const { gate, consensus } = this.#options;
     const { isLeader, configuration: { format } } = consensus;
-    if (this.refusal !== null) return isLeader ? this.refusal : this.#contact.notLeader();
-    const early = gate.inForce.isVersioned ? this.#earlyError(proposal) : null;
-    if (early !== null) return isLeader ? early : this.#contact.notLeader();
+    if (this.refusal !== null) return isLeader ? this.refusal : this.#leaderContact.notLeader();
+    const early = gate.activeVersion.isVersioned ? this.#earlyError(proposal) : null;
+    if (early !== null) return isLeader ? early : this.#leaderContact.notLeader();
     // Skip inspecting the command if the cluster already uses the newest format.
     if (format < FORMAT_MAX && isLeader && gate.formatOf(command) > format) {
       return tooEarlyError(consensus);
@@ -87,7 +91,7 @@ export class Admission {
     // A follower redirects instead of rejecting, because a leader on a newer version may accept the
     // command.
     if (refusal !== null) {
-      return isLeader ? this.#refusedError(refusal) : this.#contact.notLeader();
+      return isLeader ? this.#refusedError(refusal) : this.#leaderContact.notLeader();
     }
     return this.#denialOf(proposal) ?? (isLeader ? this.#quotaError(proposal) : null) ??
       (isLeader ? this.#withinShare(proposal) : proposal);
@@ -99,7 +103,7 @@ export class Admission {
    */
   #earlyError({ commandId, command }: Proposal): RaftError | null {
     const { gate, consensus } = this.#options;
-    const { version, versions } = gate.inForce;
+    const { version, versions } = gate.activeVersion;
     const needed = Math.max(versions.oldest, gate.versionOf(commandId, command));
     if (needed <= version) return null;
     if (needed > versions.newest) {
@@ -111,30 +115,30 @@ export class Admission {
     const error = versionError(consensus, needed);
     // Return a retryable error if the upgrade is imminent. A new cluster upgrades its version as
     // soon as the last member connects.
-    const isSoon = error === null || gate.inForce.isTooOld;
+    const isSoon = error === null || gate.activeVersion.isTooOld;
     return isSoon ? new OverloadedError(error?.message ?? UPGRADING) : error;
   }
 
   /** Returns the error for a command that the state machine rejected as it left the queue. */
   stampError({ reason, neededVersion }: StampRefusal): RaftError {
     if (neededVersion === null) return this.#refusedError(reason);
-    const { gate: { inForce }, consensus } = this.#options;
+    const { gate: { activeVersion }, consensus } = this.#options;
     const why = versionError(consensus, neededVersion)?.why;
-    if (why === undefined && neededVersion <= inForce.versions.newest) {
+    if (why === undefined && neededVersion <= activeVersion.versions.newest) {
       return new OverloadedError(UPGRADING);
     }
     return new RefusedError(
       `Cannot accept the command before version ${neededVersion} of the state machine is active: ` +
         reason,
-      why ?? [`the leader supports at most version ${inForce.versions.newest}`],
+      why ?? [`the leader supports at most version ${activeVersion.versions.newest}`],
       { fix: ["deploy the new release on every node, and retry"], lacks: "upgrade" },
     );
   }
 
   /** Accounts for a pending upgrade, because the next version may accept the command. */
   #refusedError(refusal: string): RaftError {
-    const { gate: { inForce }, consensus } = this.#options;
-    const { version, versions } = inForce;
+    const { gate: { activeVersion }, consensus } = this.#options;
+    const { version, versions } = activeVersion;
     const waits = versionError(consensus, version + 1)?.why.join("; ");
     if (waits === undefined) {
       const isUpgrading = version < versions.newest;
@@ -147,17 +151,17 @@ export class Admission {
   }
 
   #denialOf({ sink, commandId, command }: Proposal): RaftError | null {
-    const { judge: authorizer = null } = sink;
+    const { authorizer = null } = sink;
     if (authorizer === null) return null;
     const { isLeader } = this.#driver;
-    if (authorizer.isByRules && isLeader && !this.#hasAppliedAll) {
+    if (authorizer.usesAccessRules && isLeader && !this.#hasAppliedAll) {
       return new OverloadedError(
         "Cannot check the command's permissions until the new leader has applied its log",
       );
     }
     const denied = authorizer.commandError(commandId, command);
     // A follower redirects instead of denying, because it may not have applied the permission yet.
-    return denied === null || isLeader ? denied : this.#contact.notLeader();
+    return denied === null || isLeader ? denied : this.#leaderContact.notLeader();
   }
 
   #quotaError({ commandId, command }: Proposal): RaftError | null {
@@ -182,7 +186,7 @@ export class Admission {
     if (sink.clientName === undefined) return proposal;
     const grant = this.#options.gate.grantOf(commandId, command);
     if (grant === null) return proposal;
-    const counting = this.#shares.reserve(grant, sink.clientName, sink);
+    const counting = this.#clientShares.reserve(grant, sink.clientName, sink);
     return counting instanceof RaftError ? counting : { ...proposal, sink: counting };
   }
 

@@ -4,7 +4,13 @@
  *
  * @module
  */
-import { freeId, idInUse, idInUseFix, setAddress, type Words } from "../../../base/advice.ts";
+import {
+  idInUse,
+  idInUseFix,
+  setAddress,
+  suggestNodeId,
+  type Words,
+} from "../../../base/advice.ts";
 import { counted, isOrAre } from "../../../base/counted.ts";
 import { MEMBERS_MAX } from "../../../base/limits.ts";
 import type { RefusalCode } from "../../../base/reason_codes.ts";
@@ -147,7 +153,7 @@ function detailsOf(cause: RefusalCause): Partial<RefusalText> {
       return { fix: [setAddressFix(cause.member.id, cause.address)] };
     case "id_in_use": {
       const { holder, address, contact } = cause;
-      const id = freeId(cause.members);
+      const id = suggestNodeId(cause.members);
       // The leader does not know the joining node's flags, so this advice uses placeholders. A
       // joining node on a current release rewrites the advice.
       const unknown = { clusterName: "", flags: [], needsCertificate: false };

@@ -29,7 +29,7 @@ const PRUNE_IDS_MIN = 64;
 const SCAN_IDS_PER_MS = 1000;
 
 /** Tracks either the sessions or the leases of one client. */
-class Holding {
+class OwnedIds {
   readonly #ids = new Set<Index>();
   #pruneAt = PRUNE_IDS_MIN;
   #prunedAtMs = -Infinity;
@@ -63,8 +63,8 @@ class Holding {
 
 class ClientShare {
   watchCount = 0;
-  readonly session: Holding = new Holding();
-  readonly lease: Holding = new Holding();
+  readonly session: OwnedIds = new OwnedIds();
+  readonly lease: OwnedIds = new OwnedIds();
 
   get isEmpty(): boolean {
     return this.watchCount + this.session.count + this.lease.count === 0;
@@ -119,14 +119,14 @@ export class ClientShares {
     holding.pendingCount += 1;
     return {
       client: sink.client ?? sink,
-      proposalApplied: (requestId: number, outcome: ProposalOutcome) => {
+      proposalApplied: (correlationId: number, outcome: ProposalOutcome) => {
         holding.pendingCount -= 1;
         holding.add(outcome.index, isGranted);
-        sink.proposalApplied(requestId, outcome);
+        sink.proposalApplied(correlationId, outcome);
       },
-      proposalFailed: (requestId: number, error: RaftError) => {
+      proposalFailed: (correlationId: number, error: RaftError) => {
         holding.pendingCount -= 1;
-        sink.proposalFailed(requestId, error);
+        sink.proposalFailed(correlationId, error);
       },
     };
   }

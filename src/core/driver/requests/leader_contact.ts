@@ -53,7 +53,7 @@ export class LeaderContact {
   #electedAt: Moment | null = null;
   #knewLeader = false;
   #lastTerm: Term = 0;
-  #changesCount = 0;
+  #leaderChangeCount = 0;
 
   constructor(options: LeaderContactOptions, driver: DriverView) {
     this.#options = options;
@@ -71,7 +71,7 @@ export class LeaderContact {
   /** Time since the state was last known to include all committed entries, or `Infinity`. */
   get stateAgeMs(): number {
     const { consensus } = this.#options;
-    if (consensus.isLeader && this.#isAlone) {
+    if (consensus.isLeader && this.#isQuorumAlone) {
       this.#freshness.proven(this.#now, consensus.term, consensus.commitIndex);
     }
     this.#trackApplied();
@@ -93,8 +93,8 @@ export class LeaderContact {
   }
 
   /** The number of leader changes, including re-elections of the same leader. */
-  get changesCount(): number {
-    return this.#changesCount;
+  get leaderChangeCount(): number {
+    return this.#leaderChangeCount;
   }
 
   roleChanged({ role, term, leaderId: leader }: SoftState): void {
@@ -102,7 +102,7 @@ export class LeaderContact {
     // Each term has at most one leader (§5.2).
     if (leader !== null && term !== this.#lastTerm) {
       this.#lastTerm = term;
-      this.#changesCount += 1;
+      this.#leaderChangeCount += 1;
     }
     // Log failed elections at debug level, because they repeat while there is no quorum.
     if (role === "leader") logger.info("Became leader", { event: "leader", term });
@@ -139,7 +139,7 @@ export class LeaderContact {
   }
 
   /** If this node alone is a quorum, no entry can be committed without it. */
-  get #isAlone(): boolean {
+  get #isQuorumAlone(): boolean {
     const { configuration, nodeId } = this.#options.consensus;
     return hasQuorum(configuration, (id) => id === nodeId);
   }

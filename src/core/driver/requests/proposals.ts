@@ -30,7 +30,7 @@ export interface Proposal {
   readonly commandId: Uint8Array;
   readonly command: Uint8Array;
   readonly sink: ProposalSink;
-  readonly requestId: number;
+  readonly correlationId: number;
 }
 
 /** A group of proposals that the core accepts or rejects as a whole. */
@@ -48,7 +48,7 @@ export class Proposals {
   #waitingCount = 0;
   #waitingBytes = 0;
   /** The batch that was passed to the core and has not been appended or rejected yet. */
-  #taken: ProposalBatch | null = null;
+  #pendingBatch: ProposalBatch | null = null;
   /** The batches in the log, in index order. Batches before `#head` have received their results. */
   #logged: ProposalBatch[] = [];
   #head = 0;
@@ -84,7 +84,7 @@ export class Proposals {
   }
 
   get isEmpty(): boolean {
-    return this.waitingCount === 0 && this.#taken === null && this.#logged.length === 0;
+    return this.waitingCount === 0 && this.#pendingBatch === null && this.#logged.length === 0;
   }
 
   add(proposal: Proposal): void {
@@ -96,7 +96,7 @@ export class Proposals {
       this.#refusedCount += 1;
       const message = `Cannot accept the command because ${this.waitingCount} commands are ` +
         "waiting to be appended to the log";
-      proposal.sink.proposalFailed(proposal.requestId, new OverloadedError(message));
+      proposal.sink.proposalFailed(proposal.correlationId, new OverloadedError(message));
       return;
     }
     this.#waiting.push(proposal);
@@ -140,13 +140,13 @@ export class Proposals {
 
   /** Like `takeBatch`, for proposals from `takeWaiting`. */
   startBatch(proposals: readonly Proposal[]): ProposalBatch {
-    assert(this.#taken === null, "another batch is in progress");
-    this.#taken = { proposals, firstIndex: 0 };
-    return this.#taken;
+    assert(this.#pendingBatch === null, "another batch is in progress");
+    this.#pendingBatch = { proposals, firstIndex: 0 };
+    return this.#pendingBatch;
   }
 
   logged(batch: ProposalBatch, firstIndex: Index): void {
-    this.#taken = null;
+    this.#pendingBatch = null;
     batch.firstIndex = firstIndex;
     this.#loggedCount += batch.proposals.length;
     this.#inLogCount += batch.proposals.length;
@@ -177,21 +177,21 @@ export class Proposals {
 
   /** Fails a batch that was not appended. Each command receives its own error instance. */
   refuse({ proposals }: ProposalBatch, error: () => RaftError): void {
-    this.#taken = null;
+    this.#pendingBatch = null;
     this.#refusedCount += proposals.length;
-    for (const { sink, requestId } of proposals) sink.proposalFailed(requestId, error());
+    for (const { sink, correlationId } of proposals) sink.proposalFailed(correlationId, error());
   }
 
   /** Fails all commands that are not in the log yet. None of them was applied. */
   failWaiting(error: () => RaftError): void {
-    const taken = this.#taken?.proposals ?? [];
+    const taken = this.#pendingBatch?.proposals ?? [];
     const waiting = [...taken, ...this.#leftOver.takeAll(), ...this.#waiting];
-    this.#taken = null;
+    this.#pendingBatch = null;
     this.#waiting = [];
     this.#waitingCount = 0;
     this.#waitingBytes = 0;
     this.#refusedCount += waiting.length;
-    for (const proposal of waiting) proposal.sink.proposalFailed(proposal.requestId, error());
+    for (const proposal of waiting) proposal.sink.proposalFailed(proposal.correlationId, error());
   }
 
   /** The outcome is unknown, because another leader may commit or overwrite these commands. */
@@ -202,9 +202,9 @@ export class Proposals {
     this.#inLogCount = 0;
     for (const { firstIndex, proposals } of batches) {
       for (let i = Math.max(0, appliedIndex + 1 - firstIndex); i < proposals.length; i += 1) {
-        const { sink, requestId } = proposals[i]!;
+        const { sink, correlationId } = proposals[i]!;
         this.#unknownCount += 1;
-        sink.proposalFailed(requestId, new LeadershipLostError(reason));
+        sink.proposalFailed(correlationId, new LeadershipLostError(reason));
       }
     }
   }

@@ -39,9 +39,9 @@ const REBUILDING = "this node is rebuilding its state";
 export interface Query {
   readonly query: Uint8Array;
   readonly sink: QuerySink;
-  readonly requestId: number;
+  readonly correlationId: number;
   /** The arrival time on the monotonic clock. */
-  readonly askedAtMs: number;
+  readonly arrivedAtMs: number;
 }
 
 export const LINEARIZABLE: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
@@ -81,7 +81,7 @@ interface LongRead {
 type QueryBatch = { readonly queries: Query[]; readonly atMs: number };
 
 interface ReadsParts {
-  readonly tooEarly: () => RaftError;
+  readonly tooEarlyError: () => RaftError;
   /** Pauses or resumes applying entries. */
   readonly hold: (isHeld: boolean) => void;
 }
@@ -113,9 +113,9 @@ export class Reads {
   #untimedCount = 0;
   #isServing = false;
   /** Only one multi-step query runs at a time, because it pauses applying entries. */
-  #long: LongRead | null = null;
+  #longRead: LongRead | null = null;
   /** Other multi-step queries. Each one starts over after pending entries have been applied. */
-  #nextLong: { readonly query: Query; readonly ageMs: number }[] = [];
+  #queuedLongReads: { readonly query: Query; readonly ageMs: number }[] = [];
 
   constructor(options: ReadsOptions, driver: DriverView & Inbox, parts: ReadsParts) {
     this.#options = options;
@@ -140,8 +140,8 @@ export class Reads {
 
   get isEmpty(): boolean {
     return this.#inFlight === null && this.#waiting.length === 0 && this.#confirmed.length === 0 &&
-      this.#stale.length === 0 && this.#ready.size === 0 && this.#long === null &&
-      this.#nextLong.length === 0;
+      this.#stale.length === 0 && this.#ready.size === 0 && this.#longRead === null &&
+      this.#queuedLongReads.length === 0;
   }
 
   get refusal(): RaftError | null {
@@ -220,8 +220,10 @@ export class Reads {
     this.#serveConfirmed();
     if (this.#ready.size > 0) this.#serveReady();
     if (this.#confirmed.length > 0) return;
-    if (this.#long === null && this.#nextLong.length > 0 && this.#driver.readableIndex >= 0) {
-      const { query, ageMs } = this.#nextLong.shift()!;
+    if (
+      this.#longRead === null && this.#queuedLongReads.length > 0 && this.#driver.readableIndex >= 0
+    ) {
+      const { query, ageMs } = this.#queuedLongReads.shift()!;
       this.#serve(query, ageMs);
     }
     this.hasQueries = !this.isEmpty;
@@ -295,7 +297,7 @@ export class Reads {
       this.#inFlight = null;
     }
     this.#expireConfirmed(nowMs);
-    const isOld = (query: Query) => nowMs - query.askedAtMs >= 2 * electionTimeoutMs;
+    const isOld = (query: Query) => nowMs - query.arrivedAtMs >= 2 * electionTimeoutMs;
     const old = this.#waiting.filter(isOld);
     if (old.length === 0) return;
     this.#waiting = this.#waiting.filter((query) => !isOld(query));
@@ -309,11 +311,11 @@ export class Reads {
       ...(this.#inFlight?.queries ?? []),
       ...this.#waiting,
       ...this.#stale.map(({ query }) => query),
-      ...this.#nextLong.map(({ query }) => query),
-      ...(this.#long === null ? [] : [this.#long.query]),
+      ...this.#queuedLongReads.map(({ query }) => query),
+      ...(this.#longRead === null ? [] : [this.#longRead.query]),
     ];
-    this.#long = null;
-    this.#nextLong = [];
+    this.#longRead = null;
+    this.#queuedLongReads = [];
     this.#stale = [];
     this.#confirmed = [];
     this.#confirmedCount = 0;
@@ -347,8 +349,10 @@ export class Reads {
     if (this.#driver.isRestoring) return fail([query], REBUILDING);
     let result: Uint8Array = READ_POINT;
     if (query.query !== READ_POINT) {
-      if (this.#options.gate.isTooEarly(query.query)) return reject(query, this.#parts.tooEarly());
-      const denied = query.sink.judge?.queryError(query.query) ?? null;
+      if (this.#options.gate.isTooEarly(query.query)) {
+        return reject(query, this.#parts.tooEarlyError());
+      }
+      const denied = query.sink.authorizer?.queryError(query.query) ?? null;
       if (denied !== null) return reject(query, denied);
       const mayBlock = !this.#options.gate.answersInParts;
       if (mayBlock && query.sink.beforeBlockingQuery?.() === false) {
@@ -357,7 +361,7 @@ export class Reads {
       }
       try {
         const answer = this.#run(query.query, mayBlock ? 1 : TIMED_QUERY_STRIDE);
-        if (!(answer instanceof Uint8Array)) return this.#beginLong(query, ageMs, answer);
+        if (!(answer instanceof Uint8Array)) return this.#beginLongRead(query, ageMs, answer);
         result = answer;
       } catch (error) {
         // An invalid query fails only its caller, not the node.
@@ -388,23 +392,23 @@ export class Reads {
   #respond({ query, ageMs, index }: Omit<LongRead, "work">, result: Uint8Array): void {
     this.#servedBytes += result.length;
     const servedBy = this.#options.consensus.nodeId;
-    query.sink.queryAnswered(query.requestId, { servedBy, index, ageMs, result });
+    query.sink.queryAnswered(query.correlationId, { servedBy, index, ageMs, result });
   }
 
   /** No entries are applied until the multi-step query completes. */
-  #beginLong(query: Query, ageMs: number, work: LongWork<Uint8Array>): void {
-    if (this.#long !== null) {
+  #beginLongRead(query: Query, ageMs: number, work: LongWork<Uint8Array>): void {
+    if (this.#longRead !== null) {
       work.return(READ_POINT);
-      this.#nextLong.push({ query, ageMs });
+      this.#queuedLongReads.push({ query, ageMs });
       return;
     }
-    this.#long = { query, ageMs, index: this.#driver.appliedIndex, work };
+    this.#longRead = { query, ageMs, index: this.#driver.appliedIndex, work };
     this.#parts.hold(true);
-    this.#options.clock.defer(() => this.#stepLong());
+    this.#options.clock.defer(() => this.#stepLongRead());
   }
 
-  #stepLong(): void {
-    const long = this.#long;
+  #stepLongRead(): void {
+    const long = this.#longRead;
     if (long === null) return;
     let step: IteratorResult<void, Uint8Array>;
     try {
@@ -412,8 +416,8 @@ export class Reads {
     } catch (error) {
       return this.#driver.fail(error);
     }
-    if (step.done !== true) return this.#options.clock.defer(() => this.#stepLong());
-    this.#long = null;
+    if (step.done !== true) return this.#options.clock.defer(() => this.#stepLongRead());
+    this.#longRead = null;
     this.#respond(long, step.value);
     // Resume applying later, so that an immediate follow-up query sees the same state.
     this.#options.clock.defer(() => {
@@ -432,8 +436,8 @@ export class Reads {
   }
 }
 
-function reject({ sink, requestId }: Query, error: RaftError): void {
-  sink.queryFailed(requestId, error);
+function reject({ sink, correlationId }: Query, error: RaftError): void {
+  sink.queryFailed(correlationId, error);
 }
 
 function refuse(query: Query, why: string): void {

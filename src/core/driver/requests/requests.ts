@@ -4,7 +4,7 @@
  *
  * Commands and queries can arrive several hundred thousand times per second. To avoid allocating a
  * closure or a promise for each one, results go to a callback object (a _sink_) and are matched by
- * request id. For the same reason, `proposeTo` and `queryTo` take four positional parameters.
+ * correlation id. For the same reason, `proposeTo` and `queryTo` take four positional parameters.
  *
  * @module
  */
@@ -47,9 +47,9 @@ export interface LeaderHint {
  */
 export interface Authorizer {
   /** True if access rules apply to this client. Unapplied entries may change those rules. */
-  readonly isByRules: boolean;
+  readonly usesAccessRules: boolean;
   /** Returns the command id to log. For a new session, the id includes the client's identity. */
-  ownId(id: Uint8Array): Uint8Array;
+  commandIdToLog(id: Uint8Array): Uint8Array;
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null;
   /** Checks a result from the deduplication cache, which another client may have produced. */
   replayError(result: Uint8Array): RaftError | null;
@@ -60,12 +60,12 @@ export interface Authorizer {
 
 interface Sink {
   /** If omitted or null, the client may do everything. */
-  readonly judge?: Authorizer | null;
+  readonly authorizer?: Authorizer | null;
 }
 
 /**
- * Receives the results of commands. There is exactly one call for each `requestId`. The calls may
- * be synchronous or come later, in any order. The methods must not throw or block.
+ * Receives the results of commands. There is exactly one call for each `correlationId`. The calls
+ * may be synchronous or come later, in any order. The methods must not throw or block.
  */
 export interface ProposalSink extends Sink {
   /** Identifies the client for round-robin scheduling under load. Default: the sink itself. */
@@ -75,9 +75,9 @@ export interface ProposalSink extends Sink {
   /** True if the leader itself proposes the command, for a timer or an effect. */
   readonly isInternal?: boolean;
   /** The node may reuse `outcome` and its result bytes after this call. */
-  proposalApplied(requestId: number, outcome: ProposalOutcome): void;
+  proposalApplied(correlationId: number, outcome: ProposalOutcome): void;
   /** `error.applied` indicates whether the command may have been applied. */
-  proposalFailed(requestId: number, error: RaftError): void;
+  proposalFailed(correlationId: number, error: RaftError): void;
 }
 
 /** Receives the results of queries. The rules of {@linkcode ProposalSink} apply. */
@@ -90,8 +90,8 @@ export interface QuerySink extends Sink {
    */
   beforeBlockingQuery?(): boolean;
   /** The node may reuse `outcome` and its result bytes after this call. */
-  queryAnswered(requestId: number, outcome: QueryOutcome<Uint8Array>): void;
-  queryFailed(requestId: number, error: RaftError): void;
+  queryAnswered(correlationId: number, outcome: QueryOutcome<Uint8Array>): void;
+  queryFailed(correlationId: number, error: RaftError): void;
 }
 
 /**
@@ -103,7 +103,7 @@ export interface WatchSink extends Sink {
   /** False applies backpressure. Withheld events follow later, if the history still has them. */
   readonly takesMore: boolean;
   /** The connection that buffers this sink's unread events, if any. */
-  readonly line?: WatchConnection | undefined;
+  readonly connection?: WatchConnection | undefined;
   /**
    * Delivers one result of the state machine to several watches of this sink. It may be their final
    * result. The node may reuse `watches` after this call. The sink may keep `result` but must not
@@ -115,7 +115,7 @@ export interface WatchSink extends Sink {
    * explicit list of watches instead.
    */
   allProgress?(result: Uint8Array): boolean;
-  watchFailed(requestId: number, error: RaftError): void;
+  watchFailed(correlationId: number, error: RaftError): void;
 }
 
 /** The result of a committed membership change. */
@@ -175,7 +175,7 @@ export interface RecordingReader {
 }
 
 /** The status response without its wire protocol fields. */
-export type RaftStatus = Omit<StatusResponse, "type" | "requestId">;
+export type RaftStatus = Omit<StatusResponse, "type" | "correlationId">;
 
 /** The operations that a running node offers to its callers. No method throws or blocks. */
 export interface Requests {
@@ -192,20 +192,32 @@ export interface Requests {
     commandId: Uint8Array,
     command: Uint8Array,
     sink: ProposalSink,
-    requestId: number,
+    correlationId: number,
   ): void;
   /** Submits a query. `query` may be a view into a receive buffer, as in {@linkcode proposeTo}. */
-  queryTo(query: Uint8Array, freshness: QueryFreshness, sink: QuerySink, requestId: number): void;
+  queryTo(
+    query: Uint8Array,
+    freshness: QueryFreshness,
+    sink: QuerySink,
+    correlationId: number,
+  ): void;
   /**
    * Opens a watch that delivers changes to `sink` until it ends or is cancelled. It replaces an
-   * open watch with the same `requestId`. `watch` may be a view into a receive buffer, as in
+   * open watch with the same `correlationId`. `watch` may be a view into a receive buffer, as in
    * {@linkcode proposeTo}.
    */
-  watchTo(watch: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void;
-  /** Cancels one watch, or all if `requestId` is null. The sink receives no more calls for them. */
-  cancelWatch(sink: WatchSink, requestId: number | null): void;
+  watchTo(
+    watch: Uint8Array,
+    freshness: QueryFreshness,
+    sink: WatchSink,
+    correlationId: number,
+  ): void;
+  /**
+   * Cancels one watch, or all if `correlationId` is null. The sink receives no more calls for them.
+   */
+  cancelWatch(sink: WatchSink, correlationId: number | null): void;
   /** Requests a progress notification for each watch of `sink`, without the usual delay. */
-  askProgress(sink: WatchSink): void;
+  requestProgress(sink: WatchSink): void;
   /** Passes a call to the leader's service. `caller` is null for an anonymous client. */
   call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array>;
   /** Changes the membership atomically. Resolves after the change is committed. */

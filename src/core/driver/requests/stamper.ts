@@ -63,17 +63,17 @@ export class Stamper {
   get isReady(): boolean {
     const { gate, consensus: { configuration } } = this.#options;
     return this.#driver.appliedTerm === this.#driver.term && gate.format === configuration.format &&
-      gate.inForce.version === machineVersionOf(configuration);
+      gate.activeVersion.version === machineVersionOf(configuration);
   }
 
   stampCommands(proposals: readonly Proposal[]): StampedBatch {
     const { gate } = this.#options;
     const { wallMs, isAgreed, seed } = this.#newStamp();
     const { logTimeMs } = this.#driver;
-    const { version } = gate.inForce;
+    const { version } = gate.activeVersion;
     const batch: StampedBatch = { accepted: [], refused: [] };
     proposals.forEach((proposal, position) => {
-      const { commandId, command, sink, requestId } = proposal;
+      const { commandId, command, sink, correlationId } = proposal;
       if (isSessionControl(commandId)) return void batch.accepted.push(proposal);
       const context = {
         wallMs,
@@ -91,7 +91,7 @@ export class Stamper {
         }
         entry = entry.retryEntry;
       }
-      batch.accepted.push({ commandId, command: entry, sink, requestId });
+      batch.accepted.push({ commandId, command: entry, sink, correlationId });
     });
     return batch;
   }

@@ -32,7 +32,7 @@ export interface WatchConnection {
 export class UnreadEvents {
   readonly #clock: Pick<Clock, "nowMs">;
   /** The connections that were sent events since their buffer was last seen empty. */
-  readonly #conns = new Set<WatchConnection>();
+  readonly #connections = new Set<WatchConnection>();
   #pruneAt = PRUNE_MIN;
   /** An upper bound on the unread bytes of all connections. */
   #bytes = 0;
@@ -43,21 +43,21 @@ export class UnreadEvents {
     this.#clock = clock;
   }
 
-  get connCount(): number {
-    return this.#conns.size;
+  get connectionCount(): number {
+    return this.#connections.size;
   }
 
-  maySend(conn: WatchConnection): boolean {
+  maySend(connection: WatchConnection): boolean {
     if (this.#bytes < WATCHES_UNREAD_BYTES_MAX) return true;
     const isOld = this.#bytesSinceCount >= COUNT_BYTES ||
       this.#clock.nowMs() - this.#countedAtMs >= COUNT_MS;
     if (isOld) this.#count();
-    return this.#bytes < WATCHES_UNREAD_BYTES_MAX || conn.unreadBytes === 0;
+    return this.#bytes < WATCHES_UNREAD_BYTES_MAX || connection.unreadBytes === 0;
   }
 
-  sent(conn: WatchConnection, bytes: number): void {
-    if (this.#conns.size >= this.#pruneAt) this.#count();
-    this.#conns.add(conn);
+  sent(connection: WatchConnection, bytes: number): void {
+    if (this.#connections.size >= this.#pruneAt) this.#count();
+    this.#connections.add(connection);
     this.#bytes += bytes;
     this.#bytesSinceCount += bytes;
   }
@@ -66,11 +66,11 @@ export class UnreadEvents {
     this.#bytes = 0;
     this.#bytesSinceCount = 0;
     this.#countedAtMs = this.#clock.nowMs();
-    for (const conn of this.#conns) {
+    for (const conn of this.#connections) {
       const { unreadBytes } = conn;
-      if (unreadBytes === 0) this.#conns.delete(conn);
+      if (unreadBytes === 0) this.#connections.delete(conn);
       this.#bytes += unreadBytes;
     }
-    this.#pruneAt = Math.max(PRUNE_MIN, 2 * this.#conns.size);
+    this.#pruneAt = Math.max(PRUNE_MIN, 2 * this.#connections.size);
   }
 }

@@ -61,37 +61,37 @@ interface WatchStart {
 class Reader implements WatchReader {
   readonly sink: WatchSink;
   readonly watches = new Map<number, OpenWatch>();
-  readonly #shares: ClientShares;
+  readonly #clientShares: ClientShares;
   readonly #unread: UnreadEvents;
 
-  constructor(sink: WatchSink, shares: ClientShares, unread: UnreadEvents) {
+  constructor(sink: WatchSink, clientShares: ClientShares, unread: UnreadEvents) {
     this.sink = sink;
-    this.#shares = shares;
+    this.#clientShares = clientShares;
     this.#unread = unread;
   }
 
   /** Returns an error if the client has reached its watch limit. */
-  add(requestId: number, watch: OpenWatch): RaftError | null {
+  add(correlationId: number, watch: OpenWatch): RaftError | null {
     const { clientName } = this.sink;
-    const refusal = clientName === undefined ? null : this.#shares.beginWatch(clientName);
-    if (refusal === null) this.watches.set(requestId, watch);
+    const refusal = clientName === undefined ? null : this.#clientShares.beginWatch(clientName);
+    if (refusal === null) this.watches.set(correlationId, watch);
     return refusal;
   }
 
-  remove(requestId: number): void {
-    if (!this.watches.delete(requestId)) return;
+  remove(correlationId: number): void {
+    if (!this.watches.delete(correlationId)) return;
     const { clientName } = this.sink;
-    if (clientName !== undefined) this.#shares.endWatch(clientName);
+    if (clientName !== undefined) this.#clientShares.endWatch(clientName);
   }
 
   get takesMore(): boolean {
-    const { line, takesMore } = this.sink;
-    return takesMore && (line === undefined || this.#unread.maySend(line));
+    const { connection, takesMore } = this.sink;
+    return takesMore && (connection === undefined || this.#unread.maySend(connection));
   }
 
   told(watches: readonly NamedWatch[], result: Uint8Array): void {
-    const { line } = this.sink;
-    if (line !== undefined) this.#unread.sent(line, result.length);
+    const { connection } = this.sink;
+    if (connection !== undefined) this.#unread.sent(connection, result.length);
     this.sink.watchEvent(watches, result);
   }
 
@@ -132,16 +132,16 @@ function unsupportedError(
 }
 
 type WatchesOptions = Pick<DriverOptions, "clock" | "electionTimeoutMs"> & {
-  readonly gate: Pick<CommandGate, "watches" | "access" | "inForce">;
+  readonly gate: Pick<CommandGate, "watches" | "access" | "activeVersion">;
 };
 
 interface WatchesParts {
-  readonly shares: ClientShares;
-  readonly contact: LeaderContact;
+  readonly clientShares: ClientShares;
+  readonly leaderContact: LeaderContact;
   readonly reads: Reads;
   /** Submits a query, which is served as soon as the state is fresh enough. */
   readonly submit: (query: Query, freshness: QueryFreshness) => void;
-  readonly tooEarly: () => RaftError;
+  readonly tooEarlyError: () => RaftError;
   readonly hold: (isHeld: boolean) => void;
 }
 
@@ -175,55 +175,65 @@ export class Watches {
     options.gate.watches?.serveQueries?.({
       clock: options.clock,
       appliedIndex: () => driver.appliedIndex,
-      queryContext: () => options.gate.inForce.ofQuery({ logTimeMs: driver.logTimeMs }),
+      queryContext: () => options.gate.activeVersion.queryContext({ logTimeMs: driver.logTimeMs }),
       wake: () => this.#deferCatchUp(),
     });
   }
 
-  open(request: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
-    this.cancel(sink, requestId);
+  open(
+    request: Uint8Array,
+    freshness: QueryFreshness,
+    sink: WatchSink,
+    correlationId: number,
+  ): void {
+    this.cancel(sink, correlationId);
     const subscription = decodeLiveMessage(request);
     const unsupported = unsupportedError(this.#options.gate.watches, subscription !== null);
-    if (unsupported !== null) return sink.watchFailed(requestId, unsupported);
+    if (unsupported !== null) return sink.watchFailed(correlationId, unsupported);
     // If the subscriber has seen a later index, this node is behind or the cluster was restored. In
     // both cases, the result of a linearizable read is the newest that exists.
     const isBehind = (subscription?.index ?? 0) > this.#driver.appliedIndex;
-    this.#start({ request, freshness, isBehind }, sink, requestId);
+    this.#start({ request, freshness, isBehind }, sink, correlationId);
   }
 
-  #start({ request, freshness, isBehind }: WatchStart, sink: WatchSink, requestId: number): void {
+  #start(
+    { request, freshness, isBehind }: WatchStart,
+    sink: WatchSink,
+    correlationId: number,
+  ): void {
     const { reads } = this.#parts;
     if (reads.watchCount >= WATCHES_STARTING_MAX) {
       const message = `Cannot accept the watch because ${reads.watchCount} watches are waiting ` +
         "to start on this node";
-      return sink.watchFailed(requestId, new OverloadedError(message));
+      return sink.watchFailed(correlationId, new OverloadedError(message));
     }
-    const reader = this.#readers.get(sink) ?? new Reader(sink, this.#parts.shares, this.#unread);
+    const reader = this.#readers.get(sink) ??
+      new Reader(sink, this.#parts.clientShares, this.#unread);
     this.#readers.set(sink, reader);
     this.hasReaders = true;
     const { consistency, maxAgeMs } = freshness;
-    const isChecked = (sink.judge ?? null) !== null;
+    const isChecked = (sink.authorizer ?? null) !== null;
     const kept = isChecked ? request.slice() : null;
     const watch: OpenWatch = { consistency, maxAgeMs, request: kept, handle: null };
     this.#arm();
-    const refusal = reader.add(requestId, watch);
-    if (refusal !== null) return sink.watchFailed(requestId, refusal);
-    const isOpen = (): boolean => reader.watches.get(requestId) === watch;
+    const refusal = reader.add(correlationId, watch);
+    if (refusal !== null) return sink.watchFailed(correlationId, refusal);
+    const isOpen = (): boolean => reader.watches.get(correlationId) === watch;
     const fail = (error: RaftError): void => {
-      if (isOpen()) this.#fail(reader, requestId, error);
+      if (isOpen()) this.#fail(reader, correlationId, error);
     };
     const startSink = {
       client: sink,
       queryAnswered: () => {
         reads.watchCount -= 1;
         if (!isOpen()) return;
-        if (!this.#options.gate.watches!.isOn) return fail(this.#parts.tooEarly());
-        const denied = sink.judge?.watchError(request) ?? null;
+        if (!this.#options.gate.watches!.isOn) return fail(this.#parts.tooEarlyError());
+        const denied = sink.authorizer?.watchError(request) ?? null;
         if (denied !== null) return fail(denied);
         try {
           const { appliedIndex } = this.#driver;
           const watches = this.#options.gate.watches!;
-          watch.handle = watches.open(request, reader, requestId, appliedIndex);
+          watch.handle = watches.open(request, reader, correlationId, appliedIndex);
         } catch (error) {
           if (!(error instanceof RaftError)) throw error;
           return fail(error);
@@ -237,23 +247,23 @@ export class Watches {
     };
     reads.watchCount += 1;
     this.#hasMaxAge ||= consistency === "stale" && maxAgeMs > 0;
-    const askedAtMs = this.#options.clock.nowMs();
-    const query = { query: READ_POINT, sink: startSink, requestId, askedAtMs };
+    const arrivedAtMs = this.#options.clock.nowMs();
+    const query = { query: READ_POINT, sink: startSink, correlationId, arrivedAtMs };
     this.#parts.submit(query, isBehind ? LINEARIZABLE : freshness);
   }
 
-  cancel(sink: WatchSink, requestId: number | null): void {
+  cancel(sink: WatchSink, correlationId: number | null): void {
     const reader = this.#readers.get(sink);
     if (reader === undefined) return;
     const { watches } = reader;
-    for (const id of requestId === null ? [...watches.keys()] : [requestId]) {
+    for (const id of correlationId === null ? [...watches.keys()] : [correlationId]) {
       watches.get(id)?.handle?.end();
       reader.remove(id);
     }
     if (watches.size === 0) this.#readers.delete(sink);
   }
 
-  askProgress(sink: WatchSink): void {
+  requestProgress(sink: WatchSink): void {
     const watches = this.#readers.get(sink)?.watches ?? new Map<number, OpenWatch>();
     for (const { handle } of [...watches.values()]) handle?.tellProgress();
   }
@@ -288,9 +298,9 @@ export class Watches {
 
   failAll(errorOf: (watch: OpenWatch, sink: WatchSink) => RaftError | null): void {
     for (const reader of [...this.#readers.values()]) {
-      for (const [requestId, watch] of [...reader.watches]) {
+      for (const [correlationId, watch] of [...reader.watches]) {
         const error = errorOf(watch, reader.sink);
-        if (error !== null) this.#fail(reader, requestId, error);
+        if (error !== null) this.#fail(reader, correlationId, error);
       }
     }
   }
@@ -306,13 +316,13 @@ export class Watches {
     this.#isRecheckDue = this.#driver.isRestoring;
     if (this.#isRecheckDue) return;
     this.failAll(({ request, handle }, sink) =>
-      request === null || handle === null ? null : sink.judge?.watchError(request) ?? null
+      request === null || handle === null ? null : sink.authorizer?.watchError(request) ?? null
     );
   }
 
-  #fail(reader: Reader, requestId: number, error: RaftError): void {
-    this.cancel(reader.sink, requestId);
-    reader.sink.watchFailed(requestId, error);
+  #fail(reader: Reader, correlationId: number, error: RaftError): void {
+    this.cancel(reader.sink, correlationId);
+    reader.sink.watchFailed(correlationId, error);
   }
 
   #deferCatchUp(): void {
@@ -359,14 +369,14 @@ export class Watches {
   }
 
   #staleError({ consistency, maxAgeMs }: QueryFreshness): RaftError | null {
-    const { contact, reads } = this.#parts;
+    const { leaderContact, reads } = this.#parts;
     if (reads.refusal !== null) return reads.refusal;
     if (consistency === "stale") {
       const ageMs = maxAgeMs === 0 ? 0 : Math.ceil(this.#driver.stateAgeMs);
       return ageMs > maxAgeMs ? staleReadError(ageMs, maxAgeMs) : null;
     }
     const timeoutMs = 2 * this.#options.electionTimeoutMs;
-    if (contact.ageMs < timeoutMs) return null;
+    if (leaderContact.ageMs < timeoutMs) return null;
     return new NoQuorumError(
       `Cannot continue the watch: this node has had no contact with a leader for ${timeoutMs} ms`,
     );

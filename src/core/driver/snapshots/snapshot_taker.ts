@@ -102,7 +102,7 @@ export class SnapshotTaker {
   readonly #trailingEntries: number;
   readonly #trailingBytes: number;
   #position: AppliedPosition;
-  #since: Baseline;
+  #lastBaseline: Baseline;
   /** The value of `appliedBytes` at the newest snapshot that is complete. */
   #storedAtBytes = 0;
   /** The random fraction by which the next snapshot is delayed. */
@@ -147,7 +147,7 @@ export class SnapshotTaker {
     // A resumed state is ahead of the snapshot, from which the interval counts.
     const index = options.snapshots.latest?.meta.lastIncludedIndex ?? 0;
     const atSnapshot = options.persistent && { index, appliedBytes: 0 };
-    this.#since = this.#baseline({ ...this.#position, ...atSnapshot });
+    this.#lastBaseline = this.#baseline({ ...this.#position, ...atSnapshot });
     this.#checkedAtBytes = this.#position.appliedBytes;
   }
 
@@ -159,8 +159,8 @@ export class SnapshotTaker {
     const { appliedBytes } = this.#position;
     return {
       sinceStoredBytes: appliedBytes - this.#storedAtBytes,
-      begunIndex: this.#since.index,
-      sinceBegunBytes: appliedBytes - this.#since.appliedBytes,
+      begunIndex: this.#lastBaseline.index,
+      sinceBegunBytes: appliedBytes - this.#lastBaseline.appliedBytes,
     };
   }
 
@@ -192,7 +192,7 @@ export class SnapshotTaker {
     this.#position = position;
     // A rebuilt state is ahead of the snapshot, so the interval continues.
     if (persistent === undefined || position.index === latest?.meta.lastIncludedIndex) {
-      this.#since = this.#baseline(position);
+      this.#lastBaseline = this.#baseline(position);
       this.#storedAtBytes = position.appliedBytes;
     }
     this.#beginForWaiters();
@@ -206,7 +206,7 @@ export class SnapshotTaker {
    * @throws {StorageError} If the snapshot could not be written.
    */
   trigger(): Promise<StoredSnapshot> {
-    if (this.#isStopped) return Promise.reject(stopping());
+    if (this.#isStopped) return Promise.reject(stoppingError());
     const { latest } = this.#options.snapshots;
     if (latest !== null && latest.meta.lastIncludedIndex >= this.#position.index) {
       return Promise.resolve(latest);
@@ -225,7 +225,7 @@ export class SnapshotTaker {
    * @throws {StorageError} If the snapshot could not be written.
    */
   replace(unusable: StoredSnapshot): Promise<StoredSnapshot> {
-    if (this.#isStopped) return Promise.reject(stopping());
+    if (this.#isStopped) return Promise.reject(stoppingError());
     this.#unusable = unusable;
     const { latest } = this.#options.snapshots;
     if (latest !== null && latest !== unusable) return Promise.resolve(latest);
@@ -259,7 +259,7 @@ export class SnapshotTaker {
   stop(): void {
     this.#isStopped = true;
     if (this.#retry !== null) this.#options.clock.clearTimer(this.#retry);
-    for (const { reject } of this.#waiters.splice(0)) reject(stopping());
+    for (const { reject } of this.#waiters.splice(0)) reject(stoppingError());
   }
 
   /** Rejects current and future requests, because the state is permanently inconsistent. */
@@ -275,14 +275,14 @@ export class SnapshotTaker {
   }
 
   #isDue({ index, appliedBytes, applyMs }: AppliedPosition): boolean {
-    const isLong = index - this.#since.index >= this.#everyEntries ||
-      appliedBytes - this.#since.appliedBytes >= this.#everyBytes;
+    const isLong = index - this.#lastBaseline.index >= this.#everyEntries ||
+      appliedBytes - this.#lastBaseline.appliedBytes >= this.#everyBytes;
     const isDue = (isLong && this.#isWorthwhile(appliedBytes)) || this.#isReplaySlow(applyMs);
     return isDue && this.#options.clock.nowMs() >= this.#notBeforeMs;
   }
 
   #isReplaySlow(applyMs: number): boolean {
-    const replayMs = applyMs - this.#since.applyMs;
+    const replayMs = applyMs - this.#lastBaseline.applyMs;
     if (replayMs < this.#everyReplayMs) return false;
     const bytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     const costMs = Math.max(this.#costMs, bytes / SNAPSHOT_BYTES_PER_MS);
@@ -299,21 +299,23 @@ export class SnapshotTaker {
     const bytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     if (bytes < SNAPSHOT_BYTES_LARGE) return true;
     const apart = Math.max(bytes, SNAPSHOT_BYTES_APART_MIN) * (1 + this.#jitter);
-    return appliedBytes - this.#since.appliedBytes >= apart;
+    return appliedBytes - this.#lastBaseline.appliedBytes >= apart;
   }
 
   async #reclaim(): Promise<void> {
     const { log, snapshots: store } = this.#options;
     // Always reserve enough disk space for the next snapshot.
-    if (!this.#isTaking) log.keepFree?.(this.#laterBytes);
+    if (!this.#isTaking) log.keepFree?.(this.#laterSnapshotBytes);
     const latestIndex = store.latest?.meta.lastIncludedIndex ?? 0;
     // A snapshot that was just received may be ahead of the applied index. Keep unapplied entries.
     const covered = Math.min(latestIndex, this.#position.index, log.lastIndex);
-    if (store.older?.length && this.#isShort(await store.freeBytes())) await store.removeOlder?.();
+    if (store.older?.length && this.#isSpaceLow(await store.freeBytes())) {
+      await store.removeOlder?.();
+    }
     // Remove the entries that healthy followers still need only as a last resort, because those
     // followers would then need a snapshot.
     for (const index of [Math.min(covered, this.#driver.compactableIndex), covered]) {
-      if (!this.#isShort(await store.freeBytes())) return;
+      if (!this.#isSpaceLow(await store.freeBytes())) return;
       await this.#truncate(index);
     }
     const freeBytes = await store.freeBytes();
@@ -323,8 +325,8 @@ export class SnapshotTaker {
       this.#checkedAtBytes = -Infinity;
       return;
     }
-    if (!this.#isShort(freeBytes)) return;
-    if (this.#helps(freeBytes)) this.#begin();
+    if (!this.#isSpaceLow(freeBytes)) return;
+    if (this.#wouldFreeSpace(freeBytes)) this.#begin();
     else if (log.shortage?.isDisk === true) this.#recheckLater();
   }
 
@@ -337,44 +339,50 @@ export class SnapshotTaker {
   }
 
   /** True if the log may soon use up the disk space that the next snapshot needs. */
-  #isShort(freeBytes: number | null): boolean {
+  #isSpaceLow(freeBytes: number | null): boolean {
     if (this.#options.log.shortage?.isDisk === true) return true;
-    const growthBytes = SPACE_RESERVE_BYTES + Math.min(this.#nextBytes, LOG_GROWTH_BYTES_MAX);
-    return freeBytes !== null && freeBytes < this.#reserveBytes(this.#nextBytes) + growthBytes;
+    const growthBytes = SPACE_RESERVE_BYTES +
+      Math.min(this.#nextSnapshotBytes, LOG_GROWTH_BYTES_MAX);
+    return freeBytes !== null &&
+      freeBytes < this.#reserveBytes(this.#nextSnapshotBytes) + growthBytes;
   }
 
   /** True if a snapshot would fit on the disk, and would allow enough compaction. */
-  #helps(freeBytes: number | null): boolean {
+  #wouldFreeSpace(freeBytes: number | null): boolean {
     const { clock, log, snapshots: store } = this.#options;
     const latestBytes = store.latest?.totalBytes ?? 0;
     const { index, appliedBytes } = this.#position;
-    if (index <= this.#since.index || clock.nowMs() < this.#notBeforeMs) return false;
+    if (index <= this.#lastBaseline.index || clock.nowMs() < this.#notBeforeMs) return false;
     if (log.shortage?.isDisk === true) {
       // The log already rejects writes, so an attempt cannot make things worse. Retry early only if
       // much more has been applied since the last attempt. That happens when a node starts on a
       // full disk, because it detects the shortage before it has replayed its log.
       const isSoon = clock.nowMs() < this.#fullAttemptMs + RETRY_AFTER_MS;
-      if (isSoon && appliedBytes - this.#since.appliedBytes < SPACE_CHECK_BYTES) return false;
+      if (isSoon && appliedBytes - this.#lastBaseline.appliedBytes < SPACE_CHECK_BYTES) {
+        return false;
+      }
       this.#fullAttemptMs = clock.nowMs();
       return freeBytes === null || freeBytes >= latestBytes;
     }
-    const grownBytes = appliedBytes - this.#since.appliedBytes;
+    const grownBytes = appliedBytes - this.#lastBaseline.appliedBytes;
     if (grownBytes < Math.max(SPACE_CHECK_BYTES, latestBytes / 4)) return false;
-    return freeBytes === null || freeBytes >= this.#nextBytes;
+    return freeBytes === null || freeBytes >= this.#nextSnapshotBytes;
   }
 
   /** An upper bound on the next snapshot's size. It assumes that every applied byte added state. */
-  get #nextBytes(): number {
+  get #nextSnapshotBytes(): number {
     return this.#stateBytesWith(0);
   }
 
-  /** Like `#nextBytes`, but after the log has also used the space that it may have reserved. */
-  get #laterBytes(): number {
+  /**
+   * Like `#nextSnapshotBytes`, but after the log has also used the space that it may have reserved.
+   */
+  get #laterSnapshotBytes(): number {
     return this.#stateBytesWith(SPACE_RESERVE_BYTES);
   }
 
   #stateBytesWith(moreBytes: number): number {
-    const { appliedBytes, stateBytes } = this.#since;
+    const { appliedBytes, stateBytes } = this.#lastBaseline;
     const bytes = stateBytes + this.#position.appliedBytes - appliedBytes + moreBytes;
     return Math.min(bytes, this.#options.gate.snapshotBytes ?? Infinity);
   }
@@ -387,7 +395,7 @@ export class SnapshotTaker {
    */
   #reserveBytes(leftBytes: number): number {
     const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
-    return leftBytes + Math.max(0, this.#laterBytes - latestBytes);
+    return leftBytes + Math.max(0, this.#laterSnapshotBytes - latestBytes);
   }
 
   /** Makes the log leave space for the unwritten chunks, whose total size is at most `bytesMax`. */
@@ -415,7 +423,7 @@ export class SnapshotTaker {
       for (const { resolve } of waiters) resolve(snapshot);
     }, (cause) => {
       const error = cause instanceof Error ? cause : new Error("Cannot take a snapshot", { cause });
-      for (const { reject } of waiters) reject(this.#isStopped ? stopping() : error);
+      for (const { reject } of waiters) reject(this.#isStopped ? stoppingError() : error);
       if (this.#isStopped) return;
       this.#notBeforeMs = clock.nowMs() + RETRY_AFTER_MS;
       this.#counts.failed += 1;
@@ -450,12 +458,12 @@ export class SnapshotTaker {
   async #take(): Promise<StoredSnapshot> {
     const { clock, gate, random, snapshots: store, logger } = this.#options;
     const { index, appliedBytes, applyMs } = this.#position;
-    const stateBytes = this.#nextBytes;
-    const since = this.#since;
-    const begun = this.#since = { index, appliedBytes, applyMs, stateBytes };
+    const stateBytes = this.#nextSnapshotBytes;
+    const since = this.#lastBaseline;
+    const begun = this.#lastBaseline = { index, appliedBytes, applyMs, stateBytes };
     const startMs = clock.nowMs();
     const meta = this.#metaOf(this.#position);
-    const past = this.#pastAt(index);
+    const past = this.#retainedHistoryAt(index);
     let snapshot: StoredSnapshot;
     try {
       const chunks = this.#reserving(gate.takeSnapshot(), stateBytes);
@@ -467,7 +475,7 @@ export class SnapshotTaker {
       const { latest } = store;
       if (latest !== null && latest.meta.lastIncludedIndex > index) return latest;
       // The log was not compacted, so restore the baseline. The snapshot then remains due.
-      if (this.#since === begun) this.#since = since;
+      if (this.#lastBaseline === begun) this.#lastBaseline = since;
       throw error;
     }
     begun.stateBytes = snapshot.totalBytes;
@@ -490,7 +498,7 @@ export class SnapshotTaker {
   }
 
   /** Returns the older snapshots and the log range to retain for rehearsals. */
-  #pastAt(index: Index): RetainedHistory | null {
+  #retainedHistoryAt(index: Index): RetainedHistory | null {
     const { log, snapshots: { older = [], latest }, rehearsalBytes: bytesMax = 0 } = this.#options;
     const snapshots = [...older, ...latest === null ? [] : [latest]];
     return historyWithin(snapshots.filter((one) => one !== this.#unusable), {
@@ -556,7 +564,7 @@ export class SnapshotTaker {
   }
 }
 
-function stopping(): ShutdownError {
+function stoppingError(): ShutdownError {
   return new ShutdownError("Cannot take a snapshot because the node is stopping", {
     fix: ["try again after the node has restarted, or use another node"],
   });

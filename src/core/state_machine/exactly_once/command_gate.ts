@@ -193,11 +193,11 @@ interface CommandGateOptions {
 }
 
 export class CommandGate {
-  readonly inForce: ActiveVersion;
+  readonly activeVersion: ActiveVersion;
   readonly #machine: HookedStateMachine;
-  #table: Deduplication;
+  #deduplication: Deduplication;
   /** The size of the deduplication cache, if it was discarded for a restore. */
-  #dropped: Pick<Deduplication, "count" | "resultBytes"> | null = null;
+  #droppedCacheSize: Pick<Deduplication, "count" | "resultBytes"> | null = null;
   #sessions: SessionTable;
   readonly #frameMemory = new SnapshotFrameMemory();
   #format: Format = FORMAT_MIN;
@@ -218,10 +218,10 @@ export class CommandGate {
     this.#unfinished = hasLifecycle(machine) || isPersistent(machine)
       ? new UnfinishedCalls()
       : null;
-    this.inForce = new ActiveVersion(machine);
+    this.activeVersion = new ActiveVersion(machine);
     this.#appliesInParts = this.#machine.appliesInParts === true;
     this.#skipsDeduplication = isServed(machine);
-    this.#table = new Deduplication(options.limits);
+    this.#deduplication = new Deduplication(options.limits);
     this.#sessions = new SessionTable(options.sessionLimits);
   }
 
@@ -250,7 +250,7 @@ export class CommandGate {
 
   /** Returns the state machine version that a command requires. */
   versionOf(id: Uint8Array, command: Uint8Array): MachineVersion {
-    return isSessionControl(id) ? MACHINE_VERSION_MIN : this.inForce.neededBy(command);
+    return isSessionControl(id) ? MACHINE_VERSION_MIN : this.activeVersion.neededBy(command);
   }
 
   isTooEarly(query: Uint8Array): boolean {
@@ -286,12 +286,12 @@ export class CommandGate {
 
   /** Includes the results in the session table. */
   get resultCount(): number {
-    return (this.#dropped ?? this.#table).count + this.#sessions.resultCount;
+    return (this.#droppedCacheSize ?? this.#deduplication).count + this.#sessions.resultCount;
   }
 
   /** Includes the results in the session table. */
   get resultBytes(): number {
-    return (this.#dropped ?? this.#table).resultBytes + this.#sessions.resultBytes;
+    return (this.#droppedCacheSize ?? this.#deduplication).resultBytes + this.#sessions.resultBytes;
   }
 
   get sessionCount(): number {
@@ -327,14 +327,14 @@ export class CommandGate {
     start: number,
     end: number,
   ): ApplyOutcome | null {
-    if (this.inForce.isVersioned) context = this.inForce.ofEntry(context);
+    if (this.activeVersion.isVersioned) context = this.activeVersion.applyContext(context);
     if (end - start < COMMAND_ID_BYTES) return TOO_SHORT;
     if (isSessionCommand(bytes, start)) {
       return this.#applySession(bytes.subarray(start, end), context);
     }
     const admission = this.#isPartial || this.#skipsDeduplication
       ? "new"
-      : this.#table.admit(bytes, context.logTimeMs, start);
+      : this.#deduplication.admit(bytes, context.logTimeMs, start);
     if (admission === "new") {
       const machine = this.#machine;
       const from = start + COMMAND_ID_BYTES;
@@ -350,7 +350,7 @@ export class CommandGate {
       const digest = this.#format < DIGEST_FORMAT
         ? 0
         : this.#lastDigest(kind) ?? this.#digestOf(bytes.subarray(from, end), kind);
-      this.#table.remember(bytes, context, result, digest, start);
+      this.#deduplication.cacheResult(bytes, context, result, digest, start);
       this.#applied.result = result;
       return this.#applied;
     }
@@ -362,7 +362,7 @@ export class CommandGate {
    * Modifies `ahead.starts`.
    */
   prepare(ahead: CommandsAhead): void {
-    this.#table.prepare(ahead);
+    this.#deduplication.prepare(ahead);
     if (this.#machine.prepare === undefined) return;
     const { starts, count } = ahead;
     for (let at = 0; at < count; at += 1) starts[at]! += COMMAND_ID_BYTES;
@@ -372,7 +372,7 @@ export class CommandGate {
   #outcomeOf(admission: Exclude<Admission, "new">, payload: Uint8Array): ApplyOutcome {
     switch (admission) {
       case "duplicate": {
-        const cached = this.#table.cachedResult();
+        const cached = this.#deduplication.cachedResult();
         return this.#retryOutcome(cached, payload, digestKindOf(payload, 0));
       }
       case "expired":
@@ -435,7 +435,7 @@ export class CommandGate {
   /** True if a command with this id was applied, and its result is still cached. */
   hasResult(id: Uint8Array): boolean {
     const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;
-    return numbers === null ? this.#table.has(id) : this.#sessions.hasResult(numbers);
+    return numbers === null ? this.#deduplication.has(id) : this.#sessions.hasResult(numbers);
   }
 
   sessionOwner(number: Index): number | null {
@@ -461,7 +461,7 @@ export class CommandGate {
   #refusalOf(command: Uint8Array): string | null {
     let refusal: unknown;
     try {
-      refusal = this.#machine.refusal!(command, ...this.inForce.args);
+      refusal = this.#machine.refusal!(command, ...this.activeVersion.args);
     } catch (error) {
       return `The state machine failed on the command: ${messageOf(error)}`;
     }
@@ -478,7 +478,7 @@ export class CommandGate {
    */
   #apply(command: Uint8Array, context: ApplyContext): Uint8Array {
     const { index, term, logTimeMs } = context;
-    const own = this.inForce.isVersioned ? { ...context } : { index, term, logTimeMs };
+    const own = this.activeVersion.isVersioned ? { ...context } : { index, term, logTimeMs };
     const result: unknown = this.#machine.apply(command.slice(), own);
     if (isBytes(result)) return plainBytes(result);
     const found = badResult(result);
@@ -487,7 +487,7 @@ export class CommandGate {
 
   /** Returns the next log time at which a session or an item in the state machine expires. */
   nextDeadlineMs(): LogTimeMs | null {
-    if (this.inForce.isTooOld) return null;
+    if (this.activeVersion.isTooOld) return null;
     const ofMachine = this.#machine.nextDeadlineMs?.() ?? null;
     if (ofMachine !== null && !(ofMachine >= 0)) {
       const found = describeValue(ofMachine);
@@ -502,23 +502,25 @@ export class CommandGate {
 
   /** Applies a tick entry. */
   tick(context: ApplyContext): void {
-    if (this.inForce.isVersioned) context = this.inForce.ofEntry(context);
+    if (this.activeVersion.isVersioned) context = this.activeVersion.applyContext(context);
     this.#sessions.expire(context.logTimeMs);
     this.#machine.tick?.(context);
   }
 
   stateHash(): GateHash {
-    let hash = hashInteger(this.#table.hash, this.#sessions.hash);
-    if (this.#format >= FULL_HASH_FORMAT) hash = hashInteger(hash, this.#table.emptyResultsHash);
+    let hash = hashInteger(this.#deduplication.hash, this.#sessions.hash);
+    if (this.#format >= FULL_HASH_FORMAT) {
+      hash = hashInteger(hash, this.#deduplication.emptyResultsHash);
+    }
     const tables = finishHash(hash) >>> 0;
-    return { tables, machine: this.#machine.stateHash?.(...this.inForce.args) ?? null };
+    return { tables, machine: this.#machine.stateHash?.(...this.activeVersion.args) ?? null };
   }
 
   /** @throws {InvalidRequestError} If the state machine throws or does not return bytes. */
   query(query: Uint8Array, context: QueryContext = NO_TIME): Uint8Array {
     let result: unknown;
     try {
-      result = this.#machine.query(query, this.inForce.ofQuery(context));
+      result = this.#machine.query(query, this.activeVersion.queryContext(context));
     } catch (cause) {
       throw queryError(cause);
     }
@@ -544,13 +546,13 @@ export class CommandGate {
    * chunks with `giveBack`.
    */
   takeSnapshot(): Iterator<Uint8Array, void> & { giveBack(chunk: Uint8Array): void } {
-    const version = this.inForce.ofSnapshot();
+    const version = this.activeVersion.snapshotArgs();
     const memory = this.#frameMemory;
     const parts = this.#machine.takeSnapshotInParts?.(memory);
     const begin = () => parts?.main ?? beginSnapshot(this.#machine, ...version);
     const machine = this.#unfinished?.snapshot(begin) ?? begin();
     const sessions = encodeSessions(this.#sessions.view());
-    const table = encodeDeduplication(this.#table.view(), parts?.apart, memory);
+    const table = encodeDeduplication(this.#deduplication.view(), parts?.apart, memory);
     // A generator that was never started would not forward `return` to the inner iterators.
     return {
       next: () => {
@@ -584,7 +586,10 @@ export class CommandGate {
 
   /** Returns both tables as they are stored at the start of a snapshot. */
   encodeTables(): Uint8Array[] {
-    return [...encodeSessions(this.#sessions.view()), ...encodeDeduplication(this.#table.view())];
+    return [
+      ...encodeSessions(this.#sessions.view()),
+      ...encodeDeduplication(this.#deduplication.view()),
+    ];
   }
 
   /** Restores the result of `encodeTables`, for a state machine that has kept its own state. */
@@ -594,27 +599,27 @@ export class CommandGate {
   ): Promise<void> {
     const source = new ByteSource(concatChunks([], [...tables]));
     const sessions = await restoreSessions(source, this.#sessions.limits);
-    const table = await restoreDeduplication(source, this.#table.limits);
-    this.inForce.reset(taken.firstVersion);
-    this.inForce.restore(machineVersionOf(taken));
+    const table = await restoreDeduplication(source, this.#deduplication.limits);
+    this.activeVersion.reset(taken.firstVersion);
+    this.activeVersion.restore(machineVersionOf(taken));
     this.useFormat(taken.format);
     this.#sessions = sessions;
-    this.#table = table;
+    this.#deduplication = table;
   }
 
   /** Returns to the start of the log. The state machine must have its initial state. */
   clear(): void {
-    this.inForce.reset();
+    this.activeVersion.reset();
     this.useFormat(FORMAT_MIN);
     this.#sessions = new SessionTable(this.#sessions.limits);
-    this.#table = new Deduplication(this.#table.limits);
+    this.#deduplication = new Deduplication(this.#deduplication.limits);
   }
 
   /** The estimated size of a snapshot, or null if the state machine provides no estimate. */
   get snapshotBytes(): number | null {
     const { snapshotBytes } = this.#machine;
     if (snapshotBytes === undefined) return null;
-    const { count, resultBytes } = this.#dropped ?? this.#table;
+    const { count, resultBytes } = this.#droppedCacheSize ?? this.#deduplication;
     return snapshotBytes + RESULT_OVERHEAD * count + resultBytes;
   }
 
@@ -631,18 +636,18 @@ export class CommandGate {
   ): Promise<void> {
     const source = new ByteSource(chunks);
     try {
-      this.inForce.restore(taken.machineVersion ?? MACHINE_VERSION_MIN);
+      this.activeVersion.restore(taken.machineVersion ?? MACHINE_VERSION_MIN);
       this.useFormat(taken.format);
       if (this.#machine.dropsState === true) this.#dropState();
       const sessions = await restoreSessions(source, this.#sessions.limits);
       const apart: Uint8Array[] = [];
-      const table = await restoreDeduplication(source, this.#table.limits, (bytes) => {
+      const table = await restoreDeduplication(source, this.#deduplication.limits, (bytes) => {
         apart.push(bytes);
       });
       await this.#restoreMachine(source, apart);
       this.#sessions = sessions;
-      this.#table = table;
-      this.#dropped = null;
+      this.#deduplication = table;
+      this.#droppedCacheSize = null;
       this.#isPartial = false;
     } finally {
       await source.close();
@@ -651,9 +656,9 @@ export class CommandGate {
 
   /** Keeps the sessions, because incoming requests are still checked against their owners. */
   #dropState(): void {
-    const { count, resultBytes, limits } = this.#table;
-    this.#dropped = { count, resultBytes };
-    this.#table = new Deduplication(limits);
+    const { count, resultBytes, limits } = this.#deduplication;
+    this.#droppedCacheSize = { count, resultBytes };
+    this.#deduplication = new Deduplication(limits);
     this.#machine.dropState!();
   }
 
@@ -665,7 +670,7 @@ export class CommandGate {
     try {
       const chunks = apart.length === 0 ? source : concatChunks(source, apart);
       const restore = (from: AsyncIterable<Uint8Array>) =>
-        this.#machine.restoreSnapshot(from, ...this.inForce.args);
+        this.#machine.restoreSnapshot(from, ...this.activeVersion.args);
       await (this.#unfinished?.restore(chunks, restore) ?? restore(chunks));
       await source.finish();
     } catch (error) {
@@ -701,7 +706,7 @@ export class CommandGate {
     const digest = this.#format < FULL_HASH_FORMAT
       ? 0
       : this.#lastDigest("quick") ?? this.#digestOf(command, "quick");
-    this.#sessions.remember({ index, term, result, digest });
+    this.#sessions.cacheResult({ index, term, result, digest });
     return { type: "applied", result };
   }
 

@@ -58,17 +58,17 @@ export const CARRIES_SAVED_MAX = 4096;
 export interface DeduplicationLimits {
   /** The maximum number of cached request ids. Default: {@linkcode REQUEST_IDS_MAX}. */
   readonly idsMax: number;
-  readonly answerBytesMax: number;
+  readonly totalResultBytesMax: number;
   /** For a larger result, only the id and metadata are cached. */
-  readonly answerKeptBytesMax: number;
+  readonly resultBytesMax: number;
   /** The retention period, in log time. */
   readonly windowMs: number;
 }
 
 export const DEDUPLICATION_LIMITS: DeduplicationLimits = {
   idsMax: REQUEST_IDS_MAX,
-  answerBytesMax: DEDUP_CACHE_BYTES_MAX,
-  answerKeptBytesMax: DEDUP_RESULT_BYTES_MAX,
+  totalResultBytesMax: DEDUP_CACHE_BYTES_MAX,
+  resultBytesMax: DEDUP_RESULT_BYTES_MAX,
   windowMs: REQUEST_WINDOW_MS,
 };
 
@@ -105,14 +105,16 @@ export class Deduplication {
   #nowMs: LogTimeMs = 0;
   #floorMs: LogTimeMs = 0;
   #carriesSaved = 0;
-  /** The current command's record. `admit` sets `hash` and `sinceMs`, and `remember` the rest. */
+  /**
+   * The current command's record. `admit` sets `hash` and `sinceMs`, and `cacheResult` the rest.
+   */
   readonly #record: ResultRecord = {
     hash: 0,
     index: 0,
     term: 0,
     sinceMs: 0,
     digest: 0,
-    answer: null,
+    result: null,
   };
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
   #prefetched = 0;
@@ -151,8 +153,9 @@ export class Deduplication {
   }
 
   /**
-   * Classifies the next command. The caller must apply a new command and call {@linkcode remember}.
-   * For a duplicate, `cachedResult` returns the result. `id` contains the request id at `offset`.
+   * Classifies the next command. The caller must apply a new command and call
+   * {@linkcode cacheResult}. For a duplicate, `cachedResult` returns the result. `id` contains the
+   * request id at `offset`.
    */
   admit(id: Uint8Array, logTimeMs: LogTimeMs, offset = 0): Admission {
     const nowMs = this.#nowMs = Math.max(this.#nowMs, logTimeMs);
@@ -178,7 +181,7 @@ export class Deduplication {
   }
 
   /** Caches the result of the command that the last `admit` call reported as new. */
-  remember(
+  cacheResult(
     id: Uint8Array,
     entry: Pick<CachedResult, "index" | "term">,
     result: Uint8Array,
@@ -189,12 +192,12 @@ export class Deduplication {
     record.index = entry.index;
     record.term = entry.term;
     record.digest = digest;
-    record.answer = result.length <= this.limits.answerKeptBytesMax ? result : null;
+    record.result = result.length <= this.limits.resultBytesMax ? result : null;
     this.#index.add(record.hash, this.#queue.push(id, record, offset));
     if (this.#carriesSaved < CARRIES_SAVED_MAX) this.#carriesSaved += CARRIES_PER_COMMAND;
     while (
       this.#queue.count > this.limits.idsMax ||
-      (this.#queue.resultBytes > this.limits.answerBytesMax && this.#queue.count > 1)
+      (this.#queue.resultBytes > this.limits.totalResultBytesMax && this.#queue.count > 1)
     ) {
       this.#evictOldest();
     }
@@ -213,7 +216,7 @@ export class Deduplication {
     return {
       index: page.index(slot),
       term: page.term(slot),
-      result: page.answer(slot),
+      result: page.result(slot),
       digest: page.digest(slot),
     };
   }
@@ -236,17 +239,17 @@ export class Deduplication {
   }
 
   /** Results must be restored oldest first. */
-  restoreResult(id: Uint8Array, answer: DigestedResult & { readonly sinceMs: LogTimeMs }): void {
+  restoreResult(id: Uint8Array, cached: DigestedResult & { readonly sinceMs: LogTimeMs }): void {
     assert(
       this.#queue.count < this.limits.idsMax,
       () => `the cache is full with ${this.#queue.count} results`,
     );
-    const { index, term, sinceMs, result, digest } = answer;
+    const { index, term, sinceMs, result, digest } = cached;
     const hash = hashRequestId(id, 0);
     // A user-chosen id appears twice if it was reused after the window. The later result wins.
     const slot = this.#find(id, hash);
     if (slot >= 0) this.#index.remove(slot);
-    const position = this.#queue.push(id, { hash, index, term, sinceMs, digest, answer: result });
+    const position = this.#queue.push(id, { hash, index, term, sinceMs, digest, result });
     this.#index.add(hash, position);
   }
 
@@ -309,7 +312,7 @@ export class Deduplication {
       term: page.term(slot),
       sinceMs: page.sinceMs(slot),
       digest: page.digest(slot),
-      answer: page.answer(slot),
+      result: page.result(slot),
     };
     const moved = this.#queue.push(page.bytes, record, page.idStart(slot));
     this.#queue.shift();

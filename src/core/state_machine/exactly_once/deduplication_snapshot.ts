@@ -21,9 +21,9 @@
  * Clients that only support format 1 skip these frames when they export the keys from a snapshot.
  * To keep those clients working, digests are marked by a flag and not by a new frame version. For
  * the same reason, the state machine's extra snapshot data (see `takeSnapshotInParts` in
- * hooked_state_machine.ts) is stored unchanged in these frames, after the last result. Later clients
- * parse the results to reach that data, and reject unknown flags. The layout must therefore not
- * change, even in a new cluster format.
+ * hooked_state_machine.ts) is stored unchanged in these frames, after the last result. Later
+ * clients parse the results to reach that data, and reject unknown flags. The layout must therefore
+ * not change, even in a new cluster format.
  *
  * @module
  */
@@ -188,9 +188,9 @@ class Restorer {
     const integers = this.#reader.peekIntegers(5);
     if (integers === null) return false;
     const [flags = 0, indexDelta = 0, termDelta = 0, since = 0, length = 0] = integers;
-    const { answerKeptBytesMax } = this.#table.limits;
-    if (length > answerKeptBytesMax) {
-      throw damaged(`a result has ${length} bytes, expected at most ${answerKeptBytesMax}`);
+    const { resultBytesMax } = this.#table.limits;
+    if (length > resultBytesMax) {
+      throw damaged(`a result has ${length} bytes, expected at most ${resultBytesMax}`);
     }
     const resultStart = COMMAND_ID_BYTES + (flags & FLAG_DIGEST ? DIGEST_BYTES : 0);
     const bytes = this.#reader.takeBytes(resultStart + length);

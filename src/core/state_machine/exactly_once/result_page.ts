@@ -66,7 +66,7 @@ export interface ResultRecord {
   /** The digest of the command, or 0 if it is unknown. */
   digest: number;
   /** Null if the result is too large to store. */
-  answer: Uint8Array | null;
+  result: Uint8Array | null;
 }
 
 export class ResultPage {
@@ -122,7 +122,7 @@ export class ResultPage {
       term: this.term(slot),
       sinceMs: this.sinceMs(slot),
       digest: this.digest(slot),
-      answer: null,
+      result: null,
     });
   }
 
@@ -156,7 +156,7 @@ export class ResultPage {
   }
 
   /** Returns a copy of the result, or null if it was too large to store. */
-  answer(slot: number): Uint8Array | null {
+  result(slot: number): Uint8Array | null {
     if (this.isNotStored(slot)) return null;
     const start = 4 * (this.#blockOf(slot) + RESULT);
     const result = new Uint8Array(this.#details.buffer, start, this.resultBytes(slot)).slice();
@@ -200,17 +200,17 @@ export class ResultPage {
 
   /** Writes a block after the existing blocks, without adding it to them. Returns its end. */
   #writeDetails(record: Readonly<ResultRecord>, isChosenId: boolean): number {
-    const { index, answer } = record;
+    const { index, result } = record;
     const start = this.#detailsEnd;
-    const length = answer === null ? 0 : answer.length;
+    const length = result === null ? 0 : result.length;
     const resultEnd = start + RESULT + wordCountOf(length);
     const end = isChosenId ? resultEnd + 2 : resultEnd;
     if (end > this.#details.length) this.#grow(end);
     const details = this.#details;
-    details[start + LENGTH] = answer === null ? NOT_STORED : length;
+    details[start + LENGTH] = result === null ? NOT_STORED : length;
     details[start + INDEX_HIGH] = highWordOf(index);
     this.#setInteger(start + TERM, record.term);
-    if (answer !== null) copyToWords(answer, details, start + RESULT);
+    if (result !== null) copyToWords(result, details, start + RESULT);
     if (length >= REVISION_END) details[start + RESULT + REVISION_WORD]! -= index | 0;
     if (isChosenId) this.#setInteger(resultEnd, record.sinceMs);
     return end;
@@ -270,12 +270,12 @@ function highWordOf(integer: number): number {
   return integer < TWO_POW_32 ? 0 : Math.floor(integer / TWO_POW_32);
 }
 
-function hashOf({ hash: idHash, index, term, sinceMs, digest, answer }: ResultRecord): number {
+function hashOf({ hash: idHash, index, term, sinceMs, digest, result }: ResultRecord): number {
   let hash = hashInteger(idHash, index);
   hash = hashInteger(hash, term);
   hash = hashInteger(hash, sinceMs);
   if (digest !== 0) hash = hashInteger(hash, digest);
-  return finishHash(answer === null ? hash : hashBytes(hash, answer));
+  return finishHash(result === null ? hash : hashBytes(hash, result));
 }
 
 /** Up to this many bytes, a loop is faster than `set`, which needs a new view. */

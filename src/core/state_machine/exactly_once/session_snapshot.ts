@@ -53,7 +53,7 @@ export function* encodeSessions(view: SessionTableView): Generator<Uint8Array, v
   writer.putIntegers(view.nowMs, view.sessions.length);
   for (const session of view.sessions) {
     putSession(writer, session);
-    for (const [sequence, { index, term, result, digest }] of session.answers) {
+    for (const [sequence, { index, term, result, digest }] of session.results) {
       writer.putInteger(sequence - session.lowestUnanswered + (digest === 0 ? 0 : HAS_DIGEST));
       writer.putInteger(index - session.number);
       writer.putInteger(term);
@@ -69,8 +69,8 @@ export function* encodeSessions(view: SessionTableView): Generator<Uint8Array, v
 }
 
 function putSession(writer: SnapshotFrameWriter, session: SessionView): void {
-  const { number, term, timeoutMs, deadlineMs, lowestUnanswered, answers } = session;
-  writer.putIntegers(number, term, timeoutMs, deadlineMs, lowestUnanswered, answers.length);
+  const { number, term, timeoutMs, deadlineMs, lowestUnanswered, results } = session;
+  writer.putIntegers(number, term, timeoutMs, deadlineMs, lowestUnanswered, results.length);
   writer.putByteString(session.nonce);
 }
 
@@ -132,7 +132,7 @@ class Restorer {
       throw damaged(`it has ${count} sessions, expected at most ${sessionsMax}`);
     }
     this.#reader.takeBytes(0);
-    this.#table.restoreNow(nowMs);
+    this.#table.restoreLogTime(nowMs);
     this.#nowMs = nowMs;
     this.#count = count;
     return true;
@@ -146,7 +146,7 @@ class Restorer {
     if (bytes === null) return false;
     const isInRange = number > this.#number && term >= 1 && timeoutMs <= SESSION_TIMEOUT_MS_MAX &&
       deadlineMs <= this.#nowMs + timeoutMs && lowest >= 1 && lowest <= SESSION_SEQUENCE_MAX;
-    if (!isInRange || answers > this.#table.limits.answersMax) {
+    if (!isInRange || answers > this.#table.limits.resultsMax) {
       throw damaged(`session ${this.#table.count} has a field out of range`);
     }
     const nonce = toByteString(bytes);
@@ -165,10 +165,10 @@ class Restorer {
     const [above, resultStart] = first < HAS_DIGEST
       ? [first, 0]
       : [first - HAS_DIGEST, DIGEST_BYTES];
-    const { answersMax, answersTotalMax, answerBytesMax } = this.#table.limits;
+    const { resultsMax, resultsTotalMax, resultBytesMax } = this.#table.limits;
     const index = this.#number + age;
-    const isInRange = above < answersMax && index <= INTEGER_MAX && term >= 1 &&
-      size <= 1 + answerBytesMax && this.#table.resultCount < answersTotalMax;
+    const isInRange = above < resultsMax && index <= INTEGER_MAX && term >= 1 &&
+      size <= 1 + resultBytesMax && this.#table.resultCount < resultsTotalMax;
     if (!isInRange) {
       throw damaged(`a result of session ${this.#number} has a field out of range`);
     }

@@ -45,19 +45,19 @@ import type { ApplyContext } from "../state_machine.ts";
 export interface SessionLimits {
   readonly sessionsMax: number;
   /** The maximum number of cached results per session. */
-  readonly answersMax: number;
-  readonly answersTotalMax: number;
+  readonly resultsMax: number;
+  readonly resultsTotalMax: number;
   /** The maximum total size of the cached results per session. */
-  readonly answerBytesMax: number;
-  readonly answerBytesTotalMax: number;
+  readonly resultBytesMax: number;
+  readonly resultBytesTotalMax: number;
 }
 
 export const SESSION_LIMITS: SessionLimits = {
   sessionsMax: SESSIONS_MAX,
-  answersMax: SESSION_RESULTS_MAX,
-  answersTotalMax: SESSION_RESULTS_TOTAL_MAX,
-  answerBytesMax: SESSION_RESULT_BYTES_MAX,
-  answerBytesTotalMax: SESSION_RESULT_BYTES_TOTAL_MAX,
+  resultsMax: SESSION_RESULTS_MAX,
+  resultsTotalMax: SESSION_RESULTS_TOTAL_MAX,
+  resultBytesMax: SESSION_RESULT_BYTES_MAX,
+  resultBytesTotalMax: SESSION_RESULT_BYTES_TOTAL_MAX,
 };
 
 export type SessionAdmission = "new" | "duplicate" | "expired" | "answered" | "tooMany" | "full";
@@ -76,7 +76,7 @@ interface SessionFields {
 }
 
 export interface SessionView extends SessionFields {
-  readonly answers: readonly (readonly [sequence: number, answer: DigestedResult])[];
+  readonly results: readonly (readonly [sequence: number, answer: DigestedResult])[];
 }
 
 export interface SessionTableView {
@@ -93,7 +93,7 @@ interface Session extends SessionFields, QueuedDeadline {
   /** The sum of the hashes of the session's cached results. */
   resultsHash: number;
   /** Keyed by sequence number. The results are immutable, so views can share them. */
-  readonly answers: Map<number, DigestedResult>;
+  readonly results: Map<number, DigestedResult>;
 }
 
 type OpenCommand = Pick<ApplyContext, "index" | "term" | "logTimeMs"> & { timeoutMs: number };
@@ -107,7 +107,7 @@ export class SessionTable {
   #nowMs: LogTimeMs = 0;
   #resultCount = 0;
   #resultBytes = 0;
-  /** Saved by `admit` for `remember` and `cachedResult`. */
+  /** Saved by `admit` for `cacheResult` and `cachedResult`. */
   #admitted: { readonly session: Session; readonly sequence: number } | null = null;
 
   constructor(limits: SessionLimits = SESSION_LIMITS) {
@@ -195,7 +195,7 @@ export class SessionTable {
 
   /** True if the command was applied and the client has not yet acknowledged its result. */
   hasResult({ session, sequence }: SessionCommandId): boolean {
-    return this.#sessions.get(session)?.answers.has(sequence) ?? false;
+    return this.#sessions.get(session)?.results.has(sequence) ?? false;
   }
 
   /** Returns false if the session does not exist. */
@@ -208,8 +208,8 @@ export class SessionTable {
   }
 
   /**
-   * Classifies the next command. The caller must apply a new command and call {@linkcode remember}.
-   * For a duplicate, `cachedResult` returns the result.
+   * Classifies the next command. The caller must apply a new command and call
+   * {@linkcode cacheResult}. For a duplicate, `cachedResult` returns the result.
    */
   admit(id: SessionCommandId, logTimeMs: LogTimeMs): SessionAdmission {
     assert(id.sequence >= 1, () => `sequence number ${id.sequence} is below 1`);
@@ -220,22 +220,22 @@ export class SessionTable {
     if (sequence < session.lowestUnanswered) return "answered";
     this.#dropAcked(session, lowestUnanswered);
     this.#admitted = { session, sequence };
-    if (session.answers.has(sequence)) return "duplicate";
-    if (sequence - session.lowestUnanswered >= this.limits.answersMax) return "tooMany";
-    return this.#resultCount >= this.limits.answersTotalMax ? "full" : "new";
+    if (session.results.has(sequence)) return "duplicate";
+    if (sequence - session.lowestUnanswered >= this.limits.resultsMax) return "tooMany";
+    return this.#resultCount >= this.limits.resultsTotalMax ? "full" : "new";
   }
 
   /** Caches the result of the command that the last `admit` call reported as new. */
-  remember(answer: DigestedResult & { result: Uint8Array }): void {
+  cacheResult(answer: DigestedResult & { result: Uint8Array }): void {
     assert(this.#admitted !== null, "tried to cache the result of a command that was not admitted");
     const { session, sequence } = this.#admitted;
     const { result } = answer;
-    const isKept = session.resultBytes + result.length <= this.limits.answerBytesMax &&
-      this.#resultBytes + result.length <= this.limits.answerBytesTotalMax;
+    const isKept = session.resultBytes + result.length <= this.limits.resultBytesMax &&
+      this.#resultBytes + result.length <= this.limits.resultBytesTotalMax;
     this.#addResult(session, sequence, { ...answer, result: isKept ? result.slice() : null });
     assert(
-      session.answers.size <= this.limits.answersMax,
-      () => `session ${session.number} has too many cached results: ${session.answers.size}`,
+      session.results.size <= this.limits.resultsMax,
+      () => `session ${session.number} has too many cached results: ${session.results.size}`,
     );
   }
 
@@ -243,20 +243,20 @@ export class SessionTable {
   cachedResult(): DigestedResult {
     assert(this.#admitted !== null, "tried to read the result of a command that was not admitted");
     const { session, sequence } = this.#admitted;
-    return session.answers.get(sequence)!;
+    return session.results.get(sequence)!;
   }
 
   view(): SessionTableView {
     const sessions = Array.from(this.#sessions.values(), (session): SessionView => {
       const { number, term, nonce, timeoutMs, deadlineMs, lowestUnanswered } = session;
-      const answers = [...session.answers];
-      return { number, term, nonce, timeoutMs, deadlineMs, lowestUnanswered, answers };
+      const results = [...session.results];
+      return { number, term, nonce, timeoutMs, deadlineMs, lowestUnanswered, results };
     });
     return { nowMs: this.#nowMs, sessions };
   }
 
   /** The table must still be empty. */
-  restoreNow(nowMs: LogTimeMs): void {
+  restoreLogTime(nowMs: LogTimeMs): void {
     assert(
       this.#sessions.size === 0,
       () => `the table already holds ${this.#sessions.size} sessions`,
@@ -273,7 +273,7 @@ export class SessionTable {
   restoreResult(number: Index, sequence: number, answer: DigestedResult): boolean {
     const session = this.#sessions.get(number);
     assert(session !== undefined, () => `cannot restore a result of the unknown session ${number}`);
-    if (session.answers.has(sequence)) return false;
+    if (session.results.has(sequence)) return false;
     this.#addResult(session, sequence, answer);
     return true;
   }
@@ -285,9 +285,9 @@ export class SessionTable {
       ...fields,
       resultBytes: 0,
       resultsHash: 0,
-      answers: new Map(),
-      queuedMs: 0,
-      queuePlace: -1,
+      results: new Map(),
+      queuedDeadlineMs: 0,
+      heapIndex: -1,
     };
     this.#sessions.set(number, session);
     this.#byNonce.set(nonce, session);
@@ -297,47 +297,47 @@ export class SessionTable {
 
   #renew(session: Session): void {
     session.deadlineMs = this.#nowMs + session.timeoutMs;
-    this.#queue.moved(session);
+    this.#queue.deadlineChanged(session);
   }
 
   #addResult(session: Session, sequence: number, answer: DigestedResult): void {
-    assert(!session.answers.has(sequence), () => `command ${sequence} already has a result`);
-    session.answers.set(sequence, answer);
+    assert(!session.results.has(sequence), () => `command ${sequence} already has a result`);
+    session.results.set(sequence, answer);
     session.resultsHash = (session.resultsHash + hashOfResult(sequence, answer)) | 0;
     this.#count(session, 1, answer.result?.length ?? 0);
   }
 
-  #count(session: Session, answers: number, bytes: number): void {
+  #count(session: Session, results: number, bytes: number): void {
     session.resultBytes += bytes;
     this.#resultBytes += bytes;
-    this.#resultCount += answers;
+    this.#resultCount += results;
   }
 
   #dropAcked(session: Session, lowest: number): void {
-    const { answers } = session;
+    const { results } = session;
     const before = session.lowestUnanswered;
     if (lowest <= before) return;
     session.lowestUnanswered = lowest;
     // Iterate over the acknowledged numbers or the cached results, whichever are fewer.
-    if (lowest - before <= answers.size) {
+    if (lowest - before <= results.size) {
       for (let sequence = before; sequence < lowest; sequence += 1) this.#drop(session, sequence);
       return;
     }
-    for (const sequence of [...answers.keys()]) {
+    for (const sequence of [...results.keys()]) {
       if (sequence < lowest) this.#drop(session, sequence);
     }
   }
 
   #drop(session: Session, sequence: number): void {
-    const answer = session.answers.get(sequence);
+    const answer = session.results.get(sequence);
     if (answer === undefined) return;
-    session.answers.delete(sequence);
+    session.results.delete(sequence);
     session.resultsHash = (session.resultsHash - hashOfResult(sequence, answer)) | 0;
     this.#count(session, -1, -(answer.result?.length ?? 0));
   }
 
   #remove(session: Session): void {
-    this.#count(session, -session.answers.size, -session.resultBytes);
+    this.#count(session, -session.results.size, -session.resultBytes);
     this.#queue.remove(session);
     this.#sessions.delete(session.number);
     this.#byNonce.delete(session.nonce);

@@ -106,7 +106,7 @@ interface Page {
   readonly sizeClass: number;
   used: number;
   /** The byte offset of the never-used part of the page. */
-  freshAt: number;
+  unusedOffset: number;
   /** The head of the free list. Each free slot stores the offset of the next one. */
   freeSlot: number;
   /** True if the page is in its size class's list of pages with free slots. */
@@ -124,7 +124,7 @@ interface EntryFields {
 }
 
 /** A placeholder that appears full, so that the first copy allocates a real page. */
-const FULL_PAGE: Page = { ...makePage(0, COPIES), freshAt: PAGE_BYTES };
+const FULL_PAGE: Page = { ...makePage(0, COPIES), unusedOffset: PAGE_BYTES };
 
 export class EntryPages {
   /** The slot pages and copy pages, by page number. */
@@ -154,12 +154,12 @@ export class EntryPages {
     return this.#bytes;
   }
 
-  /** Pins the pages until {@linkcode EntryPages.letGo} is called. */
-  hold(): void {
+  /** Pins the pages until {@linkcode EntryPages.unpin} is called. */
+  pin(): void {
     this.#pins += 1;
   }
 
-  letGo(): void {
+  unpin(): void {
     assert(this.#pins > 0, "tried to unpin pages that are not pinned");
     this.#pins -= 1;
   }
@@ -193,10 +193,10 @@ export class EntryPages {
       copy = this.#newDedicated(size);
       this.#pageOf(copy).words.set(words.subarray(word, word + (size >>> 2)));
     } else {
-      if (this.#copies.freshAt + size > PAGE_BYTES) this.#nextCopyPage();
+      if (this.#copies.unusedOffset + size > PAGE_BYTES) this.#nextCopyPage();
       const page = this.#copies;
-      const start = page.freshAt;
-      page.freshAt = start + ((size + UNIT_BYTES - 1) & -UNIT_BYTES);
+      const start = page.unusedOffset;
+      page.unusedOffset = start + ((size + UNIT_BYTES - 1) & -UNIT_BYTES);
       page.used += 1;
       copyWords(words, word, page.words, start >>> 2, size >>> 2);
       copy = ((this.#copiesNumber << SLOT_BITS) | (start / UNIT_BYTES)) >>> 0;
@@ -227,7 +227,7 @@ export class EntryPages {
     }
     page.used -= 1;
     if (page.used > 0) return;
-    page.freshAt = 0;
+    page.unusedOffset = 0;
     if (number === this.#copiesNumber) return;
     if (this.#spareCopies === null) this.#spareCopies = page;
     else this.#bytes -= PAGE_BYTES;
@@ -257,7 +257,7 @@ export class EntryPages {
    * Prefetches three cache lines per entry. The return value only prevents the compiler from
    * removing the reads.
    */
-  touch(ids: Int32Array, count: number): number {
+  prefetch(ids: Int32Array, count: number): number {
     let sum = 0;
     for (let at = 0; at < count; at += 1) {
       if (ids[at] === NO_ENTRY) continue;
@@ -303,7 +303,7 @@ export class EntryPages {
   }
 
   /** Marks a key as deleted by history change number `change`. */
-  markGone(id: EntryId, change: number): void {
+  markDeleted(id: EntryId, change: number): void {
     const { words } = this.#pageOf(id);
     words[wordOf(id) + FLAGS]! |= DELETED;
     words[wordOf(id) + GENERATION] = change;
@@ -313,12 +313,12 @@ export class EntryPages {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & DEAD) !== 0;
   }
 
-  isGone(id: EntryId): boolean {
+  isDeleted(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & DELETED) !== 0;
   }
 
   /** True if the entry holds the current value of an existing key. */
-  isThere(id: EntryId): boolean {
+  isCurrent(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & (DEAD | DELETED)) === 0;
   }
 
@@ -372,7 +372,7 @@ export class EntryPages {
 
   /**
    * Returns the number of snapshot views created before the entry was last written. After
-   * `markGone`, returns the number of the deleting change instead.
+   * `markDeleted`, returns the number of the deleting change instead.
    */
   generation(id: EntryId): number {
     return this.#pageOf(id).words[wordOf(id) + GENERATION]!;
@@ -535,11 +535,11 @@ export class EntryPages {
     const page = this.#pages[number]!;
     let slot = page.freeSlot;
     if (slot === NO_SLOT) {
-      slot = page.freshAt / UNIT_BYTES;
-      page.freshAt += size;
+      slot = page.unusedOffset / UNIT_BYTES;
+      page.unusedOffset += size;
     } else page.freeSlot = page.words[(slot * UNIT_BYTES) >>> 2]!;
     page.used += 1;
-    if (page.freeSlot === NO_SLOT && page.freshAt + size > PAGE_BYTES) {
+    if (page.freeSlot === NO_SLOT && page.unusedOffset + size > PAGE_BYTES) {
       page.isListed = false;
       listed.pop();
     }
@@ -625,7 +625,7 @@ function makePage(bytes: number, sizeClass: number): Page {
     numbers: new Float64Array(buffer),
     sizeClass,
     used: 0,
-    freshAt: 0,
+    unusedOffset: 0,
     freeSlot: NO_SLOT,
     isListed: false,
   };

@@ -82,7 +82,7 @@ export interface HistoryView {
   readonly revisionOffset: number;
   readonly bounds: HistoryBounds;
   /** The reader increments this after each change, so that memory can be freed early. */
-  drawnCount: number;
+  readCount: number;
   /** Must be called exactly once. */
   readonly close: () => void;
 }
@@ -95,7 +95,7 @@ interface EntryStorage {
 export class KeyValueHistory {
   /**
    * The first change that this node's watches may still need. Compacting from there on calls
-   * {@linkcode KeyValueHistory.beforeForget} first. This field is not replicated.
+   * {@linkcode KeyValueHistory.beforeCompact} first. This field is not replicated.
    */
   watchedFrom = Infinity;
   /**
@@ -103,7 +103,7 @@ export class KeyValueHistory {
    * {@linkcode KeyValueHistory.watchedFrom} to `end`. It runs in the middle of a log entry, so it
    * must not modify the store.
    */
-  beforeForget: ((end: number) => void) | null = null;
+  beforeCompact: ((end: number) => void) | null = null;
   /**
    * A log entry's revision minus its index. Only an import raises it above 0 (cluster format 5).
    */
@@ -111,7 +111,7 @@ export class KeyValueHistory {
 
   #pages: EntryPages;
   #order: KeyOrder;
-  #isOn = false;
+  #isEnabled = false;
   #changesMax = HISTORY_CHANGES_DEFAULT;
   #bytesMax = HISTORY_BYTES_DEFAULT;
   #start = 0;
@@ -152,11 +152,11 @@ export class KeyValueHistory {
   }
 
   /** True if changes are being recorded, which requires cluster format 3 or later. */
-  get isOn(): boolean {
-    return this.#isOn;
+  get isEnabled(): boolean {
+    return this.#isEnabled;
   }
 
-  /** The revision of the last change, or a later revision that was set by `leapTo`. */
+  /** The revision of the last change, or a later revision that was set by `skipToRevision`. */
   get lastRevision(): Index {
     return this.#lastRevision;
   }
@@ -196,7 +196,7 @@ export class KeyValueHistory {
 
   /** 0 if recording has not started. */
   get hash(): number {
-    if (!this.#isOn) return 0;
+    if (!this.#isEnabled) return 0;
     let hash = hashInteger(this.#hash, this.#end);
     hash = hashInteger(hash, this.#keptFrom);
     hash = hashInteger(hash, this.#lastRevision);
@@ -206,7 +206,7 @@ export class KeyValueHistory {
   }
 
   /** Returns the number of the first change at or after `revision`, or `end` if there is none. */
-  firstOf(revision: Index): number {
+  firstChangeFrom(revision: Index): number {
     let start = this.#start;
     let end = this.#end;
     while (start < end) {
@@ -243,14 +243,14 @@ export class KeyValueHistory {
   }
 
   begin(revision: Index): void {
-    assert(!this.#isOn, "the history has already started");
-    this.#isOn = true;
+    assert(!this.#isEnabled, "the history has already started");
+    this.#isEnabled = true;
     this.#lastRevision = revision;
     this.#keptFrom = revision + 1;
   }
 
   /** Advances the latest revision without recording a change. */
-  leapTo(revision: Index): void {
+  skipToRevision(revision: Index): void {
     assert(
       revision > this.#lastRevision,
       () => `the last revision ${this.#lastRevision} is not before the new revision ${revision}`,
@@ -286,7 +286,7 @@ export class KeyValueHistory {
   versionOf(id: EntryId, revision: Index): EntryId {
     const pages = this.#pages;
     if (pages.createRevision(id) > revision) return NO_ENTRY;
-    if (pages.isGone(id)) {
+    if (pages.isDeleted(id)) {
       const deletedAt = this.#revisions[pages.generation(id) & this.#mask]!;
       if (deletedAt <= revision) return NO_ENTRY;
     }
@@ -301,7 +301,7 @@ export class KeyValueHistory {
   created(id: EntryId, revision: Index): number {
     if (revision === this.#lastRevision) {
       const number = this.#expiryOf(id);
-      if (number !== null) return this.#revive(number, id);
+      if (number !== null) return this.#replaceExpiryWithPut(number, id);
     }
     this.#makeSpace(revision, CHANGE_BYTES);
     return this.#add(revision, PUT, NO_ENTRY, id, CHANGE_BYTES);
@@ -309,7 +309,7 @@ export class KeyValueHistory {
 
   /**
    * Call this before overwriting an entry. Returns the number of the change. If the entry moves,
-   * report its new id with `wrote`.
+   * report its new id with `setWrittenEntry`.
    */
   overwriting(id: EntryId, revision: Index): number {
     const pages = this.#pages;
@@ -321,7 +321,7 @@ export class KeyValueHistory {
   }
 
   /** Sets the entry that a change wrote, if the change is retained. */
-  wrote(number: number, id: EntryId): void {
+  setWrittenEntry(number: number, id: EntryId): void {
     if (number < this.#start || number >= this.#end) return;
     this.#written[number & this.#mask] = id;
     this.#pages.setChange(id, number);
@@ -334,12 +334,12 @@ export class KeyValueHistory {
     assert(before < revision, "a key is written and removed at revision {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeSpace(revision, bytes);
-    pages.markGone(id, this.#add(revision, OPS.indexOf(op), id, NO_ENTRY, bytes));
+    pages.markDeleted(id, this.#add(revision, OPS.indexOf(op), id, NO_ENTRY, bytes));
   }
 
   /** Switches to the new storage of a cleared table. */
-  moveTo({ pages, order }: EntryStorage): void {
-    assert(!this.#isOn, "tried to replace the storage of an active history");
+  useStorage({ pages, order }: EntryStorage): void {
+    assert(!this.#isEnabled, "tried to replace the storage of an active history");
     this.#pages = pages;
     this.#order = order;
   }
@@ -348,7 +348,7 @@ export class KeyValueHistory {
   view(): HistoryView {
     const pages = this.#pages;
     this.#link();
-    pages.hold();
+    pages.pin();
     const view: HistoryView = {
       pages,
       revisions: this.#inOrder(this.#revisions, new Float64Array(this.#end - this.#start)),
@@ -360,10 +360,10 @@ export class KeyValueHistory {
       lastRevision: this.#lastRevision,
       revisionOffset: this.revisionOffset,
       bounds: this.bounds,
-      drawnCount: 0,
+      readCount: 0,
       close: () => {
         this.#views = this.#views.filter((other) => other !== view);
-        pages.letGo();
+        pages.unpin();
       },
     };
     this.#views.push(view);
@@ -371,15 +371,15 @@ export class KeyValueHistory {
   }
 
   /** Makes this history a placeholder for `other`, with the same metadata but no changes. */
-  standFor(other: KeyValueHistory): void {
-    if (other.isOn) this.restoreBeginning(other);
+  copyMetadataFrom(other: KeyValueHistory): void {
+    if (other.isEnabled) this.restoreHeader(other);
     this.#bytes = other.bytes;
     this.watchedFrom = other.watchedFrom;
-    this.beforeForget = other.beforeForget;
+    this.beforeCompact = other.beforeCompact;
   }
 
   /** Initializes the history from a snapshot header. Call `restore` for each change afterwards. */
-  restoreBeginning(
+  restoreHeader(
     { start, keptFrom, lastRevision, bounds }:
       & Pick<HistoryView, "keptFrom" | "lastRevision" | "bounds">
       & {
@@ -395,7 +395,7 @@ export class KeyValueHistory {
 
   /**
    * Appends a change from a snapshot, and returns its number. Report the entry that it wrote later
-   * with `wrote`.
+   * with `setWrittenEntry`.
    *
    * @param op An index into `OPS`.
    * @param previous A newly allocated entry, or `NO_ENTRY`.
@@ -404,7 +404,7 @@ export class KeyValueHistory {
     const isNew = previous === NO_ENTRY;
     const bytes = CHANGE_BYTES + (isNew ? 0 : this.#pages.contentBytes(previous));
     if (op !== PUT) {
-      this.#pages.markGone(previous, this.#end);
+      this.#pages.markDeleted(previous, this.#end);
       this.#order.add(previous);
     }
     return this.#add(revision, op, previous, NO_ENTRY, bytes);
@@ -468,7 +468,7 @@ export class KeyValueHistory {
   }
 
   /** Turns the expiry of a key into a put, because the same revision wrote the key again. */
-  #revive(number: number, id: EntryId): number {
+  #replaceExpiryWithPut(number: number, id: EntryId): number {
     const slot = number & this.#mask;
     this.#written[slot] = id;
     this.#ops[slot] = PUT_AFTER_EXPIRY;
@@ -566,15 +566,15 @@ export class KeyValueHistory {
   /** True if an open view has not read this change yet. Later changes do not need its copy. */
   #isUnread(number: number): boolean {
     for (let at = 0; at < this.#views.length; at += 1) {
-      const { end, ops, drawnCount } = this.#views[at]!;
-      if (number < end && number >= end - ops.length + drawnCount) return true;
+      const { end, ops, readCount } = this.#views[at]!;
+      if (number < end && number >= end - ops.length + readCount) return true;
     }
     return false;
   }
 
   #compactOldest(): void {
     const revision = this.#revisions[this.#start & this.#mask]!;
-    if (this.#start >= this.watchedFrom) this.beforeForget?.(this.#lastStart);
+    if (this.#start >= this.watchedFrom) this.beforeCompact?.(this.#lastStart);
     let number = this.#start;
     do {
       const slot = number & this.#mask;

@@ -69,7 +69,7 @@ export function* encodeHistory(
     writer.putInteger(attachment?.leaseId ?? 0);
     writer.putInteger(attachment?.deadlineMs ?? 0);
     pages.writeTo(writer, entry, !isNew);
-    view.drawnCount = at + 1;
+    view.readCount = at + 1;
     for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
   }
   if (view.revisionOffset > 0) writer.putInteger(view.revisionOffset);
@@ -83,10 +83,10 @@ export class HistoryRestorer {
   readonly #revision: Index;
   readonly #reader = new SnapshotRecordReader(HISTORY_FORMAT);
   /** The latest change of each key, unless that change removed the key. */
-  readonly #lastOf = new Map<string, number>();
+  readonly #lastChangeByKey = new Map<string, number>();
   #lastRevision: Index = 0;
   /** The number of unread changes, or -1 before the header. */
-  #left = -1;
+  #changesLeft = -1;
 
   constructor(table: KeyValueTable, revision: Index) {
     this.#table = table;
@@ -96,23 +96,23 @@ export class HistoryRestorer {
   /** @throws {BadDataError} If the frame body is invalid. */
   push(body: Uint8Array): void {
     this.#reader.push(body);
-    if (this.#left < 0 && !this.#readHeader()) return;
-    while (this.#left > 0 && this.#readChange()) this.#left -= 1;
+    if (this.#changesLeft < 0 && !this.#readHeader()) return;
+    while (this.#changesLeft > 0 && this.#readChange()) this.#changesLeft -= 1;
   }
 
   /** @throws {BadDataError} If changes are missing or do not match the table's keys. */
   finish(): void {
-    if (this.#left === 0) this.#readOffset();
-    if (this.#left !== 0 || !this.#reader.isEmpty) {
-      throw this.#bad(`${this.#left} ${isOrAre(this.#left)} missing`);
+    if (this.#changesLeft === 0) this.#readOffset();
+    if (this.#changesLeft !== 0 || !this.#reader.isEmpty) {
+      throw this.#corruptError(`${this.#changesLeft} ${isOrAre(this.#changesLeft)} missing`);
     }
     const table = this.#table;
-    for (const [key, number] of this.#lastOf) {
+    for (const [key, number] of this.#lastChangeByKey) {
       const id = table.find(fromByteString(key));
       if (id === NO_ENTRY || table.entryOf(id).revision !== table.history.revisionOf(number)) {
-        throw this.#bad(`change ${number} is not the latest change of its key`);
+        throw this.#corruptError(`change ${number} is not the latest change of its key`);
       }
-      table.history.wrote(number, id);
+      table.history.setWrittenEntry(number, id);
     }
   }
 
@@ -120,7 +120,7 @@ export class HistoryRestorer {
     const [offset] = this.#reader.peekIntegers(1) ?? [];
     if (offset === undefined) return;
     if (offset === 0 || offset >= this.#revision) {
-      throw this.#bad(
+      throw this.#corruptError(
         `revision ${this.#revision} has an invalid offset of ${offset} from its log index`,
       );
     }
@@ -135,13 +135,15 @@ export class HistoryRestorer {
     const [end = 0, keptFrom = 0, lastRevision = 0, changesMax = 0, bytesMax = 0] = integers;
     const count = integers[5]!;
     if (count > end || lastRevision > this.#revision) {
-      throw this.#bad(`invalid header: ${count} of ${end} changes, up to revision ${lastRevision}`);
+      throw this.#corruptError(
+        `invalid header: ${count} of ${end} changes, up to revision ${lastRevision}`,
+      );
     }
     const bounds = { changesMax, bytesMax };
     const start = end - count;
-    this.#table.history.restoreBeginning({ start, keptFrom, lastRevision, bounds });
+    this.#table.history.restoreHeader({ start, keptFrom, lastRevision, bounds });
     this.#lastRevision = 0;
-    this.#left = count;
+    this.#changesLeft = count;
     return true;
   }
 
@@ -151,7 +153,7 @@ export class HistoryRestorer {
     const [step = 0, op = 0, keyBytes = 0, valueBytes = 0, createRevision = 0] = integers;
     const [age = 0, version = 0, leaseId = 0, deadlineMs = 0] = integers.slice(5);
     if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueBytes > VALUE_BYTES_MAX) {
-      throw this.#bad(
+      throw this.#corruptError(
         `a change has invalid sizes: the key has ${keyBytes} bytes, the value ${valueBytes}`,
       );
     }
@@ -161,7 +163,7 @@ export class HistoryRestorer {
     const { history } = this.#table;
     const isInOrder = revision >= history.keptFrom && revision <= history.lastRevision;
     if (!isInOrder || op > PUT_AFTER_EXPIRY || (version === 0 && op !== PUT)) {
-      throw this.#bad(
+      throw this.#corruptError(
         `the change at revision ${revision} is invalid: kind ${op}, version ${version}`,
       );
     }
@@ -169,7 +171,7 @@ export class HistoryRestorer {
     const key = bytes.subarray(0, keyBytes);
     const name = toByteString(key);
     let previous = NO_ENTRY;
-    const writer = this.#lastOf.get(name);
+    const writer = this.#lastChangeByKey.get(name);
     if (version > 0) {
       const isAttached = leaseId !== 0 || deadlineMs !== 0;
       const until = leaseId === 0 ? { deadlineMs } : { leaseId };
@@ -179,15 +181,15 @@ export class HistoryRestorer {
         version,
         attachment: isAttached ? createAttachment(name, until) : null,
       });
-      if (writer !== undefined) history.wrote(writer, previous);
+      if (writer !== undefined) history.setWrittenEntry(writer, previous);
     }
     const number = history.restore(revision, op, previous);
-    if (op === PUT || op === PUT_AFTER_EXPIRY) this.#lastOf.set(name, number);
-    else this.#lastOf.delete(name);
+    if (op === PUT || op === PUT_AFTER_EXPIRY) this.#lastChangeByKey.set(name, number);
+    else this.#lastChangeByKey.delete(name);
     return true;
   }
 
-  #bad(fault: string): Error {
+  #corruptError(fault: string): Error {
     return badSnapshot(HISTORY_FORMAT, fault);
   }
 }

@@ -93,7 +93,7 @@ export function createAttachment(
 ): KeyAttachment {
   const leaseId = "leaseId" in until ? until.leaseId : 0;
   const deadlineMs = "deadlineMs" in until ? until.deadlineMs : 0;
-  return { key, leaseId, deadlineMs, queuedMs: 0, queuePlace: -1 };
+  return { key, leaseId, deadlineMs, queuedDeadlineMs: 0, heapIndex: -1 };
 }
 
 export class KeyValueLeases implements LeaseIds {
@@ -203,7 +203,7 @@ export class KeyValueLeases implements LeaseIds {
     this.#hash -= hashOf(lease, false);
     lease.deadlineMs = this.#nowMs + lease.ttlMs;
     this.#hash = (this.#hash + hashOf(lease, false)) | 0;
-    this.#leaseQueue.moved(lease);
+    this.#leaseQueue.deadlineChanged(lease);
   }
 
   *revoke(id: Index, removeKey: RemoveKey): LongWork<number> {
@@ -271,7 +271,7 @@ export class KeyValueLeases implements LeaseIds {
     return ids;
   }
 
-  restoreNow(nowMs: LogTimeMs): void {
+  restoreLogTime(nowMs: LogTimeMs): void {
     this.#nowMs = nowMs;
   }
 
@@ -313,8 +313,8 @@ export class KeyValueLeases implements LeaseIds {
       deadlineMs,
       keyCount: 0,
       etcdId: 0n,
-      queuedMs: 0,
-      queuePlace: -1,
+      queuedDeadlineMs: 0,
+      heapIndex: -1,
     };
     this.#leases.set(id, lease);
     this.#hash = (this.#hash + hashOf(lease, false)) | 0;

@@ -67,7 +67,7 @@ export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedErro
   const isFull = fullness === FULL;
   const freeBytes = Math.max(0, quotaBytes - usedBytes) + SLACK_BYTES;
   if (!isFull && bytes.length <= freeBytes) return null;
-  const growth = growthBy(data, bytes);
+  const growth = commandGrowth(data, bytes);
   if (growth === null || (!isFull && growth <= freeBytes)) return null;
   const why = isFull
     ? "the store is full"
@@ -84,19 +84,19 @@ function bytesToFree({ usedBytes, quotaBytes, fullness }: QuotaState): number {
 }
 
 /** Returns how many bytes a command can add, or null if the quota does not apply to it. */
-function growthBy(data: KeyValueData, bytes: Uint8Array): number | null {
+function commandGrowth(data: KeyValueData, bytes: Uint8Array): number | null {
   const command = tryDecode(() => decodeKvCommand(bytes));
   // The state machine will reject the command when it is applied.
   if (command === null) return null;
   switch (command.type) {
     case "put":
-      return growthByPut(data, command);
+      return putGrowth(data, command);
     case "increment":
     case "leaseGrant":
     case "leaseGrantAs":
       return 0;
     case "transaction":
-      return growthBySteps(data, [command]);
+      return stepsGrowth(data, [command]);
     case "delete":
     case "deletePrefix":
     case "leaseKeepAlive":
@@ -112,13 +112,13 @@ function growthBy(data: KeyValueData, bytes: Uint8Array): number | null {
   }
 }
 
-function growthBySteps(data: KeyValueData, steps: readonly KvOperation[]): number | null {
+function stepsGrowth(data: KeyValueData, steps: readonly KvOperation[]): number | null {
   let sum: number | null = null;
   for (const step of steps) {
     let growth: number | null = null;
-    if (step.type === "put") growth = growthByPut(data, step);
+    if (step.type === "put") growth = putGrowth(data, step);
     else if (step.type === "transaction") {
-      const branches = [step.then, step.else].map((branch) => growthBySteps(data, branch));
+      const branches = [step.then, step.else].map((branch) => stepsGrowth(data, branch));
       const growths = branches.filter((branch) => branch !== null);
       if (growths.length > 0) growth = Math.max(...growths);
     }
@@ -127,7 +127,7 @@ function growthBySteps(data: KeyValueData, steps: readonly KvOperation[]): numbe
   return sum;
 }
 
-function growthByPut(
+function putGrowth(
   { table }: KeyValueData,
   { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array | null },
 ): number {

@@ -96,14 +96,14 @@ export class KeyValueRules implements MachineAccess {
 class KeyValueAuthorizer implements MachineAuthorizer {
   readonly #caller: Caller | null;
   readonly #data: () => KeyValueData;
-  readonly #inForce: () => KvAccessResult;
+  readonly #activeRules: () => KvAccessResult;
   /** The rule set from which `#own` was computed. */
   #access: KvAccessResult | null = null;
   #own: readonly KvAccessRule[] = [];
 
-  constructor(caller: Caller | null, data: () => KeyValueData, inForce: () => KvAccessResult) {
+  constructor(caller: Caller | null, data: () => KeyValueData, activeRules: () => KvAccessResult) {
     this.#caller = caller;
-    this.#inForce = inForce;
+    this.#activeRules = activeRules;
     this.#data = data;
   }
 
@@ -163,11 +163,11 @@ class KeyValueAuthorizer implements MachineAuthorizer {
       case "compact":
       case "keepHistory":
       case "raiseRevision":
-        return this.#operate("the history");
+        return this.#requireOperator("the history");
       case "setAccess":
         return { may: "operate", what: "the access rules" };
       case "setQuota":
-        return this.#operate("the quota");
+        return this.#requireOperator("the quota");
       default:
         return unreachable(command);
     }
@@ -189,11 +189,11 @@ class KeyValueAuthorizer implements MachineAuthorizer {
       case "transaction":
         return this.#transaction(query);
       case "history":
-        return this.#operate("the history");
+        return this.#requireOperator("the history");
       case "access":
-        return this.#operate("the access rules");
+        return this.#requireOperator("the access rules");
       case "quota":
-        return this.#operate("the quota");
+        return this.#requireOperator("the quota");
       default:
         return unreachable(query);
     }
@@ -254,7 +254,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
     return isAllowed ? null : { may, what: `all keys of lease ${leaseId}` };
   }
 
-  #operate(what: string): Missing | null {
+  #requireOperator(what: string): Missing | null {
     const isAllowed = this.#rules === null && (this.#caller?.role ?? null) === null;
     return isAllowed ? null : { may: "operate", what };
   }
@@ -277,7 +277,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
 
   /** The rules that apply to this client, or null if the store has no rules at all. */
   get #rules(): readonly KvAccessRule[] | null {
-    const access = this.#inForce();
+    const access = this.#activeRules();
     if (access !== this.#access) {
       this.#access = access;
       this.#own = this.#caller === null ? [] : rulesFor(this.#caller, access.rules);

@@ -220,7 +220,7 @@ export async function restoreKeyValueStore(
   const table = new KeyValueTable();
   const leases = new KeyValueLeases();
   const records = new KeyValueRecords({
-    begin: (nowMs) => leases.restoreNow(nowMs),
+    begin: (nowMs) => leases.restoreLogTime(nowMs),
     lease: (view) => leases.restore(view),
     entry: ({ key, value, createRevision, revision, version, leaseId, deadlineMs }) => {
       const until = leaseId === 0 ? { deadlineMs } : { leaseId };

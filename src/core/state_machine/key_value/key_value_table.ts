@@ -128,7 +128,7 @@ export class KeyValueTable {
     if (found === NO_ENTRY) {
       const fields = { createRevision: revision, revision, version: 1, attachment };
       const id = this.#insert(key, value, fields);
-      if (this.history.isOn) this.#pages.setChange(id, this.history.created(id, revision));
+      if (this.history.isEnabled) this.#pages.setChange(id, this.history.created(id, revision));
     } else {
       const range = { valueStart: 0, valueEnd: value.length };
       this.#overwrite(found, value, range, revision, attachment);
@@ -156,7 +156,7 @@ export class KeyValueTable {
     pages.writeKey(id, keyHash, bytes, keyStart);
     const sum = pages.writeValue(id, bytes, valueStart, valueEnd);
     const fields = this.#newFields(revision, revision, 1, null);
-    if (this.history.isOn) fields.change = this.history.created(id, revision);
+    if (this.history.isEnabled) fields.change = this.history.created(id, revision);
     this.#write(id, sum, fields);
     this.#index.add(keyHash, id);
     this.#order.add(id);
@@ -169,7 +169,7 @@ export class KeyValueTable {
    */
   prefetch(hashes: Int32Array, count: number): number {
     this.#index.prefetch(hashes, count);
-    return this.#pages.touch(hashes, count);
+    return this.#pages.prefetch(hashes, count);
   }
 
   restore(key: Uint8Array, value: Uint8Array, fields: EntryFields): void {
@@ -193,13 +193,13 @@ export class KeyValueTable {
     this.#contentBytes -= pages.contentBytes(id);
     this.#subtractHash(id);
     this.#index.remove(pages.keyHash(id), id);
-    if (this.history.isOn) this.history.removing(id, op, revision);
+    if (this.history.isEnabled) this.history.removing(id, op, revision);
     else this.#order.remove(id);
   }
 
   /** Only allowed without a history, because the history must record each deleted key. */
   clear(): void {
-    assert(!this.history.isOn, "tried to clear the table while its history is active");
+    assert(!this.history.isEnabled, "tried to clear the table while its history is active");
     // Replace the storage instead of clearing it, so that open views can keep reading it.
     this.#pages = new EntryPages();
     this.#index = new KeyIndex(this.#pages);
@@ -208,7 +208,7 @@ export class KeyValueTable {
     this.#hash = 0;
     this.#emptyValuesHash = 0;
     this.#contentBytes = 0;
-    this.history.moveTo({ pages: this.#pages, order: this.#order });
+    this.history.useStorage({ pages: this.#pages, order: this.#order });
   }
 
   /** Returns an empty table that reports the same key count, size and revisions. */
@@ -216,7 +216,7 @@ export class KeyValueTable {
     const placeholder = new KeyValueTable();
     placeholder.#index = new KeyIndex(placeholder.#pages, this.count);
     placeholder.#contentBytes = this.#contentBytes;
-    placeholder.history.standFor(this.history);
+    placeholder.history.copyMetadataFrom(this.history);
     return placeholder;
   }
 
@@ -238,14 +238,14 @@ export class KeyValueTable {
     }
     const cursor = new KeyCursor(pages, this.#order.runs(), keys.key, endOfRange(keys));
     // Another reader can trigger a merge that frees entries that this cursor has yet to visit.
-    pages.hold();
+    pages.pin();
     try {
       for (let id = cursor.next(); id !== NO_ENTRY; id = cursor.next()) {
-        if (isNow) yield pages.isThere(id) ? id : NO_ENTRY;
+        if (isNow) yield pages.isCurrent(id) ? id : NO_ENTRY;
         else yield pages.isDead(id) ? NO_ENTRY : history.versionOf(id, revision);
       }
     } finally {
-      pages.letGo();
+      pages.unpin();
     }
   }
 
@@ -256,19 +256,19 @@ export class KeyValueTable {
     const isNow = revision === 0 || revision >= history.lastRevision;
     const cursor = new KeyCursor(pages, this.#order.runs(), keys.key, endOfRange(keys));
     let count = 0;
-    pages.hold();
+    pages.pin();
     try {
       for (const ids of cursor.rest()) {
         for (const id of ids) {
           const exists = isNow
-            ? pages.isThere(id)
+            ? pages.isCurrent(id)
             : !pages.isDead(id) && history.versionOf(id, revision) !== NO_ENTRY;
           if (exists) count += 1;
         }
         yield;
       }
     } finally {
-      pages.letGo();
+      pages.unpin();
     }
     return count;
   }
@@ -300,7 +300,7 @@ export class KeyValueTable {
     const fields = this.#newFields(pages.createRevision(found), revision, version, attachment);
     this.#contentBytes += valueEnd - valueStart - pages.valueBytes(found);
     this.#subtractHash(found);
-    if (this.history.isOn) fields.change = this.history.overwriting(found, revision);
+    if (this.history.isEnabled) fields.change = this.history.overwriting(found, revision);
     if (pages.fits(found, valueEnd - valueStart)) {
       this.#write(found, pages.writeValue(found, bytes, valueStart, valueEnd), fields);
     } else this.#move(found, bytes.subarray(valueStart, valueEnd), fields);
@@ -348,7 +348,7 @@ export class KeyValueTable {
     this.#index.replace(keyHash, { from, to });
     this.#order.remove(from);
     this.#order.add(to);
-    if (this.history.isOn) this.history.wrote(fields.change, to);
+    if (this.history.isEnabled) this.history.setWrittenEntry(fields.change, to);
   }
 
   /** For an existing entry, the caller must have subtracted the old hash from the table's hash. */
@@ -426,7 +426,7 @@ export class KeyValueView {
     this.count = options.count;
     this.generation = options.generation;
     this.#cursor = new KeyCursor(options.pages, options.runs, FIRST_KEY);
-    options.pages.hold();
+    options.pages.pin();
   }
 
   /** Returns the next entry in key order, or `NO_ENTRY`. It is valid until the table changes. */
@@ -442,7 +442,7 @@ export class KeyValueView {
         this.#lastCopy = copy;
         return copy;
       }
-      const isUnchanged = pages.isThere(id) && pages.generation(id) <= this.generation;
+      const isUnchanged = pages.isCurrent(id) && pages.generation(id) <= this.generation;
       if (!isUnchanged) continue;
       this.#last = id;
       return id;
@@ -469,7 +469,7 @@ export class KeyValueView {
     this.#freeLastCopy();
     for (const copy of this.#copies.values()) this.pages.discard(copy);
     this.#copies.clear();
-    this.pages.letGo();
+    this.pages.unpin();
     this.#options.ended(this);
   }
 

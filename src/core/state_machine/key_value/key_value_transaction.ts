@@ -272,14 +272,14 @@ function* holds(table: KeyValueTable, compare: KvCompare): LongWork<boolean> {
   for (const id of table.walk(compare.keys)) {
     yield;
     if (id === NO_ENTRY) continue;
-    if (!isRelated(table.entryOf(id), compare)) return false;
+    if (!satisfiesCompare(table.entryOf(id), compare)) return false;
     exists = true;
   }
   // A compare on the value always fails for a missing key, even if the operand is empty.
-  return exists || (compare.target !== "value" && isRelated(ABSENT, compare));
+  return exists || (compare.target !== "value" && satisfiesCompare(ABSENT, compare));
 }
 
-function isRelated(entry: typeof ABSENT, compare: KvCompare): boolean {
+function satisfiesCompare(entry: typeof ABSENT, compare: KvCompare): boolean {
   const order = orderOf(entry, compare);
   switch (compare.relation) {
     case "=":

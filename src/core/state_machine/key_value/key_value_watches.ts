@@ -70,16 +70,16 @@ const NO_CURSOR: Cursor = { revision: 0, number: 0 };
 const NO_CHANGES: number[] = [];
 
 /** A list item that stores its own index, so that removal takes constant time. */
-interface Listed {
+interface IndexedItem {
   at: number;
 }
 
-function addTo<Item extends Listed>(list: Item[], item: Item): void {
+function addTo<Item extends IndexedItem>(list: Item[], item: Item): void {
   item.at = list.length;
   list.push(item);
 }
 
-function removeFrom<Item extends Listed>(list: Item[], item: Item): void {
+function removeFrom<Item extends IndexedItem>(list: Item[], item: Item): void {
   const last = list.pop()!;
   if (last === item) return;
   list[item.at] = last;
@@ -119,7 +119,7 @@ class Topic {
 }
 
 /** Watches that have the same reader, the same topic and the same cursor. */
-class WatchGroup implements Listed {
+class WatchGroup implements IndexedItem {
   readonly topic: Topic;
   readonly reader: WatchReader;
   readonly watches: Watch[] = [];
@@ -135,7 +135,7 @@ class WatchGroup implements Listed {
   }
 }
 
-class Watch implements WatchHandle, Listed {
+class Watch implements WatchHandle, IndexedItem {
   readonly requestId: number;
   /** Null after the watch has ended. */
   group: WatchGroup | null = null;
@@ -163,34 +163,34 @@ class Watch implements WatchHandle, Listed {
 
 export type WatchedHistory = Pick<
   KeyValueHistory,
-  | "isOn"
+  | "isEnabled"
   | "lastRevision"
   | "keptFrom"
   | "start"
   | "end"
-  | "firstOf"
+  | "firstChangeFrom"
   | "revisionOf"
   | "keyOf"
   | "change"
   | "watchedFrom"
-  | "beforeForget"
+  | "beforeCompact"
 >;
 
 export class KeyValueWatches implements MachineWatches {
   readonly #historyOf: () => WatchedHistory;
   readonly #lastCommandOf: () => Index;
   readonly #assertLoaded: () => void;
-  readonly #changesAtOnce: number;
+  readonly #changesPerPass: number;
   readonly #topics = new Map<string, Topic>();
   readonly #keys = new WatchedKeys<Topic>();
   #count = 0;
-  readonly #countOf = new Map<WatchReader, number>();
+  readonly #watchCountByReader = new Map<WatchReader, number>();
   #bytes = 0;
   #sentCount = 0;
   /** The cursor that all synced watches share. */
   #synced = NO_CURSOR;
   readonly #unsynced = new Map<WatchReader, Set<WatchGroup>>();
-  readonly #future = new Set<WatchGroup>();
+  readonly #futureGroups = new Set<WatchGroup>();
   /** The position of the running catch-up pass, if any. */
   #pass: Cursor | null = null;
   /** The number of the current catch-up pass. */
@@ -203,7 +203,7 @@ export class KeyValueWatches implements MachineWatches {
     result: NO_BYTES,
   };
   /** Delivers the changes before `end`, which the history is about to discard. */
-  readonly #beforeForget = (end: number): void => {
+  readonly #beforeCompact = (end: number): void => {
     if (end === this.#synced.number) return;
     this.#sendSynced({ revision: this.#historyOf().revisionOf(end - 1) + 1, number: end });
   };
@@ -214,20 +214,20 @@ export class KeyValueWatches implements MachineWatches {
    */
   constructor(
     historyOf: () => WatchedHistory,
-    { lastCommandOf, assertLoaded = () => {}, changesAtOnce = CATCH_UP_CHANGES }: {
+    { lastCommandOf, assertLoaded = () => {}, changesPerPass = CATCH_UP_CHANGES }: {
       readonly lastCommandOf: () => Index;
       readonly assertLoaded?: () => void;
-      readonly changesAtOnce?: number;
+      readonly changesPerPass?: number;
     },
   ) {
     this.#historyOf = historyOf;
     this.#lastCommandOf = lastCommandOf;
     this.#assertLoaded = assertLoaded;
-    this.#changesAtOnce = changesAtOnce;
+    this.#changesPerPass = changesPerPass;
   }
 
   get isOn(): boolean {
-    return this.#historyOf().isOn;
+    return this.#historyOf().isEnabled;
   }
 
   get count(): number {
@@ -280,7 +280,7 @@ export class KeyValueWatches implements MachineWatches {
     }
     watch.join(this.#groupFrom(from, this.#topicOf(name, wanted), reader));
     this.#count += 1;
-    this.#countOf.set(reader, (this.#countOf.get(reader) ?? 0) + 1);
+    this.#watchCountByReader.set(reader, (this.#watchCountByReader.get(reader) ?? 0) + 1);
     this.#bytes += bytes;
     this.#sendProgress(watch, reader, from - 1);
     return watch;
@@ -300,9 +300,9 @@ export class KeyValueWatches implements MachineWatches {
     watch.group = null;
     removeFrom(group.watches, watch);
     this.#count -= 1;
-    const leftCount = this.#countOf.get(group.reader)! - 1;
-    if (leftCount > 0) this.#countOf.set(group.reader, leftCount);
-    else this.#countOf.delete(group.reader);
+    const leftCount = this.#watchCountByReader.get(group.reader)! - 1;
+    if (leftCount > 0) this.#watchCountByReader.set(group.reader, leftCount);
+    else this.#watchCountByReader.delete(group.reader);
     this.#bytes -= bytesOf(group.topic.name);
     if (group.watches.length === 0) this.#removeGroup(group);
     if (this.#count === 0) this.#historyOf().watchedFrom = Infinity;
@@ -333,7 +333,7 @@ export class KeyValueWatches implements MachineWatches {
     const isCompacted = this.#pass !== null && this.#pass.number < history.start;
     const pass = isCompacted ? this.#beginPass(history) : this.#pass ?? this.#beginPass(history);
     if (pass === null) return false;
-    const end = Math.min(pass.number + this.#changesAtOnce, this.#synced.number);
+    const end = Math.min(pass.number + this.#changesPerPass, this.#synced.number);
     const topics = this.#collect(pass.number, end, ({ unsynced }) => unsynced.length > 0);
     const next = end === this.#synced.number
       ? this.#synced
@@ -358,10 +358,10 @@ export class KeyValueWatches implements MachineWatches {
     const result = encodeProgress(revision);
     const named = new Set([
       ...this.#unsynced.keys(),
-      ...[...this.#future].map((one) => one.reader),
+      ...[...this.#futureGroups].map((one) => one.reader),
     ]);
     // If all watches of a reader are synced, the notification need not list them.
-    for (const reader of [...this.#countOf.keys()]) {
+    for (const reader of [...this.#watchCountByReader.keys()]) {
       if (!named.has(reader) && reader.toldAll?.(result) !== true) named.add(reader);
     }
     if (named.size === 0) return;
@@ -387,7 +387,7 @@ export class KeyValueWatches implements MachineWatches {
         for (const group of [...topic.synced]) this.#markUnsynced(group, synced);
       }
     }
-    for (const group of this.#future) {
+    for (const group of this.#futureGroups) {
       const { revision } = group.position!;
       const isNext = revision === next.revision && revision > history.lastRevision;
       if (isNext) this.#markSynced(group);
@@ -401,7 +401,7 @@ export class KeyValueWatches implements MachineWatches {
       this.#removeUnsynced(group);
       this.#addUnsynced(group, {
         revision,
-        number: isLost ? synced.number : history.firstOf(revision),
+        number: isLost ? synced.number : history.firstChangeFrom(revision),
       });
     }
   }
@@ -410,7 +410,7 @@ export class KeyValueWatches implements MachineWatches {
     this.#synced = position;
     const history = this.#historyOf();
     history.watchedFrom = position.number;
-    history.beforeForget = this.#beforeForget;
+    history.beforeCompact = this.#beforeCompact;
   }
 
   /** Includes the groups whose readers can accept messages. Returns null if there are none. */
@@ -522,7 +522,9 @@ export class KeyValueWatches implements MachineWatches {
 
   #groupFrom(revision: Index, topic: Topic, reader: WatchReader): WatchGroup {
     const synced = this.#synced;
-    const number = revision > synced.revision ? Infinity : this.#historyOf().firstOf(revision);
+    const number = revision > synced.revision
+      ? Infinity
+      : this.#historyOf().firstChangeFrom(revision);
     if (number === synced.number) {
       const found = topic.synced.find((group) => group.reader === reader);
       if (found !== undefined) return found;
@@ -555,7 +557,7 @@ export class KeyValueWatches implements MachineWatches {
     group.pass = 0;
     addTo(topic.unsynced, group);
     const groups = this.#unsynced.get(reader);
-    if (position.number === Infinity) this.#future.add(group);
+    if (position.number === Infinity) this.#futureGroups.add(group);
     else if (groups === undefined) this.#unsynced.set(reader, new Set([group]));
     else groups.add(group);
   }
@@ -563,7 +565,7 @@ export class KeyValueWatches implements MachineWatches {
   #removeUnsynced(group: WatchGroup): void {
     const { topic, reader } = group;
     removeFrom(topic.unsynced, group);
-    if (this.#future.delete(group)) return;
+    if (this.#futureGroups.delete(group)) return;
     const groups = this.#unsynced.get(reader)!;
     groups.delete(group);
     if (groups.size === 0) this.#unsynced.delete(reader);

@@ -150,7 +150,7 @@ export interface KeptState {
  * the same state.
  * @throws {RefusedError} If too few indexes would remain.
  */
-export function leapFrom(lastIndex: Index, above: Index = 0): Index {
+export function indexAfterRestore(lastIndex: Index, above: Index = 0): Index {
   const leaps = Math.max(1, Math.floor((above - lastIndex) / INDEX_LEAP) + 1);
   const index = lastIndex + leaps * INDEX_LEAP;
   // Leave enough indexes for future writes.

@@ -1,12 +1,12 @@
 /** Advice for a user who passes the data files of etcd. */
-import { byCommand, type Words } from "../../../base/advice.ts";
+import { cliOnlyAdvice, type Words } from "../../../base/advice.ts";
 
 const FROM_ETCD_COPY = "copy the directory that holds member/ to COPY, then " +
   "etcd --data-dir COPY --force-new-cluster, and raft import --from-etcd 127.0.0.1:2379";
 
 export const ETCD_DIRECTORY_FIX: readonly Words[] = [
-  byCommand("import the keys while that etcd is running", "raft import --from-etcd HOST:PORT"),
-  byCommand("or, if that etcd is stopped", FROM_ETCD_COPY),
+  cliOnlyAdvice("import the keys while that etcd is running", "raft import --from-etcd HOST:PORT"),
+  cliOnlyAdvice("or, if that etcd is stopped", FROM_ETCD_COPY),
 ];
 
 /** Unlike a snapshot, a member's database has no checksum and may lack the latest writes. */

@@ -59,7 +59,7 @@ interface HardStateCopy {
   readonly position: number;
   readonly found: SavedState | string;
   /** The file offset of the first non-zero byte in the padding after the copy. */
-  readonly strayAt: number | null;
+  readonly strayByteOffset: number | null;
 }
 
 /** `newest` is null if both copies are invalid. */
@@ -184,7 +184,7 @@ export async function readHardState(file: File): Promise<HardStateReading> {
     // The length of an invalid copy is unknown, so check the padding only after its sector.
     const end = typeof found === "string" ? SECTOR_BYTES : Number(checkedBytes(MAGIC, bytes));
     const stray = block.findIndex((byte, at) => at >= end && byte !== 0);
-    copies.push({ name, position, found, strayAt: stray < 0 ? null : position + stray });
+    copies.push({ name, position, found, strayByteOffset: stray < 0 ? null : position + stray });
   }
   let newest: HardStateReading["newest"] = null;
   for (const { found } of copies) {
@@ -208,17 +208,17 @@ async function recover(file: File): Promise<Recovered> {
   const block = new Uint8Array(BLOCK_BYTES);
   block.set(copy);
   const notes: string[] = [];
-  for (const { name, position, found, strayAt } of copies) {
+  for (const { name, position, found, strayByteOffset } of copies) {
     // Rewrite valid copies too, because readable data may not be durable after a kill or a failed
     // sync. The copy's sector is written atomically, even if the write includes the padding.
-    file.write([strayAt === null ? copy : block], position);
+    file.write([strayByteOffset === null ? copy : block], position);
     await syncFile(file);
     // An outdated copy is not reported, because it is normal after a crash during a save.
     if (typeof found === "string") {
       notes.push(
         `Copy ${name} of the hard state was damaged (${found}): restored it from the other copy`,
       );
-    } else if (strayAt !== null) {
+    } else if (strayByteOffset !== null) {
       notes.push(`Cleared unexpected non-zero bytes after copy ${name} of the hard state`);
     }
   }

@@ -30,7 +30,7 @@ export class OwnDirectory {
   readonly runtime: Runtime;
   /** Called with a description when the directory disappears, and with null when it is back. */
   changed: (loss: string | null) => void = () => {};
-  readonly #system: Runtime;
+  readonly #systemRuntime: Runtime;
   readonly #path: string;
   readonly #instanceId: string;
   #anchor: Anchor | null = null;
@@ -46,7 +46,7 @@ export class OwnDirectory {
 
   constructor(runtime: Runtime, path: string, instanceId: string) {
     const { name, version, network, clock, random } = runtime;
-    this.#system = runtime;
+    this.#systemRuntime = runtime;
     this.#path = path;
     this.#instanceId = instanceId;
     this.runtime = { name, version, network, clock, random, files: this.#files() };
@@ -61,7 +61,7 @@ export class OwnDirectory {
   }
 
   /** Returns what happened to the directory, or null if it is not known to have moved. */
-  async look(): Promise<string | null> {
+  async check(): Promise<string | null> {
     this.#checkCount += 1;
     const number = this.#checkCount;
     const fault = await this.#fault();
@@ -77,12 +77,12 @@ export class OwnDirectory {
   async #fault(): Promise<string | null> {
     const [isInPlace, stamp = null] = await Promise.all([
       this.#anchor?.isInPlace(),
-      this.#system.files.stamp?.(identityPath(this.#path)),
+      this.#systemRuntime.files.stamp?.(identityPath(this.#path)),
     ]);
     if (isInPlace !== false && stamp !== null && stamp === this.#ownStamp) return null;
     const replaced = "was replaced by another directory while the node was running";
     try {
-      const found = await readIdentity(this.#system, this.#path);
+      const found = await readIdentity(this.#systemRuntime, this.#path);
       if (isInPlace === false || found.instanceId !== this.#instanceId) return replaced;
       this.#ownStamp = stamp;
       return null;
@@ -92,27 +92,27 @@ export class OwnDirectory {
     }
   }
 
-  async #check(path: string): Promise<void> {
+  async #throwIfLost(path: string): Promise<void> {
     if (!this.#isHeld) return;
     const isInPlace = this.#loss === null ? await this.#anchor?.isInPlace() ?? null : null;
     if (isInPlace === true) return;
-    const loss = await this.look();
+    const loss = await this.check();
     if (loss !== null) throw new LostDirectoryError(path, loss);
   }
 
   /** Checks again if a file is missing, because the directory may have disappeared in between. */
   async #within<T>(path: string, call: () => Promise<T>): Promise<T> {
-    await this.#check(path);
+    await this.#throwIfLost(path);
     try {
       return await call();
     } catch (error) {
-      if (isMissing(error)) await this.#check(path);
+      if (isMissing(error)) await this.#throwIfLost(path);
       throw error;
     }
   }
 
   #files(): FileSystem {
-    const { files } = this.#system;
+    const { files } = this.#systemRuntime;
     return {
       open: (path, mode) => this.#within(path, () => files.open(path, mode)),
       readDirectory: (path) => this.#within(path, () => files.readDirectory(path)),

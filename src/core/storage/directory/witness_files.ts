@@ -6,7 +6,7 @@ import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 /** A base snapshot is the snapshot of a witness. */
 export const BASE_TEXT = "a witness snapshot, which contains no application data";
 
-export function refuseBase(path: string, { isBase }: SnapshotMeta): void {
+export function refuseWitnessSnapshot(path: string, { isBase }: SnapshotMeta): void {
   if (isBase !== true) return;
   throw new RefusedError(`Cannot use "${path}": it is ${BASE_TEXT}`, [], {
     fix: ["use a backup, or a snapshot from the data directory of a server"],

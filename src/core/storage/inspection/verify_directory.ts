@@ -185,7 +185,7 @@ class Verifier {
     const reading = await this.#orProblem(at, () => readHardStateCopies(this.#runtime, this.#path));
     if (reading === null) return null;
     const isHarmless = reading.newest !== null;
-    for (const { name, position, found, strayAt } of reading.copies) {
+    for (const { name, position, found, strayByteOffset } of reading.copies) {
       if (typeof found === "string") {
         const outcome = isHarmless
           ? "the other copy is intact, and replaces it when the node starts"
@@ -193,9 +193,9 @@ class Verifier {
         const message = `copy ${name} is damaged: ${found}; ${outcome}`;
         this.#add({ ...at, offset: position, isHarmless, message });
       }
-      if (strayAt === null) continue;
+      if (strayByteOffset === null) continue;
       const message = `there are unexpected non-zero bytes after copy ${name}`;
-      this.#add({ ...at, offset: strayAt, kind: "stray_bytes", isHarmless, message });
+      this.#add({ ...at, offset: strayByteOffset, kind: "stray_bytes", isHarmless, message });
     }
     return reading.newest?.state ?? null;
   }

@@ -94,7 +94,7 @@ export class SegmentedLog implements Log {
   readonly #queue = new WorkQueue();
   readonly #window = new ReadWindow();
   /** The new first index while a truncation past the end of the log is pending. */
-  #startsAt: Index | null = null;
+  #pendingFirstIndex: Index | null = null;
   #lastIndex: Index;
   /** The last index that has been written to a file, synced or not. */
   #writtenIndex: Index;
@@ -104,7 +104,7 @@ export class SegmentedLog implements Log {
   #isNotifying = false;
   /** True while a write unit or an operation is in progress. Nothing else may modify the files. */
   #isBusy = false;
-  readonly #space: SpaceWatch;
+  readonly #spaceWatch: SpaceWatch;
   #needsSpace = false;
   #shortageChanged: (() => void) | null = null;
   #preparesSpares = false;
@@ -117,7 +117,7 @@ export class SegmentedLog implements Log {
     this.#store = files.store;
     this.#isOftenEmptied = files.isOftenEmptied;
     this.#store.spares.onPrepared = (error) => this.#prepared(error);
-    this.#space = new SpaceWatch(runtime, {
+    this.#spaceWatch = new SpaceWatch(runtime, {
       directory: files.path,
       retry: () => this.#prepareSpare(),
       changed: () => this.#shortageChanged?.(),
@@ -163,7 +163,7 @@ export class SegmentedLog implements Log {
 
   /** The index of the first stored entry. */
   get firstIndex(): Index {
-    return this.#startsAt ?? this.#segments[0]!.firstIndex;
+    return this.#pendingFirstIndex ?? this.#segments[0]!.firstIndex;
   }
 
   /** The index of the last appended entry. */
@@ -197,7 +197,7 @@ export class SegmentedLog implements Log {
 
   /** The reason why the next segment cannot be allocated, or null. */
   get shortage(): LogShortage | null {
-    return this.#space.shortage;
+    return this.#spaceWatch.shortage;
   }
 
   /**
@@ -212,7 +212,7 @@ export class SegmentedLog implements Log {
   keepFree(bytes: number): void {
     assert(bytes >= 0, () => `cannot reserve a negative number of bytes: ${bytes}`);
     this.#store.spares.keptFreeBytes = bytes;
-    if (this.#space.shortage !== null) this.#prepareSpare();
+    if (this.#spaceWatch.shortage !== null) this.#prepareSpare();
   }
 
   /** Appends records without waiting. */
@@ -282,7 +282,7 @@ export class SegmentedLog implements Log {
     }
     const lastIndex = firstIndexKept - 1;
     this.#pending.truncateSuffix(0);
-    this.#startsAt = firstIndexKept;
+    this.#pendingFirstIndex = firstIndexKept;
     this.#lastIndex = lastIndex;
     this.#writtenIndex = lastIndex;
     this.#durableIndex = lastIndex;
@@ -338,7 +338,7 @@ export class SegmentedLog implements Log {
     this.#isClosed = true;
     if (this.#isBusy) await new Promise<void>((resolve) => this.#onIdle = resolve);
     assert(!this.#isBusy, "another log operation is in progress");
-    this.#space.close();
+    this.#spaceWatch.close();
     const closed = this.#failure ??
       new StorageError("Cannot complete the operation because the log is closed");
     this.#queue.fail(closed);
@@ -369,8 +369,8 @@ export class SegmentedLog implements Log {
       this.#run(next);
     } else if (hasSpace && (this.#queue.hasSync || this.#pending.bytes >= UNIT_BYTES_MAX)) {
       if (this.#pending.bytes > 0) this.#writeUnit();
-    } else if (hasSpace && this.#space.shortage !== null && this.#store.spares.isReady) {
-      this.#space.succeeded();
+    } else if (hasSpace && this.#spaceWatch.shortage !== null && this.#store.spares.isReady) {
+      this.#spaceWatch.succeeded();
     }
   }
 
@@ -402,8 +402,8 @@ export class SegmentedLog implements Log {
 
   /** Handles the result of preallocating the next segment. */
   #prepared(error: NoSpaceError | null): void {
-    if (error !== null) return this.#space.failed(error);
-    if (!this.#needsSpace) return this.#space.succeeded();
+    if (error !== null) return this.#spaceWatch.failed(error);
+    if (!this.#needsSpace) return this.#spaceWatch.succeeded();
     this.#needsSpace = false;
     this.#pump();
   }
@@ -457,7 +457,7 @@ export class SegmentedLog implements Log {
     this.#isBusy = false;
     if (this.#mayWait(error)) {
       this.#needsSpace = true;
-      this.#space.failed(error);
+      this.#spaceWatch.failed(error);
     } else if (error !== null) this.#fail(error);
     this.#pump();
     if (!this.#isBusy && this.#onIdle !== null) this.#onIdle();
@@ -504,7 +504,7 @@ export class SegmentedLog implements Log {
     // If the log is being emptied for a restart, an earlier compaction may meanwhile have removed
     // the segments from `requested` on. The restart that follows sets the first index.
     const { firstIndex } = this.#segments[0]!;
-    const restartsLater = this.#startsAt !== null && this.#startsAt > firstIndex;
+    const restartsLater = this.#pendingFirstIndex !== null && this.#pendingFirstIndex > firstIndex;
     const lastIndexKept = restartsLater ? Math.max(requested, firstIndex - 1) : requested;
     const at = this.#segments.findIndex(({ lastIndex }) => lastIndex > lastIndexKept);
     if (at < 0) return;
@@ -512,7 +512,7 @@ export class SegmentedLog implements Log {
     // While a truncation past the end is pending, `#writtenIndex` includes all indexes before the
     // new start.
     assert(
-      this.#writtenIndex <= lastIndexKept || this.#startsAt !== null,
+      this.#writtenIndex <= lastIndexKept || this.#pendingFirstIndex !== null,
       () =>
         `truncating to index ${lastIndexKept} would remove ` +
         `entries written up to ${this.#writtenIndex}`,
@@ -559,7 +559,7 @@ export class SegmentedLog implements Log {
     const options = { firstIndex, previousChecksum: 0, startsLog: true, recordBytes: 0 };
     const segment = await this.#store.create(options);
     const old = this.#segments.splice(0, this.#segments.length, segment);
-    if (this.#startsAt === firstIndex) this.#startsAt = null;
+    if (this.#pendingFirstIndex === firstIndex) this.#pendingFirstIndex = null;
     await this.#store.remove(old.map(({ name }) => name));
     for (const before of old) await before.retire();
     this.#prepareSpare();

@@ -61,7 +61,7 @@ import {
 } from "../../wire/messages/storage_codec.ts";
 import type { RecoveryRecord } from "../../../base/recovery_record.ts";
 import { type DataDirectory, openDataDirectory } from "../directory/data_directory.ts";
-import { type KeptState, leapFrom } from "../directory/directory_steps.ts";
+import { indexAfterRestore, type KeptState } from "../directory/directory_steps.ts";
 import type { HardStateFile } from "../directory/hard_state_file.ts";
 import { readTlsFlags } from "../directory/tls_settings_file.ts";
 import { refuseWitness } from "../directory/witness_files.ts";
@@ -87,7 +87,7 @@ interface RecoverOptions {
   /**
    * Computes another such bound from the stored state, whose revisions can exceed the log indexes.
    */
-  readonly aboveOf?: (kept: KeptState) => Promise<Index>;
+  readonly revisionFloorOf?: (kept: KeptState) => Promise<Index>;
   readonly segmentBytes?: number;
 }
 
@@ -160,8 +160,8 @@ export async function recoverDirectory(
       tlsFlags: await readTlsFlags(runtime.files, path),
     });
     const snapshotFile = snapshot === null ? null : snapshotPath(path, snapshot, "snapshot");
-    const given = await options.aboveOf?.({ snapshotFile, log }) ?? 0;
-    const renumberTo = leapFrom(extent.lastIndex, Math.max(options.above ?? 0, given));
+    const given = await options.revisionFloorOf?.({ snapshotFile, log }) ?? 0;
+    const renumberTo = indexAfterRestore(extent.lastIndex, Math.max(options.above ?? 0, given));
     return await apply(runtime, parts, { ...extent, renumberTo });
   } finally {
     for (const part of opened) await part.close();

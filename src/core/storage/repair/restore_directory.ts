@@ -2,9 +2,9 @@
  * Creates the data directory of the first node of a new cluster from a snapshot file.
  *
  * The new cluster gets a new id, so that no member of the old cluster can take part in it. Its log
- * starts at an index that the old cluster cannot have used (`leapFrom`). The state machine jumps to
- * the new revision when the node first starts (restore_state.ts). The node's address is left empty,
- * and the node sets it after becoming leader.
+ * starts at an index that the old cluster cannot have used (`indexAfterRestore`). The state machine
+ * jumps to the new revision when the node first starts (restore_state.ts). The node's address is
+ * left empty, and the node sets it after becoming leader.
  *
  * # Crash safety
  *
@@ -36,8 +36,8 @@ import {
 } from "../../../base/types.ts";
 import {
   CREATING_MARK,
+  indexAfterRestore,
   type KeptState,
-  leapFrom,
   makeHardState,
   makeSubdirectories,
   NEW_IDENTITY,
@@ -49,7 +49,7 @@ import {
   withLock,
 } from "../directory/directory_steps.ts";
 import { writeIdentity } from "../directory/identity_file.ts";
-import { refuseBase } from "../directory/witness_files.ts";
+import { refuseWitnessSnapshot } from "../directory/witness_files.ts";
 import { createLog } from "../log/log_recovery.ts";
 import { type BackupProgress, verifyBackup } from "../snapshots/snapshot_file.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
@@ -75,7 +75,7 @@ export interface RestoreOptions {
   /** New revisions must be higher than this, which an earlier restore may have used. */
   readonly above?: Index;
   /** Computes another such bound from the snapshot, whose revisions can exceed the log indexes. */
-  readonly aboveOf?: (kept: KeptState) => Promise<Index>;
+  readonly revisionFloorOf?: (kept: KeptState) => Promise<Index>;
   readonly segmentBytes?: number;
   readonly onProgress?: (step: "verify" | "copy", progress: BackupProgress) => void;
 }
@@ -110,10 +110,13 @@ export async function restoreDirectory(
   // listed is created or reported below.
   if (await files.readDirectory(path).then(() => true, () => false)) await checkEmpty(files, path);
   const verified = await verifyBackup(runtime, file, (progress) => onProgress("verify", progress));
-  refuseBase(file, verified.meta);
+  refuseWitnessSnapshot(file, verified.meta);
   checkFormatVersion(file, verified.meta.configuration.format, FORMAT_MAX);
-  const given = await options.aboveOf?.({ snapshotFile: file, log: null }) ?? 0;
-  const revision = leapFrom(verified.meta.lastIncludedIndex, Math.max(options.above ?? 0, given));
+  const given = await options.revisionFloorOf?.({ snapshotFile: file, log: null }) ?? 0;
+  const revision = indexAfterRestore(
+    verified.meta.lastIncludedIndex,
+    Math.max(options.above ?? 0, given),
+  );
   await files.makeDirectory(path);
   // Check before locking too, so that no lock file is left in an unrelated directory.
   await checkEmpty(files, path);

@@ -188,12 +188,12 @@ export function repairPeersOf({ identity, log, snapshots }: DirectoryReport): Re
     isAlone: halves.flat().every(({ id }) => id === nodeId),
     areMajority: hasQuorum(configuration, (id) => id !== nodeId),
     numbers: `${
-      halves.map((half) => numbersOf(half, nodeId)).join(", and ")
+      halves.map((half) => describeQuorum(half, nodeId)).join(", and ")
     }, according to ${source}`,
   };
 }
 
-function numbersOf(voters: readonly Member[], nodeId: NodeId): string {
+function describeQuorum(voters: readonly Member[], nodeId: NodeId): string {
   const others = voters.filter(({ id }) => id !== nodeId).length;
   const count = counted(voters.length, "voter");
   return `without node ${nodeId}, ${others} of ${count} would be left, and ` +

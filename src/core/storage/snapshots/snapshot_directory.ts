@@ -237,14 +237,14 @@ export class SnapshotDirectory implements SnapshotStore {
     assert(!this.#isClosed, () => `"${this.#path}" is closed`);
     const current = this.#receiver;
     const { snapshotId, lastIncludedIndex, totalBytes } = reception;
-    const isSame = current !== null && !current.isOver && current.snapshotId === snapshotId &&
+    const isSame = current !== null && !current.hasEnded && current.snapshotId === snapshotId &&
       current.lastIncludedIndex === lastIncludedIndex && current.totalBytes === totalBytes;
     if (isSame) {
       await this.#checkSpace(current);
       return current;
     }
     try {
-      if (current !== null && !current.isOver) await current.abort();
+      if (current !== null && !current.hasEnded) await current.abort();
       this.#receiver = null;
       const name: SnapshotName = { snapshotId, lastIncludedIndex, state: "receiving" };
       const wanted = snapshotName(name);

@@ -42,7 +42,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   #syncedBytes = 0;
   /** The sync in progress. It never rejects. */
   #syncing: Promise<unknown> | null = null;
-  #isOver = false;
+  #hasEnded = false;
 
   /** Starts at offset 0. Call {@linkcode SnapshotFileReceiver.resume} to reuse data in the file. */
   constructor(options: SnapshotFileReceiverOptions) {
@@ -59,8 +59,8 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   }
 
   /** True after the transfer has finished, failed, been aborted or been closed. */
-  get isOver(): boolean {
-    return this.#isOver;
+  get hasEnded(): boolean {
+    return this.#hasEnded;
   }
 
   /** Keeps the complete, valid parts that an earlier process received, and truncates the rest. */
@@ -95,7 +95,9 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
       offset === this.#storedBytes,
       () => `the write is at offset ${offset}, expected ${this.#storedBytes}`,
     );
-    if (this.#isOver) throw new StorageError("Cannot continue a snapshot transfer that has ended");
+    if (this.#hasEnded) {
+      throw new StorageError("Cannot continue a snapshot transfer that has ended");
+    }
     try {
       if (offset + bytes.length > this.totalBytes) {
         throw new ProtocolError(`it has more than ${this.totalBytes} bytes`);
@@ -112,7 +114,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   }
 
   async finish(): Promise<StoredSnapshot> {
-    if (this.#isOver) throw new StorageError("Cannot finish a snapshot transfer that has ended");
+    if (this.#hasEnded) throw new StorageError("Cannot finish a snapshot transfer that has ended");
     assert(this.#syncing === null, "tried to finish the transfer during a sync");
     try {
       const { meta } = this.#scanner;
@@ -133,8 +135,8 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   }
 
   async close(): Promise<void> {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     await this.#syncing;
     await this.#options.file.close();
   }

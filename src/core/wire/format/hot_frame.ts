@@ -11,7 +11,7 @@
  *      0  segment table: one segment, its size in words
  *      8  root pointer: the root struct follows, 2 words of data and 1 pointer
  *     16  checksum (32 bits), union tag (16 bits), zero (16 bits)
- *     24  term or request id
+ *     24  term or correlation id
  *     32  pointer: the struct of the union member follows
  *     40  that struct: data words, then pointers, then the pointer targets in order
  * ```
@@ -101,7 +101,7 @@ export function holdsMember(frame: Uint8Array, member: Member): boolean {
     (frame[TAG_OFFSET]! | (frame[TAG_OFFSET + 1]! << 8)) === member.tag;
 }
 
-/** Reads the term or request id. The caller must reject a value above `INTEGER_MAX`. */
+/** Reads the term or correlation id. The caller must reject a value above `INTEGER_MAX`. */
 export function envelopeId(frame: Uint8Array): number {
   return getUint64(frame, 24);
 }

@@ -51,7 +51,7 @@ import type {
   QueryResponse,
   WatchResponse,
 } from "./client_messages.ts";
-import { CONSISTENCIES, MESSAGES, readRequestIds } from "./client_tables.ts";
+import { CONSISTENCIES, MESSAGES, readCorrelationIds } from "./client_tables.ts";
 import { fillHandshake, readHandshake } from "./hello_codec.ts";
 
 const PROPOSE: Member = { tag: Which.PROPOSE, size: structSize(0, 2) };
@@ -131,7 +131,7 @@ function writePropose(target: ByteBuilder, request: ProposeRequest): void {
     assert(false, `the command id has ${commandId.length} bytes, expected 16`);
   }
   const frameBytes = PROPOSE_COMMAND_OFFSET + paddedBytes(command.length);
-  const offset = startFrame(target, frameBytes, PROPOSE, request.requestId);
+  const offset = startFrame(target, frameBytes, PROPOSE, request.correlationId);
   const bytes = target.bytes;
   putUint32(bytes, offset + 40, (1 << 2) | 1);
   putUint32(bytes, offset + 44, byteListSize(ID_BYTES));
@@ -144,8 +144,8 @@ function writePropose(target: ByteBuilder, request: ProposeRequest): void {
 
 function readPropose(frame: Uint8Array): ProposeRequest | null {
   if (frame.length < PROPOSE_COMMAND_OFFSET || !holdsMember(frame, PROPOSE)) return null;
-  const requestId = envelopeId(frame);
-  if (requestId > INTEGER_MAX) return null;
+  const correlationId = envelopeId(frame);
+  if (correlationId > INTEGER_MAX) return null;
   if (getUint32(frame, 40) !== 5 || getUint32(frame, 44) !== byteListSize(ID_BYTES)) return null;
   const high = getUint32(frame, 52);
   const end = PROPOSE_COMMAND_OFFSET + (high >>> 3);
@@ -153,7 +153,7 @@ function readPropose(frame: Uint8Array): ProposeRequest | null {
   if (PROPOSE_COMMAND_OFFSET + paddedBytes(high >>> 3) !== frame.length) return null;
   const commandId = frame.subarray(PROPOSE_ID_OFFSET, PROPOSE_COMMAND_OFFSET);
   const command = frame.subarray(PROPOSE_COMMAND_OFFSET, end);
-  return { type: "propose", requestId, commandId, command };
+  return { type: "propose", correlationId, commandId, command };
 }
 
 function writeQuery(target: ByteBuilder, request: QueryRequest): void {
@@ -161,7 +161,7 @@ function writeQuery(target: ByteBuilder, request: QueryRequest): void {
   const consistency = CONSISTENCIES.indexOf(request.consistency);
   if (consistency < 0) assert(false, `"${request.consistency}" is not a consistency level`);
   const frameBytes = QUERY_OFFSET + paddedBytes(query.length);
-  const offset = startFrame(target, frameBytes, QUERY, request.requestId);
+  const offset = startFrame(target, frameBytes, QUERY, request.correlationId);
   const bytes = target.bytes;
   bytes[offset + 40] = consistency;
   putInteger(bytes, offset + 48, wholeMs(request.maxAgeMs));
@@ -173,20 +173,20 @@ function writeQuery(target: ByteBuilder, request: QueryRequest): void {
 
 function readQuery(frame: Uint8Array): QueryRequest | null {
   if (frame.length < QUERY_OFFSET || !holdsMember(frame, QUERY)) return null;
-  const requestId = envelopeId(frame);
-  if (requestId > INTEGER_MAX) return null;
+  const correlationId = envelopeId(frame);
+  if (correlationId > INTEGER_MAX) return null;
   const consistency = CONSISTENCIES[getUint32(frame, 40)];
   const maxAgeMs = getUint64(frame, 48);
   const count = lastBytesCount(frame, 56);
   if (consistency === undefined || maxAgeMs > INTEGER_MAX || count < 0) return null;
   const query = frame.subarray(QUERY_OFFSET, QUERY_OFFSET + count);
-  return { type: "query", requestId, consistency, maxAgeMs, query };
+  return { type: "query", correlationId, consistency, maxAgeMs, query };
 }
 
 function writeProposeResponse(target: ByteBuilder, response: ProposeResponse): void {
   const { result } = response;
   const frameBytes = RESULT_OFFSET + paddedBytes(result.length);
-  const offset = startFrame(target, frameBytes, PROPOSE_ANSWER, response.requestId);
+  const offset = startFrame(target, frameBytes, PROPOSE_ANSWER, response.correlationId);
   const bytes = target.bytes;
   putInteger(bytes, offset + 40, response.index);
   putInteger(bytes, offset + 48, response.term);
@@ -198,19 +198,19 @@ function writeProposeResponse(target: ByteBuilder, response: ProposeResponse): v
 function readProposeResponse(frame: Uint8Array): ProposeResponse | null {
   const result = readResult(frame, PROPOSE_ANSWER);
   if (result === null) return null;
-  const requestId = envelopeId(frame);
+  const correlationId = envelopeId(frame);
   const index = getUint64(frame, 40);
   const term = getUint64(frame, 48);
   const duplicate = getUint32(frame, 56);
-  if (requestId > INTEGER_MAX || index > INTEGER_MAX || term > INTEGER_MAX) return null;
+  if (correlationId > INTEGER_MAX || index > INTEGER_MAX || term > INTEGER_MAX) return null;
   if (duplicate > 1) return null;
-  return { type: "proposeAnswer", requestId, index, term, duplicate: duplicate === 1, result };
+  return { type: "proposeAnswer", correlationId, index, term, duplicate: duplicate === 1, result };
 }
 
 function writeQueryResponse(target: ByteBuilder, response: QueryResponse): void {
   const { result } = response;
   const frameBytes = RESULT_OFFSET + paddedBytes(result.length);
-  const offset = startFrame(target, frameBytes, QUERY_ANSWER, response.requestId);
+  const offset = startFrame(target, frameBytes, QUERY_ANSWER, response.correlationId);
   const bytes = target.bytes;
   putInteger(bytes, offset + 40, response.servedBy);
   putInteger(bytes, offset + 48, response.index);
@@ -222,20 +222,20 @@ function writeQueryResponse(target: ByteBuilder, response: QueryResponse): void 
 function readQueryResponse(frame: Uint8Array): QueryResponse | null {
   const result = readResult(frame, QUERY_ANSWER);
   if (result === null) return null;
-  const requestId = envelopeId(frame);
+  const correlationId = envelopeId(frame);
   const servedBy = getUint64(frame, 40);
   const index = getUint64(frame, 48);
   const ageMs = getUint64(frame, 56);
-  if (requestId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
+  if (correlationId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
   if (index > INTEGER_MAX || ageMs > INTEGER_MAX) return null;
-  return { type: "queryAnswer", requestId, servedBy, index, ageMs, result };
+  return { type: "queryAnswer", correlationId, servedBy, index, ageMs, result };
 }
 
 function writeWatchResponse(target: ByteBuilder, response: WatchResponse): void {
   const { others, result } = response;
   const resultOffset = WATCH_OTHERS_OFFSET + 8 * others.length;
   const frameBytes = resultOffset + paddedBytes(result.length);
-  const offset = startFrame(target, frameBytes, WATCH_ANSWER, response.requestId);
+  const offset = startFrame(target, frameBytes, WATCH_ANSWER, response.correlationId);
   const bytes = target.bytes;
   putInteger(bytes, offset + 40, response.servedBy);
   putUint32(bytes, offset + 48, (1 << 2) | 1);
@@ -251,7 +251,7 @@ function writeWatchResponse(target: ByteBuilder, response: WatchResponse): void 
 
 function readWatchResponse(frame: Uint8Array): WatchResponse | null {
   if (frame.length < WATCH_OTHERS_OFFSET || !holdsMember(frame, WATCH_ANSWER)) return null;
-  const requestId = envelopeId(frame);
+  const correlationId = envelopeId(frame);
   const servedBy = getUint64(frame, 40);
   const othersHigh = getUint32(frame, 52);
   const othersBytes = othersHigh >>> 3;
@@ -261,9 +261,15 @@ function readWatchResponse(frame: Uint8Array): WatchResponse | null {
   const isFixed = getUint32(frame, 48) === 5 && (othersHigh & 7) === 2 && othersBytes % 8 === 0 &&
     getUint32(frame, 56) === ((othersBytes >>> 1) | 1) && (resultHigh & 7) === 2 &&
     start + paddedBytes(resultHigh >>> 3) === frame.length;
-  if (!isFixed || requestId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
-  const others = readRequestIds(frame.subarray(WATCH_OTHERS_OFFSET, start));
-  return { type: "watchAnswer", requestId, servedBy, others, result: frame.subarray(start, end) };
+  if (!isFixed || correlationId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
+  const others = readCorrelationIds(frame.subarray(WATCH_OTHERS_OFFSET, start));
+  return {
+    type: "watchAnswer",
+    correlationId,
+    servedBy,
+    others,
+    result: frame.subarray(start, end),
+  };
 }
 
 function putResult(bytes: Uint8Array, offset: number, result: Uint8Array): void {

@@ -1,6 +1,6 @@
 /**
- * Types of the messages between clients and nodes. Responses can arrive in any order. `requestId`
- * matches a response to its request within one connection.
+ * Types of the messages between clients and nodes. Responses can arrive in any order.
+ * `correlationId` matches a response to its request within one connection.
  *
  * @module
  */
@@ -78,8 +78,11 @@ export interface QueryOutcome<Content extends Uint8Array = Bytes> {
 
 interface Envelope<Type extends string> {
   readonly type: Type;
-  /** Chosen by the client and repeated in the response. For a watch, it identifies the watch. */
-  readonly requestId: number;
+  /**
+   * Matches a response or a watch event to its request on one connection. The schema calls it
+   * `requestId`, but it is unrelated to the request id that deduplicates a command.
+   */
+  readonly correlationId: number;
 }
 
 export interface ProposeRequest extends Envelope<"propose"> {
@@ -108,16 +111,16 @@ export interface WatchRequest extends Envelope<"watch">, QueryFreshness {
   readonly watch: Uint8Array;
 }
 
-/** Cancels the watch with this `requestId`. Responses that are in flight still arrive. */
+/** Cancels the watch with this `correlationId`. Responses that are in flight still arrive. */
 export type CancelWatchRequest = Envelope<"cancelWatch">;
 
-/** The `requestId` of a progress notification that applies to all watches of the connection. */
+/** The `correlationId` of a progress notification that applies to all watches of the connection. */
 export const EVERY_WATCH = 0;
 
 /** A notification for a watch. One watch request receives any number of notifications. */
 export interface WatchResponse extends Envelope<"watchAnswer"> {
   readonly servedBy: NodeId;
-  /** Request ids of other watches on this connection to which the notification also applies. */
+  /** Correlation ids of other watches on this connection to which the notification also applies. */
   readonly others: readonly number[];
   /** The notification as encoded by the state machine. */
   readonly result: Uint8Array;

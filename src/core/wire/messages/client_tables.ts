@@ -110,23 +110,23 @@ const checkedCommandId = checked(data, ({ length }) => {
 });
 
 /**
- * Decodes concatenated 8-byte request ids, which schema validation treats as opaque bytes.
+ * Decodes concatenated 8-byte correlation ids, which schema validation treats as opaque bytes.
  *
  * @throws {ProtocolError} If an id is truncated or is not below 2^53.
  */
-export function readRequestIds(bytes: Uint8Array): number[] {
+export function readCorrelationIds(bytes: Uint8Array): number[] {
   const ids: number[] = [];
   for (let at = 0; at < bytes.length; at += 8) {
     const id = at + 8 > bytes.length ? NaN : getUint64(bytes, at);
     if (!(id <= INTEGER_MAX)) {
-      throw new ProtocolError("Cannot read request ids: expected 8 bytes each, below 2^53");
+      throw new ProtocolError("Cannot read correlation ids: expected 8 bytes each, below 2^53");
     }
     ids.push(id);
   }
   return ids;
 }
 
-const requestIds = converted<Uint8Array, readonly number[]>(data, readRequestIds, (ids) => {
+const correlationIds = converted<Uint8Array, readonly number[]>(data, readCorrelationIds, (ids) => {
   const bytes = new Uint8Array(ids.length * 8);
   for (const [i, id] of ids.entries()) putInteger(bytes, i * 8, id);
   return bytes;
@@ -315,7 +315,7 @@ const REVOCATIONS = structOf(layouts.clientRevocationStatusLayout, {
 });
 
 /** The fields of a message without its envelope. */
-type Body<Whole> = Omit<Whole, "type" | "requestId">;
+type Body<Whole> = Omit<Whole, "type" | "correlationId">;
 
 const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswerLayout, {
   nodeId: integer,
@@ -392,134 +392,138 @@ const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswe
 type Message = Exclude<ClientMessage, Handshake>;
 
 /** Includes the fast-path messages, because another build may send them in a different layout. */
-export const MESSAGES = unionOf<Message, { requestId: number }>(layouts.clientClientMessageLayout, {
-  propose: struct({
-    commandId: checkedCommandId,
-    command: data,
-  }),
-  query: struct({
-    consistency: choice(CONSISTENCIES),
-    maxAgeMs: duration,
-    query: data,
-  }),
-  status: group({}),
-  activity: group({}),
-  proposeAnswer: struct({
-    index: integer,
-    term: integer,
-    duplicate: bool,
-    result: data,
-  }),
-  queryAnswer: struct({
-    servedBy: integer,
-    index: integer,
-    ageMs: duration,
-    result: data,
-  }),
-  statusAnswer: struct(STATUS_RESPONSE),
-  errorAnswer: struct<Body<ErrorResponse>>({
-    code: choice(ERROR_CODES),
-    applied: choice(APPLIED),
-    message: text,
-    leaderId: integer,
-    leaderAddress: text,
-    logTimeMs: integer,
-    why: texts,
-    fix: advice,
-    isDenied: optional(bool, false),
-    lacks: optional(choice(LACKS), "nothing"),
-    reasonCode: reasonCodeField("message", legacyErrorCode),
-    reasonArgs,
-  }),
-  changeMembership: struct<Body<ChangeMembershipRequest>>({
-    changes: checkedChanges,
-    force: bool,
-    replaces: optional(ids, [], (value) => value.length === 0),
-    joinIndex: optional(integer, 0),
-    isDrain: optional(bool, false),
-    isAutomatic: optional(bool, false),
-    isWitness: optional(bool, false),
-  }),
-  transferLeadership: struct({
-    target: integer,
-  }),
-  call: struct({ request: data }),
-  retire: struct({ clusterId: id }),
-  retireAnswer: struct({
-    backupFailure: text,
-  }),
-  triggerSnapshot: group({}),
-  membershipAnswer: struct<Body<MembershipResponse>>({
-    configurationIndex: integer,
-    givenId: optional(integer, 0),
-  }),
-  transferAnswer: struct({
-    leaderId: integer,
-    term: integer,
-  }),
-  snapshotAnswer: struct({
-    index: integer,
-  }),
-  openSnapshot: struct({
-    consistency: choice(CONSISTENCIES),
-  }),
-  readSnapshot: struct({
-    offset: integer,
-  }),
-  snapshotOpened: struct({
-    nodeId: integer,
-    snapshotId: id,
-    clusterId: id,
-    index: integer,
-    term: integer,
-    totalBytes: integer,
-  }),
-  openRecording: struct({
-    version: integer,
-  }),
-  recordingOpened: struct({
-    nodeId: integer,
-    snapshotBytes: integer,
-    firstIndex: integer,
-    lastIndex: integer,
-    logTimeMs: integer,
-  }),
-  readEntries: struct({ index: integer }),
-  entriesData: struct({ data: data }),
-  readBlackBox: struct({
-    fromStretch: integer,
-  }),
-  blackBoxData: struct({
-    nextStretch: integer,
-    bytes: data,
-  }),
-  watch: struct({
-    consistency: choice(CONSISTENCIES),
-    maxAgeMs: duration,
-    watch: data,
-  }),
-  cancelWatch: group({}),
-  watchAnswer: struct({
-    servedBy: integer,
-    others: requestIds,
-    result: data,
-  }),
-  events: struct({
-    after: integer,
-    waitMs: duration,
-  }),
-  eventsAnswer: struct({
-    nodeId: integer,
-    events: list({
-      number: integer,
-      ageMs: duration,
-      name: text,
-      message: text,
-      details: text,
+export const MESSAGES = unionOf<Message, { correlationId: number }>(
+  layouts.clientClientMessageLayout,
+  {
+    propose: struct({
+      commandId: checkedCommandId,
+      command: data,
     }),
-  }),
-  snapshotData: struct({
-    offset: integer,
-    data: snapshotBytes,
-  }),
-}, { requestId: integer });
+    query: struct({
+      consistency: choice(CONSISTENCIES),
+      maxAgeMs: duration,
+      query: data,
+    }),
+    status: group({}),
+    activity: group({}),
+    proposeAnswer: struct({
+      index: integer,
+      term: integer,
+      duplicate: bool,
+      result: data,
+    }),
+    queryAnswer: struct({
+      servedBy: integer,
+      index: integer,
+      ageMs: duration,
+      result: data,
+    }),
+    statusAnswer: struct(STATUS_RESPONSE),
+    errorAnswer: struct<Body<ErrorResponse>>({
+      code: choice(ERROR_CODES),
+      applied: choice(APPLIED),
+      message: text,
+      leaderId: integer,
+      leaderAddress: text,
+      logTimeMs: integer,
+      why: texts,
+      fix: advice,
+      isDenied: optional(bool, false),
+      lacks: optional(choice(LACKS), "nothing"),
+      reasonCode: reasonCodeField("message", legacyErrorCode),
+      reasonArgs,
+    }),
+    changeMembership: struct<Body<ChangeMembershipRequest>>({
+      changes: checkedChanges,
+      force: bool,
+      replaces: optional(ids, [], (value) => value.length === 0),
+      joinIndex: optional(integer, 0),
+      isDrain: optional(bool, false),
+      isAutomatic: optional(bool, false),
+      isWitness: optional(bool, false),
+    }),
+    transferLeadership: struct({
+      target: integer,
+    }),
+    call: struct({ request: data }),
+    retire: struct({ clusterId: id }),
+    retireAnswer: struct({
+      backupFailure: text,
+    }),
+    triggerSnapshot: group({}),
+    membershipAnswer: struct<Body<MembershipResponse>>({
+      configurationIndex: integer,
+      givenId: optional(integer, 0),
+    }),
+    transferAnswer: struct({
+      leaderId: integer,
+      term: integer,
+    }),
+    snapshotAnswer: struct({
+      index: integer,
+    }),
+    openSnapshot: struct({
+      consistency: choice(CONSISTENCIES),
+    }),
+    readSnapshot: struct({
+      offset: integer,
+    }),
+    snapshotOpened: struct({
+      nodeId: integer,
+      snapshotId: id,
+      clusterId: id,
+      index: integer,
+      term: integer,
+      totalBytes: integer,
+    }),
+    openRecording: struct({
+      version: integer,
+    }),
+    recordingOpened: struct({
+      nodeId: integer,
+      snapshotBytes: integer,
+      firstIndex: integer,
+      lastIndex: integer,
+      logTimeMs: integer,
+    }),
+    readEntries: struct({ index: integer }),
+    entriesData: struct({ data: data }),
+    readBlackBox: struct({
+      fromStretch: integer,
+    }),
+    blackBoxData: struct({
+      nextStretch: integer,
+      bytes: data,
+    }),
+    watch: struct({
+      consistency: choice(CONSISTENCIES),
+      maxAgeMs: duration,
+      watch: data,
+    }),
+    cancelWatch: group({}),
+    watchAnswer: struct({
+      servedBy: integer,
+      others: correlationIds,
+      result: data,
+    }),
+    events: struct({
+      after: integer,
+      waitMs: duration,
+    }),
+    eventsAnswer: struct({
+      nodeId: integer,
+      events: list({
+        number: integer,
+        ageMs: duration,
+        name: text,
+        message: text,
+        details: text,
+      }),
+    }),
+    snapshotData: struct({
+      offset: integer,
+      data: snapshotBytes,
+    }),
+  },
+  { correlationId: named("requestId", integer) },
+);

@@ -96,7 +96,8 @@ export interface NodeStatus {
    */
   readonly targetVoters?: number | undefined;
   /**
-   * The disconnected members at whose address a node without data has recently responded. Omitted if there are none, and by older versions.
+   * The disconnected members at whose address a node without data has recently responded. Omitted
+   * if there are none, and by older versions.
    */
   readonly emptyMembers?: readonly NodeId[] | undefined;
   /**
@@ -219,7 +220,7 @@ export interface NodeStatus {
    */
   readonly type: "statusAnswer";
   /**
-   * The request id of the wire message that contained the status.
+   * The correlation id of the wire message that contained the status.
    *
    * @deprecated This field carries no information.
    *
@@ -427,8 +428,9 @@ export type WireAlarm = Omit<Alarm, "node">;
 
 /** The wire form of a status. It has no derived fields, and uses 0 or "" instead of null. */
 export type WireStatus =
-  & Omit<NodeStatus, "leader" | "cluster" | "successor" | "alarms" | "activity">
+  & Omit<NodeStatus, "leader" | "cluster" | "successor" | "alarms" | "activity" | "requestId">
   & {
+    readonly correlationId: number;
     readonly alarms: readonly WireAlarm[];
     readonly activity?: NodeActivity | null;
     /** The node's wall clock, in milliseconds since the Unix epoch. Older versions omit it. */
@@ -444,8 +446,9 @@ export type WireStatus =
 export type RaftStatus = NodeStatus;
 
 export function nodeStatusOf(
-  { wallTimeMs: _, ...status }: Omit<WireStatus, "type" | "requestId">,
+  reported: Omit<WireStatus, "type" | "correlationId"> & { readonly correlationId?: number },
 ): NodeStatus {
+  const { wallTimeMs: _, correlationId: _id, ...status } = reported;
   const { leaderId, leaderAddress, clusterId, clusterName, transferTarget, alarms } = status;
   return {
     ...status,

@@ -4,9 +4,9 @@
  * unresponsive directly after the notice, the client must not retry those queries on another node,
  * because they would block that node too.
  *
- * The notice is a query response with request id 0 and the node's id in `servedBy`. A keepalive has
- * the same form with `servedBy` 0. Older clients ignore both, so the notice needs no new protocol
- * version.
+ * The notice is a query response with correlation id 0 and the node's id in `servedBy`. A keepalive
+ * has the same form with `servedBy` 0. Older clients ignore both, so the notice needs no new
+ * protocol version.
  *
  * @module
  */
@@ -16,9 +16,9 @@ import type { ClientMessage, QueryResponse } from "./client_messages.ts";
 const NO_RESULT = new Uint8Array(0);
 
 export function queryNotice(servedBy: NodeId): QueryResponse {
-  return { type: "queryAnswer", requestId: 0, servedBy, index: 0, ageMs: 0, result: NO_RESULT };
+  return { type: "queryAnswer", correlationId: 0, servedBy, index: 0, ageMs: 0, result: NO_RESULT };
 }
 
 export function isQueryNotice(message: ClientMessage): boolean {
-  return message.type === "queryAnswer" && message.requestId === 0 && message.servedBy !== 0;
+  return message.type === "queryAnswer" && message.correlationId === 0 && message.servedBy !== 0;
 }

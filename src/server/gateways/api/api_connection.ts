@@ -221,9 +221,9 @@ export class ApiConnection implements Holder, WatchConnection {
       forwarder: access.auditLogOf(origin).watch(forwarder.node),
       call: (request) => forwarder.node.call(request, caller),
       commandIds,
-      judge: access.authorizerOf(origin, certificate),
+      authorizer: access.authorizerOf(origin, certificate),
       clientName: token?.name ?? this.clientName,
-      line: this,
+      connection: this,
       appliedIndex: () => node.running?.driver.appliedIndex ?? 0,
     });
     this.#clients.set(keyOf(token), { cluster, release: forwarder.release });

@@ -32,7 +32,7 @@ const CALL_RETRY_MS = 10;
 
 export interface ClusterCallsOptions extends ClusterAccess {
   readonly requests: Pick<Requests, "queryTo" | "watchTo" | "cancelWatch" | "logTimeMs">;
-  readonly line: WatchConnection;
+  readonly connection: WatchConnection;
   /** Makes one attempt of a call. Only a node with the SQL store needs it. */
   readonly call?: (request: Uint8Array) => Promise<Uint8Array>;
   /** Returns the index of the last entry that the local node has applied. Default: 0. */
@@ -131,7 +131,7 @@ export class ClusterCalls {
     request: { readonly watch: Uint8Array; readonly freshness: QueryFreshness },
     listener: WatchListener,
   ): { readonly started: Promise<void>; readonly cancel: () => void } {
-    const { clock, requests, judge, clientName, line } = this.#options;
+    const { clock, requests, authorizer, clientName, connection } = this.#options;
     let cancel = (): void => {};
     const keepAlive = (): void => {
       timer = clock.setTimer(keepAlive, WATCH_PROGRESS_MS);
@@ -142,28 +142,28 @@ export class ClusterCalls {
     const started = new Promise<void>((resolve, reject) => {
       if (this.#isClosed) throw closedProblem();
       let hasStarted = false;
-      let requestId = 0;
+      let correlationId = 0;
       const sink: WatchSink = {
-        judge,
+        authorizer,
         clientName,
-        line,
+        connection,
         get takesMore(): boolean {
           return listener.takesMore;
         },
         watchEvent: (_, result) => {
-          if (!hasStarted) loop.take(requestId)?.resolve();
+          if (!hasStarted) loop.take(correlationId)?.resolve();
           hasStarted = true;
           listener.notify(result);
         },
         watchFailed: (_, error) =>
-          hasStarted ? listener.failed(problemOf(error)) : loop.queryFailed(requestId, error),
+          hasStarted ? listener.failed(problemOf(error)) : loop.queryFailed(correlationId, error),
       };
       cancel = () => {
-        loop.take(requestId)?.reject(new Problem("shutdown", "The watch was cancelled"));
+        loop.take(correlationId)?.reject(new Problem("shutdown", "The watch was cancelled"));
         requests.cancelWatch(sink, null);
       };
       loop.read((id) => {
-        requestId = id;
+        correlationId = id;
         requests.watchTo(request.watch, request.freshness, sink, 0);
       }, { resolve, reject });
     });

@@ -56,22 +56,22 @@ export class EtcdGateway {
    */
   admit(
     { certificate, remoteAddress }: HttpClient,
-    line: WatchConnection,
+    connection: WatchConnection,
   ): { readonly client: EtcdClient; readonly release: () => void } {
     const { access, node, requests } = this.#host;
     const caller = access.callerOf(certificate, { forwarding: "none" });
     const origin = { caller, address: remoteAddress };
-    const judge = access.authorizerOf(origin, certificate);
+    const authorizer = access.authorizerOf(origin, certificate);
     const audit = access.auditLogOf(origin);
     const forwarder = this.#forwarders.take(caller);
     const client = new ClusterClient({
       node: this.#node,
-      administration: new NodeAdministration(node, requests, { judge, audit }),
+      administration: new NodeAdministration(node, requests, { authorizer, audit }),
       requests,
       forwarder: audit.watch(forwarder.node),
       random: node.runtime.random,
-      judge,
-      line,
+      authorizer,
+      connection,
       clientName: caller?.name || hostOf(remoteAddress),
     });
     const release = (): void => {

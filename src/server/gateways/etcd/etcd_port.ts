@@ -126,7 +126,7 @@ export class EtcdPort implements Gateway {
 
   #checkStorage(node: ThisNode): void {
     const driver = node.running?.driver;
-    const isStuck = driver !== undefined && driver.writer.isFull && !driver.isLeader;
+    const isStuck = driver !== undefined && driver.logWriter.isFull && !driver.isLeader;
     if (isStuck && !this.#isStuck) {
       node.logger.warn(
         "Disconnecting etcd clients so that they use other nodes: this node " +

@@ -205,13 +205,13 @@ export class ClientAuthorizer implements Authorizer {
   }
 
   /** True if access rules may apply to this client. */
-  get isByRules(): boolean {
+  get usesAccessRules(): boolean {
     // With a certificate, assume so, because the first rule may not be applied yet.
     return (this.#options.machine !== null && this.#caller !== null) ||
       this.#facts.rules !== "none";
   }
 
-  ownId(id: Uint8Array): Uint8Array {
+  commandIdToLog(id: Uint8Array): Uint8Array {
     return this.#caller === null ? id : withOwner(id, this.#caller.name);
   }
 

@@ -52,11 +52,16 @@ export class AuditLog {
   watch(leader: LeaderRequests): LeaderRequests {
     const machine = this.#machine;
     return {
-      proposeTo: (id, bytes, sink, requestId) => {
+      proposeTo: (id, bytes, sink, correlationId) => {
         const command = machine === null || machine.isPlain(bytes, 0) || isSessionControl(id)
           ? null
           : machine.administrativeCommand(bytes);
-        leader.proposeTo(id, bytes, command === null ? sink : this.#sink(command, sink), requestId);
+        leader.proposeTo(
+          id,
+          bytes,
+          command === null ? sink : this.#sink(command, sink),
+          correlationId,
+        );
       },
       call: (request, caller) => leader.call(request, caller),
       changeMembership: (request) =>
@@ -76,19 +81,19 @@ export class AuditLog {
   #sink(command: AdministrativeCommand, sink: ProposalSink): ProposalSink {
     const [action, details] = describe(command, this.#machine!.rules.rules);
     return {
-      judge: sink.judge ?? null,
+      authorizer: sink.authorizer ?? null,
       client: sink.client ?? sink,
       clientName: sink.clientName,
-      proposalApplied: (requestId, outcome) => {
+      proposalApplied: (correlationId, outcome) => {
         const type = tryDecode(() => decodeKvResult(outcome.result.slice()))?.type;
         if (type !== "conditionFailed" && type !== "invalid") {
           this.#log(action, "done", { ...details, index: outcome.index });
         }
-        sink.proposalApplied(requestId, outcome);
+        sink.proposalApplied(correlationId, outcome);
       },
-      proposalFailed: (requestId, error) => {
+      proposalFailed: (correlationId, error) => {
         this.#failed(action, error, details);
-        sink.proposalFailed(requestId, error);
+        sink.proposalFailed(correlationId, error);
       },
     };
   }

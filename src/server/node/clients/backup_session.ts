@@ -53,7 +53,7 @@ export class BackupSession {
   }
 
   /** Opens a snapshot, and closes the previous one. */
-  async open({ requestId, consistency }: OpenSnapshotRequest): Promise<OpenSnapshotResponse> {
+  async open({ correlationId, consistency }: OpenSnapshotRequest): Promise<OpenSnapshotResponse> {
     if (this.#isOpening) throw new OverloadedError("A snapshot is being opened on this connection");
     this.#isOpening = true;
     try {
@@ -62,7 +62,7 @@ export class BackupSession {
       const { meta, totalBytes } = reader.snapshot;
       return {
         type: "snapshotOpened",
-        requestId,
+        correlationId,
         nodeId: this.#node.nodeId,
         snapshotId: meta.snapshotId,
         clusterId: meta.clusterId,
@@ -79,7 +79,7 @@ export class BackupSession {
 
   /** Opens a stored snapshot with the log entries after it, and closes the previous snapshot. */
   async openRecording(
-    { requestId, version }: OpenRecordingRequest,
+    { correlationId, version }: OpenRecordingRequest,
   ): Promise<OpenRecordingResponse> {
     if (this.#isOpening) throw new OverloadedError("A snapshot is being opened on this connection");
     this.#isOpening = true;
@@ -91,14 +91,14 @@ export class BackupSession {
       const { nodeId } = this.#node;
       const sizes = { snapshotBytes: snapshot?.snapshot.totalBytes ?? 0, firstIndex, lastIndex };
       const logTimeMs = Math.floor(this.#node.logTimeMs);
-      return { type: "recordingOpened", requestId, nodeId, ...sizes, logTimeMs };
+      return { type: "recordingOpened", correlationId, nodeId, ...sizes, logTimeMs };
     } finally {
       this.#isOpening = false;
     }
   }
 
   /** @throws {NotFoundError} If `openRecording` was not called, or the entries were compacted. */
-  async readEntries({ requestId, index }: ReadEntriesRequest): Promise<ReadEntriesResponse> {
+  async readEntries({ correlationId, index }: ReadEntriesRequest): Promise<ReadEntriesResponse> {
     if (this.#recording === null) {
       throw new NotFoundError("No log export is open on this connection");
     }
@@ -108,13 +108,13 @@ export class BackupSession {
     this.#isReadingEntries = true;
     try {
       const data = await this.#recording.read(index).catch(rethrow);
-      return { type: "entriesData", requestId, data };
+      return { type: "entriesData", correlationId, data };
     } finally {
       this.#isReadingEntries = false;
     }
   }
 
-  async read({ requestId, offset }: ReadSnapshotRequest): Promise<ReadSnapshotResponse> {
+  async read({ correlationId, offset }: ReadSnapshotRequest): Promise<ReadSnapshotResponse> {
     const reader = this.#reader;
     if (reader === null) throw new NotFoundError("No snapshot is open on this connection");
     const { totalBytes } = reader.snapshot;
@@ -132,7 +132,7 @@ export class BackupSession {
     this.#count(reader, 1);
     try {
       const data = await reader.read(offset, SNAPSHOT_SEND_BYTES_MAX);
-      return { type: "snapshotData", requestId, offset, data };
+      return { type: "snapshotData", correlationId, offset, data };
     } finally {
       this.#count(reader, -1);
     }

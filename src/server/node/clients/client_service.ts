@@ -130,7 +130,7 @@ export class ClientService {
       node,
       leaderRequests: served.node,
       caller,
-      judge: access?.authorizerOf(origin, certificate) ?? null,
+      authorizer: access?.authorizerOf(origin, certificate) ?? null,
       audit: node.auditLogOf?.(origin),
       retire: this.#options.retire,
       addressLimitOf: this.#options.addressLimitOf,

@@ -16,7 +16,7 @@
  *   {@linkcode REFUSE_READS_BYTES}.
  * - Above WRITE_BUFFER_BYTES_MAX of unsent data, the client is disconnected.
  *
- * A graceful close (`dismiss`) notifies the client by two errors with request id 0, which older
+ * A graceful close (`dismiss`) notifies the client by two errors with correlation id 0, which older
  * clients ignore. The first has `applied` set to "unknown", and makes the client move its new
  * requests and watches to another connection. The last has `applied` set to "no", and means that
  * every request without a response was not accepted.
@@ -145,7 +145,7 @@ export interface ClientServiceConnectionOptions {
   /** Null for an anonymous client. */
   readonly caller: Caller | null;
   /** Null if the client may do everything. */
-  readonly judge: ClientAuthorizer | null;
+  readonly authorizer: ClientAuthorizer | null;
   /** Default: administrative actions are not logged. */
   readonly audit?: AuditLog | undefined;
   /** Default: requests to retire the node are rejected. */
@@ -154,7 +154,7 @@ export interface ClientServiceConnectionOptions {
   readonly addressLimitOf?: ((stream: ByteStream) => string | null) | undefined;
   /** The formats and state machine versions that the client supports. */
   readonly program: Pick<Hello, "formatMax" | "machineKind" | "machineVersions">;
-  /** True if the client supports keepalives and notices, which have request id 0. */
+  /** True if the client supports keepalives and notices, which have correlation id 0. */
   readonly hasKeepalive: boolean;
   /** True if the client supports one response for all its watches. Default: false. */
   readonly hasEveryWatch?: boolean;
@@ -168,7 +168,7 @@ export interface ClientServiceConnectionOptions {
 
 export class ClientServiceConnection
   implements ByteStreamHandler, ProposalSink, QuerySink, WatchSink, Holder {
-  readonly judge: ClientAuthorizer | null;
+  readonly authorizer: ClientAuthorizer | null;
   readonly #options: ClientServiceConnectionOptions;
   readonly #stream: ByteStream;
   readonly #node: Requests;
@@ -178,7 +178,7 @@ export class ClientServiceConnection
   readonly #backup: BackupSession;
   readonly #proposeAnswer: Mutable<ProposeResponse> = {
     type: "proposeAnswer",
-    requestId: 0,
+    correlationId: 0,
     index: 0,
     term: 0,
     duplicate: false,
@@ -186,7 +186,7 @@ export class ClientServiceConnection
   };
   readonly #queryAnswer: Mutable<QueryResponse> = {
     type: "queryAnswer",
-    requestId: 0,
+    correlationId: 0,
     servedBy: 0,
     index: 0,
     ageMs: 0,
@@ -199,7 +199,7 @@ export class ClientServiceConnection
   /** The certificate name or host, under which per-client limits are accounted. */
   readonly clientName: string | undefined;
   #pendingCount = 0;
-  /** The sizes of the pending large commands, by request id. */
+  /** The sizes of the pending large commands, by correlation id. */
   readonly #heavy = new Map<number, number>();
   #heavyBytes = 0;
   /** True while requests are being processed, so that synchronous responses share one write. */
@@ -217,7 +217,7 @@ export class ClientServiceConnection
   #eventWaitsCount = 0;
 
   constructor(options: ClientServiceConnectionOptions) {
-    this.judge = options.judge;
+    this.authorizer = options.authorizer;
     this.#options = options;
     this.#stream = options.stream;
     this.#node = options.node;
@@ -308,16 +308,19 @@ export class ClientServiceConnection
     if (!this.#isPaused && !this.#isClosed) this.#stream.resume();
   }
 
-  proposalApplied(requestId: number, outcome: ProposalOutcome): void {
+  proposalApplied(correlationId: number, outcome: ProposalOutcome): void {
     this.#pendingCount--;
-    if (this.#heavyBytes > 0) this.#forgetHeavy(requestId);
+    if (this.#heavyBytes > 0) this.#forgetHeavy(correlationId);
     if (this.#isClosed) return;
     if (outcome.result.length > RESULT_BYTES_MAX) {
-      this.#writeError(requestId, new AnswerForgottenError(`Applied, but ${tooLarge(outcome)}`));
+      this.#writeError(
+        correlationId,
+        new AnswerForgottenError(`Applied, but ${tooLarge(outcome)}`),
+      );
       return;
     }
     const answer = this.#proposeAnswer;
-    answer.requestId = requestId;
+    answer.correlationId = correlationId;
     answer.index = outcome.index;
     answer.term = outcome.term;
     answer.duplicate = outcome.duplicate;
@@ -327,10 +330,10 @@ export class ClientServiceConnection
     this.#scheduleFlush();
   }
 
-  proposalFailed(requestId: number, error: RaftError): void {
+  proposalFailed(correlationId: number, error: RaftError): void {
     this.#pendingCount--;
-    if (this.#heavyBytes > 0) this.#forgetHeavy(requestId);
-    this.#writeError(requestId, error);
+    if (this.#heavyBytes > 0) this.#forgetHeavy(correlationId);
+    this.#writeError(correlationId, error);
   }
 
   /**
@@ -347,12 +350,12 @@ export class ClientServiceConnection
     return !this.#isClosed;
   }
 
-  queryAnswered(requestId: number, outcome: QueryOutcome<Uint8Array>): void {
+  queryAnswered(correlationId: number, outcome: QueryOutcome<Uint8Array>): void {
     this.#pendingCount--;
     if (this.#isClosed) return;
     if (outcome.result.length > RESULT_BYTES_MAX) {
       this.#writeError(
-        requestId,
+        correlationId,
         new TooLargeError(`Cannot send the response: ${tooLarge(outcome)}`, {
           fix: ["request less data at once"],
         }),
@@ -363,11 +366,11 @@ export class ClientServiceConnection
     if (waitingBytes + outcome.result.length > REFUSE_READS_BYTES && waitingBytes > 0) {
       const message = `Cannot send the response yet: this client has not read ${waitingBytes} ` +
         "bytes of earlier responses";
-      this.#writeError(requestId, new OverloadedError(message));
+      this.#writeError(correlationId, new OverloadedError(message));
       return;
     }
     const answer = this.#queryAnswer;
-    answer.requestId = requestId;
+    answer.correlationId = correlationId;
     answer.servedBy = outcome.servedBy;
     answer.index = outcome.index;
     answer.ageMs = outcome.ageMs;
@@ -377,16 +380,16 @@ export class ClientServiceConnection
     this.#scheduleFlush();
   }
 
-  queryFailed(requestId: number, error: RaftError): void {
+  queryFailed(correlationId: number, error: RaftError): void {
     this.#pendingCount--;
-    this.#writeError(requestId, error);
+    this.#writeError(correlationId, error);
   }
 
   get takesMore(): boolean {
     return this.unreadBytes < WATCH_UNREAD_BYTES_MAX;
   }
 
-  get line(): WatchConnection {
+  get connection(): WatchConnection {
     return this;
   }
 
@@ -399,7 +402,7 @@ export class ClientServiceConnection
     if (this.#isClosed || first === undefined) return;
     writeClientMessage(this.#builder, {
       type: "watchAnswer",
-      requestId: first.requestId,
+      correlationId: first.requestId,
       servedBy: this.#node.nodeId,
       others: others.map(({ requestId }) => requestId),
       result,
@@ -415,8 +418,8 @@ export class ClientServiceConnection
     return true;
   }
 
-  watchFailed(requestId: number, error: RaftError): void {
-    this.#writeError(requestId, error);
+  watchFailed(correlationId: number, error: RaftError): void {
+    this.#writeError(correlationId, error);
   }
 
   /**
@@ -429,7 +432,7 @@ export class ClientServiceConnection
     const nowMs = clock.nowMs();
     if (nowMs - this.#keepaliveAtMs < KEEPALIVE_MS) return;
     this.#keepaliveAtMs = nowMs;
-    const answer = { requestId: 0, servedBy: 0, index: 0, ageMs: 0, result: NO_BYTES };
+    const answer = { correlationId: 0, servedBy: 0, index: 0, ageMs: 0, result: NO_BYTES };
     this.#send({ type: "queryAnswer", ...answer });
   }
 
@@ -450,17 +453,17 @@ export class ClientServiceConnection
   }
 
   #handle(message: ClientMessage): void {
-    if (this.#dismissal !== null && "requestId" in message) {
+    if (this.#dismissal !== null && "correlationId" in message) {
       if (message.type === "cancelWatch") return;
       // Let a started snapshot download finish.
       const isDownload = message.type === "readSnapshot" && this.#backup.isActive;
-      if (!isDownload) return this.#writeError(message.requestId, this.#dismissal);
+      if (!isDownload) return this.#writeError(message.correlationId, this.#dismissal);
     }
     // The driver checks these three requests, because their permissions depend on the state.
     if (message.type === "propose") return this.#propose(message);
     if (message.type === "query") return this.#query(message);
     if (message.type === "watch") {
-      return this.#node.watchTo(message.watch, message, this, message.requestId);
+      return this.#node.watchTo(message.watch, message, this, message.correlationId);
     }
     if (!isRequest(message)) {
       throw new ProtocolError(
@@ -468,17 +471,17 @@ export class ClientServiceConnection
       );
     }
     const denied = message.type === "changeMembership"
-      ? this.judge?.membershipError(message.changes)
-      : this.judge?.errorOf(message.type);
-    if (denied) return this.#writeError(message.requestId, denied);
-    const { requestId } = message;
+      ? this.authorizer?.membershipError(message.changes)
+      : this.authorizer?.errorOf(message.type);
+    if (denied) return this.#writeError(message.correlationId, denied);
+    const { correlationId } = message;
     switch (message.type) {
       case "call":
         return this.#call(message);
       case "cancelWatch":
-        return this.#node.cancelWatch(this, requestId);
+        return this.#node.cancelWatch(this, correlationId);
       case "events":
-        return this.#administer(requestId, () => this.#readEvents(message));
+        return this.#administer(correlationId, () => this.#readEvents(message));
       case "readBlackBox":
         return this.#sendBlackBox(message);
       case "status":
@@ -487,112 +490,124 @@ export class ClientServiceConnection
           ...this.#status(),
           activity: message.type === "activity" ? this.#activity() : null,
           type: "statusAnswer",
-          requestId,
+          correlationId,
         });
       case "changeMembership":
       case "transferLeadership":
-        return this.#administer(requestId, () => this.#perform(message));
+        return this.#administer(correlationId, () => this.#perform(message));
       case "triggerSnapshot":
-        return this.#audited("trigger_snapshot", requestId, () => this.#perform(message));
+        return this.#audited("trigger_snapshot", correlationId, () => this.#perform(message));
       case "retire":
         return this.#retire(message);
       case "openSnapshot":
-        return this.#audited("download_snapshot", requestId, () => this.#backup.open(message));
+        return this.#audited("download_snapshot", correlationId, () => this.#backup.open(message));
       case "openRecording":
-        return this.#audited("download_log", requestId, () => this.#backup.openRecording(message));
+        return this.#audited(
+          "download_log",
+          correlationId,
+          () => this.#backup.openRecording(message),
+        );
       case "readEntries":
-        return this.#administer(requestId, () => this.#backup.readEntries(message));
+        return this.#administer(correlationId, () => this.#backup.readEntries(message));
       case "readSnapshot":
-        return this.#administer(requestId, () => this.#backup.read(message));
+        return this.#administer(correlationId, () => this.#backup.read(message));
       default:
         return unreachable(message);
     }
   }
 
   #propose(request: ProposeRequest): void {
-    const { requestId, commandId, command } = request;
-    if (!this.#admit(requestId)) return;
-    if (command.length >= HEAVY_COMMAND_BYTES && !this.#admitHeavy(requestId, command)) return;
-    this.#leader.proposeTo(this.judge?.ownId(commandId) ?? commandId, command, this, requestId);
+    const { correlationId, commandId, command } = request;
+    if (!this.#admit(correlationId)) return;
+    if (command.length >= HEAVY_COMMAND_BYTES && !this.#admitHeavy(correlationId, command)) return;
+    this.#leader.proposeTo(
+      this.authorizer?.commandIdToLog(commandId) ?? commandId,
+      command,
+      this,
+      correlationId,
+    );
   }
 
-  #call({ requestId, request }: CallRequest): void {
-    if (!this.#admit(requestId)) return;
-    if (request.length >= HEAVY_COMMAND_BYTES && !this.#admitHeavy(requestId, request)) return;
+  #call({ correlationId, request }: CallRequest): void {
+    if (!this.#admit(correlationId)) return;
+    if (request.length >= HEAVY_COMMAND_BYTES && !this.#admitHeavy(correlationId, request)) return;
     this.#leader.call(request, this.#options.caller).then(
-      (reply) => this.#sendReply(requestId, reply),
+      (reply) => this.#sendReply(correlationId, reply),
       (error) =>
         this.proposalFailed(
-          requestId,
+          correlationId,
           error instanceof RaftError ? error : new InternalError(String(error), "unknown"),
         ),
     );
   }
 
   /** A call cannot be repeated like a query, so its reply waits for space in the write buffer. */
-  #sendReply(requestId: number, result: Uint8Array): void {
-    this.#forgetHeavy(requestId);
+  #sendReply(correlationId: number, result: Uint8Array): void {
+    this.#forgetHeavy(correlationId);
     if (this.unreadBytes > PAUSE_BYTES) {
-      this.#heavy.set(requestId, result.length);
+      this.#heavy.set(correlationId, result.length);
       this.#heavyBytes += result.length;
-      this.#options.clock.setTimer(() => this.#sendReply(requestId, result), REPLY_CHECK_MS);
+      this.#options.clock.setTimer(() => this.#sendReply(correlationId, result), REPLY_CHECK_MS);
       return;
     }
     this.#pendingCount--;
     if (this.#isClosed) return;
-    this.#send({ type: "queryAnswer", requestId, servedBy: 0, index: 0, ageMs: 0, result });
+    this.#send({ type: "queryAnswer", correlationId, servedBy: 0, index: 0, ageMs: 0, result });
   }
 
-  #admitHeavy(requestId: number, { length }: Uint8Array): boolean {
+  #admitHeavy(correlationId: number, { length }: Uint8Array): boolean {
     if (this.#heavyBytes > CLIENT_REQUEST_BYTES_MAX) {
       const reason = `${this.#heavyBytes} bytes of commands are in flight on this connection, ` +
         `and the limit is ${CLIENT_REQUEST_BYTES_MAX}`;
       const fix = "wait for responses before sending more";
       const client = this.clientName ?? "";
       this.#options.limitReports.refused("bytes_in_flight", { client, reason, fix });
-      this.proposalFailed(requestId, new OverloadedError(`${reason}: ${fix}`));
+      this.proposalFailed(correlationId, new OverloadedError(`${reason}: ${fix}`));
       return false;
     }
-    this.#forgetHeavy(requestId);
-    this.#heavy.set(requestId, length);
+    this.#forgetHeavy(correlationId);
+    this.#heavy.set(correlationId, length);
     this.#heavyBytes += length;
     return true;
   }
 
-  #forgetHeavy(requestId: number): void {
-    const bytes = this.#heavy.get(requestId);
+  #forgetHeavy(correlationId: number): void {
+    const bytes = this.#heavy.get(correlationId);
     if (bytes === undefined) return;
-    this.#heavy.delete(requestId);
+    this.#heavy.delete(correlationId);
     this.#heavyBytes -= bytes;
   }
 
   #query(request: QueryRequest): void {
-    if (!this.#admit(request.requestId)) return;
-    this.#node.queryTo(request.query, request, this, request.requestId);
+    if (!this.#admit(request.correlationId)) return;
+    this.#node.queryTo(request.query, request, this, request.correlationId);
   }
 
   /** Administrative requests are rare, so a promise per request is acceptable. */
-  #administer(requestId: number, perform: () => Promise<SlowResponse>): void {
-    if (!this.#admit(requestId)) return;
+  #administer(correlationId: number, perform: () => Promise<SlowResponse>): void {
+    if (!this.#admit(correlationId)) return;
     perform().then((answer) => {
       this.#pendingCount--;
       if (!this.#isClosed) this.#send(answer);
     }, (error) => {
       this.#pendingCount--;
-      if (error instanceof RaftError) return this.#writeError(requestId, error);
+      if (error instanceof RaftError) return this.#writeError(correlationId, error);
       // Any other error is a bug. Rethrow it so that it is also visible on the node.
-      this.#writeError(requestId, new InternalError(String(error), "unknown"));
+      this.#writeError(correlationId, new InternalError(String(error), "unknown"));
       throw error;
     });
   }
 
-  #audited(action: string, requestId: number, perform: () => Promise<SlowResponse>): void {
-    this.#administer(requestId, () => this.#options.audit?.record(action, perform()) ?? perform());
+  #audited(action: string, correlationId: number, perform: () => Promise<SlowResponse>): void {
+    this.#administer(
+      correlationId,
+      () => this.#options.audit?.record(action, perform()) ?? perform(),
+    );
   }
 
   /** Access rules allow only operators to read the size of the store. */
   #activity(): NodeActivity {
-    const usage = this.judge?.isByRules ? undefined : this.#node.usage?.();
+    const usage = this.authorizer?.usesAccessRules ? undefined : this.#node.usage?.();
     return { ...this.#node.activity(), ...(usage && { usage }) };
   }
 
@@ -606,21 +621,21 @@ export class ClientServiceConnection
   }
 
   #retire(request: RetireRequest): void {
-    const { requestId } = request;
+    const { correlationId } = request;
     const { retire } = this.#options;
     if (retire === undefined) {
-      return this.#writeError(requestId, new RefusedError("This node cannot be retired", []));
+      return this.#writeError(correlationId, new RefusedError("This node cannot be retired", []));
     }
-    this.#audited("retire", requestId, () => retire(request));
+    this.#audited("retire", correlationId, () => retire(request));
   }
 
-  async #readEvents({ requestId, after, waitMs }: EventsRequest): Promise<EventsResponse> {
+  async #readEvents({ correlationId, after, waitMs }: EventsRequest): Promise<EventsResponse> {
     const node = this.#node;
     this.#eventWaitsCount++;
     try {
       const events = await node.eventsSince(after, Math.min(waitMs, EVENTS_WAIT_MS_MAX));
       if (this.#dismissal !== null) throw this.#dismissal;
-      return { type: "eventsAnswer", requestId, nodeId: node.nodeId, events };
+      return { type: "eventsAnswer", correlationId, nodeId: node.nodeId, events };
     } finally {
       this.#eventWaitsCount--;
     }
@@ -630,17 +645,17 @@ export class ClientServiceConnection
    * Responds synchronously, so that backpressure stops a client that sends requests without
    * reading.
    */
-  #sendBlackBox({ requestId, fromStretch }: ReadBlackBoxRequest): void {
+  #sendBlackBox({ correlationId, fromStretch }: ReadBlackBoxRequest): void {
     const { bytes, nextStretch } = this.#node.readBlackBox(fromStretch);
     if (bytes.length > RESULT_BYTES_MAX) {
       const message = `Cannot send ${bytes.length} bytes at once: the limit is ${RESULT_BYTES_MAX}`;
-      return this.#writeError(requestId, new TooLargeError(message));
+      return this.#writeError(correlationId, new TooLargeError(message));
     }
-    this.#send({ type: "blackBoxData", requestId, nextStretch, bytes });
+    this.#send({ type: "blackBoxData", correlationId, nextStretch, bytes });
   }
 
   async #perform(request: AdminRequest): Promise<AdminResponse> {
-    const { requestId } = request;
+    const { correlationId } = request;
     switch (request.type) {
       case "changeMembership": {
         // Only a joining node sets `instanceId`. The leader needs that node's formats and versions.
@@ -649,31 +664,31 @@ export class ClientServiceConnection
         const outcome = await this.#leader.changeMembership(
           isJoining ? { ...request, formatMax, machineKind, machineVersions } : request,
         );
-        return { type: "membershipAnswer", requestId, ...outcome };
+        return { type: "membershipAnswer", correlationId, ...outcome };
       }
       case "transferLeadership": {
         const target = request.target === 0 ? null : request.target;
         const { leaderId, term } = await this.#leader.transferLeadership(target);
-        return { type: "transferAnswer", requestId, leaderId, term };
+        return { type: "transferAnswer", correlationId, leaderId, term };
       }
       case "triggerSnapshot": {
         const { nodeId } = this.#node;
         const { meta } = await this.#node.triggerSnapshot().catch((error) => {
           throw snapshotError(error, nodeId);
         });
-        return { type: "snapshotAnswer", requestId, index: meta.lastIncludedIndex };
+        return { type: "snapshotAnswer", correlationId, index: meta.lastIncludedIndex };
       }
     }
   }
 
-  #admit(requestId: number): boolean {
+  #admit(correlationId: number): boolean {
     if (this.#pendingCount < CLIENT_REQUESTS_MAX) {
       this.#pendingCount++;
       return true;
     }
     const message =
       `This connection has reached the limit of ${CLIENT_REQUESTS_MAX} requests in flight`;
-    this.#writeError(requestId, new OverloadedError(message));
+    this.#writeError(correlationId, new OverloadedError(message));
     return false;
   }
 
@@ -682,19 +697,19 @@ export class ClientServiceConnection
     this.#scheduleFlush();
   }
 
-  #writeError(requestId: number, error: RaftError): void {
-    if (!this.#isClosed) this.#send(this.#errorResponse(requestId, error));
+  #writeError(correlationId: number, error: RaftError): void {
+    if (!this.#isClosed) this.#send(this.#errorResponse(correlationId, error));
   }
 
-  #errorResponse(requestId: number, error: RaftError): ErrorResponse {
-    if (error instanceof ForwardedError) return { ...error.answer, requestId };
+  #errorResponse(correlationId: number, error: RaftError): ErrorResponse {
+    if (error instanceof ForwardedError) return { ...error.answer, correlationId };
     const hint = error instanceof NotLeaderError
       ? { id: error.leaderId ?? 0, address: error.leaderAddress ?? "" }
       : this.#node.leader;
     const text = errorText(error);
     return {
       type: "errorAnswer",
-      requestId,
+      correlationId,
       code: errorCodeOf(error),
       applied: error.applied,
       message: cliText(text.message),

@@ -106,15 +106,15 @@ class Forwarder implements LeaderRequests {
     commandId: Uint8Array,
     command: Uint8Array,
     sink: ProposalSink,
-    requestId: number,
+    correlationId: number,
   ): void {
     const link = this.#linkToLeader();
-    if (link === null) return this.#node.proposeTo(commandId, command, sink, requestId);
-    const message = { type: "propose" as const, requestId: 0, commandId, command };
+    if (link === null) return this.#node.proposeTo(commandId, command, sink, correlationId);
+    const message = { type: "propose" as const, correlationId: 0, commandId, command };
     this.#send(link, message, command.length, (answer) => {
-      if (answer instanceof RaftError) sink.proposalFailed(requestId, answer);
-      else if (answer.type === "proposeAnswer") sink.proposalApplied(requestId, answer);
-      else sink.proposalFailed(requestId, unexpected(answer));
+      if (answer instanceof RaftError) sink.proposalFailed(correlationId, answer);
+      else if (answer.type === "proposeAnswer") sink.proposalApplied(correlationId, answer);
+      else sink.proposalFailed(correlationId, unexpected(answer));
     });
   }
 
@@ -122,7 +122,7 @@ class Forwarder implements LeaderRequests {
     const link = this.#linkToLeader();
     if (link === null) return this.#node.call(request, this.#caller);
     return new Promise((resolve, reject) => {
-      this.#send(link, { type: "call", requestId: 0, request }, request.length, (answer) => {
+      this.#send(link, { type: "call", correlationId: 0, request }, request.length, (answer) => {
         if (answer instanceof RaftError) reject(answer);
         else if (answer.type === "queryAnswer") resolve(answer.result);
         else reject(unexpected(answer));
@@ -134,7 +134,7 @@ class Forwarder implements LeaderRequests {
     // The leader must learn a joining node's formats from that node's own handshake.
     const link = request.formatMax === undefined ? this.#linkToLeader() : null;
     if (link === null) return await this.#node.changeMembership(request);
-    const message = { ...request, type: "changeMembership" as const, requestId: 0 };
+    const message = { ...request, type: "changeMembership" as const, correlationId: 0 };
     const answer = await this.#request(link, message);
     if (answer.type !== "membershipAnswer") throw unexpected(answer);
     return { configurationIndex: answer.configurationIndex };
@@ -143,7 +143,7 @@ class Forwarder implements LeaderRequests {
   async transferLeadership(target: NodeId | null): Promise<TransferResult> {
     const link = this.#linkToLeader();
     if (link === null) return await this.#node.transferLeadership(target);
-    const message = { type: "transferLeadership" as const, requestId: 0, target: target ?? 0 };
+    const message = { type: "transferLeadership" as const, correlationId: 0, target: target ?? 0 };
     const answer = await this.#request(link, message);
     if (answer.type !== "transferAnswer") throw unexpected(answer);
     return { leaderId: answer.leaderId, term: answer.term };

@@ -53,7 +53,7 @@ export class VersionedClient extends RaftClient {
     if (!isBytes(command) || this.isClosed) return super.propose(command, options);
     const commandId = options?.commandId;
     // The leader of a new cluster delays commands until the oldest version is in effect.
-    const { version, versions } = gate.inForce;
+    const { version, versions } = gate.activeVersion;
     const active = Math.max(version, versions.oldest);
     const needed = Math.max(
       gate.versionOf(isBytes(commandId) ? commandId : NEW_ID, command),
@@ -71,7 +71,7 @@ export class VersionedClient extends RaftClient {
         new NoQuorumError(
           `Cannot send the command after ${timeoutMs} ms: it needs version ${needed} of the ` +
             "state machine, but the cluster has not been upgraded from version " +
-            `${gate.inForce.version}`,
+            `${gate.activeVersion.version}`,
         ),
       end: () => void (wait.isOver = true),
     }).then(() => super.propose(copy, options), (error) => {
@@ -88,7 +88,7 @@ export class VersionedClient extends RaftClient {
    * @throws {RefusedError} If a member prevents the upgrade.
    */
   async #reach(needed: MachineVersion, wait: { readonly isOver: boolean }): Promise<void> {
-    while (this.#own().gate.inForce.version < needed && !this.isClosed && !wait.isOver) {
+    while (this.#own().gate.activeVersion.version < needed && !this.isClosed && !wait.isOver) {
       const { node } = this.#own();
       // Just after startup, without a leader, this node does not know its peers' versions.
       const error = node.leader === null ? null : versionError(node.running!.consensus, needed);

@@ -181,7 +181,7 @@ export class Initialization {
     const timeoutMs = 3 * timing.electionTimeoutMs;
     this.#timer = clock.setTimer(() => {
       if (!this.#members.isJoinPending) return;
-      const hasLeader = (this.#node.running?.driver.contact.ageMs ?? 0) < timeoutMs;
+      const hasLeader = (this.#node.running?.driver.leaderContact.ageMs ?? 0) < timeoutMs;
       if (hasLeader) this.#watch(formation);
       else this.#requestJoin(formation);
     }, timeoutMs);

@@ -246,7 +246,12 @@ export class Joiner {
   #request(): ClientMessage {
     const { nodeId: id, instanceId, replaces, joinIndex, isWitness, keepsDrain } = this.#identity;
     const { address } = this.#node;
-    const request = { type: "changeMembership", requestId: 1, force: false, joinIndex } as const;
+    const request = {
+      type: "changeMembership",
+      correlationId: 1,
+      force: false,
+      joinIndex,
+    } as const;
     if (replaces.length > 0) {
       const changes: MemberChange[] = [{ action: "rejoin", id, address, instanceId }];
       return {

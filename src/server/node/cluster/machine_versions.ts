@@ -28,7 +28,7 @@ import { declarationOf } from "../options/derived_options.ts";
 /** Returns null on a witness, or if no member is known to declare versions. */
 export function machineStatus(node: ThisNode, running: Running): MachineStatus | null {
   if (running.consensus.isWitness) return null;
-  const { isVersioned, version, versions } = running.gate.inForce;
+  const { isVersioned, version, versions } = running.gate.activeVersion;
   const waits = running.consensus.versionWaits().map(describeWait);
   if (!isVersioned && waits.length === 0) return null;
   return { version, ...versions, needed: neededVersion(node, running), waits };
@@ -78,5 +78,5 @@ export function checkJoiner(node: ThisNode, running: Running, request: Membershi
 /** Returns the oldest version that this node's snapshot and log need. See `lastUnsentIndex`. */
 function neededVersion({ storage }: ThisNode, { gate }: Running): MachineVersion {
   const { latest } = storage.snapshots;
-  return latest === null ? gate.inForce.first : machineVersionOf(latest.meta.configuration);
+  return latest === null ? gate.activeVersion.first : machineVersionOf(latest.meta.configuration);
 }

@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { cliText, freeId, libraryText, type Words } from "../../../base/advice.ts";
+import { cliText, libraryText, suggestNodeId, type Words } from "../../../base/advice.ts";
 import {
   FORMER_CLUSTER_FIX,
   type JoinAdvice,
@@ -191,7 +191,7 @@ export class NamedNodes implements NodeService {
     }
     // The status shows a reserved member slot as a learner that has acknowledged no entry.
     const isReserved = here !== undefined && !here.voter && here.matchIndex === 0;
-    const free = ids.includes(nodeId) ? freeId(ids) : nodeId;
+    const free = ids.includes(nodeId) ? suggestNodeId(ids) : nodeId;
     const id = status === null ? "NEW" : isReserved ? here.id : free;
     const holder = here === undefined || isReserved ? null : await holderOf(node, here);
     return { start: await newStart(node, { id, clusterName }), how: ["join", address], holder };

@@ -6,12 +6,12 @@
  * @module
  */
 import {
-  freeId,
-  type Holder,
-  holderStatus,
+  type ConflictingMember,
+  conflictStatus,
+  type EmptyStartSettings,
   idInUse,
   idInUseFix,
-  type NewStart,
+  suggestNodeId,
 } from "../../../base/advice.ts";
 import {
   keepingRole,
@@ -55,7 +55,7 @@ export async function askStatus(node: ThisNode, where: Where): Promise<StatusRes
 export async function holderOf(
   node: ThisNode,
   { id, address, reachable }: StatusMember,
-): Promise<Holder> {
+): Promise<ConflictingMember> {
   if (!reachable || address !== node.address) return { id, address, isUp: reachable };
   const result = await askAnyNode(node, { address, request: () => null }).catch(() => null);
   return { id, address, isUp: result?.reply.instanceId !== node.identity.instanceId };
@@ -63,8 +63,8 @@ export async function holderOf(
 
 export async function newStart(
   node: ThisNode,
-  { id, clusterName }: Pick<NewStart, "id" | "clusterName">,
-): Promise<NewStart> {
+  { id, clusterName }: Pick<EmptyStartSettings, "id" | "clusterName">,
+): Promise<EmptyStartSettings> {
   const { address, port, options: { nodeId, commandLine } } = node;
   return {
     id,
@@ -100,7 +100,7 @@ export async function idInUseError(
       : keepingRole(node.identity, lostDirectoryFix(nodeId, member));
     return new DeniedError(`${what}: ${reason}`, { fix });
   }
-  const id = freeId(status.members.map(({ id }) => id));
+  const id = suggestNodeId(status.members.map(({ id }) => id));
   const start = await newStart(node, { id, clusterName: status.clusterName });
   const holder = await holderOf(node, known);
   const voters = status.members.filter(({ voter }) => voter);
@@ -109,12 +109,15 @@ export async function idInUseError(
     ? keepingRole(node.identity, idInUseFix(holder, { member, start }))
     : noQuorumToReplaceFix(nodeId, member);
   if (!isOtherCluster) return new DeniedError(`${what}: ${idInUse(holder)}`, { fix });
-  const message = `${what}: ${holderStatus(holder)}, in that peer's cluster. ${reason}`;
+  const message = `${what}: ${conflictStatus(holder)}, in that peer's cluster. ${reason}`;
   return new DeniedError(message, { fix: [WRONG_CLUSTER_FIX, ...fix] });
 }
 
 /** Returns an unused path next to the data directory, with `id` in its name. */
-async function freePath({ runtime, options }: ThisNode, id: NewStart["id"]): Promise<string> {
+async function freePath(
+  { runtime, options }: ThisNode,
+  id: EmptyStartSettings["id"],
+): Promise<string> {
   const own = options.dataPath.replace(/[/\\]+$/, "");
   const stem = new RegExp(`^(.*\\D|)${options.nodeId}$`).exec(own)?.[1] ?? `${own}-`;
   for (let tries = 1; tries <= FREE_PATH_TRIES_MAX; tries += 1) {

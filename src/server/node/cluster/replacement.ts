@@ -281,7 +281,7 @@ function faultOf({ consensus, driver }: Running, id: NodeId): string | null {
     return "it is drained (its vote was removed for maintenance)";
   }
   if (consensus.status().withoutRoom.includes(id)) return "its disk is full";
-  const alarms = [...driver.states.alarms, ...driver.stuckNodes.all];
+  const alarms = [...driver.stateComparison.alarms, ...driver.stuckNodes.all];
   return alarms.some(({ nodeId }) => nodeId === id)
     ? "its state machine is stuck or has diverged"
     : null;

@@ -27,7 +27,7 @@ interface Retirement {
  */
 export async function retireNode(
   node: ThisNode,
-  { request: { requestId, clusterId }, members, backups, record }: Retirement,
+  { request: { correlationId, clusterId }, members, backups, record }: Retirement,
 ): Promise<RetireResponse> {
   const { clock, directory, identity, logger, owner } = node;
   if (clusterId !== identity.clusterId) {
@@ -47,7 +47,7 @@ export async function retireNode(
     record(),
   ]);
   clock.setTimer(() => owner.fail(removedError(directory)), 0);
-  return { type: "retireAnswer", requestId, backupFailure };
+  return { type: "retireAnswer", correlationId, backupFailure };
 }
 
 /**

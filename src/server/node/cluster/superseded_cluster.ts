@@ -67,7 +67,7 @@ export class SupersededCluster {
     const { clock, identity, leader, options, running, timing } = this.#node;
     const timeoutMs = 3 * timing.electionTimeoutMs;
     // A learner never campaigns, so it keeps its leader id however old the last contact is.
-    if (leader !== null && (running?.driver.contact.ageMs ?? 0) < timeoutMs) {
+    if (leader !== null && (running?.driver.leaderContact.ageMs ?? 0) < timeoutMs) {
       this.#rejections.clear();
       return null;
     }

@@ -32,7 +32,7 @@ import {
   SEGMENT_BYTES_STEP,
 } from "../../../base/limits.ts";
 import { FORMAT_MIN } from "../../../base/types.ts";
-import { knownOptions, warnOfTls } from "../../../client/known_options.ts";
+import { knownOptions, warnAboutTlsOptions } from "../../../client/known_options.ts";
 import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import { isPersistent } from "../../../core/state_machine/persistent_state_machine.ts";
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
@@ -187,7 +187,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   checkNames(listen, LISTEN);
   if (options.tls !== undefined) {
     checkTlsSource(options.tls);
-    warnOfTls(options.tls);
+    warnAboutTlsOptions(options.tls);
   }
   if (options.etcd !== undefined) checkEtcd(options);
   if (options.api !== undefined) checkApi(options.api, options);

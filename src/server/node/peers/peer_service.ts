@@ -222,11 +222,11 @@ export class PeerService implements NodeService, Service, TransportHandler {
     const driver = this.#driver;
     if (frame.type === "stateHash") {
       driver?.stuckNodes.applied(from, frame.index);
-      return driver?.states.receive(from, frame);
+      return driver?.stateComparison.receive(from, frame);
     }
     if (frame.type === "stuck") {
       driver?.stuckNodes.receive(from, frame);
-      return driver?.states.sendPast(frame.index);
+      return driver?.stateComparison.sendHashAfter(frame.index);
     }
     if (frame.type === "wallClock") return driver?.clusterClock.receive(from, frame);
     if (frame.type === "rulesNotice") return this.onRulesNotice(frame);
@@ -257,13 +257,13 @@ export class PeerService implements NodeService, Service, TransportHandler {
     // Messages sent before this connection were dropped. Make the core resend them now.
     driver?.push({ type: "connectionLost", peer });
     driver?.push({ type: "peerReached", peer, formatWord: reply });
-    driver?.states.connected(peer);
+    driver?.stateComparison.connected(peer);
   }
 
   lost(peer: NodeId): void {
     this.#node.logger.warn("Lost the connection to a peer", { event: "disconnected", peer });
     this.#driver?.push({ type: "connectionLost", peer });
-    this.#driver?.states.forget(peer);
+    this.#driver?.stateComparison.forget(peer);
     this.#members.lost(peer);
     this.#processes.lost(peer);
   }
@@ -354,7 +354,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
     this.#history.add(connection.hello.recoveries);
     this.code.checkPeer(nodeId, connection.hello);
     this.#node.port.accepted(nodeId);
-    if (connection.hello.role === "peer") this.#driver?.states.forget(nodeId);
+    if (connection.hello.role === "peer") this.#driver?.stateComparison.forget(nodeId);
     this.#node.transport.accept(connection, reply);
   }
 

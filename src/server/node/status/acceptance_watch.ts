@@ -141,7 +141,7 @@ export class AcceptanceWatch implements NodeService {
       consensus.nodeId,
       ...consensus.status().withoutRoom,
       ...consensus.applyBehind,
-      ...[...driver.stuckNodes.all, ...driver.states.alarms].map(({ nodeId }) => nodeId),
+      ...[...driver.stuckNodes.all, ...driver.stateComparison.alarms].map(({ nodeId }) => nodeId),
     ];
     return votingServers(consensus.configuration).map(({ id }) => id).filter((id) =>
       !unfit.includes(id) && this.#acceptanceOf(id) === "open" && consensus.isUp(id) &&

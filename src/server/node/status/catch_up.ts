@@ -53,14 +53,14 @@ export class CatchUp implements NodeService {
   #isReplaying(): boolean {
     const { clock, running, timing } = this.#node;
     if (this.#hasApplied || running === null) return false;
-    const { applyLag, contact } = running.driver;
+    const { applyLag, leaderContact } = running.driver;
     if (applyLag?.isBehind !== true) {
-      this.#hasApplied = Number.isFinite(contact.ageMs);
+      this.#hasApplied = Number.isFinite(leaderContact.ageMs);
       return false;
     }
     if (running.driver.appliedIndex < running.consensus.commitIndex) return true;
     // Without a leader, the node cannot learn how much of its log is committed.
-    const leaderlessMs = Math.min(contact.ageMs, clock.nowMs() - this.#startedAtMs);
+    const leaderlessMs = Math.min(leaderContact.ageMs, clock.nowMs() - this.#startedAtMs);
     return leaderlessMs < LEADER_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
   }
 
@@ -73,18 +73,18 @@ export class CatchUp implements NodeService {
     return !this.#hasCaughtUp && !this.#isReadyWithoutLeader(running);
   }
 
-  #isCurrent({ consensus, driver: { contact } }: Running): boolean {
+  #isCurrent({ consensus, driver: { leaderContact } }: Running): boolean {
     // The leader promotes a learner to voter only after it has caught up.
     if (isVoter(consensus.configuration, consensus.nodeId)) return true;
-    const { ageMs, stateAgeMs } = contact;
+    const { ageMs, stateAgeMs } = leaderContact;
     // Use the lag at the time of the last contact, because the leader may have failed since then.
     const lagMsMax = LAG_ELECTION_TIMEOUTS * this.#node.timing.electionTimeoutMs;
     return Number.isFinite(stateAgeMs) && stateAgeMs - ageMs <= lagMsMax;
   }
 
-  #isReadyWithoutLeader({ driver: { contact } }: Running): boolean {
+  #isReadyWithoutLeader({ driver: { leaderContact } }: Running): boolean {
     const { clock, timing } = this.#node;
     const waitMs = LEADER_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
-    return !Number.isFinite(contact.ageMs) && clock.nowMs() - this.#startedAtMs >= waitMs;
+    return !Number.isFinite(leaderContact.ageMs) && clock.nowMs() - this.#startedAtMs >= waitMs;
   }
 }

@@ -34,7 +34,7 @@ export function runningStatus(
   const machine = machineStatus(node, running);
   const stuck = driver.stuckNodes.all;
   const { log, snapshots } = node.storage;
-  const { writer, faults } = driver;
+  const { logWriter, snapshotFaults } = driver;
   const core = consensus.status();
   const witness = watch.statusOf(core);
   const members = allMembers(core.configuration);
@@ -45,9 +45,9 @@ export function runningStatus(
   const { applyBehind, outgoingVoters } = consensus;
   const allNotes = [
     ...notes,
-    ...writer.notes,
+    ...logWriter.notes,
     ...driver.witness?.notes ?? [],
-    ...faults.notes,
+    ...snapshotFaults.notes,
     ...applyLagNotes(running),
     ...clockNotes(running, node.clock.wallMs()),
     ...certificateNotes(node),
@@ -64,13 +64,13 @@ export function runningStatus(
     firstIndex: log.firstIndex,
     lastIndex: core.lastIndex,
     logTimeMs: driver.logTimeMs,
-    leaderContactAgeMs: Math.floor(Math.min(driver.contact.ageMs, node.uptimeMs)),
+    leaderContactAgeMs: Math.floor(Math.min(driver.leaderContact.ageMs, node.uptimeMs)),
     configurationIndex: core.configurationIndex,
     snapshotIndex: snapshots.latest?.meta.lastIncludedIndex ?? 0,
     joint: core.configuration.votersOld.length > 0,
     promotions: core.configuration.promotions,
     transferTarget: core.transferTarget ?? 0,
-    alarms: [...driver.states.alarms, ...driver.stuckNodes.alarms],
+    alarms: [...driver.stateComparison.alarms, ...driver.stuckNodes.alarms],
     format: core.configuration.format,
     formatWaits: core.formatWaits.map(describeWait),
     ...(machine && { machine }),
@@ -187,20 +187,22 @@ function reach(
 }
 
 export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
-  const { writer, proposals, taker, faults, states, contact } = driver;
-  const { stateAgeMs } = contact;
+  const { logWriter, proposals, snapshotTaker, snapshotFaults, stateComparison, leaderContact } =
+    driver;
+  const { stateAgeMs } = leaderContact;
   return {
     durableIndex: consensus.status().durableIndex,
-    leaderChanges: contact.changesCount,
+    leaderChanges: leaderContact.leaderChangeCount,
     stateAgeMs: Number.isFinite(stateAgeMs) ? stateAgeMs : null,
-    syncs: writer.durations.read(),
+    syncs: logWriter.durations.read(),
     proposals: proposals.readings,
-    snapshots: { ...taker.readings, ...faults.readings },
-    deviates: states.deviatesSince > 0,
+    snapshots: { ...snapshotTaker.readings, ...snapshotFaults.readings },
+    deviates: stateComparison.divergedSince > 0,
     isStuck: driver.stuckNodes.isStuck,
-    isStalled: writer.isStalled,
-    isFull: (writer.isFull && !writer.isDirectoryGone) || driver.witness?.isDiskShort === true,
-    isDirectoryGone: writer.isDirectoryGone,
+    isStalled: logWriter.isStalled,
+    isFull: (logWriter.isFull && !logWriter.isDirectoryGone) ||
+      driver.witness?.isDiskShort === true,
+    isDirectoryGone: logWriter.isDirectoryGone,
     isRestoring: driver.isRestoring,
     sessions: gate.sessionCount,
     rememberedAnswers: gate.resultCount,

@@ -22,7 +22,7 @@ export function watchDirectory({ clock, directory, stopped }: ThisNode, { driver
     clock.unref?.(timer);
   };
   const check = async (): Promise<void> => {
-    await watcher.look();
+    await watcher.check();
     if (!hasStopped) schedule();
   };
   schedule();

@@ -30,7 +30,7 @@ export async function cleanQuarantine(node: ThisNode): Promise<void> {
       hasMore = folders.length > 0;
       const { running, leader } = node;
       const isLed = running !== null && leader !== null &&
-        running.driver.contact.ageMs < timing.electionTimeoutMs;
+        running.driver.leaderContact.ageMs < timing.electionTimeoutMs;
       if (hasMore && isLed && await deleteOne(node, running, folders)) folders = null;
     } catch (error) {
       const reason = (error as Error).message;
@@ -60,10 +60,10 @@ async function deleteOne(
   const redundant = folders.find(isRedundant);
   const { path, bytes, clusterId } = redundant ?? folders[0]!;
   const freeBytes = await files.freeBytes(node.directory.path) ?? Infinity;
-  if (node.stopping.aborted || driver.writer.isDirectoryGone) return false;
+  if (node.stopping.aborted || driver.logWriter.isDirectoryGone) return false;
   const snapshotBytes = snapshots.latest?.totalBytes ?? 0;
-  const isCatchUpFailing = driver.faults.readings.notReceived;
-  const isBlocked = driver.writer.isFull || freeBytes < snapshotBytes + segmentBytes ||
+  const isCatchUpFailing = driver.snapshotFaults.readings.notReceived;
+  const isBlocked = driver.logWriter.isFull || freeBytes < snapshotBytes + segmentBytes ||
     (isCatchUpFailing && freeBytes < bytes);
   // The next snapshot can be as large as all live data, and the log grows while it is written.
   // Before the node has caught up, the size of its old data is the best estimate.

@@ -69,8 +69,8 @@ export function savePromiseLater(
 ): void {
   const promiseMs = promiseMsOf(timing);
   if (identity.promiseMs === promiseMs) return;
-  const owedMs = owedMsOf(identity, timing);
-  const timer = clock.setTimer(() => members.savePromise(promiseMs), owedMs);
+  const startupPromiseMs = owedMsOf(identity, timing);
+  const timer = clock.setTimer(() => members.savePromise(promiseMs), startupPromiseMs);
   void stopped.then(() => clock.clearTimer(timer));
 }
 

@@ -57,18 +57,18 @@ export interface GuardedChild {
 export function startGuardedChild(host: HostProcess, options: GuardedChildOptions): GuardedChild {
   const { command, environment, lease, what, onUnstoppable, onLeftovers } = options;
   const supervisor = host.startHelper([SUPERVISOR_FLAG]);
-  const { line } = supervisor;
+  const { pipe } = supervisor;
   const renewed = (lease: LeaseTime): void => {
     // Read the clock before `remainingMs`. A pause between the two reads then makes the deadline
     // too early, which is safe.
     const nowMs = host.uptimeMs();
-    sendMessage(line, { type: "lease", ttlMs: lease.ttlMs, endsAtMs: nowMs + lease.remainingMs });
+    sendMessage(pipe, { type: "lease", ttlMs: lease.ttlMs, endsAtMs: nowMs + lease.remainingMs });
   };
   let isStarted = false;
   let isCutShort = false;
   let stoppedBy: SignalName | null = null;
   const signal = (name: SignalName): void => {
-    if (isStarted) sendMessage(line, { type: "signal", name });
+    if (isStarted) sendMessage(pipe, { type: "signal", name });
   };
   const releases = EXIT_SIGNALS.map((name) =>
     host.onSignal(name, () => {
@@ -80,12 +80,12 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
   const run = async (): Promise<number | null> => {
     let group = "";
     let code: number | null = null;
-    for await (const message of readMessages(line)) {
+    for await (const message of readMessages(pipe)) {
       if (message.type === "ready") {
         if (stoppedBy !== null) break;
         isStarted = true;
         renewed(lease);
-        sendMessage(line, { type: "start", what, command, environment });
+        sendMessage(pipe, { type: "start", what, command, environment });
       }
       if (message.type === "started") group = message.group;
       if (message.type === "ended") code = message.code;
@@ -93,7 +93,7 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
       if (message.type === "outOfReach") onUnstoppable(message.who);
       if (message.type === "leftovers") onLeftovers();
     }
-    line.close();
+    pipe.close();
     await supervisor.ended;
     releases.forEach((release) => release());
     if (code !== null) return code;
@@ -108,10 +108,10 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
     },
     renewed,
     stop(): void {
-      if (!isStarted) return line.close();
+      if (!isStarted) return pipe.close();
       const ttlMs = Math.min(lease.ttlMs, STOP_TTL_MS_MAX);
       renewed({ ttlMs, remainingMs: Math.min(lease.remainingMs, ttlMs / 3) });
     },
-    kill: () => isStarted ? renewed({ ttlMs: lease.ttlMs, remainingMs: 0 }) : line.close(),
+    kill: () => isStarted ? renewed({ ttlMs: lease.ttlMs, remainingMs: 0 }) : pipe.close(),
   };
 }

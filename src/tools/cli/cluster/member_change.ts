@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { freeId, holderStatus } from "../../../base/advice.ts";
+import { conflictStatus, suggestNodeId } from "../../../base/advice.ts";
 import type {
   ClusterMember,
   Membership,
@@ -72,7 +72,7 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
     throw refused(
       `Cannot use ${address} for node ${id}: node ${holder.id} already has that address`,
       {
-        why: [holderStatus({ ...holder, isUp: holder.reachable })],
+        why: [conflictStatus({ ...holder, isUp: holder.reachable })],
         fix: [
           "use another address: each member needs its own",
           ...(holder.reachable ? [] : [
@@ -110,7 +110,7 @@ export function checkNewMember(
 ): void {
   const known = membership.members.find((other) => other.id === id);
   if (known !== undefined && known.address !== address) {
-    const free = freeId(membership.members.map((other) => other.id));
+    const free = suggestNodeId(membership.members.map((other) => other.id));
     // Suggest `replace` only if the member to replace is down. A user who mistyped one id may have
     // mistyped both.
     const isDown = membership.members.some((other) => other.id === leaving && !other.reachable);
@@ -118,7 +118,7 @@ export function checkNewMember(
     throw refused(
       `Cannot add node ${id} at ${address}: it is already a member at ${known.address}`,
       {
-        why: [holderStatus({ ...known, isUp: known.reachable })],
+        why: [conflictStatus({ ...known, isUp: known.reachable })],
         fix: [
           "if this is a new node, use an unused id: " +
           commandHint(context, [`member ${verb} ${free} ${address}${flags}`]),

@@ -373,7 +373,7 @@ export const recoverApply = declareCommand({
       nodeId: id,
       confirm: confirm ?? "",
       ...(above === undefined ? {} : { above }),
-      aboveOf: (kept) => issuedRevisions(runtime, kept),
+      revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
     });
     const { clusterName: cluster, lockedOut, revision, wasDone, ...clusters } = outcome;
     return {

@@ -106,7 +106,7 @@ class ObservedStore extends KeyValueStore {
 
   override useFormat(format: Format): void {
     super.useFormat(format);
-    if (this.history.isOn) this.#chronicle.historyFrom ??= this.history.keptFrom;
+    if (this.history.isEnabled) this.#chronicle.historyFrom ??= this.history.keptFrom;
   }
 }
 

@@ -130,7 +130,7 @@ class Contender {
 
   #starter(): LockContender {
     const own: ProcessIdentity = { ...ownIdentity(), startTime: this.name };
-    const common = { files: this.#files(), holdSocket: () => null, goneSocket: null };
+    const common = { files: this.#files(), holdSocket: () => null, closedSocket: null };
     if (this.#machine.hasKernelLock) {
       // Each process has its own PID namespace, so only the kernel lock shows which are alive.
       const alone = { ...own, pidNamespace: this.name };

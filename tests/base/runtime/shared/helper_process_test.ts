@@ -13,17 +13,17 @@ describe("startSystemHelper", () => {
   it("still receives the helper process's output after a write to that process has failed", async () => {
     using directory = temporaryFolder();
     const gone = join(directory.path, "gone");
-    const { line, ended } = startSystemHelper(["sh", "-c"], [EXIT_SCRIPT, gone]);
+    const { pipe, ended } = startSystemHelper(["sh", "-c"], [EXIT_SCRIPT, gone]);
     const received = (async () => {
       let text = "";
-      for await (const chunk of line.chunks()) text += new TextDecoder().decode(chunk);
+      for await (const chunk of pipe.chunks()) text += new TextDecoder().decode(chunk);
       return text;
     })();
     // Block the event loop until the partner has closed the channel.
     while (!existsSync(gone)) spawnSync("sleep", ["0.01"]);
-    line.write("nobody hears this");
+    pipe.write("nobody hears this");
     assert.equal(await received, "last words");
-    line.close();
+    pipe.close();
     await ended;
   });
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { sumModule } from "../../../../src/base/runtime/shared/module_sum.ts";
+import { checksumModule } from "../../../../src/base/runtime/shared/module_sum.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 const MAIN = 'import "raft";\nimport { limit } from "./lib/rules.ts";\n' +
@@ -16,7 +16,7 @@ async function sumOf({ name = "main.ts", main = MAIN, rules = RULES } = {}): Pro
   writeFileSync(join(folder.path, name), main);
   writeFileSync(join(folder.path, "lib/rules.ts"), rules);
   const library = () => Promise.resolve({});
-  const { way, sum } = await sumModule({
+  const { way, sum } = await checksumModule({
     path: join(folder.path, name),
     libraryName: "raft",
     library,
@@ -24,7 +24,7 @@ async function sumOf({ name = "main.ts", main = MAIN, rules = RULES } = {}): Pro
   return `${way} ${sum}`;
 }
 
-describe("sumModule", () => {
+describe("checksumModule", () => {
   it("computes a checksum that covers imported code but does not depend on the folder, file name or line endings", async () => {
     const first = await sumOf();
     const main = `\ufeff${MAIN.replaceAll("\n", "\r\n")}`;

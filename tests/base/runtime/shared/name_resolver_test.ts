@@ -16,13 +16,13 @@ class ResolverWorld extends WaitingWorld {
   readonly #clock = this.world.addMachine("host").boot().clock;
   readonly resolver = new NameResolver({
     clock: this.#clock,
-    askSystem: async () => {
+    systemLookUp: async () => {
       this.lookupCount += 1;
       await new Promise<void>((resolve) => this.#clock.setTimer(resolve, this.delayMs));
       if (this.address === null) throw Object.assign(new Error("no name"), { code: "ENOTFOUND" });
       return [this.address];
     },
-    askFallback: async () => ["cached"],
+    fallbackLookUp: async () => ["cached"],
   });
 
   constructor() {

@@ -138,9 +138,9 @@ describe("LeaderContact", () => {
     const counts = [];
     for (const [term, leaderId] of [[1, null], [2, 3], [2, null], [2, 3], [4, null], [5, 3]]) {
       contact.roleChanged({ role: "follower", term: term!, leaderId: leaderId! });
-      counts.push(contact.changesCount);
+      counts.push(contact.leaderChangeCount);
     }
     contact.roleChanged({ role: "leader", term: 6, leaderId: 1 });
-    assert.deepEqual([...counts, contact.changesCount], [0, 1, 1, 1, 1, 2, 3]);
+    assert.deepEqual([...counts, contact.leaderChangeCount], [0, 1, 1, 1, 1, 2, 3]);
   });
 });

@@ -28,16 +28,16 @@ class Proposer {
   #next = 0;
 
   make(commandBytes = 10): Proposal {
-    const requestId = this.#next;
+    const correlationId = this.#next;
     this.#next += 1;
     return {
       commandId: this.#id,
       command: new Uint8Array(commandBytes),
-      requestId,
+      correlationId,
       sink: {
         proposalApplied: () => assert.fail("nothing is applied here"),
         proposalFailed: (id, error) => {
-          assert.equal(id, requestId);
+          assert.equal(id, correlationId);
           assert.ok(!this.failures.has(id), `proposal ${id} was answered twice`);
           this.failures.set(id, error);
         },
@@ -54,7 +54,7 @@ function emptyQueue(): { proposer: Proposer; proposals: Proposals } {
   return { proposer: new Proposer(), proposals: new Proposals() };
 }
 
-const ids = (list: readonly Proposal[]) => list.map(({ requestId }) => requestId);
+const ids = (list: readonly Proposal[]) => list.map(({ correlationId }) => correlationId);
 
 describe("Proposals", () => {
   it("returns waiting proposals in order, up to a byte limit", () => {
@@ -113,7 +113,7 @@ describe("Proposals", () => {
     );
     proposals.add(huge!);
     proposals.add(small!);
-    assert.deepEqual([...proposer.failures.keys()], [small!.requestId]);
+    assert.deepEqual([...proposer.failures.keys()], [small!.correlationId]);
     assert.deepEqual(proposals.takeWaiting(1), [huge]);
     proposals.add(more!);
     assert.deepEqual(proposals.takeWaiting(1), [more]);
@@ -127,7 +127,7 @@ describe("Proposals", () => {
     proposals.logged(proposer.batch(1), 9);
     const found = [4, 5, 6, 7, 8, 9, 10].map((index) => {
       const proposal = proposals.takeLogged(index);
-      return proposal === null ? null : proposal.requestId;
+      return proposal === null ? null : proposal.correlationId;
     });
     assert.deepEqual(found, [null, 0, 1, 2, null, 3, null]);
   });
@@ -142,7 +142,7 @@ describe("Proposals", () => {
     const { proposer, proposals } = emptyQueue();
     for (let i = 0; i < 5_000; i += 1) proposals.logged(proposer.batch(1), i + 1);
     for (let i = 0; i < 4_000; i += 1) {
-      assert.equal(proposals.takeLogged(i + 1)?.requestId, i);
+      assert.equal(proposals.takeLogged(i + 1)?.correlationId, i);
     }
     proposals.failLogged(4_000, "over");
     assert.equal(proposer.failures.size, 1_000);
@@ -202,7 +202,7 @@ function proposal(commandBytes: number, fill: number): Proposal {
     commandId: new Uint8Array(16).fill(fill),
     command: new Uint8Array(commandBytes).fill(255 - fill),
     sink,
-    requestId: fill,
+    correlationId: fill,
   };
 }
 

@@ -49,7 +49,7 @@ class ReadsWorld {
       },
       this.driver,
       {
-        tooEarly: () => assert.fail("no query is too early"),
+        tooEarlyError: () => assert.fail("no query is too early"),
         hold: (isHeld) => void this.seen.push(isHeld ? "held" : "let go"),
       },
     );
@@ -69,16 +69,16 @@ class ReadsWorld {
 
   /** Creates a query without adding it to the queue. */
   makeQuery(): Query {
-    const requestId = this.#next;
+    const correlationId = this.#next;
     this.#next += 1;
     return {
       query: new Uint8Array(0),
-      requestId,
-      askedAtMs: this.clock.atMs,
+      correlationId,
+      arrivedAtMs: this.clock.atMs,
       sink: {
         queryAnswered: (id) => void this.served.push(id),
         queryFailed: (id, error) => {
-          assert.equal(id, requestId);
+          assert.equal(id, correlationId);
           assert.ok(!this.failures.has(id), `query ${id} was answered twice`);
           this.failures.set(id, error);
         },
@@ -189,7 +189,7 @@ describe("Reads", () => {
     world.reads.add(single);
     world.confirm(world.reads.startBatch(), 10);
     assert.equal(world.served.length, READS_SERVED_MAX);
-    assert.deepEqual(world.served.slice(0, 3), [0, single.requestId, 1]);
+    assert.deepEqual(world.served.slice(0, 3), [0, single.correlationId, 1]);
     assert.equal(world.reads.isEmpty, false);
 
     world.add();
@@ -198,7 +198,7 @@ describe("Reads", () => {
     await world.clock.settle();
     assert.equal(world.reads.isEmpty, true);
     assert.equal(world.served.length, 2 * READS_SERVED_MAX + 2);
-    assert.ok(world.served.indexOf(single.requestId + 1) <= READS_SERVED_MAX + 1);
+    assert.ok(world.served.indexOf(single.correlationId + 1) <= READS_SERVED_MAX + 1);
   });
 
   it("yields to other events between large responses", async () => {
@@ -397,10 +397,10 @@ describe("Reads", () => {
   it("delays both linearizable and stale reads until a snapshot restore has finished", () => {
     const world = new ReadsWorld();
     const stale: string[] = [];
-    const query = (requestId: number): Query => ({
+    const query = (correlationId: number): Query => ({
       query: new Uint8Array(0),
-      requestId,
-      askedAtMs: world.clock.atMs,
+      correlationId,
+      arrivedAtMs: world.clock.atMs,
       sink: {
         queryAnswered: (id) => void world.servedStale.push(id),
         queryFailed: (id, { code }) => stale.push(`${id} ${code}`),

@@ -18,11 +18,11 @@ class FakeConnection {
 function sendAll(news: UnreadEvents, lines: readonly FakeConnection[]): void {
   for (let isSent = true; isSent;) {
     isSent = false;
-    for (const line of lines) {
-      if (line.unreadBytes >= WATCH_UNREAD_BYTES_MAX || !news.maySend(line)) continue;
-      news.sent(line, WATCH_RESPONSE_BYTES);
-      line.unreadBytes += WATCH_RESPONSE_BYTES;
-      line.sentCount += 1;
+    for (const connection of lines) {
+      if (connection.unreadBytes >= WATCH_UNREAD_BYTES_MAX || !news.maySend(connection)) continue;
+      news.sent(connection, WATCH_RESPONSE_BYTES);
+      connection.unreadBytes += WATCH_RESPONSE_BYTES;
+      connection.sentCount += 1;
       isSent = true;
     }
   }
@@ -52,7 +52,7 @@ describe("UnreadEvents", () => {
     assert.equal(heldBytes(late), 100 * WATCH_RESPONSE_BYTES);
 
     // Freed capacity is detected after a short delay.
-    for (const line of stalled) line.unreadBytes = 0;
+    for (const connection of stalled) connection.unreadBytes = 0;
     await clock.pass(5);
     sendAll(news, [reader]);
     assert.equal(reader.unreadBytes, WATCH_UNREAD_BYTES_MAX);
@@ -60,11 +60,11 @@ describe("UnreadEvents", () => {
 
   it("does not count bytes that were read in the meantime", () => {
     const news = new UnreadEvents(new DriverClock());
-    const line = new FakeConnection();
+    const connection = new FakeConnection();
     for (let bytes = 0; bytes < 4 * WATCHES_UNREAD_BYTES_MAX; bytes += WATCH_RESPONSE_BYTES) {
-      line.unreadBytes = WATCH_RESPONSE_BYTES;
-      assert.ok(news.maySend(line));
-      news.sent(line, WATCH_RESPONSE_BYTES);
+      connection.unreadBytes = WATCH_RESPONSE_BYTES;
+      assert.ok(news.maySend(connection));
+      news.sent(connection, WATCH_RESPONSE_BYTES);
     }
   });
 
@@ -75,6 +75,6 @@ describe("UnreadEvents", () => {
     for (let gone = 0; gone < 10_000; gone += 1) {
       news.sent(new FakeConnection(), WATCH_RESPONSE_BYTES);
     }
-    assert.ok(news.connCount <= 2 * slow.length, `remembers ${news.connCount}`);
+    assert.ok(news.connectionCount <= 2 * slow.length, `remembers ${news.connectionCount}`);
   });
 });

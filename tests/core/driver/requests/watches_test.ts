@@ -31,8 +31,8 @@ describe("Watches", () => {
       watches.open(NOTHING, { consistency: "linearizable", maxAgeMs: 0 }, sink, id);
     for (let id = 0; id < WATCHES_STARTING_MAX; id += 1) open(id);
     const reader = { queryAnswered: () => {}, queryFailed: failed };
-    for (let requestId = 0; requestId < READS_WAITING_MAX; requestId += 1) {
-      reads.add({ query: NOTHING, requestId, askedAtMs: 0, sink: reader });
+    for (let correlationId = 0; correlationId < READS_WAITING_MAX; correlationId += 1) {
+      reads.add({ query: NOTHING, correlationId, arrivedAtMs: 0, sink: reader });
     }
     assert.equal(errors.length, 0);
 

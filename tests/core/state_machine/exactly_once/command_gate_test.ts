@@ -91,7 +91,7 @@ describe("command_gate", () => {
   });
 
   it("reports resultExpired for a duplicate command whose original response was too large to cache", () => {
-    const limits = { ...DEDUPLICATION_LIMITS, answerKeptBytesMax: 7 };
+    const limits = { ...DEDUPLICATION_LIMITS, resultBytesMax: 7 };
     const gate = new CommandGate(new CounterMachine(), { limits });
     assert.equal(gate.applyEntry(payload(idOf(1), 1), at(1)).type, "applied");
     assert.deepEqual(gate.applyEntry(payload(idOf(1), 1), at(2)), {

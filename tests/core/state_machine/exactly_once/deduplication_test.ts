@@ -26,8 +26,8 @@ import { asyncChunks } from "../async_chunks.ts";
 
 const SMALL: DeduplicationLimits = {
   idsMax: 24,
-  answerBytesMax: 400,
-  answerKeptBytesMax: 60,
+  totalResultBytesMax: 400,
+  resultBytesMax: 60,
   windowMs: 100,
 };
 
@@ -36,7 +36,7 @@ const limitsArbitrary: fc.Arbitrary<DeduplicationLimits> = fc.constantFrom(
   { ...SMALL, idsMax: 8 },
   { ...SMALL, idsMax: 8 },
   SMALL,
-  { ...SMALL, idsMax: 100, answerBytesMax: 10_000 },
+  { ...SMALL, idsMax: 100, totalResultBytesMax: 10_000 },
 );
 
 interface Step {
@@ -97,7 +97,7 @@ function feed(
   const decision: Decision = table.admit(id, logTimeMs);
   if (decision === "new") {
     const term = 1 + Math.floor(index / 10);
-    table.remember(id, { index, term }, responseFor(index, answerBytes), digestFor(index));
+    table.cacheResult(id, { index, term }, responseFor(index, answerBytes), digestFor(index));
   }
   if (decision === "duplicate" && table instanceof Deduplication) {
     const { digest, ...answer } = table.cachedResult();
@@ -200,7 +200,7 @@ describe("deduplication", () => {
     const table = new Deduplication(SMALL);
     const id = idOf(1000, 1);
     assert.equal(table.admit(id, 1000), "new");
-    table.remember(id, { index: 1, term: 1 }, responseFor(1, 3), 0);
+    table.cacheResult(id, { index: 1, term: 1 }, responseFor(1, 3), 0);
     assert.equal(table.admit(id, 1100), "duplicate");
     // Log time is now past the window.
     assert.equal(table.admit(id, 1101), "expired");
@@ -211,13 +211,13 @@ describe("deduplication", () => {
   it("treats a repeated user-chosen id as a duplicate within the deduplication window, and as a new command after it", () => {
     const table = new Deduplication(SMALL);
     const id = chosenId(1);
-    const remember = (index: number): void =>
-      table.remember(id, { index, term: 1 }, responseFor(index, 3), 0);
+    const cacheResult = (index: number): void =>
+      table.cacheResult(id, { index, term: 1 }, responseFor(index, 3), 0);
     assert.equal(table.admit(id, 1000), "new");
-    remember(1);
+    cacheResult(1);
     assert.equal(table.admit(id, 1100), "duplicate");
     assert.equal(table.admit(id, 1101), "new");
-    remember(2);
+    cacheResult(2);
     assert.equal(table.admit(id, 1201), "duplicate");
     assert.equal(table.cachedResult().index, 2);
   });
@@ -228,7 +228,7 @@ describe("deduplication", () => {
     const id = chosenId(1);
     for (const [number, logTimeMs] of [1060, 5000].entries()) {
       assert.equal(table.admit(id, logTimeMs), "new");
-      table.remember(id, { index: number + 1, term: 1 }, responseFor(1, 3), 0);
+      table.cacheResult(id, { index: number + 1, term: 1 }, responseFor(1, 3), 0);
     }
     assert.equal(table.admit(id, 5000), "duplicate");
     assert.equal(table.cachedResult().index, 2);
@@ -293,7 +293,7 @@ describe("deduplication", () => {
   });
 
   it("a snapshot view of the cache is not affected by responses that are added or evicted later", () => {
-    const table = new Deduplication({ ...SMALL, idsMax: 9000, answerBytesMax: 2 ** 20 });
+    const table = new Deduplication({ ...SMALL, idsMax: 9000, totalResultBytesMax: 2 ** 20 });
     let logTimeMs = 1000;
     for (let i = 0; i < 4; i += 1) {
       const wanted = snapshotOf(table);

@@ -48,7 +48,7 @@ export class NaiveDeduplication {
     return isTooOld || issueTimeMs <= this.#floorMs ? "expired" : "new";
   }
 
-  remember(id: Uint8Array, entry: { index: number; term: number }, result: Uint8Array): void {
+  cacheResult(id: Uint8Array, entry: { index: number; term: number }, result: Uint8Array): void {
     const issueTimeMs = requestIssueTimeMs(id);
     this.#answers.push({
       id: formatRequestId(id),
@@ -56,7 +56,7 @@ export class NaiveDeduplication {
       sinceMs: issueTimeMs === 0 ? this.#nowMs : issueTimeMs,
       index: entry.index,
       term: entry.term,
-      result: result.length > this.#limits.answerKeptBytesMax ? null : result.slice(),
+      result: result.length > this.#limits.resultBytesMax ? null : result.slice(),
     });
     if (this.#carries < CARRIES_SAVED_MAX) this.#carries += CARRIES_PER_COMMAND;
     while (this.#isBeyondBounds()) this.#dropForBounds();
@@ -65,7 +65,7 @@ export class NaiveDeduplication {
   #isBeyondBounds(): boolean {
     const bytes = this.#answers.reduce((sum, { result }) => sum + (result?.length ?? 0), 0);
     return this.#answers.length > this.#limits.idsMax ||
-      (bytes > this.#limits.answerBytesMax && this.#answers.length > 1);
+      (bytes > this.#limits.totalResultBytesMax && this.#answers.length > 1);
   }
 
   #dropForBounds(): void {

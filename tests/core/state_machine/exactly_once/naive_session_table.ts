@@ -80,12 +80,12 @@ export class NaiveSessionTable {
     session.answers = session.answers.filter((answer) => answer.sequence >= session.lowest);
     const known = session.answers.find((answer) => answer.sequence === sequence);
     if (known !== undefined) return { admission: "duplicate", answer: known };
-    const { answersMax, answersTotalMax, answerBytesMax, answerBytesTotalMax } = this.#limits;
-    if (sequence - session.lowest >= answersMax) return { admission: "tooMany", answer: null };
-    if (this.answers.length >= answersTotalMax) return { admission: "full", answer: null };
+    const { resultsMax, resultsTotalMax, resultBytesMax, resultBytesTotalMax } = this.#limits;
+    if (sequence - session.lowest >= resultsMax) return { admission: "tooMany", answer: null };
+    if (this.answers.length >= resultsTotalMax) return { admission: "full", answer: null };
     const own = session.answers.reduce((sum, answer) => sum + (answer.result?.length ?? 0), 0);
-    const fits = own + result.length <= answerBytesMax &&
-      this.bytes + result.length <= answerBytesTotalMax;
+    const fits = own + result.length <= resultBytesMax &&
+      this.bytes + result.length <= resultBytesTotalMax;
     const answer = { sequence, index, result: fits ? result : null };
     session.answers.push(answer);
     return { admission: "new", answer };

@@ -34,13 +34,13 @@ describe("ResultPage", () => {
     const page = new ResultPage();
     const first = 2 ** 32 - 100;
     for (let index = first; page.hasSpace; index += 1) {
-      const answer = encodePutResult(index + 12_345, false);
-      page.append(idOf(index), 0, { hash: 1, index, term: 3, sinceMs: 7, digest: index, answer });
+      const result = encodePutResult(index + 12_345, false);
+      page.append(idOf(index), 0, { hash: 1, index, term: 3, sinceMs: 7, digest: index, result });
     }
     assert.equal(page.count, PAGE_SLOTS);
     assert.ok(page.allocatedBytes <= 33 * PAGE_SLOTS, `${page.allocatedBytes} bytes`);
     for (let slot = 0; slot < PAGE_SLOTS; slot += 1) {
-      assert.deepEqual(page.answer(slot), encodePutResult(first + slot + 12_345, false));
+      assert.deepEqual(page.result(slot), encodePutResult(first + slot + 12_345, false));
     }
   });
 
@@ -48,18 +48,18 @@ describe("ResultPage", () => {
     for (const length of [24, 64]) {
       const page = new ResultPage();
       for (let index = 1; page.hasSpace; index += 1) {
-        const answer = new Uint8Array(length).fill(index);
-        page.append(idOf(index), 0, { hash: 1, index, term: 3, sinceMs: 7, digest: 1, answer });
+        const result = new Uint8Array(length).fill(index);
+        page.append(idOf(index), 0, { hash: 1, index, term: 3, sinceMs: 7, digest: 1, result });
       }
       assert.equal(page.allocatedBytes, 32 * PAGE_SLOTS + (16 + length) * page.count);
-      assert.deepEqual(page.answer(page.count - 1), new Uint8Array(length).fill(page.count));
+      assert.deepEqual(page.result(page.count - 1), new Uint8Array(length).fill(page.count));
     }
   });
 
   it("returns and writes each record unchanged, however similar its neighbors are", () => {
     // Few distinct values make neighbors equal in all fields but one.
     const integer = fc.constantFrom(1, 2, 2 ** 31, 2 ** 32 + 1, 2 ** 53 - 1);
-    const answer = fc.tuple(
+    const result = fc.tuple(
       fc.constantFrom(0, 1, 11, 12, 13, 16, 129, 600),
       fc.constantFrom(0, 255),
       fc.constantFrom(0, 1),
@@ -71,7 +71,7 @@ describe("ResultPage", () => {
         term: integer,
         sinceMs: integer,
         digest: fc.constantFrom(0, -1),
-        answer: fc.option(answer),
+        result: fc.option(result),
       }),
       { minLength: 20, maxLength: 60 },
     );
@@ -79,18 +79,18 @@ describe("ResultPage", () => {
       const page = new ResultPage();
       const ids = records.map(({ isChosen }, slot) => idOf(slot).fill(0, 0, isChosen ? 6 : 0));
       records.forEach((record, slot) => page.append(ids[slot]!, 0, { ...record, hash: 1 }));
-      records.forEach(({ isChosen, index, term, sinceMs, answer }, slot) => {
+      records.forEach(({ isChosen, index, term, sinceMs, result }, slot) => {
         assert.deepEqual(
-          [page.index(slot), page.term(slot), page.sinceMs(slot), page.answer(slot)],
-          [index, term, isChosen ? sinceMs : 7, answer],
+          [page.index(slot), page.term(slot), page.sinceMs(slot), page.result(slot)],
+          [index, term, isChosen ? sinceMs : 7, result],
         );
       });
       assert.deepEqual(
         written((writer) => records.forEach((_, slot) => page.writeTo(writer, slot))),
-        records.flatMap(({ digest, answer }, slot) => [
+        records.flatMap(({ digest, result }, slot) => [
           ...ids[slot]!,
           ...digest === 0 ? [] : [255, 255, 255, 255],
-          ...answer ?? [],
+          ...result ?? [],
         ]),
       );
     }));

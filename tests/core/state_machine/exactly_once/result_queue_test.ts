@@ -42,7 +42,7 @@ function push(queue: ResultQueue, number: number, isChosen: boolean): number {
     term: termOf(number),
     digest: -1 - number,
     sinceMs: isChosen ? 1000 + number : 7,
-    answer: responseOf(LENGTHS[number % LENGTHS.length]!),
+    result: responseOf(LENGTHS[number % LENGTHS.length]!),
   });
 }
 
@@ -57,7 +57,7 @@ function check(queue: ResultQueue, position: number, number: number, isChosen: b
   assert.equal(page.digest(slot), -1 - number);
   assert.equal(page.sinceMs(slot), isChosen ? 1000 + number : 7);
   const length = LENGTHS[number % LENGTHS.length]!;
-  assert.deepEqual(page.answer(slot), responseOf(length));
+  assert.deepEqual(page.result(slot), responseOf(length));
   assert.equal(page.resultBytes(slot), length ?? 0);
 }
 
@@ -105,7 +105,7 @@ describe("result queue", () => {
     const page = view.pages[0]!;
     for (let slot = 0; slot < 100; slot += 1) {
       assert.equal(page.index(slot), 2 ** 40 + slot);
-      assert.deepEqual(page.answer(slot), responseOf(LENGTHS[slot % LENGTHS.length]!));
+      assert.deepEqual(page.result(slot), responseOf(LENGTHS[slot % LENGTHS.length]!));
     }
   });
 });

@@ -21,10 +21,10 @@ const DAY_MS = 24 * 60 * 60 * 1000;
 
 const SMALL: SessionLimits = {
   sessionsMax: 3,
-  answersMax: 4,
-  answersTotalMax: 8,
-  answerBytesMax: 50,
-  answerBytesTotalMax: 100,
+  resultsMax: 4,
+  resultsTotalMax: 8,
+  resultBytesMax: 50,
+  resultBytesTotalMax: 100,
 };
 
 /** One log entry. Log time advances by `passMs` before it is applied. */
@@ -99,7 +99,7 @@ class Pair {
     const id = { session: number, sequence, lowestUnanswered: lowest };
     assert.equal(table.admit(id, nowMs), want.admission);
     if (want.admission === "new") {
-      table.remember({ index, term: 1, result, digest: (index % 3) - 1 });
+      table.cacheResult({ index, term: 1, result, digest: (index % 3) - 1 });
     }
     if (want.answer === null) return;
     const first = table.cachedResult();
@@ -136,7 +136,7 @@ describe("session_table", () => {
     table.open("nonce001", { timeoutMs: 1000, index: 7, term: 2, logTimeMs: 0 });
     const id = { session: 7, sequence: 3, lowestUnanswered: 1 };
     assert.equal(table.admit(id, 1), "new");
-    table.remember({ digest: 0, index: 8, term: 2, result: Uint8Array.of(5) });
+    table.cacheResult({ digest: 0, index: 8, term: 2, result: Uint8Array.of(5) });
     for (const lowestUnanswered of [1, 2, 3, 2, 1]) {
       assert.equal(table.admit({ ...id, lowestUnanswered }, 2), "duplicate");
       assert.deepEqual(table.cachedResult(), {
@@ -154,7 +154,7 @@ describe("session_table", () => {
     const id = { session: 7, sequence: 1, lowestUnanswered: 1 };
     assert.equal(table.admit(id, 1), "new");
     const result = Uint8Array.of(5);
-    table.remember({ digest: 0, index: 8, term: 2, result });
+    table.cacheResult({ digest: 0, index: 8, term: 2, result });
     result[0] = 6;
     assert.equal(table.admit(id, 1), "duplicate");
     assert.deepEqual(table.cachedResult().result, Uint8Array.of(5));
@@ -177,7 +177,7 @@ describe("session_table", () => {
   });
 
   it("stays within its limits under a flood of requests", () => {
-    const table = new SessionTable({ ...SESSION_LIMITS, sessionsMax: 50, answersTotalMax: 500 });
+    const table = new SessionTable({ ...SESSION_LIMITS, sessionsMax: 50, resultsTotalMax: 500 });
     let refused = 0;
     for (let i = 1; i <= 20_000; i += 1) {
       const open = { timeoutMs: 60_000, index: i, term: 1, logTimeMs: i };
@@ -189,7 +189,7 @@ describe("session_table", () => {
       const admission = table.admit(id, i);
       assert.ok(admission === "new" || admission === "full" || admission === "tooMany", admission);
       if (admission !== "new") continue;
-      table.remember({ digest: 0, index: i, term: 1, result: new Uint8Array(100) });
+      table.cacheResult({ digest: 0, index: i, term: 1, result: new Uint8Array(100) });
     }
     assert.equal(refused, 50);
     assert.equal(table.count, 50);
@@ -201,11 +201,11 @@ describe("session_table", () => {
     const table = new SessionTable(SMALL);
     table.open("nonce001", { timeoutMs: 100, index: 1, term: 1, logTimeMs: 0 });
     table.admit({ session: 1, sequence: 1, lowestUnanswered: 1 }, 1);
-    table.remember({ digest: 0, index: 2, term: 1, result: Uint8Array.of(1, 2) });
+    table.cacheResult({ digest: 0, index: 2, term: 1, result: Uint8Array.of(1, 2) });
     const want = snapshotOf(table);
     const view = table.view();
     table.admit({ session: 1, sequence: 2, lowestUnanswered: 2 }, 5);
-    table.remember({ digest: 0, index: 3, term: 1, result: Uint8Array.of(3) });
+    table.cacheResult({ digest: 0, index: 3, term: 1, result: Uint8Array.of(3) });
     table.expire(DAY_MS);
     assert.deepEqual([...encodeSessions(view)], want);
     const restored = await restore(want);

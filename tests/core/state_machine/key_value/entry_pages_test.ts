@@ -81,9 +81,9 @@ test("EntryPages does not leak the memory of entry copies that are released whil
     history.push(pages.copy(id));
   };
   const rounds = Array.from({ length: 5 }, () => {
-    pages.hold();
+    pages.pin();
     for (let i = 0; i < 1_000; i += 1) overwrite();
-    pages.letGo();
+    pages.unpin();
     for (let i = 0; i < 9_000; i += 1) overwrite();
     return pages.bytes;
   });

@@ -91,7 +91,7 @@ export class Replica {
   lastCommand = 0;
   readonly watches: KeyValueWatches = new KeyValueWatches(() => this.store.history, {
     lastCommandOf: () => this.lastCommand,
-    changesAtOnce: 3,
+    changesPerPass: 3,
   });
 
   constructor() {

@@ -40,7 +40,7 @@ describe("StructView", () => {
     // The struct has two words, nodeId and role, and no pointers.
     const short = frameOf([0, 2 | (1 << 16)], [0, STATUS_ANSWER], [7, 0], [0, 2], [3, 0], [2, 0]);
     const answer = decodeSealed(short);
-    assert.equal(answer.requestId, 7);
+    assert.equal(answer.correlationId, 7);
     assert.deepEqual([answer.nodeId, answer.role, answer.term], [3, "leader", 0]);
     assert.deepEqual([answer.leaderAddress, answer.clusterId, answer.joint], ["", "", false]);
     assert.deepEqual([answer.members, answer.notes, answer.promotions], [[], [], []]);

@@ -66,7 +66,7 @@ describe("the fast path agrees with the schema for", () => {
   };
   for (const [type, body] of Object.entries(clientBodies)) {
     it(type, () => {
-      const message = { type, requestId: 9, ...body } as ClientMessage;
+      const message = { type, correlationId: 9, ...body } as ClientMessage;
       const frame = encodeClient(message);
       const stored = "others" in body
         ? { ...body, others: Uint8Array.of(3, 0, 0, 0, 0, 0, 0, 0) }

@@ -109,21 +109,21 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
       watchTo: (...args) => attempt((e) => args[2].watchFailed(0, e), () => node.watchTo(...args)),
     },
     forwarder: {
-      proposeTo: (id, command, sink, requestId) => {
-        const fail = (error: errors.RaftError) => sink.proposalFailed(requestId, error);
+      proposeTo: (id, command, sink, correlationId) => {
+        const fail = (error: errors.RaftError) => sink.proposalFailed(correlationId, error);
         const lose = () => {
           fail(new errors.LeadershipLostError("lost"));
           queueMicrotask(() => clock.advance(clock.nowMs() + 500));
         };
         const isLost = sent.losesResponse && attempts === 0;
         const receiver = isLost ? { proposalApplied: lose, proposalFailed: lose } : sink;
-        attempt(fail, () => node.proposeTo(id, command, receiver, requestId));
+        attempt(fail, () => node.proposeTo(id, command, receiver, correlationId));
       },
     },
     commandIds: new RequestIds(runtime.random),
-    judge: null,
+    authorizer: null,
     clientName: "test",
-    line: { unreadBytes: 0 },
+    connection: { unreadBytes: 0 },
     appliedIndex: () => sent.isBehind ? 0 : node.status().appliedIndex,
   });
   const admit = () => {

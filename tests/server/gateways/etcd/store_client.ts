@@ -97,7 +97,7 @@ export class StoreClient implements EtcdClient {
   watch(watch: KvWatch, listener: WatchListener): OpenWatch {
     if (this.refusal !== null) {
       listener.failed(this.refusal);
-      return { close: () => {}, askProgress: () => {} };
+      return { close: () => {}, requestProgress: () => {} };
     }
     const told = (_: unknown, bytes: Uint8Array): void => {
       const result = decodeNotification(bytes);
@@ -122,7 +122,7 @@ export class StoreClient implements EtcdClient {
         this.#watches.delete(listener);
         handle?.end();
       },
-      askProgress: () => handle?.tellProgress(),
+      requestProgress: () => handle?.tellProgress(),
     };
   }
 

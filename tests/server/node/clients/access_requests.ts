@@ -40,7 +40,7 @@ type ByType<Union extends { type: string }> = {
 /** `propose` and `query` are split into the two tables below. */
 export const NATIVE: Omit<ByType<ClientRequest>, "propose" | "query"> = {
   watch: ["read", {
-    requestId: 0,
+    correlationId: 0,
     consistency: "stale",
     maxAgeMs: 0,
     watch: encodeKvWatch({
@@ -52,24 +52,24 @@ export const NATIVE: Omit<ByType<ClientRequest>, "propose" | "query"> = {
     }),
   }],
   // The SQL service checks the role itself, and a key-value node runs no call.
-  call: ["nothing", { requestId: 0, request: NONE }],
-  cancelWatch: ["nothing", { requestId: 0 }],
-  events: ["nothing", { requestId: 0, after: 0, waitMs: 0 }],
-  readBlackBox: ["nothing", { requestId: 0, fromStretch: 0 }],
-  status: ["nothing", { requestId: 0 }],
-  activity: ["nothing", { requestId: 0 }],
-  retire: ["operate", { requestId: 0, clusterId: "f".repeat(32) }],
+  call: ["nothing", { correlationId: 0, request: NONE }],
+  cancelWatch: ["nothing", { correlationId: 0 }],
+  events: ["nothing", { correlationId: 0, after: 0, waitMs: 0 }],
+  readBlackBox: ["nothing", { correlationId: 0, fromStretch: 0 }],
+  status: ["nothing", { correlationId: 0 }],
+  activity: ["nothing", { correlationId: 0 }],
+  retire: ["operate", { correlationId: 0, clusterId: "f".repeat(32) }],
   changeMembership: ["operate", {
-    requestId: 0,
+    correlationId: 0,
     force: false,
     changes: [{ action: "remove", id: 99, address: "", instanceId: "" }],
   }],
-  transferLeadership: ["operate", { requestId: 0, target: 99 }],
-  triggerSnapshot: ["operate", { requestId: 0 }],
-  openSnapshot: ["readAll", { requestId: 0, consistency: "stale" }],
-  readSnapshot: ["readAll", { requestId: 0, offset: 0 }],
-  openRecording: ["readAll", { requestId: 0, version: 1 }],
-  readEntries: ["readAll", { requestId: 0, index: 1 }],
+  transferLeadership: ["operate", { correlationId: 0, target: 99 }],
+  triggerSnapshot: ["operate", { correlationId: 0 }],
+  openSnapshot: ["readAll", { correlationId: 0, consistency: "stale" }],
+  readSnapshot: ["readAll", { correlationId: 0, offset: 0 }],
+  openRecording: ["readAll", { correlationId: 0, version: 1 }],
+  readEntries: ["readAll", { correlationId: 0, index: 1 }],
 };
 
 export const COMMANDS: ByType<KvCommand> = {

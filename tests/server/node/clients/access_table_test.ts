@@ -78,7 +78,7 @@ type Attempt = readonly [name: string, need: Need, outcome: Promise<Outcome>];
 
 function nativeAttempts({ world, client, id, leases }: Cell): Attempt[] {
   const send = async (request: object): Promise<Outcome> => {
-    const code = await world.send(client, id, { requestId: 0, ...request } as OutgoingRequest);
+    const code = await world.send(client, id, { correlationId: 0, ...request } as OutgoingRequest);
     if (code === "denied") return code;
     return /not_leader|no_quorum|stale|overloaded/.test(code) ? "unavailable" : "passed";
   };

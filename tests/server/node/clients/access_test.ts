@@ -316,11 +316,11 @@ describe("the identity of a caller", () => {
     const mayChange = (change: Partial<MemberChange>, shown: Partial<PeerCertificate> = host) => {
       const address = "db2.example:7238";
       const whole = { action: "add", id: 2, address, instanceId: "", ...change } as const;
-      const judge = access.authorizerOf({ caller: { name: "db2", role: "writer" }, address }, {
+      const authorizer = access.authorizerOf({ caller: { name: "db2", role: "writer" }, address }, {
         ...certificate("db2"),
         ...shown,
       });
-      return judge!.membershipError([whole]) === null;
+      return authorizer!.membershipError([whole]) === null;
     };
     assert.ok(mayChange({}));
     assert.ok(mayChange({ action: "rejoin" }));
@@ -333,11 +333,11 @@ describe("the identity of a caller", () => {
   it("carries the role from the caller's certificate, which limits commands, queries and operator requests for any state machine", () => {
     const commands = [null, "reader", "writer", "operator"].map((role) => {
       const caller = access.callerOf(certificate("ann", role as Role | null), hello);
-      const judge = access.authorizerOf({ caller, address: "" });
+      const authorizer = access.authorizerOf({ caller, address: "" });
       const errors = [
-        judge?.commandError(new Uint8Array(16), new Uint8Array(0)),
-        judge?.queryError(new Uint8Array(0)),
-        judge?.errorOf("changeMembership"),
+        authorizer?.commandError(new Uint8Array(16), new Uint8Array(0)),
+        authorizer?.queryError(new Uint8Array(0)),
+        authorizer?.errorOf("changeMembership"),
       ];
       return errors.map((error) => error ? "denied" : "").join();
     });

@@ -15,10 +15,10 @@ import { ServiceWorld } from "./client_service_world.ts";
 
 const change = { action: "add", id: 4, address: "n4:7238", instanceId: "" } as const;
 const requests: readonly ClientMessage[] = [
-  { type: "changeMembership", requestId: 1, changes: [change], force: true },
-  { type: "transferLeadership", requestId: 2, target: 3 },
-  { type: "transferLeadership", requestId: 3, target: 0 },
-  { type: "triggerSnapshot", requestId: 4 },
+  { type: "changeMembership", correlationId: 1, changes: [change], force: true },
+  { type: "transferLeadership", correlationId: 2, target: 3 },
+  { type: "transferLeadership", correlationId: 3, target: 0 },
+  { type: "triggerSnapshot", correlationId: 4 },
 ];
 
 describe("ClientService: admin requests", () => {
@@ -33,10 +33,10 @@ describe("ClientService: admin requests", () => {
       ["snapshot"],
     ]);
     assert.deepEqual(client.received.slice(1), [
-      { type: "membershipAnswer", requestId: 1, configurationIndex: 51 },
-      { type: "transferAnswer", requestId: 2, leaderId: 3, term: 8 },
-      { type: "transferAnswer", requestId: 3, leaderId: 3, term: 8 },
-      { type: "snapshotAnswer", requestId: 4, index: 50 },
+      { type: "membershipAnswer", correlationId: 1, configurationIndex: 51 },
+      { type: "transferAnswer", correlationId: 2, leaderId: 3, term: 8 },
+      { type: "transferAnswer", correlationId: 3, leaderId: 3, term: 8 },
+      { type: "snapshotAnswer", correlationId: 4, index: 50 },
     ]);
   });
 
@@ -66,13 +66,13 @@ describe("ClientService: admin requests", () => {
     const { world, client } = await ServiceWorld.withClient();
     let open: () => void = () => {};
     world.backend.adminGate = new Promise((resolve) => open = resolve);
-    for (let requestId = 1; requestId <= CLIENT_REQUESTS_MAX + 1; requestId += 1) {
-      client.send({ type: "triggerSnapshot", requestId });
+    for (let correlationId = 1; correlationId <= CLIENT_REQUESTS_MAX + 1; correlationId += 1) {
+      client.send({ type: "triggerSnapshot", correlationId });
     }
     await world.run(50);
     assert.deepEqual(client.responses, [`errorAnswer ${CLIENT_REQUESTS_MAX + 1}`]);
     const gone = await world.connect();
-    gone.send({ type: "triggerSnapshot", requestId: 1 });
+    gone.send({ type: "triggerSnapshot", correlationId: 1 });
     await world.run(10);
     gone.stream.destroy();
     await world.run(10);
@@ -80,7 +80,7 @@ describe("ClientService: admin requests", () => {
     open();
     await world.run(50);
     assert.equal(client.responses.length, CLIENT_REQUESTS_MAX + 1);
-    client.send({ type: "triggerSnapshot", requestId: 1 });
+    client.send({ type: "triggerSnapshot", correlationId: 1 });
     await world.run(10);
     assert.equal(client.responses.at(-1), "snapshotAnswer 1");
   });

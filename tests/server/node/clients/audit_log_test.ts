@@ -65,12 +65,17 @@ describe("the audit log", () => {
         { type: "openRecording", version: 1 },
         { type: "changeMembership", changes, force: true },
       ] as const
-    ) assert.equal(await world.result(world.send(bob, leader, { ...request, requestId: 0 })), "ok");
+    ) {
+      assert.equal(
+        await world.result(world.send(bob, leader, { ...request, correlationId: 0 })),
+        "ok",
+      );
+    }
     await world.result(world.store.setQuota(1_000_000));
     const line = "POST /v3/maintenance/transfer-leadership";
     const body = `{"targetID":${follower}}`;
     await world.result(world.http(bob, leader, { port: PORTS.etcd, line, body }));
-    await world.result(world.send(bob, leader, { type: "retire", requestId: 0, clusterId }));
+    await world.result(world.send(bob, leader, { type: "retire", correlationId: 0, clusterId }));
     assert.deepEqual(takeLines(world), [
       `${leader}: trigger_snapshot done by bob at bob`,
       `${leader}: download_snapshot done by bob at bob`,

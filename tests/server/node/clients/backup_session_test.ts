@@ -58,15 +58,15 @@ function sessionOf(readers: readonly (HeldReader | null)[]) {
   return { asked, session };
 }
 
-const open = { type: "openSnapshot", requestId: 3, consistency: "linearizable" } as const;
-const read = (offset: number) => ({ type: "readSnapshot", requestId: 4, offset }) as const;
+const open = { type: "openSnapshot", correlationId: 3, consistency: "linearizable" } as const;
+const read = (offset: number) => ({ type: "readSnapshot", correlationId: 4, offset }) as const;
 
 describe("BackupSession", () => {
   it("opens a snapshot with the requested consistency, and describes it", async () => {
     const { session, asked } = sessionOf([new HeldReader(30)]);
     assert.deepEqual(await session.open(open), {
       type: "snapshotOpened",
-      requestId: 3,
+      correlationId: 3,
       nodeId: 7,
       snapshotId: "a".repeat(32),
       clusterId: "c".repeat(32),
@@ -86,7 +86,7 @@ describe("BackupSession", () => {
     const [piece, end] = await answers;
     assert.deepEqual(piece, {
       type: "snapshotData",
-      requestId: 4,
+      correlationId: 4,
       offset: 5,
       data: Uint8Array.of(5),
     });

@@ -32,7 +32,7 @@ describe("ClientService", () => {
     const connected = dialed.then((stream) => new RawClient(stream));
     await world.run(10);
     const client = await connected;
-    client.send({ type: "hello", hello: plainHello }, { type: "status", requestId: 8 });
+    client.send({ type: "hello", hello: plainHello }, { type: "status", correlationId: 8 });
     await world.run(10);
     assert.deepEqual(client.responses, ["statusAnswer 8"]);
     assert.equal(world.service.connectionCount, 1);
@@ -97,8 +97,8 @@ describe("ClientService", () => {
   it("batches immediately available responses into one write", async () => {
     const { world, client } = await ServiceWorld.withClient();
     const writes = countWrites(world);
-    world.backend.proposeTo = (_id, result, sink, requestId) => {
-      sink.proposalApplied(requestId, { index: 7, term: 3, duplicate: false, result });
+    world.backend.proposeTo = (_id, result, sink, correlationId) => {
+      sink.proposalApplied(correlationId, { index: 7, term: 3, duplicate: false, result });
     };
     client.propose(1, 2, 3);
     await world.run(10);
@@ -115,10 +115,10 @@ describe("ClientService", () => {
       new AnswerForgottenError("The answer is not kept"),
       new SessionExpiredError("The session is not there", "unknown"),
     ];
-    world.backend.taken.forEach(({ sink, requestId }, position) => {
+    world.backend.taken.forEach(({ sink, correlationId }, position) => {
       const error = errors[position];
       assert.ok(error !== undefined);
-      sink.proposalFailed(requestId, error);
+      sink.proposalFailed(correlationId, error);
     });
     await world.run(10);
     const answers = client.received.slice(1).map((message) => {
@@ -136,13 +136,13 @@ describe("ClientService", () => {
     client.query(1, 2, 3);
     await world.run(10);
     const { sink } = world.backend.taken[0]!;
-    const answer = (requestId: number): void =>
-      sink.queryAnswered(requestId, { servedBy: 1, index: 7, ageMs: 0, result: NOTHING });
+    const answer = (correlationId: number): void =>
+      sink.queryAnswered(correlationId, { servedBy: 1, index: 7, ageMs: 0, result: NOTHING });
     const writes = countWrites(world);
-    for (const requestId of [1, 2]) {
+    for (const correlationId of [1, 2]) {
       assert.equal(sink.beforeBlockingQuery!(), true);
       assert.equal(writes(), 1, "the notice is written before the query runs");
-      answer(requestId);
+      answer(correlationId);
     }
     await world.run(10);
     sink.beforeBlockingQuery!();
@@ -162,7 +162,7 @@ describe("ClientService", () => {
       const builder = new ByteBuilder();
       writeClientMessage(builder, {
         type: "propose",
-        requestId: 1,
+        correlationId: 1,
         commandId: COMMAND_ID,
         command,
       });
@@ -220,7 +220,7 @@ describe("ClientService: limits", () => {
     const oversize = new Uint8Array(8);
     new DataView(oversize.buffer).setUint32(4, FRAME_BYTES_MAX / 8 + 1, true);
     const flipped = new ByteBuilder();
-    writeClientMessage(flipped, { type: "status", requestId: 1 });
+    writeClientMessage(flipped, { type: "status", correlationId: 1 });
     const wrongChecksum = flipped.take();
     wrongChecksum.set(
       [wrongChecksum[wrongChecksum.length - 1] === 1 ? 2 : 1],
@@ -244,7 +244,7 @@ describe("ClientService: limits", () => {
     assert.equal(world.warnings.length, garbage.length);
     assert.match(world.warnings[0] ?? "", /client:\d+: .*HTTP/);
     assert.equal(world.service.connectionCount, 1);
-    good.send({ type: "status", requestId: 1 });
+    good.send({ type: "status", correlationId: 1 });
     await world.run(10);
     assert.deepEqual(good.responses, ["statusAnswer 1"]);
   });
@@ -268,12 +268,14 @@ describe("ClientService: limits", () => {
   it("rejects a command while too many command bytes are in flight", async () => {
     const { world, client } = await ServiceWorld.withClient();
     const command = new Uint8Array(8 * 1024 * 1024);
-    const send = async (requestId: number): Promise<void> => {
-      client.send({ type: "propose", requestId, commandId: COMMAND_ID, command });
+    const send = async (correlationId: number): Promise<void> => {
+      client.send({ type: "propose", correlationId, commandId: COMMAND_ID, command });
       await world.run(1_000);
     };
     const count = CLIENT_REQUEST_BYTES_MAX / command.length + 1;
-    for (let requestId = 1; requestId <= count + 1; requestId += 1) await send(requestId);
+    for (let correlationId = 1; correlationId <= count + 1; correlationId += 1) {
+      await send(correlationId);
+    }
     assert.deepEqual(client.responses, [`errorAnswer ${count + 1}`]);
     const [, refusal] = client.received;
     assert.ok(refusal?.type === "errorAnswer" && refusal.code === "overloaded");
@@ -307,7 +309,7 @@ describe("ClientService: limits", () => {
     const { world, client } = await ServiceWorld.withClient();
     client.stream.pause();
     const count = WRITE_BUFFER_BYTES_MAX / (256 * 1024) + 10;
-    const request = { type: "readBlackBox", requestId: 1, fromStretch: 0 } as const;
+    const request = { type: "readBlackBox", correlationId: 1, fromStretch: 0 } as const;
     client.send(...Array.from({ length: count }, () => request));
     await world.run(100);
     const waitingBytes = world.accepted[0]!.writeBufferedBytes;

@@ -50,7 +50,7 @@ interface QueuedRequest {
   readonly commandId: Uint8Array;
   readonly freshness: QueryFreshness | null;
   readonly sink: ProposalSink & QuerySink;
-  readonly requestId: number;
+  readonly correlationId: number;
 }
 
 const META: StoredSnapshot["meta"] = {
@@ -86,33 +86,38 @@ export class ManualBackend implements Requests {
     commandId: Uint8Array,
     bytes: Uint8Array,
     sink: ProposalSink & QuerySink,
-    requestId: number,
+    correlationId: number,
   ): void {
-    this.taken.push({ kind: "propose", bytes, commandId, freshness: null, sink, requestId });
+    this.taken.push({ kind: "propose", bytes, commandId, freshness: null, sink, correlationId });
   }
 
   queryTo(
     bytes: Uint8Array,
     freshness: QueryFreshness,
     sink: ProposalSink & QuerySink,
-    requestId: number,
+    correlationId: number,
   ): void {
-    this.taken.push({ kind: "query", bytes, commandId: NOTHING, freshness, sink, requestId });
+    this.taken.push({ kind: "query", bytes, commandId: NOTHING, freshness, sink, correlationId });
   }
 
   /** Opened watches, by request id. */
   readonly watches = new Map<number, OpenWatch>();
   readonly cancelled: (number | null)[] = [];
 
-  watchTo(watch: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
-    this.watches.set(requestId, { watch, freshness, sink });
+  watchTo(
+    watch: Uint8Array,
+    freshness: QueryFreshness,
+    sink: WatchSink,
+    correlationId: number,
+  ): void {
+    this.watches.set(correlationId, { watch, freshness, sink });
   }
 
-  cancelWatch(_: WatchSink, requestId: number | null): void {
-    this.cancelled.push(requestId);
+  cancelWatch(_: WatchSink, correlationId: number | null): void {
+    this.cancelled.push(correlationId);
   }
 
-  askProgress(): void {}
+  requestProgress(): void {}
 
   eventsSince(after: number): Promise<readonly WireEvent[]> {
     const event = { ageMs: 5, name: "leader", message: "This node leads", details: "{}" };
@@ -240,20 +245,20 @@ export class RawClient {
     this.stream.write(builder.take());
   }
 
-  propose(...requestIds: number[]): void {
-    const requests = requestIds.map((requestId): ClientMessage => ({
+  propose(...correlationIds: number[]): void {
+    const requests = correlationIds.map((correlationId): ClientMessage => ({
       type: "propose",
-      requestId,
+      correlationId,
       commandId: COMMAND_ID,
-      command: new Uint8Array([requestId]),
+      command: new Uint8Array([correlationId]),
     }));
     this.send(...requests);
   }
 
-  query(...requestIds: number[]): void {
-    const requests = requestIds.map((requestId): ClientMessage => ({
+  query(...correlationIds: number[]): void {
+    const requests = correlationIds.map((correlationId): ClientMessage => ({
       type: "query",
-      requestId,
+      correlationId,
       consistency: "stale",
       maxAgeMs: 250,
       query: NOTHING,
@@ -264,7 +269,7 @@ export class RawClient {
   /** The type and request id of each message after the handshake. */
   get responses(): string[] {
     return this.received.slice(1).map((message) =>
-      `${message.type} ${"requestId" in message ? message.requestId : ""}`
+      `${message.type} ${"correlationId" in message ? message.correlationId : ""}`
     );
   }
 }
@@ -326,11 +331,11 @@ export class ServiceWorld {
 
   respondAll(result: Uint8Array): void {
     const taken = this.backend.taken.splice(0);
-    for (const { kind, sink, requestId } of taken) {
+    for (const { kind, sink, correlationId } of taken) {
       if (kind === "query") {
-        sink.queryAnswered(requestId, { servedBy: 1, index: 7, ageMs: 3, result });
+        sink.queryAnswered(correlationId, { servedBy: 1, index: 7, ageMs: 3, result });
       } else {
-        sink.proposalApplied(requestId, { index: 7, term: 3, duplicate: false, result });
+        sink.proposalApplied(correlationId, { index: 7, term: 3, duplicate: false, result });
       }
     }
   }

@@ -195,10 +195,10 @@ describe("a client whose certificate expires", () => {
         ),
       );
     // An unread snapshot keeps the connection open for a limited time.
-    const opened = await ask({ type: "openSnapshot", requestId: 0, consistency: "stale" });
+    const opened = await ask({ type: "openSnapshot", correlationId: 0, consistency: "stale" });
     assert.equal(opened, "snapshotOpened");
     await world.pass(2_000);
-    assert.equal(await ask({ type: "status", requestId: 0 }), "not taken");
+    assert.equal(await ask({ type: "status", correlationId: 0 }), "not taken");
     assert.equal(ends.length, 0);
     await world.pass(EXPIRED_GRACE_MS);
     assert.deepEqual(ends.map(({ sent }) => sent), [false]);

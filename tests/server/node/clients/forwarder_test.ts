@@ -25,7 +25,7 @@ function lastError({ received }: RawClient): ErrorResponse {
 
 const byText = (a: string, b: string) => a < b ? -1 : 1;
 const add = { action: "add", id: 4, address: "n4:7238", instanceId: "" } as const;
-const change = { type: "changeMembership", requestId: 8, changes: [add], force: true } as const;
+const change = { type: "changeMembership", correlationId: 8, changes: [add], force: true } as const;
 
 describe("a follower with forwarding enabled", () => {
   it("forwards commands to the leader and serves queries itself", async () => {
@@ -48,8 +48,8 @@ describe("a follower with forwarding enabled", () => {
   it("forwards membership changes and transfers, but takes snapshots itself", async () => {
     const { leader, follower, client } = await followerWorld();
     client.send({ ...change, isDrain: false });
-    client.send({ type: "transferLeadership", requestId: 9, target: 3 });
-    client.send({ type: "triggerSnapshot", requestId: 10 });
+    client.send({ type: "transferLeadership", correlationId: 9, target: 3 });
+    client.send({ type: "triggerSnapshot", correlationId: 10 });
     await follower.run(20);
     assert.deepEqual(leader.backend.administered, [["change", [add], true], ["transfer", 3]]);
     assert.deepEqual(follower.backend.administered, [["snapshot"]]);
@@ -65,12 +65,12 @@ describe("a follower with forwarding enabled", () => {
     client.propose(5);
     await follower.run(20);
     leader.backend.logTimeMs = 777_000;
-    for (const { sink, requestId } of leader.backend.taken) {
-      sink.proposalFailed(requestId, new OverloadedError("Cannot take more"));
+    for (const { sink, correlationId } of leader.backend.taken) {
+      sink.proposalFailed(correlationId, new OverloadedError("Cannot take more"));
     }
     await follower.run(20);
-    const { requestId, code, applied, message, logTimeMs } = lastError(client);
-    assert.deepEqual([requestId, code, applied], [5, "overloaded", "no"]);
+    const { correlationId, code, applied, message, logTimeMs } = lastError(client);
+    assert.deepEqual([correlationId, code, applied], [5, "overloaded", "no"]);
     assert.deepEqual([message, logTimeMs], ["Cannot take more", 777_000]);
   });
 
@@ -105,8 +105,8 @@ describe("a follower with forwarding enabled", () => {
   it("redirects the client if the leader's release is too old for forwarding, and backs off before dialing the leader again", async () => {
     const { leader, follower, client } = await followerWorld();
     leader.backend.refusal = "noCommonVersion";
-    for (const requestId of [5, 6]) {
-      client.propose(requestId);
+    for (const correlationId of [5, 6]) {
+      client.propose(correlationId);
       await follower.run(20);
     }
     assert.equal(leader.backend.hellos.length, 1);
@@ -146,8 +146,8 @@ describe("a follower with forwarding enabled", () => {
     assert.deepEqual(client.responses, []);
     follower.backend.leader = { id: 3, address: "n3:7238" };
     await follower.run(30);
-    const { requestId, code, applied } = lastError(client);
-    assert.deepEqual([requestId, code, applied], [5, "leadershipLost", "unknown"]);
+    const { correlationId, code, applied } = lastError(client);
+    assert.deepEqual([correlationId, code, applied], [5, "leadershipLost", "unknown"]);
     assert.equal(client.responses.length, 1);
   });
 

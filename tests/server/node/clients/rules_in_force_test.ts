@@ -14,7 +14,7 @@ const RULE = { name: "web", may: "write", prefix: "web/" } as const;
 
 /** True if a client without a role may administer the node. The cluster id is deliberately wrong. */
 async function isOpen(world: TlsWorld, id: NodeId, client = world.client("web")): Promise<boolean> {
-  const request = { type: "retire", requestId: 0, clusterId: "f".repeat(32) } as const;
+  const request = { type: "retire", correlationId: 0, clusterId: "f".repeat(32) } as const;
   const code = await world.result(world.send(client, id, request));
   assert.match(code, /^(denied|refused)$/);
   return code === "refused";

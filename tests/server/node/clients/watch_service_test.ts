@@ -9,13 +9,13 @@ const WATCH = { type: "watch", consistency: "stale", maxAgeMs: 0, watch: NOTHING
 describe("ClientService: watches", () => {
   it("of one client share a single message if they get the same event, and are cancelled when the client disconnects", async () => {
     const { world, client } = await ServiceWorld.withClient();
-    client.send({ ...WATCH, requestId: 1 }, { ...WATCH, requestId: 2 });
+    client.send({ ...WATCH, correlationId: 1 }, { ...WATCH, correlationId: 2 });
     await world.run(10);
     const { sink } = world.backend.watches.get(1)!;
     sink.watchEvent([{ requestId: 1 }, { requestId: 2 }], Uint8Array.of(7));
-    client.send({ type: "cancelWatch", requestId: 2 });
+    client.send({ type: "cancelWatch", correlationId: 2 });
     await world.run(10);
-    const told = { type: "watchAnswer", requestId: 1, servedBy: 1, others: [2] };
+    const told = { type: "watchAnswer", correlationId: 1, servedBy: 1, others: [2] };
     assert.deepEqual(client.received.slice(1), [{ ...told, result: Uint8Array.of(7) }]);
     client.stream.close();
     await world.run(10);
@@ -25,7 +25,7 @@ describe("ClientService: watches", () => {
   it("pause while the client does not read, and are exempt from the request limit", async () => {
     const { world, client } = await ServiceWorld.withClient();
     const ids = Array.from({ length: CLIENT_REQUESTS_MAX + 1 }, (_, i) => i + 1);
-    client.send(...ids.map((requestId) => ({ ...WATCH, requestId })));
+    client.send(...ids.map((correlationId) => ({ ...WATCH, correlationId })));
     await world.run(10);
     const { sink } = world.backend.watches.get(ids.at(-1)!)!;
     client.stream.pause();

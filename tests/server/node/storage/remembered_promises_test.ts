@@ -75,7 +75,7 @@ describe("a node's promise not to vote during a leader lease", () => {
 
   it("has its persisted duration lowered to the current setting once the longer earlier promise expires, unless the node has stopped", async () => {
     for (
-      const [before, leaseReads, stops, owedMs, wanted] of [
+      const [before, leaseReads, stops, startupPromiseMs, wanted] of [
         [null, false, false, 1_000, [0]],
         [1_000, false, false, 1_000, [0]],
         [20_000, false, false, 20_000, [0]],
@@ -94,7 +94,7 @@ describe("a node's promise not to vote during a leader lease", () => {
         members: { savePromise: (promiseMs) => void noted.push(promiseMs) },
         stopped: stops ? Promise.resolve() : new Promise(() => {}),
       });
-      await clock.pass(owedMs - 1);
+      await clock.pass(startupPromiseMs - 1);
       assert.deepEqual(noted, []);
       await clock.pass(2);
       assert.deepEqual(noted, wanted);

@@ -65,29 +65,29 @@ export interface ClusterClientOptions {
   readonly forwarder?: Pick<Requests, "proposeTo">;
   readonly random: Random;
   /** Null if the client is allowed to do everything. */
-  readonly judge: Authorizer | null;
+  readonly authorizer: Authorizer | null;
   /** The certificate name or address, for per-client limits. */
   readonly clientName?: string | undefined;
   /** The client's connection, whose unread bytes count towards the backpressure on watches. */
-  readonly line?: WatchConnection;
+  readonly connection?: WatchConnection;
 }
 
 export class ClusterClient implements EtcdClient {
   readonly node: EtcdNode;
   readonly administration: NodeAdministration | undefined;
   readonly #requests: Requests;
-  readonly #line: WatchConnection | undefined;
+  readonly #connection: WatchConnection | undefined;
   readonly #loop: RetryLoop<ResultSink>;
   knownIndex: Index = 0;
 
   constructor(options: ClusterClientOptions) {
-    const { node, requests, forwarder = requests, judge, clientName } = options;
+    const { node, requests, forwarder = requests, authorizer, clientName } = options;
     this.node = node;
     this.administration = options.administration;
-    this.#line = options.line;
+    this.#connection = options.connection;
     this.#requests = requests;
     const commandIds = new RequestIds(options.random);
-    const access = { clock: node.clock, requests, forwarder, commandIds, judge, clientName };
+    const access = { clock: node.clock, requests, forwarder, commandIds, authorizer, clientName };
     this.#loop = new RetryLoop<ResultSink>(access, {
       timeoutMs: TIMEOUT_MS,
       waitsIfTooStale: true,
@@ -133,9 +133,9 @@ export class ClusterClient implements EtcdClient {
 
   watch(watch: KvWatch, listener: WatchListener): OpenWatch {
     const sink: WatchSink = {
-      judge: this.#loop.judge,
+      authorizer: this.#loop.authorizer,
       clientName: this.#loop.clientName,
-      line: this.#line,
+      connection: this.#connection,
       get takesMore(): boolean {
         return listener.takesMore;
       },
@@ -153,7 +153,7 @@ export class ClusterClient implements EtcdClient {
     this.#requests.watchTo(encodeKvWatch(watch), isKnown ? STALE : LINEARIZABLE, sink, 0);
     return {
       close: () => this.#requests.cancelWatch(sink, null),
-      askProgress: () => this.#requests.askProgress(sink),
+      requestProgress: () => this.#requests.requestProgress(sink),
     };
   }
 

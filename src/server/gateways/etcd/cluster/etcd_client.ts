@@ -41,7 +41,7 @@ export interface OpenWatch {
    * If the watch is up to date, the listener receives the progress notification before this method
    * returns. Must not be called from within a {@linkcode WatchListener}.
    */
-  askProgress(): void;
+  requestProgress(): void;
 }
 
 /**

@@ -15,7 +15,7 @@ import { etcdError } from "../etcd_error.ts";
 
 interface ClientAccess {
   /** Null if the client may do everything. */
-  readonly judge: ClientAuthorizer | null;
+  readonly authorizer: ClientAuthorizer | null;
   readonly audit: AuditLog;
 }
 
@@ -55,8 +55,8 @@ export class NodeAdministration {
    * @throws {DeniedError} If the client does not have permission.
    */
   async transferLeadership(target: NodeId): Promise<void> {
-    const { judge, audit } = this.#access;
-    const denied = judge?.errorOf("transferLeadership") ?? null;
+    const { authorizer, audit } = this.#access;
+    const denied = authorizer?.errorOf("transferLeadership") ?? null;
     if (denied !== null) throw denied;
     const { leader, options: { nodeId } } = this.#node;
     if (leader?.id !== nodeId) throw etcdError("notLeader");

@@ -67,7 +67,7 @@ export class ResumingWatch implements WatchListener {
 
   /** Requests a progress update from the node, and returns the last delivered revision. */
   progress(): Index {
-    this.#open?.askProgress();
+    this.#open?.requestProgress();
     return this.#deliveredTo ?? 0;
   }
 
@@ -131,7 +131,9 @@ export class ResumingWatch implements WatchListener {
     const isBehind = changes.length > 0 && revision < this.#client.node.lastChange;
     if (isBehind && this.#mayBatch(bytes)) {
       // A progress update flushes the batch even if no further change matches.
-      if (this.#held.length === 0) this.#client.node.clock.defer(() => this.#open?.askProgress());
+      if (this.#held.length === 0) {
+        this.#client.node.clock.defer(() => this.#open?.requestProgress());
+      }
       for (const change of changes) this.#hold(change);
       return;
     }

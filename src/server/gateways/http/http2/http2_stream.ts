@@ -153,7 +153,7 @@ export class OpenStreams<Stream extends { readonly id: number }> {
 
   /** Returns a copy, oldest first. */
   values(): Stream[] {
-    return this.#window.requestIds().map((number) => this.#window.get(number)!);
+    return this.#window.correlationIds().map((number) => this.#window.get(number)!);
   }
 }
 

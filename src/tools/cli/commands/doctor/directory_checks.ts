@@ -94,7 +94,7 @@ function checkUse({ identity, holder }: DirectoryReport, path: string): Check {
 }
 
 async function checkOwner(host: HostProcess, path: string): Promise<Check[]> {
-  const owner = await host.machine.ownership(path);
+  const owner = await host.resources.ownership(path);
   if (owner === null) return [];
   if (!owner.isOwn) {
     return [warning("owner", `"${path}" belongs to another user`, [

@@ -42,7 +42,7 @@ const SYNC_MS_LOW = 0.2;
 const CLOCK_DRIFT_MS = 100;
 
 export async function checkSpace(host: HostProcess, path: string): Promise<Check> {
-  const space = await host.machine.diskSpace(path);
+  const space = await host.resources.diskSpace(path);
   if (space === null) return ok("disk space", "cannot be measured on this system");
   const { freeBytes, totalBytes, inodes } = space;
   const text = `${formatSize(freeBytes)} of ${formatSize(totalBytes)} are free`;
@@ -63,7 +63,7 @@ export async function checkSpace(host: HostProcess, path: string): Promise<Check
 
 /** A node needs file descriptors for its log segments and for each client connection. */
 export async function checkOpenFiles(host: HostProcess): Promise<Check> {
-  const count = await host.machine.openFilesMax();
+  const count = await host.resources.openFilesMax();
   if (count === null) return ok("open files", "the limit cannot be read on this system");
   const text = `the limit is ${count} per process`;
   const fix = [`raise the limit of the service (LimitNOFILE, ulimit -n) to ${OPEN_FILES_LOW}`];

@@ -19,7 +19,7 @@ import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { interruptible } from "../../terminal.ts";
-import { refuseBase } from "../../../../core/storage/directory/witness_files.ts";
+import { refuseWitnessSnapshot } from "../../../../core/storage/directory/witness_files.ts";
 
 interface Exported {
   /** Number of printed keys, or null if the output pipe closed early. */
@@ -69,7 +69,7 @@ async function exportFile(
   return await readSnapshotFile(context, file, async (path) => {
     // Verify the whole file first, so that no keys are printed from a corrupt snapshot.
     const { meta } = await verifyBackup(runtime, path);
-    refuseBase(file, meta);
+    refuseWitnessSnapshot(file, meta);
     const batches = exportKeyValues(readBackup(runtime, path));
     const keys = await print(context, batches, prefix);
     return { keys, index: meta.lastIncludedIndex, origin: file };

@@ -85,7 +85,7 @@ export async function fetchBox(
   try {
     // Learn the protocol version first, because an older node would close the connection on
     // `readBlackBox`.
-    await link.request({ type: "status", requestId: 0 }, { timeoutMs });
+    await link.request({ type: "status", correlationId: 0 }, { timeoutMs });
     if (link.protocol < BLACK_BOX_PROTOCOL) {
       return {
         ...none,
@@ -109,7 +109,7 @@ async function download(link: Link, timeoutMs: number): Promise<Uint8Array> {
   let bytesCount = 0;
   // Limit the download, because a busy node may record faster than a slow network can transfer.
   while (bytesCount < 2 * BLACK_BOX_BYTES_MAX) {
-    const request = { type: "readBlackBox", requestId: 0, fromStretch } as const;
+    const request = { type: "readBlackBox", correlationId: 0, fromStretch } as const;
     const response = await link.request(request, { timeoutMs });
     if (response.type !== "blackBoxData") {
       throw new ProtocolError(`Unexpected response "${response.type}"`);

@@ -190,7 +190,7 @@ export const snapshotRestore = declareCommand({
             nodeId: id,
             clusterName,
             ...(above === undefined ? {} : { above }),
-            aboveOf: (kept) => issuedRevisions(runtime, kept),
+            revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
             // The file is read twice: first to verify it, then to copy it.
             onProgress: (step, { bytes, totalBytes }) =>
               progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),

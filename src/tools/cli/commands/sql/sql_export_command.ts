@@ -20,7 +20,7 @@ import { DEDUPLICATION_LIMITS } from "../../../../core/state_machine/exactly_onc
 import { restoreDeduplication } from "../../../../core/state_machine/exactly_once/deduplication_snapshot.ts";
 import { restoreSessions } from "../../../../core/state_machine/exactly_once/session_snapshot.ts";
 import { SESSION_LIMITS } from "../../../../core/state_machine/exactly_once/session_table.ts";
-import { refuseBase } from "../../../../core/storage/directory/witness_files.ts";
+import { refuseWitnessSnapshot } from "../../../../core/storage/directory/witness_files.ts";
 import { readBackup, readBackupEnds } from "../../../../core/storage/snapshots/snapshot_file.ts";
 import { withBackupFile } from "../../../../server/backup/backup_file.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
@@ -84,7 +84,7 @@ function exportTo(
   return withProgress(context, "exporting", async (progress) => {
     const exportFile = async (runtime: Runtime, path: string, from = path): Promise<Exported> => {
       const { meta } = await readBackupEnds(runtime, path);
-      refuseBase(from, meta);
+      refuseWitnessSnapshot(from, meta);
       const state = readBackup(runtime, path, (read) => progress(read.bytes, read.totalBytes));
       return { bytes: await writeDatabase(state, target), index: meta.lastIncludedIndex, from };
     };

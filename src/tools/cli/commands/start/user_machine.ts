@@ -217,7 +217,7 @@ export async function loadUserMachine(context: CommandContext, path: string): Pr
   lastMachines.set(module["default"] as object, stateMachine);
   refuseKeyValueCommands(stateMachine, path);
   const name = path.replace(/^.*[/\\]/, "").replace(/\.\w+$/, "").replace(/[^0-9A-Za-z-]+/g, "-");
-  const { way, sum } = await host.sumModule(options);
+  const { way, sum } = await host.checksumModule(options);
   const checksum = sum.toString(16).padStart(8, "0");
   const code = `${way} ${checksum} ${name.slice(0, CODE_NAME_LENGTH_MAX)}.${checksum}`;
   return { stateMachine, version: `${program.version}+${name}.${checksum}`, code };

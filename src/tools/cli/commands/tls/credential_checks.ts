@@ -213,7 +213,7 @@ export class CredentialChecks {
   }
 
   async #checkMode(path: string): Promise<void> {
-    const { mode = 0 } = await this.#context.host.machine.ownership(path) ?? {};
+    const { mode = 0 } = await this.#context.host.resources.ownership(path) ?? {};
     if ((mode & OTHERS_READ) === 0) return;
     this.found.push(
       warning(baseName(path), `other users can read this private key (mode ${mode.toString(8)})`, [

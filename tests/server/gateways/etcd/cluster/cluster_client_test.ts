@@ -45,23 +45,23 @@ function clientWorld({ maxRequestBytes = 1024 } = {}) {
     maxRequestBytes,
   };
   const node = { clock, leader, nodeId, status, ...known };
-  const client = new ClusterClient({ node, requests, random, judge: null });
+  const client = new ClusterClient({ node, requests, random, authorizer: null });
   const outcomes: unknown[] = [];
   const ask = (asked: Promise<unknown>) =>
     void asked.then((result) => outcomes.push(result), (error) => outcomes.push(error.message));
   const run = (ms: number) =>
     world.scheduler.run({ untilMs: world.scheduler.nowMs + ms }).then(() => outcomes.splice(0));
   const refuse = (error: RaftError) => {
-    for (const { kind, sink, requestId } of requests.taken) {
-      if (kind === "query") sink.queryFailed(requestId, error);
-      else sink.proposalFailed(requestId, error);
+    for (const { kind, sink, correlationId } of requests.taken) {
+      if (kind === "query") sink.queryFailed(correlationId, error);
+      else sink.proposalFailed(correlationId, error);
     }
     return requests.taken.splice(0).map(({ commandId }) => commandId.toString());
   };
   const answer = () => {
-    for (const { sink, requestId } of requests.taken.splice(0)) {
+    for (const { sink, correlationId } of requests.taken.splice(0)) {
       const result = encodeKvResult(RESULT);
-      sink.proposalApplied(requestId, { index: 8, term: 3, duplicate: false, result });
+      sink.proposalApplied(correlationId, { index: 8, term: 3, duplicate: false, result });
     }
   };
   return { client, node, requests, ask, run, refuse, answer };
@@ -196,10 +196,10 @@ describe("ClusterClient", () => {
 
 /** Makes the node reject every command as "not leader" until `end` is called. */
 function setLeaderless(requests: ManualBackend): { end: () => void } {
-  const propose: ManualBackend["proposeTo"] = (_id, _bytes, sink, requestId) =>
-    sink.proposalFailed(requestId, new NotLeaderError(null, null));
-  for (const { sink, requestId } of requests.taken.splice(0)) {
-    sink.proposalFailed(requestId, new NotLeaderError(null, null));
+  const propose: ManualBackend["proposeTo"] = (_id, _bytes, sink, correlationId) =>
+    sink.proposalFailed(correlationId, new NotLeaderError(null, null));
+  for (const { sink, correlationId } of requests.taken.splice(0)) {
+    sink.proposalFailed(correlationId, new NotLeaderError(null, null));
   }
   requests.proposeTo = propose;
   return { end: () => void Reflect.deleteProperty(requests, "proposeTo") };

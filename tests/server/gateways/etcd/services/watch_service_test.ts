@@ -74,7 +74,7 @@ class WatchStreamWorld {
     return await this.sent();
   }
 
-  async askProgress(): Promise<string[]> {
+  async requestProgress(): Promise<string[]> {
     this.#stream.message({ ...NO_REQUEST, progressRequest: {} });
     return await this.sent();
   }
@@ -377,15 +377,15 @@ describe("Watch", () => {
 
   it("responds to a progress request after all watches have caught up", async () => {
     const world = await worldWith(put("x"));
-    assert.deepEqual(await world.askProgress(), ["-1 11"]);
+    assert.deepEqual(await world.requestProgress(), ["-1 11"]);
     await world.create(A_TO_C);
     await world.create({ key: bytes("x") });
     await world.create({ key: bytes("x"), startRevision: 13 });
     await world.write(put("y"), put("y"));
-    assert.deepEqual(await world.askProgress(), ["-1 13"]);
+    assert.deepEqual(await world.requestProgress(), ["-1 13"]);
     world.responses.takesMore = false;
     await world.write(put("a", "1"), put("y"));
-    assert.deepEqual(await world.askProgress(), []);
+    assert.deepEqual(await world.requestProgress(), []);
     world.responses.takesMore = true;
     assert.deepEqual(await world.sent(), ["0 14 +a=1@14"]);
     assert.deepEqual(await world.pass(10), ["-1 15"]);
@@ -399,7 +399,7 @@ describe("Watch", () => {
     world.client.fail(etcdError("noLeader"));
     await world.create({ key: bytes("x") });
     world.responses.takesMore = false;
-    assert.deepEqual(await world.askProgress(), []);
+    assert.deepEqual(await world.requestProgress(), []);
     world.responses.takesMore = true;
     assert.deepEqual(await world.write(put("x")), ["1 12 +x=v@12"]);
     assert.deepEqual(await world.pass(200), ["-1 12"]);
@@ -409,7 +409,7 @@ describe("Watch", () => {
     const world = new WatchStreamWorld();
     await world.create(A_TO_C);
     world.client.knownIndex = world.client.replica.index + 2;
-    assert.deepEqual(await world.askProgress(), []);
+    assert.deepEqual(await world.requestProgress(), []);
     await world.write(put("x"));
     assert.deepEqual(await world.pass(10), []);
     await world.write(put("y"));
@@ -423,19 +423,19 @@ describe("Watch", () => {
     // The client has seen revision 12 on a node that is ahead of this one.
     await world.create({ ...A_TO_C, startRevision: 13, progressNotify: true });
     assert.deepEqual(await world.pass(2_000), []);
-    assert.deepEqual(await world.askProgress(), ["0 11"]);
+    assert.deepEqual(await world.requestProgress(), ["0 11"]);
     await world.write(put("x"));
     assert.deepEqual(await world.pass(1_000), []);
-    assert.deepEqual(await world.askProgress(), ["0 12"]);
+    assert.deepEqual(await world.requestProgress(), ["0 12"]);
     await world.write(put("x"));
     assert.deepEqual(await world.pass(1_000), ["1 13"]);
-    assert.deepEqual(await world.askProgress(), ["-1 13"]);
+    assert.deepEqual(await world.requestProgress(), ["-1 13"]);
   });
 
   it("sends no event below the start revision after the internal watch fails", async () => {
     const world = await worldWith(put("a"));
     await world.create({ ...A_TO_C, startRevision: 14 });
-    await world.askProgress();
+    await world.requestProgress();
     world.client.fail(etcdError("noLeader"));
     await world.pass(100);
     assert.deepEqual(await world.write(put("a"), put("a"), put("a")), ["0 14 +a=v@14"]);

@@ -117,7 +117,7 @@ describe("raft doctor", () => {
   it("reports low host resources and loose permissions", async () => {
     const hostWith = (freeBytes: number, free = 1e6): FakeHost => {
       const host = new FakeHost();
-      Object.assign(host.machine, {
+      Object.assign(host.resources, {
         openFilesMax: () => Promise.resolve(1024),
         ownership: () => Promise.resolve({ isOwn: true, mode: 0o755 }),
         diskSpace: () =>

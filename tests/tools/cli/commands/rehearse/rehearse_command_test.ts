@@ -26,7 +26,7 @@ async function run(line: string, deployed = "old.ts"): Promise<Ran> {
   const host = new FakeHost();
   const sumOf = ({ path }: { path: string }) => Object.keys(FILES).indexOf(path);
   Object.assign(host, {
-    sumModule: (file: never) => Promise.resolve({ way: "fake", sum: sumOf(file) }),
+    checksumModule: (file: never) => Promise.resolve({ way: "fake", sum: sumOf(file) }),
   });
   for (const [path, release] of Object.entries(FILES)) {
     host.files.contents.set(path, encode(path));
