@@ -204,9 +204,18 @@ export const OTHER_CODE_FIX =
   "if the rules have changed, go back and make the change a new version of machineVersions; if " +
   'not, machineVersions = { oldest: 1, newest: 1 } says so; "raft rehearse" tells which it is';
 
-/** The error text for a plaintext connection to a node that requires TLS. */
+/** Rejects a plaintext connection. Released clients match this text: do not reword it. */
 export const TLS_ONLY = "this node takes encrypted connections only: give a certificate " +
   "(--tls-dir, option tls)";
+
+/** What the dialing side reports after it has received {@linkcode TLS_ONLY}. */
+export const REMOTE_TLS_ONLY = "the remote node requires TLS: connect with a certificate " +
+  "(--tls-dir, option tls)";
+
+/** Marks a text as received, because "this node" in it means the sender. */
+export function fromRemoteNode(text: string): string {
+  return `the remote node responded: ${text}`;
+}
 
 /** Quotes a shell argument if necessary. Control characters become `?`. */
 export function shellQuote(path: string): string {

@@ -112,6 +112,8 @@ type InCommandsOnly =
   | "justStartFix"
   | "shellQuote"
   | "TLS_ONLY"
+  | "REMOTE_TLS_ONLY"
+  | "fromRemoteNode"
   | "tlsFlagsFor"
   | "UNDECIDED_STATE_FIX"
   | "UNKNOWN_MEMBER_FIX";

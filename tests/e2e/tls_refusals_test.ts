@@ -27,19 +27,19 @@ describe("a node with TLS", () => {
       const early = await ours.client(directory("early"), "early", { fromDays: 1, toDays: 9 });
       const stranger = await theirs.client(directory("mallory"), "mallory");
       const trusting = ["--tls-ca", join(alice, "ca.crt")];
-      const refusals: readonly (readonly [readonly string[], RegExp])[] = [
+      const refusals: readonly (readonly [readonly string[], RegExp, RegExp?])[] = [
         [["--tls-dir", late], /the certificate of "late" expired at/],
         [["--tls-dir", early], /the certificate of "early" is not valid before/],
         [["--tls-dir", stranger, ...trusting], /"mallory" comes from "test CA", which is none/],
         [["--tls-dir", alice, "--tls-ca", join(stranger, "ca.crt")], /"node-1" comes from/],
-        [[], /this node takes encrypted connections only/],
+        [[], /the remote node requires TLS/, /this node takes encrypted connections only/],
       ];
-      for (const [flags, reason] of refusals) {
+      for (const [flags, reason, logged = reason] of refusals) {
         const answer = await cluster.run(["get", "a", ...flags, "-o", "json"]);
         assert.match(errorOf(answer).message, reason);
         assert.equal(answer.exit, 8);
-        const look = () => reason.test(node.log.replaceAll('\\"', '"')) || null;
-        await eventually({ what: `the node to log ${reason}`, look });
+        const look = () => logged.test(node.log.replaceAll('\\"', '"')) || null;
+        await eventually({ what: `the node to log ${logged}`, look });
       }
       await node.stop();
       await node.start(["--tls-dir", directory("node"), "--tls-optional"]);

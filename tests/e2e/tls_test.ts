@@ -202,7 +202,7 @@ describe("a cluster with TLS", () => {
   it("stops a plaintext node that tries to join or bootstrap", { timeout }, async () => {
     const { joining, forming } = await extraNode(4);
     for (const how of [joining, forming]) {
-      assert.match(await cluster.failure(4, how), /this node takes encrypted connections only/);
+      assert.match(await cluster.failure(4, how), /the remote node requires TLS/);
     }
   });
 
@@ -354,7 +354,7 @@ describe("a plaintext cluster", () => {
       const secured = await cluster.writer("secured/", "alice");
       await assertAllKept(...plain);
       await restart((id) => cluster.certificate(id));
-      await assert.rejects(plain[1].get("plain/0/0"), /encrypted connections only/);
+      await assert.rejects(plain[1].get("plain/0/0"), /the remote node requires TLS/);
       await restart(optional);
       await assertAllKept(...secured);
       await restart(() => Promise.resolve({}));

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { REMOTE_TLS_ONLY } from "../../base/advice.ts";
 import { splitAddress } from "../../base/address.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import {
@@ -77,7 +78,9 @@ export function helloOfClient(
  */
 function checkPeer({ certificate = null }: ByteStream, reply: HelloReply): void {
   if (isTlsRefusal(reply)) {
-    throw new NetworkError("ETLSCERTIFICATE", reply.reason, { reasonCode: reply.reasonCode });
+    const { reason, reasonCode } = reply;
+    const message = reasonCode === "tls_required" ? REMOTE_TLS_ONLY : reason;
+    throw new NetworkError("ETLSCERTIFICATE", message, { reasonCode });
   }
   const { nodeId } = reply;
   if (certificate === null || nodeId === 0) return;

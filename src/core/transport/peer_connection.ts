@@ -14,6 +14,7 @@
  *
  * @module
  */
+import { fromRemoteNode } from "../../base/advice.ts";
 import { assert } from "../../base/assert.ts";
 import { DeniedError, ProtocolError } from "../../base/errors.ts";
 import { HANDSHAKE_TIMEOUT_MS, WRITE_BUFFER_BYTES_MAX } from "../../base/limits.ts";
@@ -45,7 +46,7 @@ export class HelloRefusedError extends DeniedError {
   readonly refusal: HelloRefusal;
 
   constructor({ refusal, reason }: HelloReply) {
-    super(reason);
+    super(fromRemoteNode(reason));
     this.refusal = refusal;
   }
 }

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { fromRemoteNode } from "../../base/advice.ts";
 import { DeniedError, NotFoundError } from "../../base/errors.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS, HANDSHAKE_TIMEOUT_MS } from "../../base/limits.ts";
 import { olderClusterError } from "../../core/state_machine/state_machine_advice.ts";
@@ -166,11 +167,16 @@ export class AdminClient {
     if (answer?.type !== "errorAnswer") {
       const older =
         `the leader, node ${reply.nodeId}, runs an older raft release: upgrade every node`;
-      return { answer: null, reason: isOwn(reply) ? older : `${address}: ${reply.reason}` };
+      return {
+        answer: null,
+        reason: isOwn(reply) ? older : `${address}: ${fromRemoteNode(reply.reason)}`,
+      };
     }
     const { code, message, fix, reasonCode } = answer;
     if (code === "notFound") throw new NoMemberError(message);
-    if (code !== "refused" && code !== "invalidRequest") return { answer: null, reason: message };
+    if (code !== "refused" && code !== "invalidRequest") {
+      return { answer: null, reason: fromRemoteNode(message) };
+    }
     throw new DeniedError(`The cluster rejected this node: ${message}`, { fix, reasonCode });
   }
 

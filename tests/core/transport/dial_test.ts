@@ -1,6 +1,7 @@
 /** Dialing a node: the connection, the handshake and their timeouts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { REMOTE_TLS_ONLY, TLS_ONLY } from "../../../src/base/advice.ts";
 import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { callNode } from "../../../src/core/transport/call_node.ts";
 import { Dial, type DialedConnection } from "../../../src/core/transport/dial.ts";
@@ -88,6 +89,12 @@ describe("Dial", () => {
     const expected = { code: "ETLSCERTIFICATE", message: "it requires a certificate" };
     await assert.rejects(world.result(world.dial().result), expected);
     await world.until(() => world.peer.last.isClosed);
+  });
+
+  it("attributes a TLS requirement to the remote node, not to this node", async () => {
+    const world = await start("tls required", writeTlsRefusal(TLS_ONLY, "tls_required"));
+    const expected = { reasonCode: "tls_required", message: REMOTE_TLS_ONLY };
+    await assert.rejects(world.result(world.dial().result), expected);
   });
 
   it("fails with EPIPE if the peer closes the connection", async () => {

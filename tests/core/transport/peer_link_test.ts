@@ -1,6 +1,7 @@
 /** The outbound connection to a peer: handshake, sending, failure detection and reconnecting. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { fromRemoteNode } from "../../../src/base/advice.ts";
 import type { AppendEntriesRequest } from "../../../src/core/consensus/messages.ts";
 import { DeniedError } from "../../../src/base/errors.ts";
 import {
@@ -179,7 +180,7 @@ describe("PeerLink", () => {
     assert.deepEqual([...new Set(world.events)], ["refused"]);
     assert.equal(world.replies[0]!.refusal, "wrongInstance");
     assert.ok(world.errors[0] instanceof DeniedError);
-    assert.equal(world.errors[0]!.message, "not here");
+    assert.equal(world.errors[0]!.message, fromRemoteNode("not here"));
   });
 
   it("times out and redials if the peer does not respond to the handshake", async () => {

@@ -12,7 +12,7 @@
  *
  * @module
  */
-import type { Words } from "../../../base/advice.ts";
+import { fromRemoteNode, type Words } from "../../../base/advice.ts";
 import { certificateFix } from "../../../base/security_advice.ts";
 import { olderClusterError } from "../../../core/state_machine/state_machine_advice.ts";
 import { oldestFormatOf } from "../../startup/decide_kind.ts";
@@ -227,7 +227,7 @@ export class Joiner {
   #checkReply(endpoint: Address, reply: HelloReply): string {
     const foreign = this.#foreign.responded(endpoint, reply, this.#node.clock.nowMs());
     if (foreign !== null) return foreign;
-    if (reply.refusal !== "none") return reply.reason;
+    if (reply.refusal !== "none") return fromRemoteNode(reply.reason);
     const { machineKind } = declarationOf(this.#node.options);
     if (reply.formatMax < oldestFormatOf(machineKind)) throw olderClusterError(endpoint);
     // The leader address in a redirect may since have been reused by another cluster.
@@ -271,7 +271,7 @@ export class Joiner {
     const { code, message, leaderAddress, reasonCode } = answer;
     if (code === "notFound" && this.#identity.joinIndex > 0) return { outcome: null };
     if (!FINAL_CODES.has(code)) {
-      return { reason: message, hint: code === "notLeader" ? leaderAddress : "" };
+      return { reason: fromRemoteNode(message), hint: code === "notLeader" ? leaderAddress : "" };
     }
     const what = "The cluster rejected this node";
     if (reasonCode === "id_in_use") {

@@ -12,6 +12,7 @@
  *
  * @module
  */
+import { fromRemoteNode } from "../../../base/advice.ts";
 import { splitAddress } from "../../../base/address.ts";
 import { allMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import { ChangeInProgressError, ProtocolError, RefusedError } from "../../../base/errors.ts";
@@ -73,7 +74,7 @@ export class OwnAddress {
       if (splitAddress(address) === null) continue;
       try {
         const reply = await handshakeAt(this.#node, { id, address });
-        if (reply.refusal !== "none") throw new ProtocolError(reply.reason);
+        if (reply.refusal !== "none") throw new ProtocolError(fromRemoteNode(reply.reason));
         this.#members.checkInstance(id, reply.instanceId);
       } catch (error) {
         const cause = error instanceof Error ? error : new Error(String(error));
