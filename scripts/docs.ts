@@ -23,7 +23,7 @@ const target = join(root, "dist", "docs");
 type Topic = readonly [title: string, pattern: RegExp];
 
 const APPLICATION_TOPICS: readonly Topic[] = [
-  ["Running a node", /#(?:Raft|StartOptions|ClusterFormation|RaftEvents|RaftStatus|TlsFiles)$/],
+  ["Running a node", /#(?:Raft|StartOptions|ClusterFormation|RaftEvents|NodeStatus|TlsFiles)$/],
   ["Connecting to a cluster", /#(?:RaftClient|(?:RaftClient|Request|Propose|Query)Options)$/],
   ["Keys", /#(?:KeyValue(?:Client|Watch)|(?:Put|Read|List|Watch)Options|Transaction|KvChange)$/],
   [
@@ -55,14 +55,17 @@ const ADVANCED_TOPICS: readonly Topic[] = [
   ["Basic types", /./],
 ];
 
-/** The names that an entry point exports, each with its source file. */
+/** The names that an entry point exports, each with its source file. Types come last. */
 function exportedNames(entry: string): Name[] {
   const text = readFileSync(join(root, entry), "utf8");
   const own = text.matchAll(/^export (?:interface|function|class|const) (\w+)/gm);
   const lists = text.matchAll(/^export (?:type )?\{([^}]*)\} from "([^"]+)"/gm);
+  const isType = (statement: string): boolean => statement.startsWith("export type");
   return [
     ...[...own].map(([, name = ""]) => ({ name, path: entry })),
-    ...[...lists].flatMap(([, names = "", path = ""]) =>
+    ...[...lists].sort(([a], [b]) => Number(isType(a)) - Number(isType(b))).flatMap((
+      [, names = "", path = ""],
+    ) =>
       [...names.replaceAll("type ", "").matchAll(/\w+/g)].map(([name]) => ({
         name,
         path: join(dirname(entry), path),
