@@ -66,7 +66,7 @@ class Autopilot {
   }
 
   async run(): Promise<void> {
-    const { runtime, dataPath, tls, find, repairs, signal } = this.#options;
+    const { runtime, dataPath, tls, find, canSelfRepair, signal } = this.#options;
     // The node checks this too, but a repair or a restore would run first.
     if (tls === undefined) await checkPlaintextAllowed(runtime.files, dataPath);
     while (!signal.aborted) {
@@ -74,7 +74,9 @@ class Autopilot {
         if (find === null) return await this.#runNamed();
         if (await this.#step(find) === "stopped") return;
       } catch (error) {
-        const repair = repairs && !signal.aborted ? await selfRepair(this.#options, error) : null;
+        const repair = canSelfRepair && !signal.aborted
+          ? await selfRepair(this.#options, error)
+          : null;
         if (repair === null) throw error;
         this.#report("self_repair", "Repaired the data directory", { ...repair });
       }
@@ -228,10 +230,10 @@ class Autopilot {
   }
 
   async #runNode(
-    place: NodeOverrides,
+    overrides: NodeOverrides,
     started: Parameters<AutopilotOptions["run"]>[1],
   ): Promise<void> {
-    const { runtime, backups, waits, run, signal } = this.#options;
+    const { runtime, backups, onWaiting, run, signal } = this.#options;
     if (backups !== undefined) await this.#prepareBackups(backups);
     if (signal.aborted) return;
     const schedule = backups && backups.restoreFrom === undefined &&
@@ -240,10 +242,10 @@ class Autopilot {
         runtime,
         refusesRestore: (latest) => typeof originOfRestore(latest, backups) !== "string",
       });
-    waits?.(null);
+    onWaiting?.(null);
     try {
       await run({
-        ...place,
+        ...overrides,
         earlierEvents: this.#events.splice(0),
         ...(schedule && { backups: (node) => schedule.keep(node) }),
       }, started);
@@ -272,11 +274,11 @@ class Autopilot {
   }
 
   /** Records the first revision of a restored or recovered cluster at the backup destination. */
-  async #claimRevision(identity: Identity, { place }: BackupOptions): Promise<void> {
+  async #claimRevision(identity: Identity, { destination }: BackupOptions): Promise<void> {
     const { logger, signal } = this.#options;
     const { renumberTo: revision, clusterName } = identity;
     // A read-only destination must not prevent the cluster from starting.
-    await claimRevision(place.open(signal), { clusterName, revision }).catch((error) =>
+    await claimRevision(destination.open(signal), { clusterName, revision }).catch((error) =>
       logger.warn(
         "Cannot record this cluster's first revision at the backup destination: another restore " +
           "may reuse the same revisions until this cluster has written a backup there",
@@ -285,7 +287,7 @@ class Autopilot {
     );
   }
 
-  #reportRestore(identity: Identity, { place, restoreFrom }: BackupOptions): void {
+  #reportRestore(identity: Identity, { destination, restoreFrom }: BackupOptions): void {
     const { logger } = this.#options;
     const { renumberTo: revision, clusterId, formerClusterIds } = identity;
     const message = "Cluster restored";
@@ -294,7 +296,7 @@ class Autopilot {
       : identity.automaticOriginId === undefined
       ? "an operator restored or recovered this data directory"
       : "this node had no data, and no member of the cluster responded";
-    const fields = { clusterId, revision, formerClusterIds, place: place.name, reason };
+    const fields = { clusterId, revision, formerClusterIds, place: destination.name, reason };
     logger.info(message, { event: "restored", ...fields });
     this.#events.push({ name: "restored", message, fields });
   }

@@ -36,7 +36,7 @@ export interface NamedStart extends Pick<NodeOptions, "nodeId" | "formation"> {
 export interface BackupOptions
   extends
     Omit<BackupFacts, "listing" | "newBackupAgeMs">,
-    Pick<ScheduleOptions, "place" | "everyMs" | "keep"> {}
+    Pick<ScheduleOptions, "destination" | "everyMs" | "keep"> {}
 
 /** Why the autopilot has not started a node. */
 export interface WaitDetails {
@@ -78,11 +78,11 @@ export interface AutopilotOptions
   /** True if advice must name the options of `Raft.start` instead of flags. */
   readonly namesOptions?: boolean;
   /** True to repair a corrupt data directory automatically. */
-  readonly repairs: boolean;
+  readonly canSelfRepair: boolean;
   /** Cancels all waits. The caller that aborts this signal must also stop the running node. */
   readonly signal: AbortSignal;
   /** Called with the reason why no node is running, or with null just before a node starts. */
-  readonly waits?: (reason: string | null, details?: WaitDetails) => void;
+  readonly onWaiting?: (reason: string | null, details?: WaitDetails) => void;
   /** Runs one node until it stops. Rejects with the error that stopped the node. */
-  readonly run: (place: NodeOverrides, started: (node: PilotedNode) => void) => Promise<void>;
+  readonly run: (overrides: NodeOverrides, started: (node: PilotedNode) => void) => Promise<void>;
 }

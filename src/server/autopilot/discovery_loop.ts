@@ -50,8 +50,8 @@ export class DiscoveryLoop {
   readonly #pollMs: number;
   #polledMs = -Infinity;
   /** Since when the node has been a member in contact with a leader, or null. */
-  #ledSinceMs: number | null = null;
-  /** The value of `#ledSinceMs` for which the leader last confirmed that it can reach this node. */
+  #leaderContactSinceMs: number | null = null;
+  /** The value of `#leaderContactSinceMs` when the leader last confirmed reaching this node. */
   #confirmedMs: number | null = null;
   #isConfirming = false;
   #warnAtMs: number | null = null;
@@ -143,7 +143,7 @@ export class DiscoveryLoop {
     while (!signal.aborted) {
       const status = node.status();
       this.#track(status);
-      if (this.#ledSinceMs !== null && !this.#isSettled) void this.#confirm(status);
+      if (this.#leaderContactSinceMs !== null && !this.#isSettled) void this.#confirm(status);
       const pollMs = Math.min(this.#pollMs, this.#isSettled ? Infinity : FAST_POLL_MS);
       await pause(pollMs, { clock, signal });
     }
@@ -155,7 +155,7 @@ export class DiscoveryLoop {
    */
   async #confirm({ nodeId, leaderAddress }: RaftStatus): Promise<void> {
     if (this.#isConfirming) return;
-    const sinceMs = this.#ledSinceMs;
+    const sinceMs = this.#leaderContactSinceMs;
     this.#isConfirming = true;
     const [outcome] = await this.#admin.probe([leaderAddress]);
     this.#isConfirming = false;
@@ -168,7 +168,7 @@ export class DiscoveryLoop {
   }
 
   get #isSettled(): boolean {
-    const sinceMs = this.#ledSinceMs;
+    const sinceMs = this.#leaderContactSinceMs;
     if (sinceMs === null) return false;
     return sinceMs === this.#confirmedMs ||
       this.#options.runtime.clock.nowMs() - sinceMs >= SETTLE_MS;
@@ -184,8 +184,9 @@ export class DiscoveryLoop {
     const isLed = leaderId !== 0 && leaderContactAgeMs < this.#gapMs;
     const isReachable = members.some(({ id, reachable }) => id === leaderId && reachable);
     // A long gap between polls means that the process was paused, which counts as lost contact.
-    if (!isLed || !isReachable || nowMs - this.#polledMs >= this.#gapMs) this.#ledSinceMs = null;
-    else if (isMember && !joint) this.#ledSinceMs ??= nowMs;
+    if (!isLed || !isReachable || nowMs - this.#polledMs >= this.#gapMs) {
+      this.#leaderContactSinceMs = null;
+    } else if (isMember && !joint) this.#leaderContactSinceMs ??= nowMs;
     this.#polledMs = nowMs;
     if (isLed) this.#warnAtMs = null;
     else if (nowMs >= (this.#warnAtMs ??= nowMs + WARN_AFTER_MS)) {

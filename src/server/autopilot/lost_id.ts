@@ -30,7 +30,7 @@ export interface LostIdFacts extends Pick<FindOptions, "joinsAs" | "replaceAfter
 /** The members that the damaged directory may have belonged to. */
 export interface Candidates {
   /** The unreachable members. At most one of them is a voter. */
-  readonly silent: readonly StatusMember[];
+  readonly unreachable: readonly StatusMember[];
   /** The member whose id this node takes again. Null if the node must request a new id. */
   readonly own: StatusMember | null;
   readonly others: readonly Member[];
@@ -50,12 +50,12 @@ export function findCandidates(facts: LostIdFacts): Candidates | string {
     const reply = met.find(({ reply }) => reply?.nodeId === id)?.reply;
     return reply ? [{ id, address, instanceId: reply.instanceId }] : [];
   });
-  const silent = members.filter(({ id }) => !others.some((other) => other.id === id));
+  const unreachable = members.filter(({ id }) => !others.some((other) => other.id === id));
   // A spare never replaces the witness.
   const isNobodyReplaced = replaceAfterMs === null || joinsAs === "addWitness";
-  const [only] = silent;
-  if (only === undefined) return { silent, own: null, others };
-  if (silent.length === 1 && only.address === address) {
+  const [only] = unreachable;
+  if (only === undefined) return { unreachable, own: null, others };
+  if (unreachable.length === 1 && only.address === address) {
     const wasWitness = only.id === witness?.id;
     if (wasWitness !== (joinsAs === "addWitness")) {
       return `this node lost its id, and node ${only.id}, registered at the same address, is ` +
@@ -63,12 +63,14 @@ export function findCandidates(facts: LostIdFacts): Candidates | string {
     }
     const hasFixedRole = drained.includes(only.id) ||
       (!only.voter && ![...spares, ...promotions].includes(only.id));
-    if (isNobodyReplaced || hasFixedRole) return { silent, own: only, others };
+    if (isNobodyReplaced || hasFixedRole) return { unreachable, own: only, others };
   }
   // An unreachable member at this node's address is probably this node, so count it even if it has
   // no vote. An unreachable voter must not lose its vote by mistake in that case.
-  const doubtful = silent.filter((one) => isNobodyReplaced || one.voter || one.address === address);
-  if (!isNobodyReplaced && doubtful.length <= 1) return { silent, own: null, others };
+  const doubtful = unreachable.filter((one) =>
+    isNobodyReplaced || one.voter || one.address === address
+  );
+  if (!isNobodyReplaced && doubtful.length <= 1) return { unreachable, own: null, others };
   const ids = doubtful.map(({ id }) => id);
   return "this node lost its id when its data directory was damaged, and cannot determine " +
     `whether it is an unreachable member (${namedNodes(ids)}): ${LOST_ID_FIX}`;

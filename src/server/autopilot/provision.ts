@@ -141,10 +141,10 @@ async function restore(
   options: AutopilotOptions,
   { backup, nodeId }: StartupOutcome & { readonly action: "restore"; readonly nodeId: NodeId },
 ): Promise<void> {
-  const { place, restoreFrom } = options.backups!;
+  const { destination, restoreFrom } = options.backups!;
   const drill = restoreFrom !== undefined && { drillName: options.clusterName };
   const own = options.program.machineKind;
-  const needed = (await contentsOf({ ...options, place }, backup))?.machineKind;
+  const needed = (await contentsOf({ ...options, destination }, backup))?.machineKind;
   // The node decides between the other kinds, because a custom one may extend the key-value store.
   if (isOtherKind(own, needed) && [own, needed].includes(MachineKind.sql)) {
     throw new InvalidRequestError(
@@ -153,7 +153,7 @@ async function restore(
       { fix: [otherKindFix(needed!, own)], reasonCode: "machine_kind_differs" },
     );
   }
-  await restoreBackup({ ...options, place }, { backup, nodeId, ...drill });
+  await restoreBackup({ ...options, destination }, { backup, nodeId, ...drill });
 }
 
 async function create(

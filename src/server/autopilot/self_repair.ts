@@ -92,7 +92,7 @@ export async function selfRepair(
   const damage = problems.find(({ kind, isHarmless }) => PROVEN.has(kind) && isHarmless !== true);
   const objection = damage === undefined
     ? "no checksum has failed, so the data may not be corrupt"
-    : await objectionTo(options, report);
+    : await reasonNotToRepair(options, report);
   const aside = objection ?? await repair(options, { identity, damage: damage! });
   if (typeof aside !== "string") return aside;
   logger.error("Cannot repair the data directory automatically", {
@@ -108,7 +108,7 @@ function isBadData(error: unknown): boolean {
 }
 
 /** Returns the reason why the corruption must be left to an operator, or null. */
-async function objectionTo(
+async function reasonNotToRepair(
   { runtime, dataPath, find }: AutopilotOptions,
   { identity, problems }: DirectoryReport,
 ): Promise<string | null> {
@@ -289,8 +289,8 @@ async function suspendCandidates(
     outcomes: await admin.probe(status.members.map(({ address }) => address)),
   });
   if (typeof candidates === "string") return candidates;
-  const { silent, own, others } = candidates;
-  for (const { id, address } of silent) {
+  const { unreachable, own, others } = candidates;
+  for (const { id, address } of unreachable) {
     const waits = await suspend(admin, { leader, member: { id, address, instanceId: "" } })
       .catch((error) => error instanceof NoMemberError ? error.message : Promise.reject(error));
     if (waits !== null) return waits;

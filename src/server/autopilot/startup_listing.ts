@@ -87,7 +87,7 @@ export class StartupListing {
 
   async #survey(): Promise<Listed> {
     const { runtime, clusterName } = this.#options;
-    const visit = this.#backups.place.open(this.#closing.signal);
+    const visit = this.#backups.destination.open(this.#closing.signal);
     const { backups, latest, clusters } = await scanDestination(visit, {
       runtime,
       clusterName: this.#backups.restoreFrom ?? clusterName,

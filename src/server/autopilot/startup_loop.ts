@@ -318,7 +318,7 @@ export class StartupLoop {
     const advice = adviseOn(reason, {
       clusterName,
       discovery: find?.discovery.source ?? "",
-      destination: backups?.place.name ?? "",
+      destination: backups?.destination.name ?? "",
       restoreAfterMs: backups?.restoreAfterMs ?? 0,
       restoreFrom: backups?.restoreFrom,
     });

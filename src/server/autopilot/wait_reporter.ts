@@ -23,11 +23,11 @@ export class WaitReporter {
     this.#options = options;
     this.#what = what;
     this.#warnAtMs = options.runtime.clock.nowMs() + WARN_AFTER_MS;
-    options.waits?.(this.reason);
+    options.onWaiting?.(this.reason);
   }
 
   report(reason: string, details: WaitDetails = {}): void {
-    const { logger, runtime, waits, signal } = this.#options;
+    const { logger, runtime, onWaiting, signal } = this.#options;
     if (signal.aborted) return;
     const { isUninitialized = false, code, command } = details;
     const fields = { reason, ...(code && { code }), ...(command && { command }) };
@@ -37,7 +37,7 @@ export class WaitReporter {
       this.#warnAtMs = nowMs + REMIND_MS;
       logger.warn(this.#what, { event: "startup_waiting", ...fields });
     } else if (isNew) logger.info(this.#what, { event: "startup_waiting", ...fields });
-    if (isNew || isUninitialized !== this.#isUninitialized) waits?.(reason, details);
+    if (isNew || isUninitialized !== this.#isUninitialized) onWaiting?.(reason, details);
     this.#isUninitialized = isUninitialized;
     this.reason = reason;
   }

@@ -17,7 +17,7 @@ export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
 /**
  * Advice for a cluster that started empty although the destination has backups of other clusters.
  */
-export function heldAdvice(url: string, otherIds: readonly ClusterId[]): string {
+export function emptyStartAdvice(url: string, otherIds: readonly ClusterId[]): string {
   return `this cluster was not restored from the backups of cluster ${otherIds.join(", ")} at ` +
     `${url}, and may have started empty by accident. --restore latest will not use this ` +
     "cluster's backups. To get the earlier data back, stop all nodes, move their data " +
@@ -26,7 +26,7 @@ export function heldAdvice(url: string, otherIds: readonly ClusterId[]): string 
 }
 
 /** Advice for a manually restored cluster whose backups `--restore latest` will not use. */
-export function rivalsAdvice(url: string, rivalIds: readonly ClusterId[]): string {
+export function notReplacedAdvice(url: string, rivalIds: readonly ClusterId[]): string {
   return `the restored cluster does not replace cluster ${rivalIds.join(", ")} at ${url}, so ` +
     "--restore latest will not use the restored cluster's backups. To make them the latest, " +
     `run: ${retireCommands(url, rivalIds)}`;

@@ -38,16 +38,16 @@ import {
 
 export interface KeeperOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
-  readonly place: Destination;
+  readonly destination: Destination;
   readonly everyMs: number;
   /** Null keeps all backups. */
   readonly keep: RetentionPolicy | null;
   readonly logger: Logger;
   /** Returns false if this process should currently only monitor the destination. */
-  readonly writes: () => boolean;
+  readonly isWriter: () => boolean;
   /** Called once per attempt. */
   readonly source: () => Promise<BackupSource>;
-  readonly taken?: (backup: TakenBackup) => void;
+  readonly onBackup?: (backup: TakenBackup) => void;
 }
 
 type Attempt = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune" | "pruneSkipped">;
@@ -70,12 +70,12 @@ export class BackupKeeper {
   /** When the pending backup became due, by the monotonic clock. Null if no backup is due. */
   #dueSinceMs: number | null = null;
   #nextAttemptMs = 0;
-  #attempt: { readonly ending: AbortController; readonly ended: Promise<void> } | null = null;
+  #attempt: { readonly controller: AbortController; readonly ended: Promise<void> } | null = null;
   #failure: string | null = null;
-  #failuresInRow = 0;
+  #consecutiveFailures = 0;
   #failedCount = 0;
   #isLate = false;
-  #writes = false;
+  #isWriter = false;
   /** True if the current attempt has begun a backup. */
   #hasBegun = false;
   /** True if backups have been up to date since this node last waited for a predecessor. */
@@ -89,7 +89,7 @@ export class BackupKeeper {
 
   get notes(): Note[] {
     if (!this.#isLate) return [];
-    return [{ code: "backup_late", message: `a backup is late: ${this.#lateness}` }];
+    return [{ code: "backup_late", message: `a backup is late: ${this.#latenessReason}` }];
   }
 
   get readings(): BackupReadings {
@@ -109,7 +109,7 @@ export class BackupKeeper {
       logger.warn(RETENTION_IGNORED, { event: "backup_not_removed", reason });
     }
     for (; !signal.aborted; await pause(this.#tickMs, { clock, signal })) this.#tick();
-    this.#attempt?.ending.abort();
+    this.#attempt?.controller.abort();
     await this.#attempt?.ended;
   }
 
@@ -132,21 +132,24 @@ export class BackupKeeper {
 
   #tick(): void {
     const nowMs = this.#options.runtime.clock.nowMs();
-    if (this.#writes !== this.#options.writes()) this.#changeRole(nowMs);
+    if (this.#isWriter !== this.#options.isWriter()) this.#changeRole(nowMs);
     this.#dueSinceMs = this.#isDue ? this.#dueSinceMs ?? nowMs : null;
     this.#trustsPredecessor ||= this.#dueSinceMs === null;
     this.#updateAlarm();
     if (this.#dueSinceMs === null || this.#attempt !== null || nowMs < this.#nextAttemptMs) return;
-    const ending = new AbortController();
-    this.#attempt = { ending, ended: this.#try(ending.signal).finally(() => this.#attempt = null) };
+    const controller = new AbortController();
+    this.#attempt = {
+      controller,
+      ended: this.#attemptBackup(controller.signal).finally(() => this.#attempt = null),
+    };
   }
 
   #changeRole(nowMs: number): void {
-    this.#writes = !this.#writes;
-    if (!this.#hasBegun) this.#attempt?.ending.abort();
-    this.#failuresInRow = 0;
+    this.#isWriter = !this.#isWriter;
+    if (!this.#hasBegun) this.#attempt?.controller.abort();
+    this.#consecutiveFailures = 0;
     this.#nextAttemptMs = nowMs + this.#tickMs;
-    if (!this.#writes || !this.#trustsPredecessor) return;
+    if (!this.#isWriter || !this.#trustsPredecessor) return;
     // Wait only once for each backup, so that frequent elections cannot postpone it forever.
     this.#trustsPredecessor = false;
     this.#takeoverMs = nowMs + Math.min(this.#options.everyMs / 4, TAKEOVER_MS_MAX);
@@ -159,28 +162,28 @@ export class BackupKeeper {
   }
 
   #updateAlarm(): void {
-    const { everyMs, runtime: { clock }, logger, place } = this.#options;
+    const { everyMs, runtime: { clock }, logger, destination } = this.#options;
     const graceMs = Math.min(everyMs / 2, this.#failure === null ? Infinity : FAILING_GRACE_MS);
     const isOverdue = this.#dueSinceMs !== null &&
       (this.#isLate || clock.nowMs() - this.#dueSinceMs > Math.max(GRACE_MS_MIN, graceMs));
     if (isOverdue === this.#isLate) return;
     this.#isLate = isOverdue;
     if (isOverdue) {
-      logger.error("A backup is late", { event: "backup_late", reason: this.#lateness });
+      logger.error("A backup is late", { event: "backup_late", reason: this.#latenessReason });
     } else {
-      const reason = `${place.name} has a new verified backup`;
+      const reason = `${destination.name} has a new verified backup`;
       logger.info("Backups are on time again", { event: "backup_on_time", reason });
     }
   }
 
-  get #lateness(): string {
-    const { place, everyMs } = this.#options;
+  get #latenessReason(): string {
+    const { destination, everyMs } = this.#options;
     const ageMs = this.#ageMs;
     const last = ageMs === null
-      ? `no verified backup was found at ${place.name}`
-      : `the last verified backup at ${place.name} is ${formatDuration(ageMs)} old`;
+      ? `no verified backup was found at ${destination.name}`
+      : `the last verified backup at ${destination.name} is ${formatDuration(ageMs)} old`;
     const why = this.#failure ??
-      (this.#writes || this.#hasBegun
+      (this.#isWriter || this.#hasBegun
         ? "the current backup is still being written"
         : "the leader writes the backups: check its log, check that it has the same --backup " +
           "setting, and check that this setting points to the same storage on every node");
@@ -188,12 +191,12 @@ export class BackupKeeper {
   }
 
   /** Never rejects. */
-  async #try(signal: AbortSignal): Promise<void> {
-    const { runtime: { clock }, place, everyMs, logger } = this.#options;
+  async #attemptBackup(signal: AbortSignal): Promise<void> {
+    const { runtime: { clock }, destination, everyMs, logger } = this.#options;
     let pauseMs = Math.min(BACKUP_POLL_MS, everyMs / 10);
     try {
       const source = await this.#options.source();
-      const io = place.open(signal);
+      const io = destination.open(signal);
       const earlier = await listBackups(io, source.clusterName);
       const isOwn = (one: Backup): boolean => one.isVerified && one.clusterId === source.clusterId;
       const known = this.#last;
@@ -201,26 +204,26 @@ export class BackupKeeper {
       if (known !== null && (this.#last?.number ?? 0) > known.number) this.#onNewBackup();
       // Do not wait for a predecessor while the cluster has no backup at all.
       const waits = this.#last !== null && clock.nowMs() < this.#takeoverMs;
-      this.#hasBegun = this.#writes && this.#isDue && !waits && !signal.aborted;
+      this.#hasBegun = this.#isWriter && this.#isDue && !waits && !signal.aborted;
       if (this.#hasBegun) await this.#write(io, { source, earlier, signal });
       this.#failure = null;
-      this.#failuresInRow = 0;
+      this.#consecutiveFailures = 0;
     } catch (error) {
       if (signal.aborted) return;
       const reason = reasonOf(error);
-      const message = this.#writes || this.#hasBegun
+      const message = this.#isWriter || this.#hasBegun
         ? "Backup failed"
         : "Cannot read the backup destination";
       // Only a new reason is recorded in the journal. Ignore hex digits, because file names and
       // request ids differ in every attempt.
       const [now, before] = [reason, this.#failure].map((one) => one?.replace(/[\da-f]/gi, ""));
       const event = now === before ? "backup_still_failing" : "backup_failed";
-      logger.warn(message, { event, place: place.name, reason });
+      logger.warn(message, { event, place: destination.name, reason });
       this.#failure = reason;
       this.#failedCount += 1;
       // The writer may back off for longer, because each of its attempts may create a snapshot.
-      const longestMs = Math.min(everyMs, this.#writes ? BACKUP_RETRY_MS_MAX : BACKUP_POLL_MS);
-      pauseMs = Math.min(longestMs, pauseMs * 2 ** this.#failuresInRow++);
+      const longestMs = Math.min(everyMs, this.#isWriter ? BACKUP_RETRY_MS_MAX : BACKUP_POLL_MS);
+      pauseMs = Math.min(longestMs, pauseMs * 2 ** this.#consecutiveFailures++);
     } finally {
       this.#hasBegun = false;
     }
@@ -228,7 +231,7 @@ export class BackupKeeper {
   }
 
   async #write(io: DestinationIo, attempt: Attempt): Promise<void> {
-    const { runtime, place, logger, everyMs, taken } = this.#options;
+    const { runtime, destination, logger, everyMs, onBackup } = this.#options;
     const reason = this.#last === null
       ? "first backup of this cluster at the destination"
       : `scheduled every ${formatDuration(everyMs)}`;
@@ -241,13 +244,17 @@ export class BackupKeeper {
         this.#onNewBackup();
         const { file, index, bytes } = backup;
         const tookMs = Math.round(runtime.clock.nowMs() - startMs);
-        const fields = { place: place.name, file, index, bytes, tookMs, reason };
+        const fields = { place: destination.name, file, index, bytes, tookMs, reason };
         logger.info("Backup completed and verified", { event: "backup", ...fields });
-        taken?.(backup);
+        onBackup?.(backup);
       },
       prune: () => this.#prune(io, attempt),
       pruneSkipped: (error) => {
-        const fields = { event: "backup_not_removed", place: place.name, reason: reasonOf(error) };
+        const fields = {
+          event: "backup_not_removed",
+          place: destination.name,
+          reason: reasonOf(error),
+        };
         logger.warn(
           "Old backups were not deleted: the check for backups of another cluster failed",
           fields,
@@ -257,7 +264,7 @@ export class BackupKeeper {
   }
 
   async #prune(io: DestinationIo, attempt: Attempt): Promise<void> {
-    const { runtime, place, keep, logger, everyMs } = this.#options;
+    const { runtime, destination, keep, logger, everyMs } = this.#options;
     const { clusterName, clusterId } = attempt.source;
     const gone = new Map<string, string[]>();
     await pruneBackups(io, {
@@ -271,7 +278,11 @@ export class BackupKeeper {
       removed: (file, reason) => gone.get(reason)?.push(file) ?? gone.set(reason, [file]),
     }).catch((error) => {
       if (attempt.signal.aborted) return;
-      const fields = { event: "backup_not_removed", place: place.name, reason: reasonOf(error) };
+      const fields = {
+        event: "backup_not_removed",
+        place: destination.name,
+        reason: reasonOf(error),
+      };
       logger.warn("Cannot delete old backups", fields);
     });
     for (const [reason, files] of gone) {

@@ -25,19 +25,19 @@ export interface BackupSelection {
  * @throws {NotFoundError} If no backup matches.
  */
 export async function selectBackups(
-  place: Destination,
+  destination: Destination,
   { signal, clusterName, file }: BackupSelection,
 ): Promise<Backup[]> {
   const prefix = clusterName === undefined ? "" : prefixOf(clusterName);
   const name = file?.slice(file.lastIndexOf("/") + 1);
-  const backups = backupsOf(await place.open(signal).list(prefix))
+  const backups = backupsOf(await destination.open(signal).list(prefix))
     .filter((backup) => name === undefined || backup.file === name);
   if (backups.length > 0) return backups;
   const named = file === undefined ? "" : ` "${file}"`;
   const ofCluster = clusterName === undefined ? "" : ` of cluster "${clusterName}"`;
-  throw new NotFoundError(`${place.name} has no backup${named}${ofCluster}`, {
+  throw new NotFoundError(`${destination.name} has no backup${named}${ofCluster}`, {
     fix: [
-      `list the backups: raft backup ls ${shellQuote(place.name)}`,
+      `list the backups: raft backup ls ${shellQuote(destination.name)}`,
       "for a file written by raft snapshot save, use raft snapshot restore or raft snapshot " +
       "verify",
     ],
@@ -51,29 +51,31 @@ export async function selectBackups(
  * @throws {RefusedError} If the destination has several cluster names or competing histories.
  */
 export async function chooseBackup(
-  place: Destination,
+  destination: Destination,
   selection: BackupSelection & { readonly runtime: Pick<Runtime, "clock"> },
 ): Promise<Backup> {
-  const backups = await selectBackups(place, selection);
+  const backups = await selectBackups(destination, selection);
   if (selection.file !== undefined) return backups[0]!;
   const names = [...new Set(backups.map(({ clusterName }) => clusterName))]
     .sort((a, b) => a < b ? -1 : 1);
   if (names.length > 1) {
     throw new RefusedError(
-      `Cannot choose the latest backup: ${place.name} has backups of several clusters`,
+      `Cannot choose the latest backup: ${destination.name} has backups of several clusters`,
       [`their names are ${names.map((name) => `"${name}"`).join(", ")}`],
       { fix: ["choose a cluster with --cluster NAME, or a backup with --file NAME"] },
     );
   }
   const { runtime, signal } = selection;
   const clusterName = names[0]!;
-  const { latest } = await scanDestination(place.open(signal), { clusterName, runtime });
+  const { latest } = await scanDestination(destination.open(signal), { clusterName, runtime });
   if (latest.kind === "backup") return latest.backup;
   const fix = [
-    `choose a backup with --file NAME; to list the names: raft backup ls ${shellQuote(place.name)}`,
+    `choose a backup with --file NAME; to list the names: raft backup ls ${
+      shellQuote(destination.name)
+    }`,
   ];
   if (latest.kind === "ambiguous") {
-    const why = [ambiguityAdvice(place.name, latest.clusterIds)];
+    const why = [ambiguityAdvice(destination.name, latest.clusterIds)];
     throw new RefusedError(
       `Cluster "${clusterName}" has competing backups, so the latest one cannot be determined`,
       why,
@@ -81,7 +83,7 @@ export async function chooseBackup(
     );
   }
   throw new NotFoundError(
-    `Every backup of cluster "${clusterName}" at ${place.name} is damaged or retired ` +
+    `Every backup of cluster "${clusterName}" at ${destination.name} is damaged or retired ` +
       "(excluded with raft backup retire)",
     { fix },
   );

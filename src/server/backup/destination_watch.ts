@@ -13,7 +13,7 @@ import type { BackedUpNode, ClusterAtDestination } from "../node/options/node_wi
 import { pause } from "../../base/runtime/pause.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
-import { foreignBackupAdvice, heldAdvice, retiredAdvice } from "./backup_advice.ts";
+import { emptyStartAdvice, foreignBackupAdvice, retiredAdvice } from "./backup_advice.ts";
 import { type KeeperOptions, reasonOf } from "./backup_keeper.ts";
 import { type Backup, prefixOf } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
@@ -85,7 +85,7 @@ export class DestinationWatch {
   constructor(node: BackedUpNode, options: WatchOptions) {
     this.#node = node;
     this.#options = options;
-    this.#io = options.place.open(node.stopping);
+    this.#io = options.destination.open(node.stopping);
     this.#restoreCheck = new RestoreCheck(node, options);
   }
 
@@ -179,7 +179,7 @@ export class DestinationWatch {
     this.#queue = polled.then(() => this.#isFailing = false, (error) => {
       if (this.#isFailing || this.#node.stopping.aborted) return;
       this.#isFailing = true;
-      const fields = { place: this.#options.place.name, reason: reasonOf(error) };
+      const fields = { place: this.#options.destination.name, reason: reasonOf(error) };
       this.#node.logger.warn(
         "Cannot check the membership record at the backup destination; retrying",
         { event: "membership_record_failed", ...fields },
@@ -352,12 +352,12 @@ export class DestinationWatch {
 
   #updateAlarm(): void {
     const { clusterName, clusterId } = this.#node.cluster;
-    const place = this.#options.place.name;
+    const destination = this.#options.destination.name;
     const own = this.#own;
     const holderIds = this.#holderIds();
-    let alarm = holderIds.length > 0 ? heldAdvice(place, holderIds) : null;
-    if (own?.isRetired) alarm = retiredAdvice(place, retiredFileOf(clusterName, clusterId));
-    if (this.#foreign !== null) alarm = foreignBackupAdvice(place, this.#foreign);
+    let alarm = holderIds.length > 0 ? emptyStartAdvice(destination, holderIds) : null;
+    if (own?.isRetired) alarm = retiredAdvice(destination, retiredFileOf(clusterName, clusterId));
+    if (this.#foreign !== null) alarm = foreignBackupAdvice(destination, this.#foreign);
     this.#alarm = alarm;
   }
 }

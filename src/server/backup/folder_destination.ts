@@ -29,7 +29,7 @@ export class FolderDestination implements Destination {
   readonly name: string;
   readonly #runtime: Runtime;
   /** Resolves when the call that timed out finally returns. */
-  #hanging: Promise<void> | null = null;
+  #timedOutCall: Promise<void> | null = null;
 
   constructor(runtime: Runtime, path: string) {
     this.#runtime = runtime;
@@ -91,8 +91,8 @@ export class FolderDestination implements Destination {
       // If the partial file cannot be removed now, the cleanup after a later backup removes it.
       const discard = (): Promise<void> =>
         this.#call(null, async () => await file?.discard()).catch(() => {});
-      if (this.#hanging === null) await discard();
-      else void this.#hanging.then(discard);
+      if (this.#timedOutCall === null) await discard();
+      else void this.#timedOutCall.then(discard);
       throw error;
     }
   }
@@ -111,13 +111,13 @@ export class FolderDestination implements Destination {
 
   async #call<Result>(signal: AbortSignal | null, call: () => Promise<Result>): Promise<Result> {
     if (signal !== null) throwIfAborted(signal);
-    if (this.#hanging !== null) throw this.#timeoutError();
+    if (this.#timedOutCall !== null) throw this.#timeoutError();
     const { clock } = this.#runtime;
     const called = call();
     return await new Promise((resolve, reject) => {
       const timer = clock.setTimer(() => {
-        const returned = (): void => void (this.#hanging = null);
-        this.#hanging = called.then(returned, returned);
+        const returned = (): void => void (this.#timedOutCall = null);
+        this.#timedOutCall = called.then(returned, returned);
         reject(this.#timeoutError());
       }, BACKUP_FOLDER_TIMEOUT_MS);
       called.then(resolve, reject).finally(() => clock.clearTimer(timer));

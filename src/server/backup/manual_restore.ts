@@ -35,11 +35,11 @@ export interface ManualRestore extends RestoredDirectory {
 
 /** Creates the data directory of a new single-node cluster, with the backup's cluster name. */
 export async function restoreManually(
-  site: RestoreContext,
+  context: RestoreContext,
   options: ManualRestoreOptions,
 ): Promise<ManualRestore> {
   const { backup, above = 0 } = options;
-  const io = site.place.open(site.signal);
+  const io = context.destination.open(context.signal);
   const cache = new ScanCache();
   const histories = await readHistories(io, backup.clusterName, cache);
   const { currentIds } = resolveHistories(histories);
@@ -47,17 +47,18 @@ export async function restoreManually(
   for (const history of histories.filter(({ clusterId }) => currentIds.includes(clusterId))) {
     for (const { address } of await membersOf(io, history, cache)) oldAddresses.add(address);
   }
-  const contents = await contentsOf(site, backup);
-  const restored = await restoreFrom(site, {
+  const contents = await contentsOf(context, backup);
+  const restored = await restoreFrom(context, {
     ...options,
     isAutomatic: false,
-    above: Math.max(above, await highestStoredRevision(site, histories) + INDEX_LEAP / 2),
-    damageFix: `find an intact backup with raft backup verify ${shellQuote(site.place.name)}, ` +
+    above: Math.max(above, await highestStoredRevision(context, histories) + INDEX_LEAP / 2),
+    damageFix:
+      `find an intact backup with raft backup verify ${shellQuote(context.destination.name)}, ` +
       "and choose it with --file NAME",
   });
   const start = {
     clusterId: restored.clusterId,
-    sinceMs: site.runtime.clock.wallMs(),
+    sinceMs: context.runtime.clock.wallMs(),
     sources: [backup.clusterId],
   };
   return {
@@ -73,13 +74,13 @@ export async function restoreManually(
  * import may have raised the revisions far above those.
  */
 async function highestStoredRevision(
-  site: RestoreContext,
+  context: RestoreContext,
   histories: readonly History[],
 ): Promise<Index> {
   let highest = 0;
   for (const { backups } of histories) {
     for (const backup of backups.toSorted((a, b) => b.index - a.index)) {
-      const contents = await contentsOf(site, backup);
+      const contents = await contentsOf(context, backup);
       if (contents === null) continue;
       highest = Math.max(highest, contents.keyValue?.revision ?? 0);
       break;
@@ -90,11 +91,11 @@ async function highestStoredRevision(
 
 /** Returns null if the backup is damaged, unreadable or deleted. */
 export async function contentsOf(
-  { runtime, place, signal }: RestoreContext,
+  { runtime, destination, signal }: RestoreContext,
   backup: Backup,
 ): Promise<SnapshotContents | null> {
-  const path = `${place.name}/${backup.file}`;
-  const reading = withBackupFile(runtime, { io: place.open(signal), backup, path });
+  const path = `${destination.name}/${backup.file}`;
+  const reading = withBackupFile(runtime, { io: destination.open(signal), backup, path });
   try {
     return await readContents(reading, path, backup.bytes);
   } catch (error) {

@@ -21,7 +21,7 @@ const CLEANUP_MS = 1_000;
 export interface ScheduleOptions
   extends Pick<WatchOptions, "wantsLatest" | "mayBeNew" | "refusesRestore"> {
   readonly runtime: Runtime;
-  readonly place: Destination;
+  readonly destination: Destination;
   readonly everyMs: number;
   /** Null keeps all backups. */
   readonly keep: RetentionPolicy | null;
@@ -38,7 +38,7 @@ export class BackupSchedule {
 
   /** Starts the backup tasks, which run until the node stops. */
   keep(node: BackedUpNode): NodeBackups {
-    const { place, everyMs } = this.#options;
+    const { destination, everyMs } = this.#options;
     const watch = new DestinationWatch(node, {
       ...this.#options,
       onNoBackup: () => keeper.forgetLast(),
@@ -50,7 +50,7 @@ export class BackupSchedule {
     const keeper: BackupKeeper = new BackupKeeper({
       ...this.#options,
       logger: node.logger,
-      writes: node.leads,
+      isWriter: node.leads,
       source: () => Promise.resolve({ ...node.cluster, openSnapshot }),
     });
     this.#tasks = Promise.all([keeper.run(node.stopping), watch.run()]);
@@ -75,7 +75,7 @@ export class BackupSchedule {
       get forkRevision() {
         return watch.forkRevision;
       },
-      retire: () => retireCluster(place.open(new AbortController().signal), node.cluster),
+      retire: () => retireCluster(destination.open(new AbortController().signal), node.cluster),
     };
   }
 

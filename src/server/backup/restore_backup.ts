@@ -35,7 +35,7 @@ import { issuedRevisions } from "./issued_revisions.ts";
 
 export interface RestoreContext {
   readonly runtime: Runtime;
-  readonly place: Destination;
+  readonly destination: Destination;
   readonly dataPath: string;
   readonly segmentBytes?: number;
   readonly signal: AbortSignal;
@@ -50,12 +50,12 @@ export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" |
 }
 
 export async function restoreBackup(
-  site: RestoreContext & { readonly logger: Logger },
+  context: RestoreContext & { readonly logger: Logger },
   choice: Pick<RestoreChoice, "backup" | "nodeId" | "drillName">,
 ): Promise<void> {
   const { backup } = choice;
-  const { place, logger } = site;
-  const file = `${place.name}/${backup.file}`;
+  const { destination, logger } = context;
+  const file = `${destination.name}/${backup.file}`;
   const time = new Date(backup.timeMs).toISOString();
   logger.info("Restoring the latest backup", {
     event: "restoring",
@@ -63,21 +63,24 @@ export async function restoreBackup(
     time,
     size: formatSize(backup.bytes),
   });
-  const mark = `${place.name}/${fileOf(backup, "verified")}`;
+  const mark = `${destination.name}/${fileOf(backup, "verified")}`;
   const damageFix = `to restore the previous backup instead, delete ${mark}`;
-  await restoreFrom(site, { ...choice, isAutomatic: true, damageFix });
+  await restoreFrom(context, { ...choice, isAutomatic: true, damageFix });
 }
 
 /** Creates the data directory of a new single-node cluster with the state from the backup. */
 export async function restoreFrom(
-  site: RestoreContext,
+  context: RestoreContext,
   { backup, damageFix, drillName, above = 0, ...options }: RestoreChoice,
 ): Promise<RestoredDirectory> {
-  const { place, dataPath, segmentBytes = SEGMENT_BYTES_DEFAULT } = site;
+  const { destination, dataPath, segmentBytes = SEGMENT_BYTES_DEFAULT } = context;
   const { clusterName } = backup;
-  const io = place.open(site.signal);
+  const io = destination.open(context.signal);
   const files = await io.list(prefixOf(clusterName));
-  const { file, runtime, explained } = await openBackup({ ...site, io }, { backup, damageFix });
+  const { file, runtime, rethrowWithAdvice } = await openBackup({ ...context, io }, {
+    backup,
+    damageFix,
+  });
   return await restoreDirectory(runtime, {
     ...options,
     file,
@@ -88,7 +91,7 @@ export async function restoreFrom(
     // Leave a large gap, because the old cluster may have accepted writes after its last backup.
     above: Math.max(above, highestRevisionOf(files) + INDEX_LEAP / 2),
     revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
-  }).catch(explained);
+  }).catch(rethrowWithAdvice);
 }
 
 interface OpenedBackup {
@@ -96,28 +99,28 @@ interface OpenedBackup {
   /** A runtime in which the backup can be read at the path `file`. */
   readonly runtime: Runtime;
   /** Rethrows an error, with advice if the backup is damaged. */
-  readonly explained: (error: unknown) => never;
+  readonly rethrowWithAdvice: (error: unknown) => never;
 }
 
 /** Rejects if the header or the end of the backup is damaged or unreadable. */
 export async function openBackup(
-  site: Pick<RestoreContext, "runtime" | "place"> & { readonly io: DestinationIo },
+  context: Pick<RestoreContext, "runtime" | "destination"> & { readonly io: DestinationIo },
   { backup, damageFix }: { readonly backup: Backup; readonly damageFix: string | null },
 ): Promise<OpenedBackup> {
-  const { place, io } = site;
-  const file = `${place.name}/${backup.file}`;
-  const runtime = withBackupFile(site.runtime, { io, backup, path: file });
+  const { destination, io } = context;
+  const file = `${destination.name}/${backup.file}`;
+  const runtime = withBackupFile(context.runtime, { io, backup, path: file });
   const damaged = (message: string, cause?: unknown): BadDataError =>
     new BadDataError(message, damageFix === null ? [] : [damageFix], { cause });
-  const explained = (error: unknown): never => {
+  const rethrowWithAdvice = (error: unknown): never => {
     const isDamage = error instanceof DamagedSnapshotError && error.path === file;
     throw isDamage ? damaged(error.message, error) : error;
   };
-  const { meta } = await readBackupEnds(runtime, file).catch(explained);
+  const { meta } = await readBackupEnds(runtime, file).catch(rethrowWithAdvice);
   if (!matchesName(meta, backup)) {
     throw damaged(`Cannot restore "${file}": its content does not match its file name`);
   }
-  return { file, runtime, explained };
+  return { file, runtime, rethrowWithAdvice };
 }
 
 /** Records a restored cluster's first revision, so that a later restore starts above it. */

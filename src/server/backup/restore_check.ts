@@ -26,7 +26,7 @@ export interface RestoreCheckOptions {
   /** Returns true if the startup decision would refuse to restore, given this latest backup. */
   readonly refusesRestore: (latest: LatestBackup["kind"]) => boolean;
   readonly runtime: Runtime;
-  readonly place: Destination;
+  readonly destination: Destination;
   /** Called if the destination has no usable backup. */
   readonly onNoBackup: () => void;
 }
@@ -47,7 +47,7 @@ export class RestoreCheck {
   constructor(node: BackedUpNode, options: RestoreCheckOptions) {
     this.#node = node;
     this.#options = options;
-    this.#io = options.place.open(node.stopping);
+    this.#io = options.destination.open(node.stopping);
   }
 
   listingFailed(error: unknown): void {
@@ -101,13 +101,13 @@ export class RestoreCheck {
   #conflict(clusterIds: readonly ClusterId[]): Note {
     const otherIds = clusterIds.filter((id) => id !== this.#node.cluster.clusterId)
       .sort((a, b) => a < b ? -1 : 1);
-    const message = competitorsAdvice(this.#options.place.name, otherIds);
+    const message = competitorsAdvice(this.#options.destination.name, otherIds);
     return { code: "backup_conflict", message };
   }
 
   #refusal(reason: string): Note | null {
-    const { wantsLatest, place } = this.#options;
+    const { wantsLatest, destination } = this.#options;
     if (!wantsLatest) return null;
-    return { code: "backup_late", message: unrestorableAdvice(place.name, reason) };
+    return { code: "backup_late", message: unrestorableAdvice(destination.name, reason) };
   }
 }

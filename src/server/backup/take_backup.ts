@@ -79,8 +79,11 @@ interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
  * Expired backups are deleted even if the write fails, because that may free space. They are never
  * deleted without a check for foreign backups, which needs the header of the new snapshot.
  */
-export async function takeBackup(io: DestinationIo, taking: TakeOptions): Promise<TakenBackup> {
-  const { runtime, source, signal, prune } = taking;
+export async function takeBackup(
+  io: DestinationIo,
+  takeOptions: TakeOptions,
+): Promise<TakenBackup> {
+  const { runtime, source, signal, prune } = takeOptions;
   const timeMs = Math.floor(runtime.clock.wallMs());
   const snapshot = await source.openSnapshot(signal);
   let check: () => Promise<void>;
@@ -95,13 +98,13 @@ export async function takeBackup(io: DestinationIo, taking: TakeOptions): Promis
   }
   try {
     const close = (): void | Promise<void> => snapshot.close();
-    const backup = await writeBackup(io, stream, { taking, timeMs, close });
-    taking.verified?.(backup);
+    const backup = await writeBackup(io, stream, { takeOptions, timeMs, close });
+    takeOptions.verified?.(backup);
     return backup;
   } finally {
     // Check again, because a network share may have been mounted during the write.
     await check().then(prune, (error) => {
-      if (!signal.aborted) taking.pruneSkipped(error);
+      if (!signal.aborted) takeOptions.pruneSkipped(error);
     });
   }
 }
@@ -126,13 +129,13 @@ async function readToHeader(snapshot: OpenedSnapshot): Promise<SnapshotStream> {
 async function writeBackup(
   io: DestinationIo,
   stream: SnapshotStream,
-  { taking, timeMs, close }: {
-    taking: TakeOptions;
+  { takeOptions, timeMs, close }: {
+    takeOptions: TakeOptions;
     timeMs: number;
     close: OpenedSnapshot["close"];
   },
 ): Promise<TakenBackup> {
-  const { runtime: { clock, random }, source: { clusterName, clusterId }, earlier } = taking;
+  const { runtime: { clock, random }, source: { clusterName, clusterId }, earlier } = takeOptions;
   const number = (earlier.at(-1)?.number ?? 0) + 1;
   const token = random.uint32().toString(16).padStart(8, "0");
   const { index, totalBytes } = stream;

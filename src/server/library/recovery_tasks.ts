@@ -47,13 +47,13 @@ const RECOVER = knownOptions("recoverDirectory", { names: [...DIRECTORY, "confir
 
 async function openChoice(
   options: BackupChoice,
-): Promise<BackupSelection & { readonly runtime: Runtime; readonly place: Destination }> {
+): Promise<BackupSelection & { readonly runtime: Runtime; readonly destination: Destination }> {
   const { clusterName, file } = options;
   if (clusterName !== undefined) checkText("clusterName", clusterName);
   if (file !== undefined) checkText("file", file);
   const runtime = await (options.runtime ?? detectRuntime());
   const signal = options.signal ?? new AbortController().signal;
-  return { runtime, signal, clusterName, file, place: await openLocation(runtime, options) };
+  return { runtime, signal, clusterName, file, destination: await openLocation(runtime, options) };
 }
 
 function checkDirectory(options: Omit<RecoverDirectoryOptions, "confirm">): void {
@@ -72,22 +72,25 @@ export async function verify(options: VerifyBackupsOptions): Promise<VerifiedBac
     throw new InvalidRequestError("Cannot use latest with file: omit one of them");
   }
   const choice = await openChoice(options);
-  const { place, signal, runtime } = choice;
+  const { destination, signal, runtime } = choice;
   const backups = options.latest
-    ? [await chooseBackup(place, choice)]
-    : await selectBackups(place, choice);
+    ? [await chooseBackup(destination, choice)]
+    : await selectBackups(destination, choice);
   const results: VerifiedBackup[] = [];
   for (const backup of backups) {
-    const verdict = await verifyStoredBackup(place.open(signal), backup, runtime.clock);
+    const verdict = await verifyStoredBackup(destination.open(signal), backup, runtime.clock);
     if (verdict === "removed") continue;
     const { file, clusterName, timeMs, index } = backup;
     const problem = verdict === "intact" ? null : verdict;
     results.push({ file, clusterName, timeMs, index, problem });
   }
   if (results.length > 0) return results;
-  throw new NotFoundError(`The selected backups were deleted from ${place.name} during the check`, {
-    fix: ["retention may have replaced them with newer backups: verify again"],
-  });
+  throw new NotFoundError(
+    `The selected backups were deleted from ${destination.name} during the check`,
+    {
+      fix: ["retention may have replaced them with newer backups: verify again"],
+    },
+  );
 }
 
 export async function restore(options: RestoreBackupOptions): Promise<RestoredCluster> {
@@ -95,7 +98,7 @@ export async function restore(options: RestoreBackupOptions): Promise<RestoredCl
   checkDirectory(options);
   const { dataPath, nodeId, above = 0 } = options;
   const choice = await openChoice(options);
-  const backup = await chooseBackup(choice.place, choice);
+  const backup = await chooseBackup(choice.destination, choice);
   const restored = await restoreManually({ ...choice, dataPath }, { backup, nodeId, above });
   const { file, timeMs, clusterName } = backup;
   const { clusterId, revision, oldAddresses, rivalIds } = restored;

@@ -118,14 +118,14 @@ export async function supervise(
     tlsOptional,
     ...(segmentBytes !== undefined && { segmentBytes }),
     signal: stopping,
-    repairs: options.selfRepair === true,
+    canSelfRepair: options.selfRepair === true,
     program: declarationOf({ ...base, ...unused }),
     find: discovery ? findOptionsOf({ ...options, runtime }, { base, absoluteNames }) : null,
     named: discovery ? undefined : { nodeId, formation, address: ownAddressOf(base) },
     // A witness takes no backups, so it needs no access to the backup destination.
     backups: backup === undefined || isWitness ? undefined : await scheduleOf(runtime, backup),
     ...(cli === undefined ? { namesOptions: true } : { startCommand: cli.startCommand }),
-    waits: (reason, details) => {
+    onWaiting: (reason, details) => {
       pages?.detach(reason && `the node is waiting: ${reason}`, details);
       void reportWait(reason);
     },
@@ -168,7 +168,7 @@ async function scheduleOf(
   backup: BackupOptions,
 ): Promise<AutopilotOptions["backups"]> {
   return {
-    place: await openLocation(runtime, backup),
+    destination: await openLocation(runtime, backup),
     everyMs: backup.everyMs ?? BACKUP_EVERY_MS_DEFAULT,
     keep: backup.keep === undefined ? null : parseRetention(backup.keep),
     wantsLatest: backup.restore !== undefined || backup.restoreFrom !== undefined,

@@ -110,7 +110,7 @@ export const catalogue: Catalogue = Object.entries(SECTIONS).flatMap(([heading, 
     names.split(", ").map((name) => ({
       name,
       heading,
-      isRare: !COMMON.has(name),
+      isAdvanced: !COMMON.has(name),
       load: async () => Object.values(await file()).find((command) => command.name === name)!,
     }))
   )

@@ -26,7 +26,7 @@ export interface CertificateWaitOptions {
   readonly nodeId: NodeId;
   readonly logger: Logger;
   /** Resolves when the parent process releases the node, which ends the wait. */
-  readonly released?: Promise<void> | undefined;
+  readonly stopRequested?: Promise<void> | undefined;
   readonly http: Pick<HttpPages, "detach"> | undefined;
 }
 
@@ -41,7 +41,7 @@ interface Problem {
  */
 export async function awaitValidCertificate(
   context: CommandContext,
-  { nodeId, logger, released, http }: CertificateWaitOptions,
+  { nodeId, logger, stopRequested, http }: CertificateWaitOptions,
 ): Promise<boolean> {
   const files = tlsFilesOf(context.globals);
   if (files === undefined) return true;
@@ -60,7 +60,7 @@ export async function awaitValidCertificate(
     logger.info("Stopping", { event: "stop_signal", signal });
     stop();
   });
-  released?.then(stop);
+  stopRequested?.then(stop);
   let logged = { reason: "", atMs: 0 };
   while (problem !== null && !stopping.signal.aborted) {
     const { reason, fix } = problem;

@@ -32,7 +32,7 @@ export interface CommandResult {
    * which are wrapped to the terminal's width. Default: a list of the fields of `document`.
    */
   readonly text?: string | Uint8Array | readonly string[];
-  /** With `--quiet`, a command that `confirms` prints only this text, which the user requested. */
+  /** The requested data, which `--quiet` still prints if `isConfirmationOnly` is set. */
   readonly quietText?: string;
   /** The output for `-o table`. Default: a list of the fields of `document`. */
   readonly table?: Table;
@@ -61,7 +61,7 @@ export interface CatalogueEntry {
   readonly name: string;
   readonly heading: string;
   /** True if only `raft help all` lists the command. */
-  readonly isRare?: boolean;
+  readonly isAdvanced?: boolean;
   readonly load: () => Promise<Command>;
 }
 
@@ -124,9 +124,9 @@ export interface CommandContext {
    * Declares a wait for something other than a response from the cluster. On a terminal, a long
    * wait shows a notice. `why` defaults to the observed state of the nodes.
    */
-  waitsFor(what: string, why?: string): void;
+  reportWaiting(what: string, why?: string): void;
   /** Disables the notice of a long wait, for requests that may outlast the timeout. */
-  endsWaiting(): void;
+  stopWaitingNotice(): void;
   /** Prints a line only with `--verbose`. */
   detail(line: string): void;
   /** Prints a progress line to stdout, or to stderr with `-o json`. */
@@ -156,7 +156,7 @@ export interface CommandDeclaration<A extends SettingShape, O extends SettingSha
   readonly arguments?: Settings<A>;
   readonly options?: Settings<O>;
   /** True if the text output only confirms success, so `--quiet` suppresses it. */
-  readonly confirms?: boolean;
+  readonly isConfirmationOnly?: boolean;
   /** If true, an error reports whether the write was applied. */
   readonly isWrite?: boolean;
   /**
@@ -165,7 +165,7 @@ export interface CommandDeclaration<A extends SettingShape, O extends SettingSha
    */
   readonly returnsProgramCode?: boolean;
   /** True if the command can run inside `raft shell`. Default: true. */
-  readonly isForShell?: boolean;
+  readonly canRunInShell?: boolean;
   /** True if the output has no fields, so `--field` is rejected. */
   readonly hasNoFields?: boolean;
   /** Failures are thrown as typed errors, which error_report.ts formats. */

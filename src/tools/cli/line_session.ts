@@ -168,7 +168,7 @@ export class LineSession {
       output = {
         format: globals.json ? "json" : globals.output,
         field: globals.field,
-        endsLines: options.isInShell ?? false,
+        appendsNewline: options.isInShell ?? false,
         isQuiet: globals.quiet,
       };
       await this.#warnOnce(globals, { file: sources.file, command: parsed.command });
@@ -327,7 +327,7 @@ export class LineSession {
       const text = await helpPage(parsed.helpTopic, { catalogue, style });
       return { document: { help: text }, text };
     }
-    if (line.options.isInShell && command.isForShell === false) {
+    if (line.options.isInShell && command.canRunInShell === false) {
       throw new UsageError(`raft ${command.name} cannot run inside the shell`, {
         fix: [`run it in another terminal: raft ${command.name}`],
       });
@@ -353,7 +353,8 @@ export class LineSession {
     const result = await ended.finally(() => line.notice?.end());
     context.detail(`took ${Math.round(this.#options.host.nowMs() - line.startMs)}ms`);
     const { exit = ExitCode.ok, quietText = exit === ExitCode.ok ? "" : undefined } = result;
-    const isSilenced = globals.quiet && command.confirms === true && quietText !== undefined;
+    const isSilenced = globals.quiet && command.isConfirmationOnly === true &&
+      quietText !== undefined;
     return isSilenced ? { ...result, text: quietText } : result;
   }
 
@@ -447,8 +448,8 @@ export class LineSession {
       remainingMs,
       info,
       warn: (text) => this.#log(text),
-      waitsFor: (what, why) => line.notice?.waitsFor(what, why),
-      endsWaiting: () => line.notice?.end(),
+      reportWaiting: (what, why) => line.notice?.reportWaiting(what, why),
+      stopWaitingNotice: () => line.notice?.end(),
       detail: (text) => globals.verbose ? info(text) : undefined,
       show: (text) => {
         if (isJson || line.isAbandoned) info(text);

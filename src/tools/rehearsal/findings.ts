@@ -24,7 +24,7 @@ export interface Subject {
   readonly who: string;
   readonly fix: string;
   /** Reported instead if the reference code cannot restore a snapshot from the checked run. */
-  readonly ofUnread?: Subject;
+  readonly restoreFailureSubject?: Subject;
 }
 
 /** `matchedAt` is the last position at which the states were known to match, or -1. */
@@ -117,9 +117,9 @@ export class Findings {
     let equal = 0;
     while (equal < end && expected.digests[equal] === found.digests[equal]) equal += 1;
     if (equal < end) {
-      const answers = shownPair(expected.resultAt(equal), found.resultAt(equal));
+      const results = shownPair(expected.resultAt(equal), found.resultAt(equal));
       const message = `${who} returns a different result`;
-      this.fail({ check, message, ...this.at(steps, equal), ...answers, fix });
+      this.fail({ check, message, ...this.at(steps, equal), ...results, fix });
     } else if (found.failure !== null && !this.#reported.has(found)) {
       const isAsExpected = expected.failure !== null && found.position >= expected.position;
       if (!isAsExpected) this.fail(this.thrown(found, subject));
@@ -128,18 +128,18 @@ export class Findings {
     const first = await this.#divergence(runs, equal);
     if (first !== null) {
       const diff = await this.#narrowed(runs, first);
-      const { what, excuse, position, matchedAt } = diff;
+      const { what, harmlessReason, position, matchedAt } = diff;
       const isOfStep = position > 0 && matchedAt === position - 1 && !found.plan.restarts;
       const where = isOfStep ? this.at(steps, position - 1) : this.after(steps, position);
       const finding = { check, ...where, expected: diff.expected, found: diff.found };
       const message = `${who} has a different ${what}`;
-      const { ofUnread } = subject;
-      if (diff.unread !== undefined && ofUnread !== undefined) {
-        const { check, who, fix } = ofUnread;
-        const message = `${who} throws: ${messageOf(diff.unread)}`;
-        this.fail({ ...finding, check, message, stack: stackOf(diff.unread), fix });
-      } else if (excuse === null) this.fail({ ...finding, message, fix });
-      else this.warn({ ...finding, message: `${message}, but ${excuse}` });
+      const { restoreFailureSubject } = subject;
+      if (diff.restoreError !== undefined && restoreFailureSubject !== undefined) {
+        const { check, who, fix } = restoreFailureSubject;
+        const message = `${who} throws: ${messageOf(diff.restoreError)}`;
+        this.fail({ ...finding, check, message, stack: stackOf(diff.restoreError), fix });
+      } else if (harmlessReason === null) this.fail({ ...finding, message, fix });
+      else this.warn({ ...finding, message: `${message}, but ${harmlessReason}` });
     }
     return this.faults.length === count;
   }
@@ -165,7 +165,7 @@ export class Findings {
       const difference = await this.#stage.spool.scoped(() =>
         stateDifference([wanted, state], options)
       );
-      if (difference?.excuse === null) return { ...difference, position, matchedAt };
+      if (difference?.harmlessReason === null) return { ...difference, position, matchedAt };
       excused ??= difference && { ...difference, position, matchedAt: -1 };
       matchedAt = position;
     }
@@ -179,21 +179,21 @@ export class Findings {
   async #narrowed(runs: RunPair, diff: Divergence): Promise<Divergence> {
     const { matchedAt, position } = diff;
     if (matchedAt < 0 || position - matchedAt <= 1 || runs[1].plan.restarts) return diff;
-    const stops = spread({ from: matchedAt, to: position }, NARROWING_PARTS);
+    const stopPositions = spread({ from: matchedAt, to: position }, NARROWING_PARTS);
     const closer = await this.#stage.spool.scoped(async () => {
       const expected = await MachineRun.of(this.#stage, {
         ...runs[0].plan,
-        stops,
+        stopPositions,
         timerErrorsMax: 0,
       });
       const found = await MachineRun.of(this.#stage, {
         ...runs[1].plan,
-        stops,
+        stopPositions,
         timerErrorsMax: 0,
       });
       return await this.#divergence([expected, found], position);
     });
-    const isCloser = closer?.excuse === null &&
+    const isCloser = closer?.harmlessReason === null &&
       closer.position - closer.matchedAt < position - matchedAt;
     return isCloser && closer.matchedAt >= 0 ? await this.#narrowed(runs, closer) : diff;
   }

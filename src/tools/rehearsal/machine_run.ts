@@ -29,23 +29,23 @@ export interface RunContext {
   readonly queries: readonly Uint8Array[];
   readonly spool: Spool;
   /** Used to yield to the event loop, and to read the date. */
-  readonly turns: Pick<Clock, "defer" | "wallMs">;
+  readonly runtimeClock: Pick<Clock, "defer" | "wallMs">;
   /** Measures the duration of each step. */
   readonly clock: Pick<Clock, "nowMs">;
   /** Called with the number of steps just applied. If it throws, the rehearsal is aborted. */
-  readonly advanced: (count: number) => void;
+  readonly onStepsApplied: (count: number) => void;
 }
 
 export interface RunPlan {
   readonly code: MachineCode;
   readonly steps: readonly Step[];
   /** In ascending order. The run ends at the last stop. */
-  readonly stops: readonly number[];
-  readonly moment: ClockMode;
+  readonly stopPositions: readonly number[];
+  readonly clockMode: ClockMode;
   /** The state to start from. Default: the start of the recording. */
   readonly from?: SavedState | undefined;
   /** The stops at which the run saves its full state for other runs to start from. */
-  readonly saves?: readonly number[];
+  readonly savePositions?: readonly number[];
   /**
    * True to check whether the state machine would have rejected each command before it entered the
    * log.
@@ -76,7 +76,7 @@ export interface ObservedState {
   readonly canonical: SpooledBytes | null;
   readonly hash: StateHash | null;
   readonly deadlineMs: LogTimeMs | null;
-  readonly answers: readonly StepResult[];
+  readonly queryResults: readonly StepResult[];
 }
 
 /** An exception from the state machine. `look` is the phase that captures the state. */
@@ -126,7 +126,7 @@ export class MachineRun {
     this.#context = context;
     this.plan = plan;
     this.position = plan.from?.position ?? 0;
-    this.globals = new FakeGlobals(plan.moment);
+    this.globals = new FakeGlobals(plan.clockMode);
     this.digests = new Uint32Array(plan.steps.length);
     this.timesMs = new Float32Array(plan.steps.length);
   }
@@ -144,9 +144,9 @@ export class MachineRun {
   }
 
   async #run(): Promise<void> {
-    const { stops, restarts } = this.plan;
+    const { stopPositions, restarts } = this.plan;
     let replica = await this.#attempt("start", () => this.#start());
-    for (const stop of stops) {
+    for (const stop of stopPositions) {
       if (replica === null) return;
       const before: Replica = replica;
       await this.#yield(0);
@@ -177,8 +177,8 @@ export class MachineRun {
   }
 
   async #yield(appliedCount: number): Promise<void> {
-    await nextTurn(this.#context.turns);
-    this.#context.advanced(appliedCount);
+    await nextTurn(this.#context.runtimeClock);
+    this.#context.onStepsApplied(appliedCount);
   }
 
   async #release(): Promise<void> {
@@ -336,10 +336,10 @@ export class MachineRun {
     });
     const taken = code.snapshotOf(replica);
     const canonical = code.canonicalStateOf(replica);
-    const answers = new FakeGlobals("still").around(() => queries.map(ask));
-    this.states.set(this.position, { ...seen, snapshot: taken, canonical, answers });
+    const queryResults = new FakeGlobals("still").around(() => queries.map(ask));
+    this.states.set(this.position, { ...seen, snapshot: taken, canonical, queryResults });
     const { position } = this;
-    if (this.plan.saves?.includes(position)) {
+    if (this.plan.savePositions?.includes(position)) {
       code.reclaimMemory();
       const bytes = spool.store(gate.takeSnapshot());
       this.saved.set(position, { position, bytes, taken: takenOf(replica) });

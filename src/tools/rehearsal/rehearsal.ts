@@ -97,12 +97,12 @@ export class Rehearsal {
     const { code, oldCode, recording: { steps, snapshot }, heartbeatMs } = this.#input;
     const old = oldCode && await this.#runOld(oldCode);
     const hasNext = code.versions.newest > this.version;
-    const stops = this.#stops(0, steps.length);
-    const saves = hasNext ? [stops[stops.length >> 1]!, steps.length] : [];
+    const stopPositions = this.#stops(0, steps.length);
+    const savePositions = hasNext ? [stopPositions[stopPositions.length >> 1]!, steps.length] : [];
     const run = await this.#run({
       code,
       steps,
-      saves,
+      savePositions,
       checksRefusal: true,
       timerErrorsMax: this.#timerErrorsMax,
     });
@@ -114,7 +114,7 @@ export class Rehearsal {
       const where = findings.at(steps, position);
       findings.warn({ check: "throws", message, ...where, found: shown(reason) });
     }
-    const isSame = old !== null && await this.#checkSameRules(old, run);
+    const isSame = old !== null && await this.#checkSameBehavior(old, run);
     const { spool } = this.#context;
     const { runs, passed } = await spool.scoped(() => this.#checkRepeatable(run));
     if (isSame && passed) await this.#checkInterop(old, run);
@@ -130,8 +130,8 @@ export class Rehearsal {
   }
 
   #run(plan: Pick<RunPlan, "code" | "steps"> & Partial<RunPlan>): Promise<MachineRun> {
-    const stops = this.#stops(plan.from?.position ?? 0, plan.steps.length);
-    return MachineRun.of(this.#context, { stops, moment: "now", ...plan });
+    const stopPositions = this.#stops(plan.from?.position ?? 0, plan.steps.length);
+    return MachineRun.of(this.#context, { stopPositions, clockMode: "now", ...plan });
   }
 
   #stops(from: number, to: number): number[] {
@@ -203,7 +203,7 @@ export class Rehearsal {
     return false;
   }
 
-  async #checkSameRules(old: MachineRun, run: MachineRun): Promise<boolean> {
+  async #checkSameBehavior(old: MachineRun, run: MachineRun): Promise<boolean> {
     const { findings } = this;
     const { code, steps } = run.plan;
     const later = this.version + 1;
@@ -212,7 +212,12 @@ export class Rehearsal {
       : "replicas would diverge: if the change is intended, declare machineVersions { oldest: " +
         `${code.versions.oldest}, newest: ${later} }, and use the new behavior only if ` +
         `context.version is ${later} or more`;
-    const subject = { check: "same_rules", who: "The new code", fix, ofUnread: ROLLBACK } as const;
+    const subject = {
+      check: "same_rules",
+      who: "The new code",
+      fix,
+      restoreFailureSubject: ROLLBACK,
+    } as const;
     const isEqual = await findings.compare([old, run], subject);
     // The entries after the exception were not compared, so do not list the check as performed.
     if (isEqual && run.failure !== null) findings.checks.delete("same_rules");
@@ -244,9 +249,11 @@ export class Rehearsal {
     };
     const runs = [run];
     // Use fewer stops than the first run, to detect a query or a snapshot that changes the state.
-    const stops = run.plan.stops.filter((stop, at) => at % 2 === 0 || stop === steps.length);
-    for (const moment of hasReadClock ? ["later", "earlier"] as const : ["later"] as const) {
-      runs.push(await this.#run({ code, steps, from, stops, moment }));
+    const stopPositions = run.plan.stopPositions.filter((stop, at) =>
+      at % 2 === 0 || stop === steps.length
+    );
+    for (const clockMode of hasReadClock ? ["later", "earlier"] as const : ["later"] as const) {
+      runs.push(await this.#run({ code, steps, from, stopPositions, clockMode }));
       if (!await findings.compare([run, runs.at(-1)!], subject)) return { runs, passed: false };
     }
     if (read.length > 0) {
@@ -257,7 +264,7 @@ export class Rehearsal {
     // Runs with an upgrade overlap, so they use fewer restarts. A restart is expensive, because it
     // copies the deduplication cache.
     const isUpgraded = steps !== this.#input.recording.steps;
-    const at = isUpgraded ? stops.slice(1) : run.plan.stops;
+    const at = isUpgraded ? stopPositions.slice(1) : run.plan.stopPositions;
     runs.push(await this.#run({ code, steps, from, restarts: { at, code } }));
     const passed = await findings.compare([run, runs.at(-1)!], ROUND_TRIP);
     return { runs, passed: passed && run.failure === null };
@@ -266,7 +273,7 @@ export class Rehearsal {
   /** Checks that the old and the new code can each continue from the other's snapshots. */
   async #checkInterop(old: MachineRun, run: MachineRun): Promise<void> {
     const { findings } = this;
-    const { steps, stops } = run.plan;
+    const { steps, stopPositions } = run.plan;
     findings.checks.add("old_snapshot").add("way_back");
     // If both releases write identical snapshots, restoring the other's snapshot tests nothing new.
     const isEqual = [...run.states].every(([position, { snapshot }]) =>
@@ -276,10 +283,10 @@ export class Rehearsal {
     const ways = [[old, run, OLD_SNAPSHOT], [run, old, ROLLBACK]] as const;
     for (const [from, to, subject] of ways) {
       if (findings.hasFailed(subject.check)) continue;
-      for (const stop of new Set([stops[stops.length >> 1]!, steps.length])) {
+      for (const stop of new Set([stopPositions[stopPositions.length >> 1]!, steps.length])) {
         const restarts = { at: [stop], code: to.plan.code };
-        const remaining = stops.filter((one) => one >= stop);
-        const plan = { code: from.plan.code, steps, stops: remaining, restarts };
+        const remaining = stopPositions.filter((one) => one >= stop);
+        const plan = { code: from.plan.code, steps, stopPositions: remaining, restarts };
         const compare = async () => await findings.compare([to, await this.#run(plan)], subject);
         if (!await this.#context.spool.scoped(compare)) break;
       }

@@ -149,9 +149,9 @@ async function rehearseWith(
     snapshot: recording.snapshot,
     queries,
     spool,
-    turns: runtime.clock,
+    runtimeClock: runtime.clock,
     clock: options.clock ?? runtime.clock,
-    advanced: (count) => {
+    onStepsApplied: (count) => {
       if (signal?.aborted === true) throw new AbortedError(signal, "no");
       if (count === 0) return;
       done += count;

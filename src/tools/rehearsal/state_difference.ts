@@ -20,9 +20,9 @@ export interface StateDifference extends ShownPair {
   /** The value that differs, such as "snapshot". It follows "has a different" in a message. */
   readonly what: string;
   /** The reason why the difference may be harmless, or null if it is a fault. */
-  readonly excuse: string | null;
+  readonly harmlessReason: string | null;
   /** The exception that the reference code threw while restoring the `found` snapshot. */
-  readonly unread?: unknown;
+  readonly restoreError?: unknown;
 }
 
 export interface Comparison {
@@ -45,12 +45,15 @@ export async function stateDifference(
   options: Comparison,
 ): Promise<StateDifference | null> {
   const differs = (what: string, [expected, found]: readonly [StepResult, StepResult]) =>
-    isSame(expected, found) ? null : { what, ...shownPair(expected, found), excuse: null };
+    isSame(expected, found) ? null : { what, ...shownPair(expected, found), harmlessReason: null };
   const hasHashes = one.hash !== null && one.hash.version === other.hash?.version;
   const hasCanonical = one.canonical !== null && other.canonical !== null;
   const seen = [
     ...options.queries.map(plainRequest).map((query, at) =>
-      differs(`result for the query ${shown(query)}`, [one.answers[at]!, other.answers[at]!])
+      differs(`result for the query ${shown(query)}`, [
+        one.queryResults[at]!,
+        other.queryResults[at]!,
+      ])
     ),
     hasCanonical ? bytesDifference("canonicalState", [one.canonical!, other.canonical!]) : null,
     hasHashes ? differs("stateHash", [`${one.hash?.value}`, `${other.hash?.value}`]) : null,
@@ -60,16 +63,18 @@ export async function stateDifference(
   const snapshots = bytesDifference("snapshot", [one.snapshot.bytes, other.snapshot.bytes]);
   if (snapshots === null) return null;
   if (!options.isRepeated && isReordered(one.snapshot.bytes, other.snapshot.bytes)) {
-    return { ...snapshots, excuse: "only the order of its content differs" };
+    return { ...snapshots, harmlessReason: "only the order of its content differs" };
   }
-  if (hasHashes && options.trustsHash) return { ...snapshots, excuse: "stateHash is the same" };
+  if (hasHashes && options.trustsHash) {
+    return { ...snapshots, harmlessReason: "stateHash is the same" };
+  }
   const { code, isSameCode } = options;
   const again = await resnapshot(code, one).catch(() => null);
   if (again === null) return snapshots;
   if (again[0] !== again[1]) {
     return {
       ...snapshots,
-      excuse: "the code writes different bytes even for two snapshots of the same state",
+      harmlessReason: "the code writes different bytes even for two snapshots of the same state",
     };
   }
   // If the same code loses data in a restore, it loses that data from both snapshots and hides the
@@ -77,9 +82,9 @@ export async function stateDifference(
   if (isSameCode) return snapshots;
   try {
     const isEqual = isReordered(again[0], (await resnapshot(code, other))[0]);
-    return { ...snapshots, excuse: isEqual ? "it restores to the same state" : null };
-  } catch (unread) {
-    return { ...snapshots, unread };
+    return { ...snapshots, harmlessReason: isEqual ? "it restores to the same state" : null };
+  } catch (restoreError) {
+    return { ...snapshots, restoreError };
   }
 }
 
@@ -100,7 +105,9 @@ function bytesDifference(
   what: string,
   [expected, found]: readonly [SpooledBytes, SpooledBytes],
 ): StateDifference | null {
-  return expected === found ? null : { what, ...shownStates(expected, found), excuse: null };
+  return expected === found
+    ? null
+    : { what, ...shownStates(expected, found), harmlessReason: null };
 }
 
 function isSame(one: StepResult, other: StepResult): boolean {

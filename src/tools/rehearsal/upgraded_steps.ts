@@ -63,7 +63,10 @@ function epochOf({ steps, snapshot, epochWallMs }: Recording, nowMs: number): nu
 export async function upgradedSteps(
   { recording, code }: { readonly recording: Recording; readonly code: MachineCode },
   position: number,
-  { turns, advanced }: { turns: Pick<Clock, "defer" | "wallMs">; advanced(count: number): void },
+  { runtimeClock, onStepsApplied }: {
+    runtimeClock: Pick<Clock, "defer" | "wallMs">;
+    onStepsApplied(count: number): void;
+  },
 ): Promise<Step[]> {
   const version = code.versions.newest;
   const { lastIncludedIndex = 0, lastIncludedTerm = 0, logTimeMs: startMs = 0 } =
@@ -74,7 +77,7 @@ export async function upgradedSteps(
   const steps = recording.steps.toSpliced(position, 0, raise);
   if (!code.isTyped) return steps;
 
-  const epochMs = epochOf(recording, turns.wallMs());
+  const epochMs = epochOf(recording, runtimeClock.wallMs());
   const stampAt = ({ index, logTimeMs }: ApplyContext): Stamp => {
     return { wallMs: Math.floor(epochMs + logTimeMs), isAgreed: true, seed: `${index}` };
   };
@@ -89,8 +92,8 @@ export async function upgradedSteps(
       steps[at] = restamped(step, gate.stamping!, { version, fallback: stamp });
     }
     if (at % SLICE_STEPS !== 0) continue;
-    await nextTurn(turns);
-    advanced(0);
+    await nextTurn(runtimeClock);
+    onStepsApplied(0);
   }
   return steps;
 }

@@ -159,17 +159,24 @@ export class MachineChecker {
     const machine: Replica["machine"] = release.create();
     const calls = this.#machines.open(node, machine);
     const version = release.oldest;
-    const inst: Instance = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
+    const instance: Instance = {
+      machine,
+      release,
+      version,
+      node,
+      hasRestored: false,
+      stuckIndex: 0,
+    };
     const watched: HookedStateMachine = {
       apply: (command, context) =>
-        this.#apply(inst, { command, context, label: agendaOf(machine)?.describe(command) }),
-      tick: (context) => void this.#apply(inst, { command: "tick", context }),
+        this.#apply(instance, { command, context, label: agendaOf(machine)?.describe(command) }),
+      tick: (context) => void this.#apply(instance, { command: "tick", context }),
       query: (query, context) => {
-        this.#checkCall(inst, "answers a query", context);
+        this.#checkCall(instance, "answers a query", context);
         return machine.query(query, context);
       },
       takeSnapshot: (...args) => {
-        this.#checkCall(inst, "takes a snapshot", args[0]);
+        this.#checkCall(instance, "takes a snapshot", args[0]);
         // No other check detects a failed snapshot, because the node just keeps a longer log.
         const what = () => "taking a snapshot failed";
         const begin = () => beginSnapshot(machine, ...args as []);
@@ -180,33 +187,37 @@ export class MachineChecker {
         };
       },
       restoreSnapshot: async (chunks, ...args) => {
-        inst.version = args[0]?.version ?? MACHINE_VERSION_MIN;
-        this.#checkCall(inst, "restores a snapshot", args[0]);
-        const restore = (from: AsyncIterable<Uint8Array>) => this.#restore(inst, from);
+        instance.version = args[0]?.version ?? MACHINE_VERSION_MIN;
+        this.#checkCall(instance, "restores a snapshot", args[0]);
+        const restore = (from: AsyncIterable<Uint8Array>) => this.#restore(instance, from);
         await (calls?.restore(chunks, restore) ?? restore(chunks));
-        inst.hasRestored = true;
-        this.#checkRestored(inst);
-        this.#check(inst, "after restoring a snapshot");
+        instance.hasRestored = true;
+        this.#checkRestored(instance);
+        this.#check(instance, "after restoring a snapshot");
       },
     };
     const { refusal, nextDeadlineMs, stateHash, versionOf } = machine;
     if (refusal !== undefined) watched.refusal = refusal.bind(machine);
     if (nextDeadlineMs !== undefined) watched.nextDeadlineMs = nextDeadlineMs.bind(machine);
     if (stateHash !== undefined) watched.stateHash = stateHash.bind(machine);
-    if (isPersistent(machine)) Object.assign(watched, this.#fileMethods(inst, machine));
-    if (this.usesStamps) forwardTypedHooks(inst, watched);
+    if (isPersistent(machine)) Object.assign(watched, this.#fileMethods(instance, machine));
+    if (this.usesStamps) forwardTypedHooks(instance, watched);
     const machineVersions = versionsOf(machine);
     return machineVersions === null ? watched : Object.assign(watched, {
       machineVersions,
       versionOf: versionOf?.bind(machine),
-      upgrade: (context: ApplyContext) => void this.#apply(inst, { command: "upgrade", context }),
+      upgrade: (context: ApplyContext) =>
+        void this.#apply(instance, { command: "upgrade", context }),
     });
   }
 
   /** No fault corrupts these files, so damage is a defect, although the node would repair it. */
-  #fileMethods(inst: Instance, machine: PersistentStateMachine): Partial<PersistentStateMachine> {
+  #fileMethods(
+    instance: Instance,
+    machine: PersistentStateMachine,
+  ): Partial<PersistentStateMachine> {
     const damaged = (cause: unknown): void =>
-      this.#failed(`${this.#nameOf(inst)} cannot use its files`, cause);
+      this.#failed(`${this.#nameOf(instance)} cannot use its files`, cause);
     const keyOf = (mark: Uint8Array): string => `${mark.length} ${crc32(mark)}`;
     let closedCount = 0;
     const checked = async <Result>(call: () => Promise<Result>): Promise<Result> => {
@@ -226,20 +237,23 @@ export class MachineChecker {
         };
         const mark = await checked(() => machine.openFiles({ ...context, reportDamage }));
         const saved = mark ? this.#saved.get(keyOf(mark)) : undefined;
-        inst.version = saved?.version ?? inst.release.oldest;
+        instance.version = saved?.version ?? instance.release.oldest;
         // The node discards files of a version that this release does not support.
-        const isSupported = inst.version >= inst.release.oldest &&
-          inst.version <= inst.release.newest;
+        const isSupported = instance.version >= instance.release.oldest &&
+          instance.version <= instance.release.newest;
         if (!mark || !isSupported) return mark;
-        const found = this.#queryAll(inst);
+        const found = this.#queryAll(instance);
         if (!saved?.answers.every((result, pos) => agrees(result, found[pos]!))) {
           damaged("the files do not contain the state that was saved with their mark");
         }
         return mark;
       },
       saveState: async (mark) => {
-        this.#checkCall(inst, "saves its state", inst);
-        this.#saved.set(keyOf(mark), { answers: this.#queryAll(inst), version: inst.version });
+        this.#checkCall(instance, "saves its state", instance);
+        this.#saved.set(keyOf(mark), {
+          answers: this.#queryAll(instance),
+          version: instance.version,
+        });
         await checked(() => machine.saveState(mark));
       },
       verifyFiles: () => checked(async () => await machine.verifyFiles?.()),
@@ -250,34 +264,36 @@ export class MachineChecker {
     };
   }
 
-  #apply(inst: Instance, entry: Entry): Uint8Array {
+  #apply(instance: Instance, entry: Entry): Uint8Array {
     const { command, context: { index, version = MACHINE_VERSION_MIN } } = entry;
-    if (command === "upgrade") inst.version = version;
-    else this.#checkVersion(inst, entry);
-    this.#checkCall(inst, `applies entry ${index}`, entry.context);
+    if (command === "upgrade") instance.version = version;
+    else this.#checkVersion(instance, entry);
+    this.#checkCall(instance, `applies entry ${index}`, entry.context);
     this.version = Math.max(this.version, version);
     let result: Uint8Array;
     try {
-      result = feed(inst.machine, entry);
+      result = feed(instance.machine, entry);
     } catch (cause) {
       const what = typeof command === "string"
         ? `${command} threw`
         : `apply failed on ${describeBytes(command)}`;
       if (isDiskFault(cause)) throw cause;
-      if (this.#mayThrow(inst)) this.#options.threw(inst.node);
-      else this.#failed(what + this.#suffix(inst.release), cause);
-      inst.stuckIndex = index;
+      if (this.#mayThrow(instance)) this.#options.threw(instance.node);
+      else this.#failed(what + this.#suffix(instance.release), cause);
+      instance.stuckIndex = index;
       throw cause;
     }
-    this.#compare(inst, entry, [result, ...this.#queryAll(inst)]);
-    this.#check(inst, `entry ${index}`);
+    this.#compare(instance, entry, [result, ...this.#queryAll(instance)]);
+    this.#check(instance, `entry ${index}`);
     return result;
   }
 
-  #checkVersion(inst: Instance, { command, context: { index } }: Entry): void {
-    const version = this.#options.versionAt(inst.node, index) ?? inst.version;
-    if (version !== inst.version) {
-      const what = `${this.#nameOf(inst)} applies entry ${index} as version ${inst.version}`;
+  #checkVersion(instance: Instance, { command, context: { index } }: Entry): void {
+    const version = this.#options.versionAt(instance.node, index) ?? instance.version;
+    if (version !== instance.version) {
+      const what = `${
+        this.#nameOf(instance)
+      } applies entry ${index} as version ${instance.version}`;
       this.#report(`${what}, but the active version is ${version}`);
     }
     if (typeof command === "string" || this.#last.neededBy(command) <= version) return;
@@ -287,13 +303,15 @@ export class MachineChecker {
     );
   }
 
-  #checkCall(inst: Instance, does: string, context: object | undefined): void {
+  #checkCall(instance: Instance, action: string, context: object | undefined): void {
     const { version = MACHINE_VERSION_MIN } = (context ?? {}) as Partial<VersionContext>;
-    if (inst.stuckIndex > 0) {
-      this.#report(`${this.#nameOf(inst)} ${does}, though it is stuck at entry ${inst.stuckIndex}`);
-    } else if (version !== inst.version) {
-      const state = `its state has version ${inst.version}`;
-      this.#report(`${this.#nameOf(inst)} ${does} as version ${version}, though ${state}`);
+    if (instance.stuckIndex > 0) {
+      this.#report(
+        `${this.#nameOf(instance)} ${action}, though it is stuck at entry ${instance.stuckIndex}`,
+      );
+    } else if (version !== instance.version) {
+      const state = `its state has version ${instance.version}`;
+      this.#report(`${this.#nameOf(instance)} ${action} as version ${version}, though ${state}`);
     }
   }
 
@@ -301,7 +319,7 @@ export class MachineChecker {
    * A state machine must be able to read every snapshot of a version that it supports, so any
    * failure other than a disk error is a defect.
    */
-  async #restore(inst: Instance, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async #restore(instance: Instance, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     let isRead = true;
     const read = async function* (): AsyncGenerator<Uint8Array> {
       try {
@@ -311,19 +329,19 @@ export class MachineChecker {
         throw error;
       }
     };
-    const { machine, version } = inst;
+    const { machine, version } = instance;
     try {
       await machine.restoreSnapshot(read(), ...versionsOf(machine) ? [{ version }] : []);
     } catch (cause) {
       const hint = this.#options.releases.length === 1 ? "" : ` of version ${version}, which ` +
         "must have the same format in every release that supports this version";
-      if (isRead) this.#failed(`${this.#nameOf(inst)} cannot read a snapshot${hint}`, cause);
+      if (isRead) this.#failed(`${this.#nameOf(instance)} cannot read a snapshot${hint}`, cause);
       throw cause;
     }
   }
 
-  #compare(inst: Instance, entry: Entry, found: Results): void {
-    const { answers: wanted, release } = this.#expectedAt(entry, { ...inst, answers: found });
+  #compare(instance: Instance, entry: Entry, found: Results): void {
+    const { answers: wanted, release } = this.#expectedAt(entry, { ...instance, answers: found });
     const at = found.findIndex((result, pos) => !agrees(result, wanted[pos]!));
     if (at < 0) return;
     const { command, context } = entry;
@@ -332,13 +350,17 @@ export class MachineChecker {
     const asked = query === undefined
       ? "returned"
       : `answers the query ${describeBytes(query)} with`;
-    const past = inst.hasRestored ? "restored a snapshot earlier" : "also applied the whole log";
-    const hint = release === null || release === inst.release ? "" : `. Version ${inst.version} ` +
-      `is defined by ${release.name}: any change to a result or to the state needs a new version`;
+    const past = instance.hasRestored
+      ? "restored a snapshot earlier"
+      : "also applied the whole log";
+    const hint = release === null || release === instance.release
+      ? ""
+      : `. Version ${instance.version} ` +
+        `is defined by ${release.name}: any change to a result or to the state needs a new version`;
     this.#report(
-      `${this.#nameOf(inst)} diverged at entry ${context.index}, ${what}: it ${asked} ` +
+      `${this.#nameOf(instance)} diverged at entry ${context.index}, ${what}: it ${asked} ` +
         `${describeBytes(found[at]!)}, but a machine that applied the whole log returns ` +
-        `${describeBytes(wanted[at]!)}. Node ${inst.node} ${past}${hint}`,
+        `${describeBytes(wanted[at]!)}. Node ${instance.node} ${past}${hint}`,
     );
   }
 
@@ -391,16 +413,18 @@ export class MachineChecker {
     }
   }
 
-  #checkRestored(inst: Instance): void {
-    const found = this.#queryAll(inst);
+  #checkRestored(instance: Instance): void {
+    const found = this.#queryAll(instance);
     for (const { answers: [, ...state], version } of this.#expected.values()) {
       const isSame = state.every((result, pos) => agrees(result, found[pos]!));
-      if (isSame && version === inst.version) return;
+      if (isSame && version === instance.version) return;
     }
     const [, ...last] = [...this.#expected.values()].at(-1)!.answers;
     const describe = (results: Results) => results.map((one) => one ? describeBytes(one) : "none");
     this.#report(
-      `${this.#nameOf(inst)} has restored a snapshot to a state that the cluster never had: it ` +
+      `${
+        this.#nameOf(instance)
+      } has restored a snapshot to a state that the cluster never had: it ` +
         `answers the queries with ${describe(found)}, but after the last entry the results were ` +
         `${describe(last)}`,
     );
@@ -460,12 +484,12 @@ export class MachineChecker {
   }
 }
 
-function forwardTypedHooks(inst: Instance, watched: HookedStateMachine): void {
-  const { machine } = inst;
+function forwardTypedHooks(instance: Instance, watched: HookedStateMachine): void {
+  const { machine } = instance;
   const stamping = machine.stamping!;
   const useUpgradeStamp = stamping.useUpgradeStamp.bind(stamping);
-  stamping.useUpgradeStamp = (stamp) => useUpgradeStamp(inst.upgradeStamp = stamp);
-  watched.useFormat = (format) => machine.useFormat!(inst.format = format);
+  stamping.useUpgradeStamp = (stamp) => useUpgradeStamp(instance.upgradeStamp = stamp);
+  watched.useFormat = (format) => machine.useFormat!(instance.format = format);
   watched.digestOf = machine.digestOf!.bind(machine);
   Object.defineProperties(watched, {
     stamping: { value: stamping },

@@ -143,7 +143,7 @@ export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): 
     intensity,
     faults: { ...intensities[intensity], kinds },
     workload: { ...drawWorkload(prng.fork("workload"), overrides), leaseReads },
-    parties: drawParties(prng.fork("parties")),
+    parties: drawClientMix(prng.fork("parties")),
   };
   return overrides.witness === true ? withWitness(plan, prng.fork("witness"), overrides) : plan;
 }
@@ -184,7 +184,7 @@ function drawWorkload(
   };
 }
 
-function drawParties(prng: Prng): PartyPlan | null {
+function drawClientMix(prng: Prng): PartyPlan | null {
   if (!prng.chance(PARTIES_CHANCE)) return null;
   return {
     watcherCount: prng.range(1, 2),

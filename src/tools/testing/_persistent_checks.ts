@@ -21,7 +21,7 @@ export interface PersistentTest {
   readonly queries: readonly Uint8Array[];
 }
 
-type Place = Pick<Runtime, "files" | "clock"> & { readonly dataPath: string };
+type FileEnvironment = Pick<Runtime, "files" | "clock"> & { readonly dataPath: string };
 
 /** One run of a state machine that saves several times, and the check of the files that it left. */
 class SaveRun {
@@ -35,8 +35,12 @@ class SaveRun {
     this.#test = test;
   }
 
-  async write(machine: PersistentStateMachine, place: Place): Promise<void> {
-    assert.equal(await open(machine, place), null, "openFiles found a mark in an empty directory");
+  async write(machine: PersistentStateMachine, environment: FileEnvironment): Promise<void> {
+    assert.equal(
+      await open(machine, environment),
+      null,
+      "openFiles found a mark in an empty directory",
+    );
     const applyUpTo = (count: number): void => {
       while (this.#states.length <= count) {
         this.#states.push(this.#step(machine, this.#states.length));
@@ -52,10 +56,10 @@ class SaveRun {
     }
   }
 
-  async check(machine: PersistentStateMachine, place: Place): Promise<void> {
+  async check(machine: PersistentStateMachine, environment: FileEnvironment): Promise<void> {
     // A node does not open files whose first save has not finished.
     if (this.#saved === 0) return;
-    const mark = await open(machine, place);
+    const mark = await open(machine, environment);
     const count = SAVES.find((one) => one >= this.#saved && markOf(one).join() === mark?.join());
     assert.ok(count, "openFiles did not return the mark of the last save: is the save durable?");
     const why = "The files must contain exactly the state at the call of saveState, without the " +
@@ -95,7 +99,10 @@ function markOf(count: number): Uint8Array {
   return new Prng(count).fill(new Uint8Array(6_000 - 400 * count));
 }
 
-async function open(machine: PersistentStateMachine, place: Place): Promise<Uint8Array | null> {
+async function open(
+  machine: PersistentStateMachine,
+  environment: FileEnvironment,
+): Promise<Uint8Array | null> {
   const refused = Promise.reject(
     new Error("Cannot request a save, because this test controls when the state is saved"),
   );
@@ -103,24 +110,24 @@ async function open(machine: PersistentStateMachine, place: Place): Promise<Uint
   const reportDamage = (error: Error): never => {
     throw error;
   };
-  return await machine.openFiles({ ...place, save: () => refused, reportDamage }) ?? null;
+  return await machine.openFiles({ ...environment, save: () => refused, reportDamage }) ?? null;
 }
 
 /** Runs on the real disk, so the state machine may use any file API. */
 export async function checkReopening(test: PersistentTest): Promise<void> {
   const [{ files, clock }, temporary] = [await detectRuntime(), await detectTemporaryFiles()];
-  const place = { files, clock, dataPath: temporary.makeDirectory() };
+  const environment = { files, clock, dataPath: temporary.makeDirectory() };
   const empty = { files, clock, dataPath: temporary.makeDirectory() };
   const run = new SaveRun(test);
   const used = test.create();
   try {
-    await run.write(used, place).finally(() => used.closeFiles());
+    await run.write(used, environment).finally(() => used.closeFiles());
     for (const machine of [test.create(), used]) {
-      await run.check(machine, place).finally(() => machine.closeFiles());
+      await run.check(machine, environment).finally(() => machine.closeFiles());
     }
     await open(used, empty).then(() => run.checkInitial(used)).finally(() => used.closeFiles());
   } finally {
-    for (const { dataPath } of [place, empty]) temporary.removeDirectory(dataPath);
+    for (const { dataPath } of [environment, empty]) temporary.removeDirectory(dataPath);
   }
 }
 
@@ -130,7 +137,9 @@ export async function checkFaults(test: PersistentTest, fault: "power" | "space"
   for (let seed = 0; wasHit; seed += 1) {
     const world = new SimulatedWorld({ seed, onError: rethrowDefect });
     const host = world.addMachine("node", { writeBackChance: 0.3 });
-    const runUntilEnd = async (work: (place: Place) => Promise<void>): Promise<void> => {
+    const runUntilEnd = async (
+      work: (environment: FileEnvironment) => Promise<void>,
+    ): Promise<void> => {
       const { files, clock } = host.boot();
       let isOver = false;
       const ended = work({ files, clock, dataPath: DATA_PATH });
@@ -157,9 +166,9 @@ export async function checkFaults(test: PersistentTest, fault: "power" | "space"
       return fault === "power" ? "crash-after" : new FileError("ENOSPC", path, "The disk is full");
     };
     const run = new SaveRun(test);
-    await runUntilEnd((place) => run.write(test.create(), place)).catch(rethrowDefect);
+    await runUntilEnd((environment) => run.write(test.create(), environment)).catch(rethrowDefect);
     host.disk.faults.onCall = null;
-    await runUntilEnd((place) => run.check(test.create(), place));
+    await runUntilEnd((environment) => run.check(test.create(), environment));
   }
 }
 

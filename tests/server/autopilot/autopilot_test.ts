@@ -34,9 +34,12 @@ describe("runAutopilot", () => {
       one.start();
       two.start();
       await world.runFor(LONG_WAIT_MS);
-      assert.match(one.waits!, /^host-3:7238 is unreachable, and may be a member/);
+      assert.match(one.waitReason!, /^host-3:7238 is unreachable, and may be a member/);
       world.retire(three);
-      await world.until(() => /found 2 nodes of 3: host-1.*host-2/.test(one.waits!), "it says so");
+      await world.until(
+        () => /found 2 nodes of 3: host-1.*host-2/.test(one.waitReason!),
+        "it says so",
+      );
       one.stop();
       assert.deepEqual([await world.end(one), one.identity], ["stopped", null]);
     },
@@ -49,7 +52,7 @@ describe("runAutopilot", () => {
       for (const machine of world.machines) machine.start();
       await world.runFor(LONG_WAIT_MS);
       assert.equal(world.configuration, null);
-      assert.match(founder.waits!, /found 1 node of 2/);
+      assert.match(founder.waitReason!, /found 1 node of 2/);
       world.add({ command: founder.command }).start();
       await world.until(() => world.hasVoters(3) && world.isMember(learner), "all have joined");
       assert.equal(world.configuration!.witness, idOf(witness));

@@ -22,12 +22,16 @@ export const REPLACE_AFTER_MS = 2_000;
 export const LONG_MS = 3 * REPLACE_AFTER_MS;
 
 /** The equivalent of `--find NAME --voters 3 --self-repair`, with overrides. */
-export function commandWith(finding: Partial<FindOptions> = {}): FleetCommand {
-  const all = { expect: 3, voters: 3, replaceAfterMs: REPLACE_AFTER_MS, ...finding };
+export function commandWith(findOptions: Partial<FindOptions> = {}): FleetCommand {
+  const all = { expect: 3, voters: 3, replaceAfterMs: REPLACE_AFTER_MS, ...findOptions };
   return {
-    finding: { joinsAs: "addSpare", ...all },
-    repairs: true,
-    node: { heartbeatMs: 200, electionTimeoutMs: 600, witness: finding.joinsAs === "addWitness" },
+    findOptions: { joinsAs: "addSpare", ...all },
+    canSelfRepair: true,
+    node: {
+      heartbeatMs: 200,
+      electionTimeoutMs: 600,
+      witness: findOptions.joinsAs === "addWitness",
+    },
   };
 }
 
@@ -42,10 +46,10 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   /** Starts `count` machines, waits for a healthy cluster and writes to it. */
-  static async create(count: number, finding: Partial<FindOptions> = {}): Promise<FleetWorld> {
-    const world = new FleetWorld(commandWith(finding));
+  static async create(count: number, findOptions: Partial<FindOptions> = {}): Promise<FleetWorld> {
+    const world = new FleetWorld(commandWith(findOptions));
     for (let at = 0; at < count; at += 1) world.add().start();
-    await world.healthy(finding.expect ?? 3);
+    await world.healthy(findOptions.expect ?? 3);
     await world.write();
     return world;
   }
@@ -56,7 +60,11 @@ export class FleetWorld extends SimulatedFleet {
     const peers = [1, 2, 3].map((id) => ({ id, address: world.add().address }));
     for (const [at, machine] of world.machines.entries()) {
       const named = { nodeId: at + 1, formation: { kind: "peers", peers } } as const;
-      machine.command = { finding: null, repairs: true, node: { ...commandWith().node, ...named } };
+      machine.command = {
+        findOptions: null,
+        canSelfRepair: true,
+        node: { ...commandWith().node, ...named },
+      };
       // Create the identity first, because the checkers only observe nodes that have one.
       await world.runOn(machine, async (runtime) => {
         const options = { path: FLEET_DATA_PATH, nodeId: at + 1, segmentBytes: 64 * 1024 };

@@ -95,7 +95,7 @@ describe("/readyz", () => {
     const endpoints = world.machines.map(({ address }) => address);
     const named = { nodeId: 4, formation: { kind: "join", endpoints, learner: false } } as const;
     const node = { ...commandWith().node, ...named };
-    const joiner = world.add({ command: { finding: null, repairs: false, node } });
+    const joiner = world.add({ command: { findOptions: null, canSelfRepair: false, node } });
     for (const { host } of world.machines) {
       world.world.network.link(host, joiner.host).bytesPerMs = 100;
     }
@@ -116,7 +116,7 @@ describe("/readyz", () => {
     for (const machine of world.machines) machine.crash("kill");
     const named = { nodeId: 4, formation: { kind: "join", endpoints, learner: false } } as const;
     const node = { ...commandWith().node, ...named };
-    const joiner = world.add({ command: { finding: null, repairs: false, node } });
+    const joiner = world.add({ command: { findOptions: null, canSelfRepair: false, node } });
     joiner.start();
     await world.until(() => joiner.node !== null, "the node starts");
     await world.runFor(5_000);

@@ -81,7 +81,10 @@ describe("selfRepair", () => {
       other.crash("kill");
       world.bitRot(machine, "identity");
       await world.runFor(LONG_MS);
-      assert.match(machine.waits!, /cannot determine whether it is .*\(nodes \d.* \d\): start/);
+      assert.match(
+        machine.waitReason!,
+        /cannot determine whether it is .*\(nodes \d.* \d\): start/,
+      );
       assert.deepEqual(oldDirsOf(machine), []);
       other.start();
       await world.healthy(5);
@@ -116,7 +119,7 @@ describe("selfRepair", () => {
       world.bitRot(witness, "identity");
       await world.runFor(LONG_MS);
       assert.match(
-        witness.waits!,
+        witness.waitReason!,
         /node 3, registered at the same address, is the witness: .* with --witness/,
       );
     },
@@ -184,7 +187,7 @@ describe("selfRepair", () => {
     "does not repair if self-repair is disabled": async () => {
       const world = await FleetWorld.create(3);
       const [machine] = world.followers;
-      machine.command = { ...machine.command, repairs: false };
+      machine.command = { ...machine.command, canSelfRepair: false };
       assert.equal(await refusalOf(world, machine), "");
     },
 
@@ -237,7 +240,7 @@ describe("selfRepair", () => {
       await world.until(() => !first.isUp, "the first begins its repair");
       world.bitRot(second);
       await world.runFor(LONG_MS);
-      assert.match(second.waits!, new RegExp(`until node ${idOf(first)} has become a voter`));
+      assert.match(second.waitReason!, new RegExp(`until node ${idOf(first)} has become a voter`));
       assert.deepEqual([oldDirsOf(second), world.learnerIds], [[], [idOf(first)]]);
       first.onStep = () => {};
       first.start();
@@ -296,7 +299,7 @@ describe("selfRepair", () => {
       world.bitRot(machine);
       const before = logOf(machine);
       await world.runFor(LONG_MS);
-      assert.match(machine.waits!, /the other members have no leader/);
+      assert.match(machine.waitReason!, /the other members have no leader/);
       assert.deepEqual([logOf(machine), oldDirsOf(machine)], [before, []]);
       other.start();
       await world.healthy();

@@ -18,17 +18,20 @@ describe("FolderDestination", () => {
     const files = new Proxy(runtime.files, {
       get: (real, key) => key === "open" ? open : Reflect.get(real, key).bind(real),
     });
-    const place = new FolderDestination({ ...runtime, files }, folder.path)
+    const destination = new FolderDestination({ ...runtime, files }, folder.path)
       .open(new AbortController().signal);
     function* broken(): Generator<Uint8Array> {
       yield Uint8Array.of(1);
       throw new Error("The source is gone");
     }
     const chunks = [Uint8Array.of(0, 1, 2).subarray(1), Uint8Array.of(3)];
-    await place.write("a.snapshot", { totalBytes: 3, chunks });
-    await assert.rejects(place.write("b.snapshot", { totalBytes: 3, chunks: broken() }), /gone/);
+    await destination.write("a.snapshot", { totalBytes: 3, chunks });
+    await assert.rejects(
+      destination.write("b.snapshot", { totalBytes: 3, chunks: broken() }),
+      /gone/,
+    );
     assert.deepEqual(readdirSync(folder.path), ["a.snapshot"]);
-    assert.deepEqual([...await place.read("a.snapshot", { offset: 0, bytes: 9 })], [1, 2, 3]);
+    assert.deepEqual([...await destination.read("a.snapshot", { offset: 0, bytes: 9 })], [1, 2, 3]);
   });
 
   it(
@@ -37,8 +40,10 @@ describe("FolderDestination", () => {
     async () => {
       using folder = temporaryFolder();
       chownSync(folder.path, 1500, 1600);
-      const place = new FolderDestination(runtime, folder.path).open(new AbortController().signal);
-      await place.write("a.snapshot", { totalBytes: 1, chunks: [Uint8Array.of(1)] });
+      const destination = new FolderDestination(runtime, folder.path).open(
+        new AbortController().signal,
+      );
+      await destination.write("a.snapshot", { totalBytes: 1, chunks: [Uint8Array.of(1)] });
       const { uid, gid, mode } = statSync(`${folder.path}/a.snapshot`);
       assert.deepEqual([uid, gid, mode & 0o777], [1500, 1600, 0o600]);
     },
@@ -56,11 +61,13 @@ describe("FolderDestination", () => {
         { uid: 0, gid: 0, folderMode: 0o770, fileMode: 0o600 },
         { uid: 1500, gid: 1600, folderMode: 0o770, fileMode: 0o600 },
       ];
-      const place = new FolderDestination(runtime, folder.path).open(new AbortController().signal);
+      const destination = new FolderDestination(runtime, folder.path).open(
+        new AbortController().signal,
+      );
       for (const { uid, gid, folderMode, fileMode } of cases) {
         chownSync(folder.path, uid, gid);
         chmodSync(folder.path, folderMode);
-        await place.write("a.snapshot", { totalBytes: 1, chunks: [Uint8Array.of(1)] });
+        await destination.write("a.snapshot", { totalBytes: 1, chunks: [Uint8Array.of(1)] });
         const file = statSync(`${folder.path}/a.snapshot`);
         assert.deepEqual([file.uid, file.gid, file.mode & 0o777], [uid, gid, fileMode]);
       }

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   ambiguityAdvice,
-  heldAdvice,
-  rivalsAdvice,
+  emptyStartAdvice,
+  notReplacedAdvice,
 } from "../../../src/server/backup/backup_advice.ts";
 import { INDEX_LEAP } from "../../../src/base/limits.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
@@ -156,16 +156,16 @@ describe("raft backup restore", () => {
 
   it("quotes the paths in the commands that it suggests", async () => {
     const { world } = await twoBackups(13);
-    const place = `${SHARE}/old site`;
-    await world.result(world.storeFiles.makeDirectory(place));
+    const destination = `${SHARE}/old site`;
+    await world.result(world.storeFiles.makeDirectory(destination));
     const options = ["--data", "new node", "--id", "1", "-o", "text"];
-    const { errors } = await world.run(["backup", "restore", place, ...options]);
-    assert.ok(errors.includes(`raft backup ls '${place}'`), errors);
+    const { errors } = await world.run(["backup", "restore", destination, ...options]);
+    assert.ok(errors.includes(`raft backup ls '${destination}'`), errors);
     const { output } = await world.run(["backup", "restore", SHARE, ...options]);
     assert.ok(output.includes("--data 'new node'"), output);
     const ids = [world.backups[0]!.clusterId];
-    for (const advise of [heldAdvice, rivalsAdvice, ambiguityAdvice]) {
-      assert.ok(advise(place, ids).includes(`raft backup retire '${place}' `));
+    for (const advise of [emptyStartAdvice, notReplacedAdvice, ambiguityAdvice]) {
+      assert.ok(advise(destination, ids).includes(`raft backup retire '${destination}' `));
     }
   });
 

@@ -20,16 +20,16 @@ async function deposedWriter() {
   const raft = world.node(1).raft!;
   const runtime = world.world.addMachine("store").boot();
   await world.result(runtime.files.makeDirectory("/backups"));
-  const place = new FolderDestination(runtime, "/backups");
+  const destination = new FolderDestination(runtime, "/backups");
   const { signal } = new AbortController();
-  const io = place.open(signal);
+  const io = destination.open(signal);
   let release = (): void => {};
   const released = new Promise<void>((resolve) => release = resolve);
   const state = { leader: 1, begun: [] as number[] };
   const start = (id: number, clusterId = raft.clusterId) =>
     new BackupSchedule({
       runtime,
-      place,
+      destination,
       everyMs: EVERY_MS,
       keep: [{ count: 1, unitMs: EVERY_MS }],
       wantsLatest: true,

@@ -18,7 +18,7 @@ describe("restoreBackup", () => {
     const runtime = world.store.runtime!;
     const target = {
       runtime,
-      place: new FolderDestination(runtime, SHARE),
+      destination: new FolderDestination(runtime, SHARE),
       dataPath: "/restored",
       logger: silentLogger,
       signal: new AbortController().signal,

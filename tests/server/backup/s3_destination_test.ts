@@ -20,7 +20,7 @@ const PREFIX = "a b&c's+/";
 
 interface World {
   readonly mock: S3Mock;
-  readonly place: DestinationIo;
+  readonly destination: DestinationIo;
   readonly clock: ManualClock;
   readonly stopping: AbortController;
   /** The delays between attempts. */
@@ -48,7 +48,7 @@ function itWithStore(
       return setTimer(callback, delayMs);
     };
     clock.defer = queueMicrotask.bind(globalThis);
-    const place = s3Destination({
+    const destination = s3Destination({
       name: "s3://bucket",
       bucketUrl: `${await mock.start()}/bucket`,
       prefix: PREFIX,
@@ -60,7 +60,7 @@ function itWithStore(
       proxy,
     }).open(stopping.signal);
     try {
-      await body({ mock, place, clock, stopping, pausesMs, credentials });
+      await body({ mock, destination, clock, stopping, pausesMs, credentials });
       assert.equal(clock.waiting, 0);
     } finally {
       await mock.close();
@@ -75,19 +75,19 @@ const failure = (code: string, text = ""): string =>
   `<Error><Code>${code}</Code><Message>${text}</Message></Error>`;
 
 describe("s3Destination", () => {
-  itWithStore("writes, lists with pagination, reads and removes files", async ({ place }) => {
-    for (const name of ["x=1", "x=2", "y", "x=3", "x=4"]) await place.write(name, SMALL);
-    await place.remove("x=2");
+  itWithStore("writes, lists with pagination, reads and removes files", async ({ destination }) => {
+    for (const name of ["x=1", "x=2", "y", "x=3", "x=4"]) await destination.write(name, SMALL);
+    await destination.remove("x=2");
     const listed = ["x=1", "x=3", "x=4"].map((name) => ({ name, bytes: 3 }));
-    assert.deepEqual(await place.list("x"), listed);
-    assert.deepEqual([...await place.read("y", { offset: 1, bytes: 9 })], [2, 3]);
+    assert.deepEqual(await destination.list("x"), listed);
+    assert.deepEqual([...await destination.read("y", { offset: 1, bytes: 9 })], [2, 3]);
   });
 
   itWithStore(
     "uploads a large file in parts, and retries a failed part",
-    async ({ mock, place }) => {
+    async ({ mock, destination }) => {
       mock.fault = () => mock.calls.length === 3 ? [503, failure("SlowDown")] : undefined;
-      await place.write("large", LARGE);
+      await destination.write("large", LARGE);
       const parts = Array(3).fill("PUT partNumber");
       assert.deepEqual(mock.calls, ["POST uploads", ...parts, "POST uploadId"]);
       assert.ok(mock.objects.get(`${PREFIX}large`)!.equals(large));
@@ -99,47 +99,50 @@ describe("s3Destination", () => {
     ["its end fails behind a 200", "POST uploadId", [200, failure("Oops")], /returned 200 Oops/],
   ] as const;
   for (const [why, at, reply, message] of endings) {
-    itWithStore(`aborts an upload if ${why}`, async ({ mock, place }) => {
+    itWithStore(`aborts an upload if ${why}`, async ({ mock, destination }) => {
       mock.fault = (kind) => kind === at ? reply : undefined;
-      await assert.rejects(place.write("large", LARGE), message);
+      await assert.rejects(destination.write("large", LARGE), message);
       assert.deepEqual([mock.uploads.size, mock.objects.size], [0, 0]);
     });
   }
 
-  itWithStore("aborts an upload on shutdown", async ({ mock, place, stopping }) => {
+  itWithStore("aborts an upload on shutdown", async ({ mock, destination, stopping }) => {
     mock.fault = (kind) => kind === "PUT partNumber" ? (stopping.abort(), "silent") : undefined;
-    await assert.rejects(place.write("large", LARGE), { name: "AbortError" });
+    await assert.rejects(destination.write("large", LARGE), { name: "AbortError" });
     assert.deepEqual([mock.uploads.size, mock.objects.size], [0, 0]);
   });
 
-  itWithStore("lists and discards unfinished uploads", async ({ mock, place }) => {
+  itWithStore("lists and discards unfinished uploads", async ({ mock, destination }) => {
     mock.uploads.set("7", { key: `${PREFIX}left`, parts: [] });
-    const [left] = await place.listUnfinished("");
+    const [left] = await destination.listUnfinished("");
     await left!.discard();
     assert.deepEqual([left!.name, mock.uploads.size], ["left", 0]);
   });
 
-  itWithStore("times out if the store never responds", async ({ mock, place, clock }) => {
+  itWithStore("times out if the store never responds", async ({ mock, destination, clock }) => {
     mock.fault = () => (clock.advance(clock.atMs + S3_TIMEOUT_MS), "silent");
-    await assert.rejects(place.list(""), { code: "ETIMEDOUT" });
+    await assert.rejects(destination.list(""), { code: "ETIMEDOUT" });
     assert.equal(mock.calls.length, 3);
   });
 
-  itWithStore("redacts credentials in an error response", async ({ mock, place }) => {
+  itWithStore("redacts credentials in an error response", async ({ mock, destination }) => {
     mock.fault = () => [403, failure("AccessDenied", "not KEY-ID with very/secret=")];
-    await assert.rejects(place.list(""), /returned 403 AccessDenied: not \*\*\* with \*\*\*$/);
+    await assert.rejects(
+      destination.list(""),
+      /returned 403 AccessDenied: not \*\*\* with \*\*\*$/,
+    );
     assert.equal(mock.calls.length, 1);
   });
 
-  itWithStore("does not follow redirects", async ({ mock, place }) => {
+  itWithStore("does not follow redirects", async ({ mock, destination }) => {
     mock.fault = () => [307];
-    await assert.rejects(place.list(""), /returned 307/);
+    await assert.rejects(destination.list(""), /returned 307/);
     assert.equal(mock.calls.length, 1);
   });
 
-  itWithStore("does not treat an HTML page as an empty listing", async ({ mock, place }) => {
+  itWithStore("does not treat an HTML page as an empty listing", async ({ mock, destination }) => {
     mock.fault = () => [200, "<html>Log in</html>"];
-    await assert.rejects(place.list(""), /not return a valid S3 listing/);
+    await assert.rejects(destination.list(""), /not return a valid S3 listing/);
   });
 });
 
@@ -151,8 +154,8 @@ describe("reads from S3", () => {
   ): Reply => [200, FILE.slice(from, to + 1), {
     "content-range": `bytes ${from}-${to}/${FILE.length}`,
   }];
-  const read = async (place: DestinationIo): Promise<string> =>
-    new TextDecoder().decode(await place.read("file", { offset: 4, bytes: 5 }));
+  const read = async (destination: DestinationIo): Promise<string> =>
+    new TextDecoder().decode(await destination.read("file", { offset: 4, bytes: 5 }));
   const stores: Readonly<Record<string, (from: number, to: number) => Reply>> = {
     "the requested range with status 200": range,
     "a range that starts earlier": (_, to) => range(2, to),
@@ -164,69 +167,78 @@ describe("reads from S3", () => {
     ) => [200, FILE, range(from, to)[2]!],
   };
   for (const [what, reply] of Object.entries(stores)) {
-    itWithStore(`accept ${what}`, async ({ mock, place }) => {
+    itWithStore(`accept ${what}`, async ({ mock, destination }) => {
       mock.fault = (_, { headers }) => {
         const [from, to] = headers.range!.match(/\d+/g)!.map(Number);
         return reply(from!, to!);
       };
-      assert.equal(await read(place), "45678");
+      assert.equal(await read(destination), "45678");
     });
   }
 
   for (const [from, to] of [[5, 9], [0, 3]] as const) {
-    itWithStore(`reject the unrelated range ${from}-${to}`, async ({ mock, place }) => {
+    itWithStore(`reject the unrelated range ${from}-${to}`, async ({ mock, destination }) => {
       mock.fault = () => range(from, to);
-      await assert.rejects(read(place), { code: "refused" });
+      await assert.rejects(read(destination), { code: "refused" });
     });
   }
 
-  itWithStore("fail if the store sends a file too large to buffer", async ({ mock, place }) => {
-    mock.fault = () => [200, large];
-    await assert.rejects(read(place), { code: "EMSGSIZE" });
-  });
+  itWithStore(
+    "fail if the store sends a file too large to buffer",
+    async ({ mock, destination }) => {
+      mock.fault = () => [200, large];
+      await assert.rejects(read(destination), { code: "EMSGSIZE" });
+    },
+  );
 });
 
 describe("retries of S3 calls", () => {
   const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
   for (const status of [503, 429]) {
-    itWithStore(`continue through 45 s of status ${status}`, async ({ mock, place, pausesMs }) => {
-      mock.fault = () => sum(pausesMs) < 45_000 ? [status] : undefined;
-      await place.write("file", SMALL);
-      assert.deepEqual(pausesMs.slice(0, 8), [188, 375, 750, 1500, 3000, 6000, 7500, 7500]);
-    });
+    itWithStore(
+      `continue through 45 s of status ${status}`,
+      async ({ mock, destination, pausesMs }) => {
+        mock.fault = () => sum(pausesMs) < 45_000 ? [status] : undefined;
+        await destination.write("file", SMALL);
+        assert.deepEqual(pausesMs.slice(0, 8), [188, 375, 750, 1500, 3000, 6000, 7500, 7500]);
+      },
+    );
   }
 
-  itWithStore("stop if the store keeps throttling", async ({ mock, place, pausesMs }) => {
+  itWithStore("stop if the store keeps throttling", async ({ mock, destination, pausesMs }) => {
     mock.fault = () => [503, failure("SlowDown")];
-    await assert.rejects(place.list(""), { code: "EIO" });
+    await assert.rejects(destination.list(""), { code: "EIO" });
     assert.ok(sum(pausesMs) >= S3_THROTTLED_MS_MAX);
     assert.ok(sum(pausesMs.slice(0, -1)) < S3_THROTTLED_MS_MAX);
   });
 
-  itWithStore("wait for Retry-After, unless it is too long", async ({ mock, place, pausesMs }) => {
-    const date = "Sun, 06 Nov 1994 08:49:30 GMT";
-    const values = ["7", "Sun, 06 Nov 1994 08:49:39 GMT", "soon", "3600"];
-    mock.fault = () => [503, "", { date, "retry-after": values.shift()! }];
-    await assert.rejects(place.list(""), { code: "EIO" });
-    assert.deepEqual(pausesMs, [7_000, 9_000, 750]);
-  });
+  itWithStore(
+    "wait for Retry-After, unless it is too long",
+    async ({ mock, destination, pausesMs }) => {
+      const date = "Sun, 06 Nov 1994 08:49:30 GMT";
+      const values = ["7", "Sun, 06 Nov 1994 08:49:39 GMT", "soon", "3600"];
+      mock.fault = () => [503, "", { date, "retry-after": values.shift()! }];
+      await assert.rejects(destination.list(""), { code: "EIO" });
+      assert.deepEqual(pausesMs, [7_000, 9_000, 750]);
+    },
+  );
 
-  itWithStore("use renewed credentials", async ({ mock, place, credentials }) => {
+  itWithStore("use renewed credentials", async ({ mock, destination, credentials }) => {
     mock.fault = (_, { headers }) => {
       credentials.accessKeyId = "RENEWED";
       return headers.authorization!.includes("RENEWED") ? undefined : [503];
     };
-    await place.list("");
+    await destination.list("");
     assert.equal(mock.calls.length, 2);
   });
 
   for (const isStored of [true, false]) {
     const outcome = isStored ? "succeed if the file exists" : "fail if the file is missing";
-    itWithStore(`that get NoSuchUpload on completion ${outcome}`, async ({ mock, place }) => {
+    itWithStore(`that get NoSuchUpload on completion ${outcome}`, async ({ mock, destination }) => {
       if (isStored) mock.objects.set(`${PREFIX}large`, large);
       mock.fault = (kind) => kind === "POST uploadId" ? [404, failure("NoSuchUpload")] : undefined;
-      const writing = place.write("large", LARGE);
+      const writing = destination.write("large", LARGE);
       await (isStored ? writing : assert.rejects(writing, { code: "not_found" }));
     });
   }
@@ -245,17 +257,17 @@ describe("the first suggested fix of an S3 error", () => {
     [[403, failure("AccessDenied")], "denied", /credentials/, proxy],
   ];
   for (const [reply, code, fix, proxy = null] of cases) {
-    itWithStore(`names the cause of ${reply.join(" ")}`, async ({ mock, place }) => {
+    itWithStore(`names the cause of ${reply.join(" ")}`, async ({ mock, destination }) => {
       mock.fault = () => reply;
-      const error = await rejectionOf(place.write("file", SMALL), RaftError);
+      const error = await rejectionOf(destination.write("file", SMALL), RaftError);
       assert.equal(error.code, code);
       assert.match(error.fix[0]!, fix);
     }, { proxy });
   }
 
-  itWithStore("names the proxy if the connection fails", async ({ mock, place }) => {
+  itWithStore("names the proxy if the connection fails", async ({ mock, destination }) => {
     mock.fault = (_, { socket }) => (socket.destroy(), "silent");
-    const error = await rejectionOf(place.list(""), RaftError);
+    const error = await rejectionOf(destination.list(""), RaftError);
     assert.ok(error.message.includes(proxy.host));
     assert.match(error.fix[0]!, /NO_PROXY/);
   }, { proxy });

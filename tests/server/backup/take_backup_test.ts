@@ -36,7 +36,7 @@ describe("takeBackup", () => {
     const stopping = new AbortController();
     const folder = new FolderDestination(runtime, SHARE).open(stopping.signal);
     const bytes = await world.result(folder.read(file, { offset: 0, bytes: 100_000 }));
-    const place: Destination = {
+    const destination: Destination = {
       name: SHARE,
       open: () => ({
         ...folder,
@@ -54,11 +54,11 @@ describe("takeBackup", () => {
     const warnings: LogFields[] = [];
     const keeper = new BackupKeeper({
       runtime,
-      place,
+      destination,
       everyMs: 1_000,
       keep: [{ count: 1, unitMs: 1_000 }],
       logger: { ...silentLogger, warn: (_, fields = {}) => void warnings.push(fields) },
-      writes: () => true,
+      isWriter: () => true,
       source: () =>
         Promise.resolve({
           clusterName: "raft",

@@ -21,7 +21,7 @@ import { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { STARTING } from "../probe_pages.ts";
 import { ACCEPT_TOKENS_FIX, SEND_TOKEN_FIX, TLS_FIX } from "./api_advice.ts";
 import type { TokenClaims } from "./bearer_token.ts";
-import { pageProblem } from "./browser_guard.ts";
+import { browserRequestProblem } from "./browser_guard.ts";
 import { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, rejectionStream } from "./event_source.ts";
 import { PROBES, serveProbe, statusOnly } from "./probes.ts";
@@ -60,7 +60,7 @@ interface ApiConnectionOptions {
   /** The reason why the connection exceeds a limit, or null. */
   readonly overLimit: string | null;
   /** Called when the socket has closed. */
-  readonly gone: () => void;
+  readonly onSocketClosed: () => void;
 }
 
 export class ApiConnection implements Holder, WatchConnection {
@@ -79,7 +79,7 @@ export class ApiConnection implements Holder, WatchConnection {
   #isProbe = false;
 
   constructor(stream: ByteStream, options: ApiConnectionOptions) {
-    const { port, served, gone } = options;
+    const { port, served, onSocketClosed } = options;
     const { clock } = port.runtime;
     this.stream = stream;
     this.#options = options;
@@ -94,7 +94,7 @@ export class ApiConnection implements Holder, WatchConnection {
       clock,
       limitReports: port.limitReports,
       handler: { grpc: () => {}, http: (exchange) => this.#handle(exchange) },
-      takesCalls: () => false,
+      acceptsCalls: () => false,
       errorPage: served?.sqlRoutes ? sqlErrorPage : errorPage,
       received: () => {
         port.memory.begin();
@@ -110,7 +110,7 @@ export class ApiConnection implements Holder, WatchConnection {
         const reason = fault ?? (isServed ? null : stream.refusal ?? null);
         if (reason !== null) port.logOnce(stream, reason);
       },
-      gone,
+      onSocketClosed,
     });
   }
 
@@ -156,7 +156,7 @@ export class ApiConnection implements Holder, WatchConnection {
     if (this.#refusal() !== null) this.stop();
     const page = probe.page(this.#options.served?.host.requests.readings() ?? STARTING);
     const isTrusted = (this.stream.refusal ?? null) === null &&
-      pageProblem(exchange, this.#context.knownHosts) === null;
+      browserRequestProblem(exchange, this.#context.knownHosts) === null;
     serveProbe(exchange, isTrusted ? page : statusOnly(page));
   }
 

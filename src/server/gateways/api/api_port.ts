@@ -121,7 +121,7 @@ export class ApiPort implements Gateway {
       served: this.#served,
       overLimit: connections.refusalOf(stream),
       acceptsTokens: this.#options.tokens === true,
-      gone: () => {
+      onSocketClosed: () => {
         this.#connections.delete(connection);
         memory.delete(connection);
         connections.ended(stream);

@@ -25,7 +25,7 @@ export const PASSIVE_HEADER_LINES: string = "cache-control: no-store, no-transfo
 const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+(?:%[\w.-]+)?\])(?::\d*)?$/i;
 
 /** Returns null unless a web page may have sent the request. `knownHosts` is called only if the request uses a host name. If it is null, any name is accepted. */
-export function pageProblem(
+export function browserRequestProblem(
   exchange: Pick<HttpExchange, "header" | "client" | "path">,
   knownHosts: (() => readonly string[]) | null,
 ): Problem | null {

@@ -22,13 +22,13 @@ export async function streamWatch(
   request: { readonly watch: Uint8Array; readonly freshness: QueryFreshness },
   eventsOf: (notification: Uint8Array) => string | Problem | null,
 ): Promise<null> {
-  exchange.isEndless = true;
+  exchange.isLongLived = true;
   // Reverse proxies such as nginx would otherwise delay the events.
   responseHeaders["x-accel-buffering"] = "no";
   let cancel = (): void => {};
   return await new Promise<null>((resolve, reject) => {
     const failed = (problem: Problem): void => {
-      if (exchange.state !== "goes on") return reject(problem);
+      if (exchange.state !== "streaming") return reject(problem);
       exchange.write(eventText("problem", { data: problem.toJson() }));
       resolve(null);
     };

@@ -63,7 +63,7 @@ export class LockAttempt {
   async acquire(): Promise<LockPlace> {
     const { clock, exchange } = this.#call;
     // A request without a wait ends by itself.
-    exchange.isEndless = !this.#isTimedOut;
+    exchange.isLongLived = !this.#isTimedOut;
     exchange.listen({
       stopping: (reason) => {
         this.#isStopping = true;
@@ -87,7 +87,7 @@ export class LockAttempt {
   }
 
   get #isCancelled(): boolean {
-    return this.#call.exchange.state !== "waits";
+    return this.#call.exchange.state !== "pending";
   }
 
   #cancel(problem: Problem): void {

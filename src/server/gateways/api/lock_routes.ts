@@ -72,7 +72,7 @@ const acquire = storeRoute({
     if (fault !== null) throw new Problem("too_large", fault);
     const waitMs = durationOf(wait, { name: "wait", min: 0, max: API_LOCK_WAIT_MS_MAX });
     const attempt = new LockAttempt(call, { store, name: nameOf(call), leaseId, value, waitMs });
-    return jsonReply(placeJson(await attempt.acquire()));
+    return jsonReply(holderJson(await attempt.acquire()));
   },
 });
 
@@ -93,7 +93,7 @@ const show = storeRoute({
   problems: [...READ_PROBLEMS, "not_found"],
   async handle(call, store) {
     const name = nameOf(call);
-    const [holder, ...waiting] = (await lockPlaces(store, name)).map(placeJson);
+    const [holder, ...waiting] = (await lockPlaces(store, name)).map(holderJson);
     if (holder !== undefined) return jsonReply({ name, holder, waiting });
     throw new Problem("not_found", "The lock is not held", {
       fix: ["to acquire it: POST /v1/locks/NAME?lease=ID"],
@@ -140,7 +140,7 @@ function nameOf({ key }: Call): string {
   throw invalidRequest("The name of the lock is not UTF-8", "percent-encode the name as UTF-8");
 }
 
-function placeJson({ token, leaseId, key, value: bytes }: LockPlace): z.output<typeof entry> {
+function holderJson({ token, leaseId, key, value: bytes }: LockPlace): z.output<typeof entry> {
   const value = toText(bytes);
   if (value !== null) return { token, leaseId, key, value };
   return { token, leaseId, key, value: toBase64(bytes), encoding: "base64" };

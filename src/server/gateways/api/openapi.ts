@@ -107,13 +107,13 @@ function responsesOf(responses: Route["responses"]): JsonObject {
   );
 }
 
-function parametersOf(fields: Fields, place: "query" | "header"): JsonObject[] {
+function parametersOf(fields: Fields, location: "query" | "header"): JsonObject[] {
   const { properties = {}, required = [] } = z.toJSONSchema(fields, { metadata, io: "input" });
   return Object.entries(properties).map(([name, property]) => {
     const { description, ...schema } = property as JsonObject;
     return {
       name,
-      in: place,
+      in: location,
       description,
       schema,
       ...(required.includes(name) && { required: true }),

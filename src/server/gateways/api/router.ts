@@ -8,7 +8,7 @@ import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import { noSqlStoreError } from "../../../core/state_machine/state_machine_advice.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
-import { pageProblem, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
+import { browserRequestProblem, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, REJECTION_MS, rejectionStream } from "./event_source.ts";
 import { keyRoutes } from "./key_routes.ts";
@@ -79,7 +79,7 @@ export async function handleRequest(
   let isAdmitted = false;
   try {
     const cluster = context.cluster();
-    const fromPage = pageProblem(exchange, context.knownHosts);
+    const fromPage = browserRequestProblem(exchange, context.knownHosts);
     if (fromPage !== null) throw fromPage;
     isAdmitted = true;
     if (isSql) {

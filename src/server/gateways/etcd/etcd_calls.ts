@@ -20,7 +20,7 @@ interface Call<Request, Response> {
 
 export interface UnaryCall<Request = unknown, Response = unknown> extends Call<Request, Response> {
   /** True if the call waits for other clients, as a lock does, and so may block indefinitely. */
-  readonly isEndless?: boolean;
+  readonly isLongLived?: boolean;
   /**
    * A fast path that must produce the same value as the generic decoder, or null for an uncommon
    * request.
@@ -165,7 +165,7 @@ export class ServedCalls {
   constructor({ unary: unaries = {}, streams = {} }: EtcdCalls, clock: Clock | null = null) {
     const grpc = new Map<string, ServedCall>();
     for (const [path, unary] of Object.entries(unaries)) {
-      const tally = new CallTally(unary.isEndless === true ? null : clock);
+      const tally = new CallTally(unary.isLongLived === true ? null : clock);
       grpc.set(`/${path}`, { unary, stream: null, tally });
     }
     for (const [path, stream] of Object.entries(streams)) {

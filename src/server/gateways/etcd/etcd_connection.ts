@@ -28,7 +28,7 @@ import { handleGrpc } from "./protocols/grpc_calls.ts";
 import { handleHttp } from "./protocols/json_gateway.ts";
 
 export interface EtcdConnectionOptions
-  extends Required<Pick<HttpOptions, "closed" | "gone" | "takesCalls">> {
+  extends Required<Pick<HttpOptions, "closed" | "onSocketClosed" | "acceptsCalls">> {
   /** The memory limit that all connections share. */
   readonly memory: Pick<MemoryLimit, "begin" | "isReached">;
 }
@@ -37,7 +37,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
   readonly #stream: ByteStream;
   readonly #gateway: EtcdGateway;
   readonly #http: HttpConnection;
-  readonly #takesCalls: () => boolean;
+  readonly #acceptsCalls: () => boolean;
   /** Created on the first call, because the client's identity is not known earlier. */
   #context: CallContext | null = null;
   #release: () => void = () => {};
@@ -52,7 +52,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
   ) {
     this.#gateway = gateway;
     this.#stream = stream;
-    this.#takesCalls = others.takesCalls;
+    this.#acceptsCalls = others.acceptsCalls;
     this.#http = new HttpConnection(stream, {
       ...gateway.httpOptions,
       ...others,
@@ -102,7 +102,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
     }
     // If this node cannot serve calls, drop the connection so that the client tries another node.
     // The client would treat an error response as final.
-    if (exchange.method === "POST" && !this.#takesCalls()) return this.cut();
+    if (exchange.method === "POST" && !this.#acceptsCalls()) return this.cut();
     const metrics = () => this.#gateway.metrics();
     handleHttp(exchange, { ...this.#contextOf(exchange.client), metrics });
   }

@@ -45,7 +45,7 @@ export class EtcdPort implements Gateway {
   readonly #port: Port;
   readonly #connections = new Map<EtcdConnection, ByteStream>();
   /** The connections that were accepted before the node had started. */
-  readonly #early = new Set<HttpConnection>();
+  readonly #startupConnections = new Set<HttpConnection>();
   #listener: NamedListener<Listener> | null = null;
   /** Null until the node has started. */
   #gateway: EtcdGateway | null = null;
@@ -121,7 +121,7 @@ export class EtcdPort implements Gateway {
     this.#gateway?.stop();
     if (this.#timer !== null) this.#port.runtime.clock.clearTimer(this.#timer);
     for (const connection of this.#connections.keys()) connection.stop();
-    for (const connection of this.#early) connection.cut();
+    for (const connection of this.#startupConnections) connection.cut();
   }
 
   #checkStorage(node: ThisNode): void {
@@ -145,14 +145,14 @@ export class EtcdPort implements Gateway {
    * HTTP/1.1 clients get a 503 response, because after a connection reset they would not know
    * whether their write was applied.
    */
-  #rejectEarly(stream: ByteStream): void {
+  #rejectDuringStartup(stream: ByteStream): void {
     const { connections, limitReports, runtime: { clock } } = this.#port;
     const message = "etcdserver: the node is starting: use another node, or retry shortly";
     const body = JSON.stringify({ error: message, message, code: GRPC_STATUS.unavailable });
     const connection = new HttpConnection(stream, {
       clock,
       limitReports,
-      takesCalls: () => false,
+      acceptsCalls: () => false,
       handler: {
         grpc: () => {},
         http: (exchange) => {
@@ -161,12 +161,12 @@ export class EtcdPort implements Gateway {
         },
       },
       closed: () => {},
-      gone: () => {
-        this.#early.delete(connection);
+      onSocketClosed: () => {
+        this.#startupConnections.delete(connection);
         connections.ended(stream);
       },
     });
-    this.#early.add(connection);
+    this.#startupConnections.add(connection);
   }
 
   #accept(stream: ByteStream): void {
@@ -177,16 +177,16 @@ export class EtcdPort implements Gateway {
       return stream.destroy();
     }
     const gateway = this.#gateway;
-    if (gateway === null) return this.#rejectEarly(stream);
+    if (gateway === null) return this.#rejectDuringStartup(stream);
     const connection = new EtcdConnection(stream, gateway, {
       closed: (problem) => {
         if (problem !== null) this.#port.logOnce(stream, problem);
       },
       memory,
-      takesCalls: () => !this.#isStuck,
+      acceptsCalls: () => !this.#isStuck,
       // The connection counts towards the limits until its socket is closed, because it uses a file
       // descriptor until then.
-      gone: () => {
+      onSocketClosed: () => {
         this.#connections.delete(connection);
         memory.delete(connection);
         connections.ended(stream);

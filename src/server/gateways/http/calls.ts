@@ -32,7 +32,7 @@ interface Incoming {
    * for such a request. The request is also cancelled if the client closes its sending side, unless
    * the listener has a `filler`, because that looks the same as a disconnect.
    */
-  isEndless?: boolean;
+  isLongLived?: boolean;
 }
 
 export interface GrpcCall extends Incoming {
@@ -133,11 +133,11 @@ export interface HttpOptions {
    * While this returns false, new HTTP/2 connections are dropped before the handshake, so that gRPC
    * clients retry on another node. Default: true.
    */
-  readonly takesCalls?: () => boolean;
+  readonly acceptsCalls?: () => boolean;
   /** Formats the errors that HTTP/1.1 reports without the handler. Default: plain text. */
   readonly errorPage?: (status: number, reason: string, request: HttpExchange) => HttpResponse;
   /** Called when the socket has closed, which can be some time after `closed`. */
-  readonly gone?: () => void;
+  readonly onSocketClosed?: () => void;
 }
 
 /** The server side of an HTTP/1.1 or HTTP/2 connection. */

@@ -34,9 +34,9 @@ export class HttpConnection implements ByteStreamHandler {
   readonly #stream: ByteStream;
   readonly #options: HttpOptions;
   readonly #onClosed: HttpOptions["closed"];
-  #resolveOver: () => void = () => {};
-  readonly #over = new Promise<void>((resolve) => this.#resolveOver = resolve);
-  #isOver = false;
+  #resolveFinished: () => void = () => {};
+  readonly #finished = new Promise<void>((resolve) => this.#resolveFinished = resolve);
+  #isFinished = false;
   /** Closes the connection if the client does not send its first bytes in time. */
   #timer: TimerHandle;
   /** Null until the HTTP version is known. */
@@ -57,7 +57,7 @@ export class HttpConnection implements ByteStreamHandler {
   }
 
   data(chunk: Uint8Array): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#options.received?.();
     if (this.#protocol !== null) return this.#protocol.data(chunk);
     const bytes = joinBytes([this.#first, chunk]);
@@ -67,7 +67,7 @@ export class HttpConnection implements ByteStreamHandler {
       this.#first = bytes;
       return;
     }
-    if (isHttp2 && this.#options.takesCalls?.() === false) return this.cut();
+    if (isHttp2 && this.#options.acceptsCalls?.() === false) return this.cut();
     this.#options.clock.clearTimer(this.#timer);
     const Protocol = isHttp2 ? Http2Connection : Http1Connection;
     this.#protocol = new Protocol(this.#stream, this.#options);
@@ -82,7 +82,7 @@ export class HttpConnection implements ByteStreamHandler {
   }
 
   closed(error: Error | null): void {
-    this.#options.gone?.();
+    this.#options.onSocketClosed?.();
     if (this.#protocol !== null) return this.#protocol.closed(error);
     // A failed TLS handshake sends no HTTP data, so the error is reported here.
     const isTlsError = error instanceof NetworkError && error.code.startsWith("ETLS");
@@ -96,7 +96,7 @@ export class HttpConnection implements ByteStreamHandler {
 
   /** Excludes the queued remainder of completed responses. */
   get unreadBytes(): number {
-    if (this.#isOver) return 0;
+    if (this.#isFinished) return 0;
     return (this.#protocol?.unreadBytes ?? 0) + this.#stream.writeBufferedBytes;
   }
 
@@ -108,7 +108,7 @@ export class HttpConnection implements ByteStreamHandler {
   stop(): Promise<void> {
     if (this.#protocol !== null) this.#protocol.stop();
     else this.#close();
-    return this.#over;
+    return this.#finished;
   }
 
   /** Ends an endless response with `reason`, and closes after the pending responses. */
@@ -120,12 +120,12 @@ export class HttpConnection implements ByteStreamHandler {
   drain(reason: string): Promise<void> {
     this.#drainReason = reason;
     if (this.#protocol !== null) this.#protocol.drain(reason);
-    else if (!this.#isOver) {
+    else if (!this.#isFinished) {
       const { clock } = this.#options;
       clock.clearTimer(this.#timer);
       this.#timer = clock.setTimer(() => this.#close(), STOP_GRACE_MS);
     }
-    return this.#over;
+    return this.#finished;
   }
 
   #endAtExpiry(protocol: HttpProtocol): void {
@@ -143,17 +143,17 @@ export class HttpConnection implements ByteStreamHandler {
   }
 
   #close(): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#stream.close();
     this.#end(null);
   }
 
   #end(fault: string | null): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isFinished) return;
+    this.#isFinished = true;
     this.#options.clock.clearTimer(this.#timer);
     for (const cancel of this.#cancels) cancel();
     this.#onClosed(fault ?? this.#expiryReason);
-    this.#resolveOver();
+    this.#resolveFinished();
   }
 }

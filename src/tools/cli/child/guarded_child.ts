@@ -35,7 +35,7 @@ export interface GuardedChildOptions {
   /** Called once if a process of the command runs as another user and cannot be signalled. */
   readonly onUnstoppable: (who: string) => void;
   /** Called if the command has exited but some of its descendants are still running. */
-  readonly onLeftovers: () => void;
+  readonly onDescendantsLeft: () => void;
 }
 
 export interface GuardedChild {
@@ -45,7 +45,7 @@ export interface GuardedChild {
    */
   readonly ended: Promise<number | null>;
   /** True if the supervisor stopped the command because no renewal reached it in time. */
-  readonly isCutShort: boolean;
+  readonly wasStoppedOnExpiry: boolean;
   renewed(lease: LeaseTime): void;
   /** Sends SIGTERM to the command now and SIGKILL within 2.4 seconds. */
   stop(): void;
@@ -55,7 +55,7 @@ export interface GuardedChild {
 
 /** The command inherits standard input. */
 export function startGuardedChild(host: HostProcess, options: GuardedChildOptions): GuardedChild {
-  const { command, environment, lease, what, onUnstoppable, onLeftovers } = options;
+  const { command, environment, lease, what, onUnstoppable, onDescendantsLeft } = options;
   const supervisor = host.startHelper([SUPERVISOR_FLAG]);
   const { pipe } = supervisor;
   const renewed = (lease: LeaseTime): void => {
@@ -65,7 +65,7 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
     sendMessage(pipe, { type: "lease", ttlMs: lease.ttlMs, endsAtMs: nowMs + lease.remainingMs });
   };
   let isStarted = false;
-  let isCutShort = false;
+  let wasStoppedOnExpiry = false;
   let stoppedBy: SignalName | null = null;
   const signal = (name: SignalName): void => {
     if (isStarted) sendMessage(pipe, { type: "signal", name });
@@ -89,9 +89,9 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
       }
       if (message.type === "started") group = message.group;
       if (message.type === "ended") code = message.code;
-      if (message.type === "cutShort") isCutShort = true;
+      if (message.type === "cutShort") wasStoppedOnExpiry = true;
       if (message.type === "outOfReach") onUnstoppable(message.who);
-      if (message.type === "leftovers") onLeftovers();
+      if (message.type === "leftovers") onDescendantsLeft();
     }
     pipe.close();
     await supervisor.ended;
@@ -103,8 +103,8 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
   };
   return {
     ended: run(),
-    get isCutShort(): boolean {
-      return isCutShort;
+    get wasStoppedOnExpiry(): boolean {
+      return wasStoppedOnExpiry;
     },
     renewed,
     stop(): void {

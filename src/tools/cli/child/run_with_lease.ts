@@ -69,7 +69,7 @@ export async function runWithLease(
         `${who} runs as another user, so raft may be unable to stop it if ${what} is lost: ` +
           "run sudo raft … -- CMD instead of raft … -- sudo CMD",
       ),
-    onLeftovers: () =>
+    onDescendantsLeft: () =>
       info(`the command exited, but its child processes are still running: ${what} is still held`),
   });
   const release = lease.onRenewal(child.renewed);
@@ -84,7 +84,7 @@ export async function runWithLease(
   const code = await child.ended;
   release();
   // After a pause of this process, the supervisor can stop the command before `lost` fires.
-  const isLate = child.isCutShort || lease.remainingMs * 3 <= lease.ttlMs;
+  const isLate = child.wasStoppedOnExpiry || lease.remainingMs * 3 <= lease.ttlMs;
   if (lost.aborted || isLate) throw lostFailure(held, ExitCode.lost);
   if (code === null) {
     const message = "the command was stopped because its supervisor process was killed";

@@ -60,7 +60,7 @@ class Supervisor {
   #mustRecheck = false;
   /** When the child exited. Its descendants may still be running. */
   #endedAtMs: number | null = null;
-  #sentLeftovers = false;
+  #hasReportedDescendants = false;
   #timer: TimerHandle = null;
 
   constructor(host: HostProcess, clock: Clock) {
@@ -97,7 +97,7 @@ class Supervisor {
 
   async #start({ what, command, environment }: StartMessage): Promise<void> {
     // The child would be stopped immediately.
-    if (this.#leftShare() <= TERM_SHARE) return this.#host.exitNow(0);
+    if (this.#remainingTtlFraction() <= TERM_SHARE) return this.#host.exitNow(0);
     const child = startChild(this.#host, { command, environment, input: "inherit" });
     this.#child = child;
     this.#what = what;
@@ -165,13 +165,13 @@ class Supervisor {
   }
 
   /** Returns a lower bound on the remaining lease time, as a fraction of the TTL. */
-  #leftShare(): number {
+  #remainingTtlFraction(): number {
     return (this.#lease.endsAtMs - this.#host.uptimeMs()) / this.#lease.ttlMs;
   }
 
   /** Stops the child if the lease is about to expire. Exits after all descendants have exited. */
   #check(): void {
-    const leftShare = this.#leftShare();
+    const leftShare = this.#remainingTtlFraction();
     let pauseMs = Math.min(CHECK_MS_MAX, this.#lease.ttlMs * CHECK_SHARE);
     // Check twice, because renewal messages may still be unread if this process was paused.
     const isSure = leftShare > TERM_SHARE || this.#isStopping || this.#mustRecheck;
@@ -184,8 +184,8 @@ class Supervisor {
     if (this.#endedAtMs !== null) {
       if (this.#child?.isAlive() !== true) return this.#host.exitNow(0);
       const sinceMs = this.#host.nowMs() - this.#endedAtMs;
-      if (sinceMs >= LEFTOVERS_MS && !this.#sentLeftovers) {
-        this.#sentLeftovers = true;
+      if (sinceMs >= LEFTOVERS_MS && !this.#hasReportedDescendants) {
+        this.#hasReportedDescendants = true;
         sendMessage(this.#pipe, { type: "leftovers" });
       }
       pauseMs = Math.min(pauseMs, 1 + sinceMs / 4);

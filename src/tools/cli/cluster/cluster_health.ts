@@ -12,7 +12,7 @@ import type { HealthVerdict } from "../../../core/wire/messages/health_verdict.t
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { type ClusterView, viewCluster } from "./cluster_view.ts";
-import { probeTimes } from "./probe_timeouts.ts";
+import { probeTimeouts } from "./probe_timeouts.ts";
 
 export const HEALTH_EXITS: Readonly<Record<HealthVerdict["status"], ExitCode>> = {
   "healthy": ExitCode.ok,
@@ -34,7 +34,7 @@ export interface HealthCheck {
  */
 export async function checkHealth(
   context: CommandContext,
-  times: StatusOfAllOptions = reserveReadTime(probeTimes(context)),
+  times: StatusOfAllOptions = reserveReadTime(probeTimeouts(context)),
 ): Promise<HealthCheck> {
   const cluster = await context.cluster();
   let probes: readonly MemberStatus[];

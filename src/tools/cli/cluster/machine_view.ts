@@ -61,7 +61,7 @@ export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): Mac
   };
 }
 
-export function waitNotes({ version, waits }: MachineView, canCommit: boolean): string[] {
+export function upgradeWaitNotes({ version, waits }: MachineView, canCommit: boolean): string[] {
   return waits.map(({ id, reason, code }) => {
     const removal = canCommit ? `, or if it is permanently lost: raft member remove ${id}` : "";
     return `the state machine upgrade to version ${version + 1} waits for node ${id}: ` +
@@ -70,7 +70,9 @@ export function waitNotes({ version, waits }: MachineView, canCommit: boolean): 
 }
 
 /** Returns notes on which older state machine versions the application must still support. */
-export function needNotes({ version, neededBy, unknown, members }: MachineView): string[] {
+export function requiredVersionNotes(
+  { version, neededBy, unknown, members }: MachineView,
+): string[] {
   if (version === MACHINE_VERSION_MIN) return [];
   const notes: string[] = [];
   if (neededBy.length > 0) {

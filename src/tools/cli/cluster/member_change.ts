@@ -186,7 +186,7 @@ export function explainChange(error: unknown, request: ChangeRequest): unknown {
     return addressRefused(error, forceCommand);
   }
   // A witness joins without a vote, so adding it cannot endanger the quorum.
-  const down = changes[0]?.action === "addWitness" ? [] : votersDown(request);
+  const down = changes[0]?.action === "addWitness" ? [] : unavailableVoters(request);
   if (down.length > 0) return quorumWouldBeLost(error, down, forceCommand);
   return refused(error.message, {
     why: error.why,
@@ -295,7 +295,7 @@ function quorumWouldBeLost(
 }
 
 /** Returns the unreachable voters that would still be voters after the change. */
-function votersDown({ membership, changes }: ChangeRequest): readonly ClusterMember[] {
+function unavailableVoters({ membership, changes }: ChangeRequest): readonly ClusterMember[] {
   const leaving = changes.filter(({ action }) => action === "remove" || action === "demote");
   return membership.members.filter(({ id, voter, reachable }) =>
     voter && !reachable && !leaving.some((change) => change.id === id)

@@ -8,7 +8,7 @@ import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
 import type { CommandContext } from "../command.ts";
 
 /** For a single survey. An explicit `--timeout` gives every member the full time. */
-export function probeTimes(context: CommandContext): StatusOfAllOptions {
+export function probeTimeouts(context: CommandContext): StatusOfAllOptions {
   const timeoutMs = context.remainingMs();
   const timeout = context.resolved.find(({ field }) => field.flag === "timeout");
   const isGiven = timeout !== undefined && timeout.source !== "default";
@@ -16,11 +16,11 @@ export function probeTimes(context: CommandContext): StatusOfAllOptions {
 }
 
 /** For a polling loop. The wait for each member is short, because the next poll tries again. */
-export function pollTimes(context: CommandContext): StatusOfAllOptions {
+export function pollTimeouts(context: CommandContext): StatusOfAllOptions {
   return { timeoutMs: context.remainingMs(), patienceMs: STATUS_WAIT_MS };
 }
 
 /** For surveys that repeat without an overall deadline. Each one gets the full `--timeout`. */
-export function repeatTimes({ globals }: CommandContext): StatusOfAllOptions {
+export function repeatTimeouts({ globals }: CommandContext): StatusOfAllOptions {
   return { timeoutMs: globals.timeoutMs, patienceMs: STATUS_WAIT_MS };
 }

@@ -42,7 +42,7 @@ function resultOf({ rules, revision }: KvAccessResult): CommandResult {
 }
 
 /** A rule with a star is valid, but the user has probably meant a pattern. */
-function starWarnings(name: string, prefix: string): string[] {
+function wildcardWarnings(name: string, prefix: string): string[] {
   const warnings = [];
   if (prefix.includes("*")) {
     const start = prefix.slice(0, prefix.indexOf("*"));
@@ -98,7 +98,7 @@ export const accessList = declareCommand({
 
 export const accessAllow = declareCommand({
   name: "access allow",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Allow a client to read or write keys with a prefix",
   description: "Requires an operator certificate. Rules do not restrict operators. The first " +
@@ -120,14 +120,14 @@ export const accessAllow = declareCommand({
       ...rules.filter((rule) => rule.name !== name || !isSameBytes(rule.prefix, prefix)),
       { name, may, prefix },
     ]);
-    for (const warning of starWarnings(name, printable(prefix))) context.warn(warning);
+    for (const warning of wildcardWarnings(name, printable(prefix))) context.warn(warning);
     return { ...resultOf(after), notes: before.rules.length === 0 ? [ACCESS_ON_NOTE] : [] };
   },
 });
 
 export const accessForbid = declareCommand({
   name: "access forbid",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Remove an access rule",
   description: "Requires an operator certificate. Watches that are no longer allowed end " +

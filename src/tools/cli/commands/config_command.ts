@@ -95,7 +95,7 @@ export const configShow = declareCommand({
 
 export const configCheck = declareCommand({
   name: "config check",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Check a configuration file",
   description:
     "Checks every key and value in the file. A duplicate key is an error. Nothing is sent to " +

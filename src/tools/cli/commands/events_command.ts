@@ -13,7 +13,7 @@ import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 import { viewCluster } from "../cluster/cluster_view.ts";
-import { pollTimes, probeTimes } from "../cluster/probe_timeouts.ts";
+import { pollTimeouts, probeTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import { timeLeftMs } from "../output/repeated_view.ts";
@@ -82,7 +82,7 @@ class Reporter {
 
   /** Subscribes to the events of new or restarted members. */
   async #probe(): Promise<void> {
-    const times = { ...pollTimes(this.#context), timeoutMs: PROBE_MS };
+    const times = { ...pollTimeouts(this.#context), timeoutMs: PROBE_MS };
     const statuses = await this.#cluster.statusOfAll(times);
     const isDenied = statuses.some(({ error }) => error instanceof DeniedError);
     if (isDenied && statuses.every(({ status }) => status === null)) this.#denials = statuses;
@@ -130,7 +130,7 @@ export const events = declareCommand({
   async run(context, { options: { follow } }) {
     const cluster = await context.cluster();
     const { clock } = await context.runtime();
-    const statuses = await cluster.statusOfAll(probeTimes(context));
+    const statuses = await cluster.statusOfAll(probeTimeouts(context));
     // Throws if no node responded.
     viewCluster(statuses);
     const nodes = statuses.flatMap(({ address, status }) => status === null ? [] : [address]);

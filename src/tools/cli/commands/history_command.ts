@@ -43,7 +43,7 @@ export const history = declareCommand({
 
 export const historyKeep = declareCommand({
   name: "history keep",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Set the retention limits of the key history",
   description:
@@ -87,7 +87,7 @@ export const historyKeep = declareCommand({
 
 export const historyCompact = declareCommand({
   name: "history compact",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Discard the key history before a revision",
   description: "Current values do not change. Values from before REVISION can no longer be " +

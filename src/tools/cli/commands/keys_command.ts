@@ -182,7 +182,7 @@ function lifetimeOf({ ttl, lease }: PutOptions): { readonly lifetime?: KvLifetim
 
 export const put = declareCommand({
   name: "put",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Write a key",
   description: "The command returns after the write is durable on a majority of the voters. A " +

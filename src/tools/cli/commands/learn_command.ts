@@ -10,7 +10,7 @@ const FILE = "raft-learn.html";
 
 export const learn = declareCommand({
   name: "learn",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Write a web page that teaches Raft",
   description: "The page runs a simulated cluster with the same rules as a real one. You can " +
     "kill nodes, partition the network, write keys and rewind time. There are five lessons, " +

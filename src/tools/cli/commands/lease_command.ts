@@ -60,7 +60,7 @@ export const leaseGrant = declareCommand({
 
 export const leaseKeep = declareCommand({
   name: "lease keep",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Keep a lease alive",
   returnsProgramCode: true,
@@ -97,7 +97,7 @@ export const leaseKeep = declareCommand({
 
 export const leaseRevoke = declareCommand({
   name: "lease revoke",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Revoke a lease and delete its keys",
   description: "Deletes the lease and all its keys atomically. Exits with code 3 if the lease " +

@@ -63,7 +63,7 @@ async function routesOnlyTo(
 
 export const leave = declareCommand({
   name: "leave",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Remove a node gracefully; a standby node takes over its vote",
   description: "Without ID, the node at the endpoint leaves; there must be exactly one " +

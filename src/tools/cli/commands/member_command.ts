@@ -28,7 +28,7 @@ import {
   requireQuorumWithout,
   witnessNotes,
 } from "../cluster/member_change.ts";
-import { probeTimes } from "../cluster/probe_timeouts.ts";
+import { probeTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
@@ -79,7 +79,7 @@ export const memberLs = declareCommand({
   },
   async run(context) {
     const cluster = await context.cluster();
-    const view = viewCluster(await cluster.statusOfAll(probeTimes(context)));
+    const view = viewCluster(await cluster.statusOfAll(probeTimeouts(context)));
     const members = view.members.filter(({ isMember }) => isMember);
     const { witness } = view;
     const hasKinds = witness !== null || members.some(({ isSpare }) => isSpare);
@@ -116,7 +116,7 @@ export const memberLs = declareCommand({
 
 export const memberAdd = declareCommand({
   name: "member add",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Add a node, first as a learner",
   description:
@@ -171,7 +171,7 @@ export const memberAdd = declareCommand({
 
 export const memberPromote = declareCommand({
   name: "member promote",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Promote a learner to voter once it has caught up",
   description: "The leader promotes the learner as soon as its log has caught up. Promoting a " +
@@ -191,7 +191,7 @@ export const memberPromote = declareCommand({
 
 export const memberDemote = declareCommand({
   name: "member demote",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Demote a voter to learner (a replica without a vote)",
   description:
@@ -212,7 +212,7 @@ export const memberDemote = declareCommand({
 
 export const memberRemove = declareCommand({
   name: "member remove",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Remove a node from the cluster",
   description:
@@ -248,7 +248,7 @@ export const memberRemove = declareCommand({
 
 export const memberReplace = declareCommand({
   name: "member replace",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Replace a lost node with a new one, in one step",
   description:
@@ -313,7 +313,7 @@ export const memberReplace = declareCommand({
 
 export const memberSet = declareCommand({
   name: "member set",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Change the address of a member",
   description: "Use this after moving a node together with its data directory. First start the " +
@@ -354,7 +354,7 @@ export const memberSet = declareCommand({
 
 export const transfer = declareCommand({
   name: "transfer",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Transfer leadership to another node",
   description:
@@ -384,7 +384,7 @@ export const transfer = declareCommand({
 
 export const drain = declareCommand({
   name: "drain",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Prepare a node for maintenance: no leadership, no vote",
   description: "If the node is the leader, it transfers leadership. It then becomes a learner, " +
@@ -437,7 +437,7 @@ export const drain = declareCommand({
 
 export const undrain = declareCommand({
   name: "undrain",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Make a drained node a voter again once it has caught up",
   description:

@@ -37,7 +37,7 @@ export const quota = declareCommand({
 
 export const quotaSet = declareCommand({
   name: "quota set",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Set the maximum size of the store",
   description:

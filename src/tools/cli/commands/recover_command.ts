@@ -250,7 +250,7 @@ export const recoverPlan = declareCommand({
     "raft recover plan raft-data/1": "check the only surviving directory",
     "raft recover plan a/data b/data -o json": "compare copies from two machines",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     directories: texts({
       placeholder: "DIR",
@@ -333,7 +333,7 @@ function describe(
 
 export const recoverApply = declareCommand({
   name: "recover apply",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Create a new cluster from one surviving node",
   description: "Use this only if the cluster has permanently lost its quorum. The data of this " +
     "node becomes a new cluster with a new cluster id, and this node is its only member. The " +
@@ -351,7 +351,7 @@ export const recoverApply = declareCommand({
     "raft recover apply --data data/1 --id 1 --confirm 54e1aad9614fe6f99083e4275128ec3b":
       "then create the new cluster from node 1; --confirm names the old cluster",
   },
-  isForShell: false,
+  canRunInShell: false,
   options: settings({
     data: text({ placeholder: "DIR", summary: "The data directory" }),
     id: integer({
@@ -403,7 +403,7 @@ function fieldsOf({ snapshotIndex, lastIndex, damage, reason }: IntactData): Jso
 
 export const recoverRejoin = declareCommand({
   name: "recover rejoin",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Repair a damaged data directory from the other nodes",
   description:
     "Reinitializes the data directory. The node keeps its id, but the cluster treats it like a " +

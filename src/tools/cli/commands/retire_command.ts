@@ -48,7 +48,7 @@ export const recoverRetire = declareCommand({
     "raft recover retire 54e1aad9614fe6f99083e4275128ec3b -e 10.0.0.4:7238 --confirm shop":
       "stop those nodes permanently; shop is the cluster's name",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     clusterId: text({ placeholder: "CLUSTER_ID", summary: "The id of the cluster to retire" }),
   }),

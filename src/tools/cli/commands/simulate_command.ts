@@ -337,7 +337,7 @@ export const simulate = declareCommand({
     "raft simulate --incident night.incident": "replay a recording of real nodes",
     "raft simulate --seeds 20 -o json": "run 20 seeds, and print the results as JSON",
   },
-  isForShell: false,
+  canRunInShell: false,
   options,
   run: (context, { options: values }) => run(context, values),
 });

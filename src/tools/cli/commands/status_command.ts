@@ -35,10 +35,10 @@ import {
 import {
   type MachineView,
   type MemberMachine,
-  needNotes,
-  waitNotes,
+  requiredVersionNotes,
+  upgradeWaitNotes,
 } from "../cluster/machine_view.ts";
-import { probeTimes, repeatTimes } from "../cluster/probe_timeouts.ts";
+import { probeTimeouts, repeatTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import type { JsonObject } from "../format/json.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
@@ -155,9 +155,10 @@ function textOf(view: ClusterView, verdict: HealthVerdict, style: Style): string
     ...otherClusterSteps(view),
     ...view.warnings,
     ...pendingChanges({ ...view, drained: [] }),
-    ...machine === null
-      ? []
-      : [...waitNotes(machine, canCommit(verdict.findings)), ...needNotes(machine)],
+    ...machine === null ? [] : [
+      ...upgradeWaitNotes(machine, canCommit(verdict.findings)),
+      ...requiredVersionNotes(machine),
+    ],
   ]);
   const leads = leader === null
     ? style.red("no leader")
@@ -203,12 +204,12 @@ export const status = declareCommand({
   }),
   run(context, { options: { watch, intervalMs, count } }) {
     const isRepeated = watch || intervalMs !== undefined || count !== undefined;
-    if (!isRepeated) return fetchStatus(context, reserveReadTime(probeTimes(context)));
+    if (!isRepeated) return fetchStatus(context, reserveReadTime(probeTimeouts(context)));
     return showRepeatedly(context, {
       intervalMs,
       count,
       poll: async () => {
-        const { document, text, ...rest } = await fetchStatus(context, repeatTimes(context));
+        const { document, text, ...rest } = await fetchStatus(context, repeatTimeouts(context));
         const time = new Date().toISOString();
         return { document: { time, ...document }, text: [time, ...text], ...rest };
       },

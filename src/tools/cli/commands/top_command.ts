@@ -9,7 +9,7 @@ import { settings } from "../../../core/config/settings.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { type ClusterView, type MemberView, roleOf, viewCluster } from "../cluster/cluster_view.ts";
-import { repeatTimes } from "../cluster/probe_timeouts.ts";
+import { repeatTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandResult, declareCommand } from "../command.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
 import { alignColumns, type Style } from "../format/style.ts";
@@ -132,7 +132,7 @@ export const top = declareCommand({
       intervalMs,
       count,
       poll: async () => {
-        const statuses = await cluster.statusOfAll(repeatTimes(context));
+        const statuses = await cluster.statusOfAll(repeatTimeouts(context));
         return sampler.sample(statuses, clock.nowMs(), context.style);
       },
     });

@@ -107,7 +107,7 @@ function networkAdvice(report: RequestReport | null): readonly string[] {
 }
 
 /** Learners are omitted, because they do not count towards the quorum. */
-function startMissing(report: RequestReport | null): string {
+function startMissingAdvice(report: RequestReport | null): string {
   const voters = (report?.observations ?? []).filter(({ voter }) => voter !== false);
   const missing = voters.filter(({ reached, failure }) => !reached && !isEmptyNode(failure));
   const ids = missing.flatMap(({ id }) => id ?? []);
@@ -160,7 +160,7 @@ function notJoinedAdvice(report: RequestReport | null): readonly string[] | null
   const hasMissing = observations.some(({ reached, voter }) => !reached && voter !== false);
   return [
     hasMissing
-      ? startMissing(report)
+      ? startMissingAdvice(report)
       : "if the cluster is already running, send the request to one of its members: -e HOST:PORT",
     "a node serves no requests until it has joined or formed its cluster: if it keeps waiting, " +
     "check its log and the addresses in its --join or --peers",
@@ -192,7 +192,7 @@ function noQuorum(error: Error, command: FailedCommand): Fields {
       isOther
         ? "a node that has just started must replay its log first: wait longer with --timeout " +
           "1m, or see: raft status"
-        : startMissing(report),
+        : startMissingAdvice(report),
       ...(isWrite ? [] : ["to read possibly outdated data from one node, add --consistency stale"]),
     ],
     retryable: true,
@@ -215,7 +215,7 @@ function overloaded(error: Error): Fields {
 }
 
 /** A node is stuck if its state machine threw an exception at a log entry. */
-function stuckOf(error: Error & CodedReason): { reason: string; advice: string } | null {
+function stuckDetailsOf(error: Error & CodedReason): { reason: string; advice: string } | null {
   const [reason, advice] = error.reasonCode === "node_stuck" ? error.reasonArgs ?? [] : [];
   return reason === undefined || advice === undefined ? null : { reason, advice };
 }
@@ -223,7 +223,7 @@ function stuckOf(error: Error & CodedReason): { reason: string; advice: string }
 function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Fields {
   const report = requestReportOf(error);
   const requestId = report?.commandId ? formatRequestId(report.commandId) : undefined;
-  const stuck = stuckOf(error);
+  const stuck = stuckDetailsOf(error);
   const repeat = hasManyRequests === true
     ? []
     : [`repeat the same command with --request-id ${requestId}: it is never applied twice`];
@@ -246,7 +246,7 @@ function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Field
 
 /** If the nodes are stuck, the request itself is valid, so the exit code is a retryable one. */
 function refused(error: Error, command: FailedCommand): Fields {
-  const stuck = stuckOf(error);
+  const stuck = stuckDetailsOf(error);
   const seeStatus = "check the cluster: raft status";
   if (stuck === null) return { exit: ExitCode.refused, fix: [seeStatus] };
   return {
@@ -402,7 +402,7 @@ function complete(
 ): ErrorReport {
   const { why } = error as Error & Partial<Pick<ErrorReport, "why">>;
   const { message, fix } = errorText(error);
-  const keepsExit = error instanceof CommandFailure && error.keepsExit;
+  const preservesExitCode = error instanceof CommandFailure && error.preservesExitCode;
   const report: ErrorReport = {
     applied: error instanceof RaftError ? error.applied : "no",
     message: cliText(message),
@@ -412,7 +412,7 @@ function complete(
     ...fields,
     fix: fix.length > 0 ? fix.map(cliText) : fields.fix ?? [],
     code: exitCodeName(fields.exit),
-    exit: returnsProgramCode === true && fields.exit < ExitCode.lost && !keepsExit
+    exit: returnsProgramCode === true && fields.exit < ExitCode.lost && !preservesExitCode
       ? ExitCode.ownFailure
       : fields.exit,
   };

@@ -198,7 +198,7 @@ export interface CommandFailureOptions extends ErrorOptions {
    * True to use `exit` even with `-- CMD`. By default, such a command exits with code 125, because
    * the program may use the same codes as the CLI.
    */
-  readonly keepsExit?: boolean;
+  readonly preservesExitCode?: boolean;
 }
 
 /** An expected failure of a command, such as a missing key or a failed comparison. */
@@ -209,7 +209,7 @@ export class CommandFailure extends Error {
   readonly why: readonly string[];
   readonly fix: readonly string[];
   readonly isRetryable: boolean;
-  readonly keepsExit: boolean;
+  readonly preservesExitCode: boolean;
 
   constructor(message: string, options: CommandFailureOptions) {
     super(message, options);
@@ -218,6 +218,6 @@ export class CommandFailure extends Error {
     this.why = options.why ?? [];
     this.fix = options.fix ?? [];
     this.isRetryable = options.isRetryable ?? false;
-    this.keepsExit = options.keepsExit ?? false;
+    this.preservesExitCode = options.preservesExitCode ?? false;
   }
 }

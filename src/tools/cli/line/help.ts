@@ -155,7 +155,7 @@ async function overview(
   all: Catalogue,
   { style, showsAll }: { readonly style: Style; readonly showsAll: boolean },
 ): Promise<string> {
-  const catalogue = all.filter(({ isRare }) => showsAll || isRare !== true);
+  const catalogue = all.filter(({ isAdvanced }) => showsAll || isAdvanced !== true);
   const parts = [
     style.bold("raft"),
     wrapText(": a replicated, strongly consistent log and key-value store\n", {

@@ -25,7 +25,7 @@ export interface OutputOptions extends ItemOptions {
    * True to append a newline to raw bytes even without a terminal. `raft shell` needs this to
    * separate results.
    */
-  readonly endsLines?: boolean;
+  readonly appendsNewline?: boolean;
   readonly isQuiet?: boolean;
 }
 
@@ -78,10 +78,10 @@ async function drawTable(table: Table, style: Style): Promise<string> {
 async function writeRaw(
   stream: OutputStream,
   bytes: Uint8Array,
-  endsLine: boolean,
+  needsNewline: boolean,
 ): Promise<void> {
   await stream.write(bytes);
-  if (endsLine && bytes[bytes.length - 1] !== LINE_END) await stream.write("\n");
+  if (needsNewline && bytes[bytes.length - 1] !== LINE_END) await stream.write("\n");
 }
 
 export interface Renderer {
@@ -99,18 +99,18 @@ export async function renderResult(
 ): Promise<void> {
   const { output, style } = renderer;
   if (result.isPrinted) return;
-  const endsLine = output.isTerminal || options.endsLines === true;
+  const needsNewline = output.isTerminal || options.appendsNewline === true;
   if (options.field !== undefined) {
     const value = readField(result.document, options.field);
     const bytes = readFieldBytes(result.document, options.field);
     if (bytes === null) await output.write(formatField(value));
-    else await writeRaw(output, bytes, endsLine);
+    else await writeRaw(output, bytes, needsNewline);
   } else if (options.format === "json") {
     await output.write(formatJson(result.document, output.isTerminal));
   } else if (options.format === "table") {
     await output.write(await drawTable(result.table ?? tableOf(result.document), style));
   } else if (result.text instanceof Uint8Array) {
-    await writeRaw(output, result.text, endsLine);
+    await writeRaw(output, result.text, needsNewline);
   } else {
     const text = formatText(result.text ?? formatFields(result.document), style);
     await output.write(text === "" || text.endsWith("\n") ? text : `${text}\n`);

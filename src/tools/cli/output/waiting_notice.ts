@@ -47,7 +47,7 @@ export class WaitingNotice {
   #timer: TimerHandle | null = null;
   #sinceMs: number;
   #settledCount = 0;
-  /** The condition declared with `waitsFor`, and why it is not met yet. */
+  /** The condition declared with `reportWaiting`, and why it is not met yet. */
   #awaited: { readonly what: string; readonly why: string | undefined } | null = null;
 
   constructor(options: WaitingNoticeOptions) {
@@ -56,7 +56,7 @@ export class WaitingNotice {
     this.#arm();
   }
 
-  waitsFor(what: string, why?: string): void {
+  reportWaiting(what: string, why?: string): void {
     this.#awaited = { what, why };
   }
 

@@ -26,7 +26,7 @@ export interface WatchedRange {
  * content.
  */
 export class WatchRule {
-  readonly #chronicle: ReferenceStore;
+  readonly #referenceStore: ReferenceStore;
   readonly #range: WatchedRange;
   /** The existing keys that the watch must deliver first. */
   readonly #initial: readonly KvEntry[];
@@ -34,20 +34,20 @@ export class WatchRule {
   /** The index in `ReferenceStore.changes` of the next change to consider. */
   #position: number;
 
-  constructor(chronicle: ReferenceStore, range: WatchedRange) {
+  constructor(referenceStore: ReferenceStore, range: WatchedRange) {
     const { keys, from, initial } = range;
-    this.#chronicle = chronicle;
+    this.#referenceStore = referenceStore;
     this.#range = range;
-    this.#initial = initial ? chronicle.rangeAt(keys, from - 1) : [];
-    const position = chronicle.changes.findIndex(({ revision }) => revision >= from);
-    this.#position = position < 0 ? chronicle.changes.length : position;
+    this.#initial = initial ? referenceStore.rangeAt(keys, from - 1) : [];
+    const position = referenceStore.changes.findIndex(({ revision }) => revision >= from);
+    this.#position = position < 0 ? referenceStore.changes.length : position;
   }
 
   /** The next change that the watch must deliver, or null if the watch is caught up. */
   get next(): KvChange | null {
     const entry = this.#initial[this.#initialSeen];
     if (entry !== undefined) return { op: "put", ...entry, previous: null };
-    const { changes } = this.#chronicle;
+    const { changes } = this.#referenceStore;
     const { keys, withPrevious } = this.#range;
     while (this.#position < changes.length && !holds(keys, changes[this.#position]!.key)) {
       this.#position += 1;

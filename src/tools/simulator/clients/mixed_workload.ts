@@ -35,10 +35,10 @@ const OWN_VIOLATIONS = /^(?:Watch|Transaction|Older revisions|Lock|Fencing|Gatew
 export function mixedWorkload(
   plan: PartyPlan & Pick<MixedOptions, "clocksAgree">,
 ): SimulationSubject {
-  const chronicle = new ReferenceStore();
+  const referenceStore = new ReferenceStore();
   return {
-    createMachine: () => new ObservedStore(chronicle),
-    hire: (options) => new MixedClients(options, plan, chronicle),
+    createMachine: () => new ObservedStore(referenceStore),
+    hire: (options) => new MixedClients(options, plan, referenceStore),
   };
 }
 
@@ -47,13 +47,13 @@ class ObservedStore extends KeyValueStore {
   /** Forces every command that accesses two or more keys to be applied in several parts. */
   override stepsAtOnce = 1;
   override dropsState = true;
-  readonly #chronicle: ReferenceStore;
+  readonly #referenceStore: ReferenceStore;
   #lastIndex: Index = 0;
   #isApplying = false;
 
-  constructor(chronicle: ReferenceStore) {
+  constructor(referenceStore: ReferenceStore) {
     super();
-    this.#chronicle = chronicle;
+    this.#referenceStore = referenceStore;
   }
 
   override applyPart(
@@ -64,7 +64,7 @@ class ObservedStore extends KeyValueStore {
   ): Uint8Array | null {
     const isBegun = context.index === this.#lastIndex;
     this.#lastIndex = context.index;
-    if (!isBegun) this.#chronicle.apply(bytes.subarray(start, end), context);
+    if (!isBegun) this.#referenceStore.apply(bytes.subarray(start, end), context);
     const answer = super.applyPart(bytes, start, end, context);
     this.#isApplying = answer === null;
     return answer;
@@ -96,22 +96,23 @@ class ObservedStore extends KeyValueStore {
   /** A read while an entry is partly applied could return a state that never existed. */
   #checkRead(what: string): void {
     if (!this.#isApplying) return;
-    this.#chronicle.tornRead ??= `${what} was requested while entry ${this.#lastIndex} was applied`;
+    this.#referenceStore.tornRead ??=
+      `${what} was requested while entry ${this.#lastIndex} was applied`;
   }
 
   override tick(context: ApplyContext): void {
-    this.#chronicle.apply(null, context);
+    this.#referenceStore.apply(null, context);
     super.tick(context);
   }
 
   override useFormat(format: Format): void {
     super.useFormat(format);
-    if (this.history.isEnabled) this.#chronicle.historyFrom ??= this.history.keptFrom;
+    if (this.history.isEnabled) this.#referenceStore.historyFrom ??= this.history.keptFrom;
   }
 }
 
 class MixedClients implements Workload {
-  readonly #chronicle: ReferenceStore;
+  readonly #referenceStore: ReferenceStore;
   readonly #watchers: readonly (SimulatedWatcher | SimulatedEtcdWatcher)[];
   /** These clients and `#others` stop at the end of a run, while the watchers keep running. */
   readonly #clients: SimulatedClients;
@@ -121,13 +122,13 @@ class MixedClients implements Workload {
   constructor(
     workload: WorkloadOptions,
     plan: PartyPlan & Pick<MixedOptions, "clocksAgree">,
-    chronicle: ReferenceStore,
+    referenceStore: ReferenceStore,
   ) {
-    const options = { ...workload, ...plan, chronicle };
+    const options = { ...workload, ...plan, referenceStore };
     const holders = new Map<string, HeldLock>();
     const names = (kind: string, length: number): string[] =>
       Array.from({ length }, (_, at) => `${kind}-${at + 1}`);
-    this.#chronicle = chronicle;
+    this.#referenceStore = referenceStore;
     this.#clients = new SimulatedClients(workload);
     this.#watchers = [
       ...names("watcher", plan.watcherCount).map((name) => new SimulatedWatcher(name, options)),
@@ -179,16 +180,16 @@ class MixedClients implements Workload {
   }
 
   check(): number {
-    const { tornRead } = this.#chronicle;
+    const { tornRead } = this.#referenceStore;
     if (tornRead !== null) throw new PropertyViolation("Whole entries", tornRead);
-    for (const lock of LOCKS) checkFencing(this.#chronicle, lock, GUARDED + lock);
+    for (const lock of LOCKS) checkFencing(this.#referenceStore, lock, GUARDED + lock);
     for (const writer of this.#writers) writer.check();
     return this.#clients.check();
   }
 
   lastOperations(violation: string): string[] {
     if (!OWN_VIOLATIONS.test(violation)) return this.#clients.lastOperations(violation);
-    return this.#chronicle.changes.slice(-CHANGES_SHOWN).map(describeChange);
+    return this.#referenceStore.changes.slice(-CHANGES_SHOWN).map(describeChange);
   }
 
   #sum(countOf: (client: Pick<Workload, "calledCount" | "answeredCount">) => number): number {

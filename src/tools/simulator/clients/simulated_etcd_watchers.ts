@@ -65,7 +65,7 @@ export class SimulatedEtcdWatcher extends MixedClient {
 
   /** True if every watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
-    if (this.options.chronicle.historyFrom === null) return true;
+    if (this.options.referenceStore.historyFrom === null) return true;
     return this.#watched.every(({ rule }) => rule !== null && rule.next === null);
   }
 
@@ -138,7 +138,7 @@ export class SimulatedEtcdWatcher extends MixedClient {
   }
 
   #onCreated(watchId: bigint, revision: Index): void {
-    const { chronicle } = this.options;
+    const { referenceStore } = this.options;
     const watched = this.#watched[this.#byId.size]!;
     this.#byId.set(watchId, watched);
     const { keys, prevKv: withPrevious, next } = watched;
@@ -146,12 +146,12 @@ export class SimulatedEtcdWatcher extends MixedClient {
     // Check against the cluster's last index, because a watch on a node without a leader may start
     // later than that node's own state. Revision 1 is always allowed: the first entry changes no
     // key, and represents the time before all changes.
-    const last = Math.max(chronicle.lastIndex, 1) + 1;
+    const last = Math.max(referenceStore.lastIndex, 1) + 1;
     if (from > last) this.#fail(`began at ${from}, but should have begun at ${last} or earlier`);
     if (next === 0) watched.next = from;
     const { name } = this.worker;
     const range = { name, keys, from: watched.next, initial: false, withPrevious };
-    watched.rule ??= new WatchRule(chronicle, range);
+    watched.rule ??= new WatchRule(referenceStore, range);
     this.#createNext();
   }
 

@@ -38,7 +38,7 @@ export class SimulatedGatewayWriter extends MixedClient {
 
   /** @throws {PropertyViolation} If a write was applied twice, or its outcome was wrong. */
   check(): void {
-    const applied = this.options.chronicle.changesOf(fromByteString(this.worker.name))
+    const applied = this.options.referenceStore.changesOf(fromByteString(this.worker.name))
       .map(({ value }) => toByteString(value));
     for (const [value, outcome] of this.#outcomes) {
       const count = applied.filter((one) => one === value).length;

@@ -75,7 +75,7 @@ export class SimulatedTransactions extends MixedClient {
   async #transact(): Promise<void> {
     const answer = await this.#propose(drawTransaction(this.worker.prng, [...KEYS], 0));
     if (answer === null) return;
-    const wanted = this.options.chronicle.resultAt(answer.index);
+    const wanted = this.options.referenceStore.resultAt(answer.index);
     if (isSameMessage(answer.result, wanted)) return;
     throw new PropertyViolation(
       "Transaction",
@@ -89,7 +89,7 @@ export class SimulatedTransactions extends MixedClient {
    */
   async #grantLease(): Promise<void> {
     const { prng } = this.worker;
-    const etcdId = BigInt(this.options.chronicle.lastIndex + prng.range(-20, 20)) || -1n;
+    const etcdId = BigInt(this.options.referenceStore.lastIndex + prng.range(-20, 20)) || -1n;
     await this.#propose({ type: "leaseGrantAs", ttlMs: prng.range(1, 20_000), etcdId });
   }
 
@@ -110,8 +110,8 @@ export class SimulatedTransactions extends MixedClient {
     const { observations, endpoints } = this.options;
     const { committedIndex } = observations.quorumRule;
     const keys = prefixRange(encoder.encode(prng.pick(PREFIXES)));
-    const isPast = prng.chance(0.7) && this.options.chronicle.lastIndex > 0;
-    const { lastIndex } = this.options.chronicle;
+    const isPast = prng.chance(0.7) && this.options.referenceStore.lastIndex > 0;
+    const { lastIndex } = this.options.referenceStore;
     const revision = isPast ? Math.max(1, lastIndex - prng.range(0, PAST_MAX)) : 0;
     const endpoint = prng.pick(endpoints);
     this.calledCount += 1;
@@ -134,14 +134,14 @@ export class SimulatedTransactions extends MixedClient {
     result: ReturnType<typeof decodeKvResult>,
   ): void {
     const { keys, revision, index, servedBy } = request;
-    const { historyFrom } = this.options.chronicle;
+    const { historyFrom } = this.options.referenceStore;
     // A cluster with an older data format has no history, so it rejects the read as invalid.
     if (result.type === "invalid" && (historyFrom === null || index < historyFrom)) return;
     if (result.type === "compacted") {
-      return this.options.chronicle.checkCompacted(revision, result);
+      return this.options.referenceStore.checkCompacted(revision, result);
     }
-    const entries = this.options.chronicle.rangeAt(keys, revision === 0 ? index : revision);
-    const wanted = { entries, revision: this.options.chronicle.lastRevisionAt(index) };
+    const entries = this.options.referenceStore.rangeAt(keys, revision === 0 ? index : revision);
+    const wanted = { entries, revision: this.options.referenceStore.lastRevisionAt(index) };
     const found = result.type === "range"
       ? { entries: result.entries, revision: result.revision }
       : result;

@@ -52,7 +52,7 @@ export class SimulatedWatcher extends MixedClient {
 
   /** True if the watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
-    if (this.options.chronicle.historyFrom === null) return true;
+    if (this.options.referenceStore.historyFrom === null) return true;
     return this.#rule !== null && this.#rule.next === null;
   }
 
@@ -91,7 +91,7 @@ export class SimulatedWatcher extends MixedClient {
   }
 
   #drawFrom(mode: StartMode, prng: Prng): Index | null {
-    const { lastIndex, historyFrom } = this.options.chronicle;
+    const { lastIndex, historyFrom } = this.options.referenceStore;
     if (mode !== "past" || historyFrom === null) return null;
     return Math.max(historyFrom, lastIndex - prng.range(0, PAST_MAX));
   }
@@ -102,7 +102,7 @@ export class SimulatedWatcher extends MixedClient {
     prefix: string | null,
     options: WatchOptions,
   ): Promise<void> {
-    const { chronicle, observations } = this.options;
+    const { referenceStore, observations } = this.options;
     const { committedIndex } = observations.quorumRule;
     const { name, prng, runtime } = this.worker;
     const { initial = false, withPrevious = false } = options;
@@ -116,7 +116,7 @@ export class SimulatedWatcher extends MixedClient {
     if (present === null) return;
     const from = options.from ?? watch.revision + 1;
     if (options.from === undefined) this.#checkStart(from, committedIndex);
-    this.#rule = new WatchRule(chronicle, { name, keys, from, initial, withPrevious });
+    this.#rule = new WatchRule(referenceStore, { name, keys, from, initial, withPrevious });
     for (const change of present) this.#rule.received(change);
     for (let left = prng.range(1, CHANGES_MAX); left > 0; left -= 1) {
       const { value: change } = await watch.next();
@@ -134,7 +134,7 @@ export class SimulatedWatcher extends MixedClient {
    * skip any future change.
    */
   #checkStart(from: Index, committedIndex: Index): void {
-    const { changes, lastIndex } = this.options.chronicle;
+    const { changes, lastIndex } = this.options.referenceStore;
     const early = changes.findLast(({ revision }) => revision <= committedIndex);
     if (from <= lastIndex + 1 && from > (early?.revision ?? 0)) return;
     throw new PropertyViolation(

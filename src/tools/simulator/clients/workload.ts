@@ -31,7 +31,7 @@ export interface WorkloadOptions extends WorkloadPlan {
 
 /** Options for the watch, transaction and lock clients. */
 export interface MixedOptions extends WorkloadOptions, PartyPlan {
-  readonly chronicle: ReferenceStore;
+  readonly referenceStore: ReferenceStore;
   /**
    * True if clock drift is small enough that a holder always detects the loss of its lock before
    * the lock expires.

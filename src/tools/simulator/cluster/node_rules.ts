@@ -42,7 +42,7 @@ export class NodeRules {
   /** The latest term in which the node lost leadership. */
   #endedTerm: Term = 0;
   /** The `eventCount` at the last change of the log. */
-  #changedIn = -1;
+  #lastChangeEvent = -1;
   /** The configuration index that `#compareConfigurations` last checked. */
   #comparedIndex: Index = -1;
 
@@ -80,7 +80,7 @@ export class NodeRules {
   }
 
   appended(): void {
-    this.#changedIn = this.#options.eventCount();
+    this.#lastChangeEvent = this.#options.eventCount();
   }
 
   truncated(lastIndexKept: Index): void {
@@ -95,7 +95,7 @@ export class NodeRules {
   receiving({ lastIncludedIndex: index, lastIncludedTerm: term }: InstallSnapshotRequest): void {
     const { nodeId, watch, eventCount } = this.#options;
     // If the log changed in this event, the change may have come after the base was accepted.
-    if (!watch.isWitness || this.#changedIn === eventCount()) return;
+    if (!watch.isWitness || this.#lastChangeEvent === eventCount()) return;
     if (index <= watch.coveredIndex || watch.termAt(index) !== term) return;
     throw new PropertyViolation(
       "Base rule",
@@ -105,7 +105,7 @@ export class NodeRules {
   }
 
   installed(lastIncludedIndex: Index): void {
-    this.#changedIn = this.#options.eventCount();
+    this.#lastChangeEvent = this.#options.eventCount();
     this.#copy?.installed(lastIncludedIndex);
     this.#persistence.onInstalled();
     this.#noteBase();
@@ -210,7 +210,7 @@ export class NodeRules {
     const { nodeId, watch, checkers, eventCount } = this.#options;
     this.#quorumRule.onVote(this.#instanceId, { term, candidateId });
     // If the log changed in this event, the change may have come after the decision to vote.
-    if (this.#changedIn === eventCount()) return;
+    if (this.#lastChangeEvent === eventCount()) return;
     checkers.voteRule.onVote(nodeId, candidateId, term, watch.log);
   }
 

@@ -42,7 +42,7 @@ export class SimulatedMembers {
   readonly #prng: Prng;
   readonly #host: MembersHost;
   /** Nodes that must not be restored as voters yet, because their fault is still active. */
-  readonly #keptOut = new Set<NodeId>();
+  readonly #excluded = new Set<NodeId>();
   /** Nodes that may have lost their vote, and are not yet confirmed to be voters again. */
   readonly #missing = new Set<NodeId>();
   #isPolling = false;
@@ -60,7 +60,7 @@ export class SimulatedMembers {
   /** Requests a single change that removes or demotes the nodes. The change may fail. */
   takeOut(ids: readonly NodeId[], action: "remove" | "demote"): void {
     for (const id of ids) {
-      this.#keptOut.add(id);
+      this.#excluded.add(id);
       this.#missing.add(id);
     }
     this.#change(ids, action);
@@ -89,7 +89,7 @@ export class SimulatedMembers {
 
   /** Allows the periodic check to make the nodes voters again. */
   takeBack(ids: readonly NodeId[]): void {
-    for (const id of ids) this.#keptOut.delete(id);
+    for (const id of ids) this.#excluded.delete(id);
   }
 
   #watch(): void {
@@ -108,7 +108,7 @@ export class SimulatedMembers {
       if (isOut && this.#prng.chance(RESERVATION_CHANCE)) {
         this.#change([id], isWitness ? "addWitness" : "add");
       }
-      if (this.#keptOut.has(id)) continue;
+      if (this.#excluded.has(id)) continue;
       if (removed) this.#host.startAnew(id);
       // A witness only needs to be a member, because the leader decides whether it votes.
       if (member?.voter === true || (isWitness && member !== undefined)) {

@@ -75,7 +75,7 @@ export function commandOf(
       learner: role === "learner",
     };
   const joinsAs = { server: "addSpare", witness: "addWitness", learner: "addLearner" } as const;
-  const finding = {
+  const findOptions = {
     expect: voters,
     voters,
     replaceAfterMs: REPLACE_AFTER_MS,
@@ -90,8 +90,8 @@ export function commandOf(
     restoreAfterMs: RESTORE_AFTER_MS,
   };
   return {
-    finding: usesFind(plan) ? { ...finding, joinsAs: joinsAs[role] } : null,
-    repairs: false,
+    findOptions: usesFind(plan) ? { ...findOptions, joinsAs: joinsAs[role] } : null,
+    canSelfRepair: false,
     node: { ...TIMING, blackBoxBytes: 0, witness: role === "witness" },
     ...(!usesFind(plan) && { named: { nodeId: at + 1, formation } }),
     ...(restore !== null && role !== "witness" && { backups }),

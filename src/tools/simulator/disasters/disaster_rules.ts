@@ -101,7 +101,7 @@ export class DisasterRules {
     const mayExit = hasData
       ? outcome instanceof DeniedError &&
         (this.#fleet.clones.has(machine) || history.successor !== null ||
-          (machine.isOrphanedWitness && machine.command.finding === null) ||
+          (machine.isOrphanedWitness && machine.command.findOptions === null) ||
           (history.addresses.length <= 1 && history.keys.size === 0))
       : outcome instanceof RaftError;
     if (!mayExit) this.#fail("No needless exit", `${name} exits: ${String(outcome)}`);
@@ -311,7 +311,7 @@ export class DisasterRules {
 
   #finds(from: FleetMachine, to: FleetMachine): boolean {
     const fleet = this.#fleet;
-    return from.command.finding !== null && fleet.configuredOf(from).includes(to.address) &&
+    return from.command.findOptions !== null && fleet.configuredOf(from).includes(to.address) &&
       fleet.reached(from, to.address) === to;
   }
 

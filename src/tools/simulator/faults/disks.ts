@@ -88,7 +88,7 @@ export function earlyWriteBack(fault: FaultContext): void {
 export function bitRot(fault: FaultContext): void {
   const { cluster, prng } = fault;
   const node = prng.pick(cluster.nodes);
-  const rot = drawRot(fault, node);
+  const rot = drawBitFlip(fault, node);
   if (rot === null || !canSpare(fault) || node.rot !== null || node.lost) return;
   if (cluster.mayBeOnlyCopy(node)) return;
   if (prng.chance(0.8)) crashFor(fault, node, { kind: "kill", downMs: prng.range(10, 100) });
@@ -111,7 +111,7 @@ function canSpare({ cluster }: FaultContext): boolean {
   return cluster.hasFormed && cluster.spareCount > 0;
 }
 
-function drawRot({ prng }: FaultContext, node: SimulatedNode): Rot | null {
+function drawBitFlip({ prng }: FaultContext, node: SimulatedNode): Rot | null {
   const { disk } = node.machine;
   const mask = 1 << prng.range(0, 7);
   const isLog = prng.chance(0.85);

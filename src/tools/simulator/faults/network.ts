@@ -98,7 +98,7 @@ export function flappingPartition(fault: FaultContext): void {
 }
 
 /** Cuts random one-way links between nodes. */
-export function raggedPartition(fault: FaultContext): void {
+export function partialPartition(fault: FaultContext): void {
   const { cluster, prng, world } = fault;
   const names = cluster.nodes.map(({ id }) => machineName(id));
   const selections = names.flatMap((from) =>
@@ -123,7 +123,7 @@ export function halfOpenResets(fault: FaultContext): void {
 }
 
 /** Drops the connections of one node, or of all hosts, without notifying either end. */
-export function forgottenConnections(fault: FaultContext): void {
+export function droppedConnections(fault: FaultContext): void {
   const { prng, world } = fault;
   if (prng.chance(0.3)) {
     fault.note("all connections are silently dropped");
@@ -155,7 +155,7 @@ export function slowLink(fault: FaultContext): void {
 /**
  * Limits the bandwidth of one node's links, so that a large message delays the messages after it.
  */
-export function narrowLink(fault: FaultContext): void {
+export function lowBandwidthLink(fault: FaultContext): void {
   const { prng, world } = fault;
   const node = drawNode(fault);
   const own = machineName(node.id);

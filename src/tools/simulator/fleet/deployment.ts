@@ -122,8 +122,8 @@ class Deployment {
       seed: options.seed,
       dnsDelayMsMax: NAME_LATE_MS_MAX,
       command: {
-        finding: { expect: voters, voters, replaceAfterMs, joinsAs: "addSpare" },
-        repairs: true,
+        findOptions: { expect: voters, voters, replaceAfterMs, joinsAs: "addSpare" },
+        canSelfRepair: true,
         node: { ...TIMING, snapshotEvery, trailingEntries: 10 },
       },
     });
@@ -320,8 +320,8 @@ class Deployment {
     clients.probe(() =>
       fleet.onError(new PropertyViolation("Lost majority", "a write succeeded without a majority"))
     );
-    const hasHint = ({ waits, logged }: FleetMachine): boolean =>
-      RECOVERY.test(waits ?? "") ||
+    const hasHint = ({ waitReason, logged }: FleetMachine): boolean =>
+      RECOVERY.test(waitReason ?? "") ||
       logged.some(({ fields }) => RECOVERY.test(String(fields["fix"])));
     const awaitHints = () =>
       fleet.until(() => fleet.machines.every(hasHint), "all nodes report the recovery procedure");

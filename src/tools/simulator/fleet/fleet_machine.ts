@@ -56,8 +56,8 @@ export function addressOn(host: string): Address {
 /** The flags of `raft start`. */
 export interface FleetCommand {
   /** The discovery options (`--find`). Null for a node that has a fixed id. */
-  readonly finding: Omit<FindOptions, "discovery"> | null;
-  readonly repairs: boolean;
+  readonly findOptions: Omit<FindOptions, "discovery"> | null;
+  readonly canSelfRepair: boolean;
   readonly node: Partial<NodeOptions> & { readonly electionTimeoutMs: number };
   /** For a node with a fixed id: `--id`, and one of `--peers`, `--bootstrap` and `--join`. */
   readonly named?: { readonly nodeId: NodeId; readonly formation: NodeOptions["formation"] };
@@ -124,7 +124,7 @@ export class FleetMachine {
   command: FleetCommand;
   node: Raft | null = null;
   /** The autopilot's reason for not starting a node yet. */
-  waits: string | null = null;
+  waitReason: string | null = null;
   /** "stopped" means a clean exit. Null while the autopilot runs, and after a crash. */
   outcome: Error | "stopped" | null = null;
   /** The messages logged since the process started. */
@@ -198,14 +198,14 @@ export class FleetMachine {
 
   start(): void {
     const runtime = this.machine.boot(this.host);
-    const { finding, repairs, node, named, backups } = this.command;
+    const { findOptions, canSelfRepair, node, named, backups } = this.command;
     const { signal } = this.#stopping = new AbortController();
     this.outcome = null;
     this.logged = [];
     this.#note(`starts at ${this.host}`);
     runtime.process.onCrash(() => {
       this.node = null;
-      this.waits = null;
+      this.waitReason = null;
       this.#watched?.rules.ended();
       this.onEnd();
     });
@@ -218,13 +218,13 @@ export class FleetMachine {
     runAutopilot({
       ...this.#commonOptions(runtime),
       runtime,
-      repairs,
+      canSelfRepair,
       signal,
       program: declarationOf(node),
-      find: finding && { ...finding, discovery: this.resolver.discovery(this.address) },
+      find: findOptions && { ...findOptions, discovery: this.resolver.discovery(this.address) },
       ...(named && { named: { ...named, address: this.address } }),
-      ...(backups && { backups: { ...backups, place: this.mount!.destinationFor(runtime) } }),
-      waits: (reason) => void (runtime.process.alive && (this.waits = reason)),
+      ...(backups && { backups: { ...backups, destination: this.mount!.destinationFor(runtime) } }),
+      onWaiting: (reason) => void (runtime.process.alive && (this.waitReason = reason)),
       run: (overrides, started) => this.#runNode(runtime, { overrides, started }),
     }).then(() => end("stopped"), end);
   }

@@ -205,10 +205,10 @@ export class SimulatedFleet {
   }
 
   #describe(): string {
-    const machines = this.machines.map(({ name, host, isUp, node, waits }) => {
+    const machines = this.machines.map(({ name, host, isUp, node, waitReason }) => {
       const status = node?.status();
       const notes = status?.notes.map((note) => `, ${note}`).join("");
-      const state = status ? `node ${status.nodeId}, ${status.role}${notes}` : waits;
+      const state = status ? `node ${status.nodeId}, ${status.role}${notes}` : waitReason;
       return `${name} at ${host}: ${isUp ? state : "down"}`;
     });
     const { voters = [], learners = [] } = this.configuration ?? {};

@@ -67,7 +67,7 @@ export function describeObservation({ observer, verdict, safeToStop }: Observati
 }
 
 function probe(machine: FleetMachine): Probe {
-  const { address, identity, isUp, node, waits } = machine;
+  const { address, identity, isUp, node, waitReason: waits } = machine;
   const target = { address, id: identity?.nodeId ?? null, status: null, failure: null };
   if (isUp && !isRunning(machine)) return timedOut(target);
   if (node !== null) return { ...target, status: node.status() };

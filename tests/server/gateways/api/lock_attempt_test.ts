@@ -64,10 +64,10 @@ describe("LockAttempt", () => {
       const paused: (() => void)[][] = [[], [], []];
       // One attempt waits, one does not wait, and the client of the third disconnects.
       const attempts = [1000, 0, 1000].map(async (waitMs, at) => {
-        const exchange = { state: "waits" };
+        const exchange = { state: "pending" };
         let calls = 0;
         const store = clientOf(() => {
-          if (at === 2 && calls++ === connectedCalls) exchange.state = "is over";
+          if (at === 2 && calls++ === connectedCalls) exchange.state = "finished";
           return new Promise<void>((resume) => paused[at]!.push(resume));
         });
         const options = { store, name: "a", leaseId, value, waitMs };
@@ -101,7 +101,7 @@ describe("LockAttempt", () => {
       return isDown ? Promise.reject(new Problem("no_quorum", "")) : Promise.resolve();
     });
     const options = { store, name: "a", leaseId, value, waitMs: 1000 };
-    await assert.rejects(new LockAttempt(createCall({ state: "is over" }), options).acquire());
+    await assert.rejects(new LockAttempt(createCall({ state: "finished" }), options).acquire());
     assert.deepEqual([calls, await lockPlaces(clientOf(), "a")], [5, []]);
   });
 });

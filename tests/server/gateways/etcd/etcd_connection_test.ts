@@ -21,9 +21,9 @@ function refusedWorld() {
   const closeErrors: (string | null)[] = [];
   new EtcdConnection(stream, { httpOptions } as unknown as EtcdGateway, {
     closed: (complaint) => void closeErrors.push(complaint),
-    gone: () => {},
+    onSocketClosed: () => {},
     memory: { begin: () => {}, isReached: false },
-    takesCalls: () => true,
+    acceptsCalls: () => true,
   });
   const send = async (...chunks: readonly Uint8Array[]): Promise<string> => {
     stream.receive(joinBytes(chunks));

@@ -23,7 +23,7 @@ function openPeer(): Http2Peer {
 describe("an HTTP/2 connection whose client certificate expires", () => {
   it("sends GOAWAY, ends long-lived streams, and completes in-flight calls", async () => {
     const peer = openPeer();
-    peer.call(1, "/watch", "").call.isEndless = true;
+    peer.call(1, "/watch", "").call.isLongLived = true;
     peer.request(3, callHeaders("/put"));
     peer.send(frameOf(FrameType.data, 3, messageOf("whole, and not ended")));
     peer.request(5, callHeaders("/put"));
@@ -55,7 +55,7 @@ describe("an HTTP/2 connection whose client certificate expires", () => {
 describe("an HTTP/2 connection that the client half-closes", () => {
   it("ends long-lived streams, and closes after the other responses", async () => {
     const peer = openPeer();
-    peer.call(1, "/watch", "").call.isEndless = true;
+    peer.call(1, "/watch", "").call.isLongLived = true;
     const { call } = peer.call(3, "/put", "");
     peer.stream.halfClose();
     assert.match((await peer.read())[1]!, /^1 headers .*grpc-status=14/);
@@ -77,9 +77,9 @@ describe("an HTTP/1.1 connection whose client certificate expires", () => {
   });
 
   it("rejects long-lived and partially received requests", async () => {
-    for (const isEndless of [true, false]) {
+    for (const isLongLived of [true, false]) {
       const peer = withCert(new Http1Peer());
-      peer.send(post("body").slice(0, isEndless ? undefined : -1)).isEndless = isEndless;
+      peer.send(post("body").slice(0, isLongLived ? undefined : -1)).isLongLived = isLongLived;
       await peer.clock.pass(LEFT_MS);
       assert.match(peer.read(), /^HTTP\/1.1 503 [^]*"alice".* expired at/);
       assert.equal(peer.stream.isClosed, true);

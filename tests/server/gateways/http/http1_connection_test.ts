@@ -66,10 +66,10 @@ describe("Http1Connection", () => {
       const exchange = peer.send(GET);
       let isCancelled = false;
       exchange.listen({ cancelled: () => isCancelled = true, drained: () => {} });
-      exchange.isEndless = !isLate;
+      exchange.isLongLived = !isLate;
       peer.stream.halfClose();
       assert.equal(isCancelled, !isLate);
-      exchange.isEndless = true;
+      exchange.isLongLived = true;
       await peer.clock.pass(1_000);
       assert.deepEqual([isCancelled, peer.stream.isClosed], [true, true]);
     }
@@ -78,7 +78,7 @@ describe("Http1Connection", () => {
   it("continues a stream to a half-closed client, and writes filler text to detect a disconnect", () => {
     const peer = new Http1Peer();
     const exchange = peer.send(GET);
-    exchange.isEndless = true;
+    exchange.isLongLived = true;
     exchange.listen({ cancelled: () => {}, drained: () => {}, filler: "~" });
     exchange.begin(200, "text/plain");
     peer.stream.halfClose();

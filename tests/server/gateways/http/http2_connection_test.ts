@@ -257,7 +257,7 @@ describe("Http2Connection", () => {
   it("serves a request that the client sent before it received GOAWAY", async () => {
     const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/watch"));
-    peer.calls[0]!.call.isEndless = true;
+    peer.calls[0]!.call.isLongLived = true;
     const over = peer.connection.drain("stopped");
     assert.deepEqual(await peer.read(), [`goAway ${2 ** 31 - 1} code 0`, "ping"]);
     peer.request(3, callHeaders("/a"));

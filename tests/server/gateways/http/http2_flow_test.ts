@@ -17,7 +17,7 @@ const { data, settings, windowUpdate } = FrameType;
 const START = "headers :status=200 content-type=application/grpc";
 
 /** Sends WINDOW_UPDATE for a stream, or for the connection if `streamId` is 0. */
-function widen(peer: Http2Peer, streamId: number, bytes: number): void {
+function increaseWindow(peer: Http2Peer, streamId: number, bytes: number): void {
   peer.send(frameOf(windowUpdate, streamId, numbers(bytes)));
 }
 
@@ -46,9 +46,9 @@ describe("Http2Sender", () => {
     call.send(bytesOf("0123456789"));
     call.finish(0);
     assert.deepEqual(await peer.read(), [`1 ${START}`, "1 data 10"]);
-    widen(peer, 1, 4);
+    increaseWindow(peer, 1, 4);
     assert.deepEqual(await peer.read(), ["1 data 4"]);
-    widen(peer, 1, 100);
+    increaseWindow(peer, 1, 100);
     assert.deepEqual(await peer.read(), ["1 data 1", "1 headers grpc-status=0 end"]);
   });
 
@@ -68,7 +68,7 @@ describe("Http2Sender", () => {
     const { call } = peer.call(1, "/a", "");
     call.send(bytesOf("01"), rest);
     await Promise.resolve();
-    widen(peer, 1, 100);
+    increaseWindow(peer, 1, 100);
     await Promise.resolve();
     const sent = new TextDecoder().decode(peer.stream.take());
     assert.match(sent, /\n01[^a-h]*abcdefgh$/s);
@@ -80,7 +80,7 @@ describe("Http2Sender", () => {
     call.send(new Uint8Array(195));
     assert.deepEqual(await peer.read(), [`1 ${START}`, "1 data 100"]);
     peer.send(frameOf(settings, 0, setting(4, 40)));
-    widen(peer, 1, 60);
+    increaseWindow(peer, 1, 60);
     assert.deepEqual(await peer.read(), ["settings ack"], "the window is 0 again");
     peer.send(frameOf(settings, 0, setting(4, 70)));
     assert.deepEqual(await peer.read(), ["settings ack", "1 data 30"]);
@@ -108,7 +108,7 @@ describe("Http2Sender", () => {
     ]);
     const { call } = peer.call(5, "/a", "");
     call.send(new Uint8Array(20_000));
-    widen(peer, 0, 2 ** 20);
+    increaseWindow(peer, 0, 2 ** 20);
     assert.deepEqual(await peer.read(), [
       `5 ${START}`,
       ...["3 data 14475", "3 headers grpc-status=0 end", "5 data 16384", "5 data 3621"],
@@ -125,7 +125,7 @@ describe("Http2Sender", () => {
     peer.stream.take();
     const sent: Uint8Array[] = [];
     for (let step = 1; step < 30_000; step = Math.ceil(step * 1.7)) {
-      widen(peer, 1, step);
+      increaseWindow(peer, 1, step);
       const written = peer.stream.take();
       for (let at = 0; at < written.length;) {
         const length = getUint32BigEndian(written, at) >>> 8;
@@ -138,23 +138,23 @@ describe("Http2Sender", () => {
 
   it("applies backpressure from both the window and the socket buffer", async () => {
     const peer = Http2Peer.opened(setting(4, 0));
-    widen(peer, 0, 2 ** 30);
+    increaseWindow(peer, 0, 2 ** 30);
     peer.request(1, callHeaders("/watch"));
     const { call, events } = peer.calls[0]!;
     call.send(new Uint8Array(WATCH_UNREAD_BYTES_MAX));
     assert.equal(call.takesMore, false);
-    widen(peer, 1, 4);
+    increaseWindow(peer, 1, 4);
     assert.deepEqual(events, []);
-    widen(peer, 1, 2);
+    increaseWindow(peer, 1, 2);
     assert.deepEqual(events, ["drained"]);
     assert.equal(call.takesMore, true);
 
     peer.stream.writeBufferedBytes = 2 ** 21;
-    widen(peer, 1, 2);
+    increaseWindow(peer, 1, 2);
     assert.equal(call.takesMore, false);
     assert.equal(peer.stream.isPaused, true, "the server stops reading requests");
     await peer.clock.pass(100);
-    widen(peer, 1, 100);
+    increaseWindow(peer, 1, 100);
     assert.deepEqual(events, ["drained"]);
     peer.stream.take();
     peer.stream.writeBufferedBytes = 0;

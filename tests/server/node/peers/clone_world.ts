@@ -101,7 +101,7 @@ export class CloneWorld extends WaitingWorld {
     runAutopilot({
       ...common,
       runtime,
-      repairs: true,
+      canSelfRepair: true,
       find: null,
       signal: new AbortController().signal,
       program: declarationOf({}),

@@ -117,10 +117,10 @@ describe("a node that listens on 0.0.0.0", () => {
       clusterName: "shop",
       listen,
       signal: stopping.signal,
-      repairs: false,
+      canSelfRepair: false,
       program: declarationOf({}),
       find: { discovery, expect: 3, voters: 3, replaceAfterMs: null, joinsAs: "addSpare" },
-      waits: () => {},
+      onWaiting: () => {},
       run: () => Promise.reject(new Error("no cluster can form")),
     });
     await world.until(() => machine.listening.has("[fd00::1]:7"));

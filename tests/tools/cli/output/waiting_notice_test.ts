@@ -69,7 +69,7 @@ describe("WaitingNotice", () => {
 
   it("prints the condition that the command waits for", () => {
     const { clock, lines, notice } = watched();
-    notice.waitsFor("key k", "the key does not exist");
+    notice.reportWaiting("key k", "the key does not exist");
     clock.advance(clock.atMs + 1_200);
     assert.deepEqual(lines, [
       "waiting for key k, timeout in 4s (--timeout): the key does not exist",

@@ -28,21 +28,21 @@ function put(key: string, value: string, lifetime?: KvLifetime): KvCommand {
 
 /** Applies the commands to both the model and a real store, 100 ms of log time apart. */
 function worldOf(commands: readonly KvCommand[]): {
-  chronicle: ReferenceStore;
+  referenceStore: ReferenceStore;
   store: KeyValueStore;
 } {
-  const chronicle = new ReferenceStore();
+  const referenceStore = new ReferenceStore();
   const store = new KeyValueStore();
   store.useFormat(3);
   commands.forEach((command, at) => {
     const context = { index: at + 1, term: 1, logTimeMs: 100 * at };
-    chronicle.apply(encodeKvCommand(command), context);
+    referenceStore.apply(encodeKvCommand(command), context);
     store.apply(encodeKvCommand(command), context);
   });
-  return { chronicle, store };
+  return { referenceStore, store };
 }
 
-const { chronicle, store } = worldOf([
+const { referenceStore, store } = worldOf([
   { type: "leaseGrant", ttlMs: 250 },
   put("b", "1", { type: "lease", leaseId: 1 }),
   put("a", "1", { type: "ttl", ttlMs: 150 }),
@@ -61,7 +61,7 @@ describe("ReferenceStore", () => {
       const { op, key, revision, entry, previous } = history.change(number);
       kept.push([op, key, revision, entry?.value, entry?.version, previous?.value]);
     }
-    const known = chronicle.changes.map(({ op, key, revision, value, version, previous }) =>
+    const known = referenceStore.changes.map(({ op, key, revision, value, version, previous }) =>
       op === "put"
         ? [op, key, revision, value, version, previous?.value]
         : [op, key, revision, undefined, undefined, previous?.value]
@@ -74,7 +74,7 @@ describe("ReferenceStore", () => {
 describe("WatchRule", () => {
   const watch = () => {
     const range = { name: "w", keys: ALL, from: 4, initial: true, withPrevious: true };
-    return new WatchRule(chronicle, range);
+    return new WatchRule(referenceStore, range);
   };
   const told = (rule: WatchRule, count: number): void => {
     for (; count > 0; count -= 1) rule.received(rule.next!);
@@ -87,7 +87,7 @@ describe("WatchRule", () => {
   });
 
   it("detects a missing, repeated or altered change", () => {
-    const [first, second] = chronicle.changes.filter(({ revision }) => revision >= 4);
+    const [first, second] = referenceStore.changes.filter(({ revision }) => revision >= 4);
     const find = (change: KvChange, pattern: RegExp): void => {
       const rule = watch();
       told(rule, 2 + 1);
@@ -97,7 +97,7 @@ describe("WatchRule", () => {
       first!,
       /w, watching from revision 4, received "4: expire "b"", but "4: put "c" .*" was next/,
     );
-    find(chronicle.changes.at(-1)!, /received "7: delete "c"", but "4: /);
+    find(referenceStore.changes.at(-1)!, /received "7: delete "c"", but "4: /);
     find({ ...second!, revision: 6 }, /received "6: /);
   });
 });
@@ -109,16 +109,16 @@ describe("checkFencing", () => {
   it("accepts writes by successive lock holders", () => {
     const gone: KvCommand = { type: "delete", key: encoder.encode("l/1"), condition: NO_CONDITION };
     const writes = [...waiters, put("k", "2 ann"), put("k", "2 ann"), gone, put("k", "3 bob")];
-    checkFencing(worldOf(writes).chronicle, "l", "k");
+    checkFencing(worldOf(writes).referenceStore, "l", "k");
   });
 
   it("detects a write without the lock or with another holder's token", () => {
-    const early = worldOf([...waiters, put("k", "3 bob")]).chronicle;
+    const early = worldOf([...waiters, put("k", "3 bob")]).referenceStore;
     assert.throws(
       () => checkFencing(early, "l", "k"),
       /bob wrote .* 3 of l, but did not hold the lock/,
     );
-    const both = worldOf([...waiters, put("k", "2 ann"), put("k", "2 bob")]).chronicle;
+    const both = worldOf([...waiters, put("k", "2 ann"), put("k", "2 bob")]).referenceStore;
     assert.throws(() => checkFencing(both, "l", "k"), /bob wrote with fencing token 2 .* did ann/);
   });
 });

@@ -54,14 +54,14 @@ class Semaphore {
 const NOTHING = (): void => {};
 
 export class RangeLimiter {
-  static readonly #ofNodes = new WeakMap<EtcdNode, RangeLimiter>();
+  static readonly #byNode = new WeakMap<EtcdNode, RangeLimiter>();
   readonly #node: EtcdNode;
   /** The reads in progress and the last completed read, by serialized request. */
-  readonly #readings = new Map<string, Promise<FoundRange>>();
+  readonly #readsByRequest = new Map<string, Promise<FoundRange>>();
   /** Evicts the last completed read. Only one result is cached, because results are large. */
   #evictLast = NOTHING;
-  readonly #toRead = new Semaphore(RANGES_PARALLEL_MAX);
-  readonly #toAnswer = new Semaphore(1);
+  readonly #readSlots = new Semaphore(RANGES_PARALLEL_MAX);
+  readonly #responseSlots = new Semaphore(1);
   /** The number of unread bytes at the last significant change. */
   #seenBytes = 0;
   #idleChecks = 0;
@@ -71,8 +71,8 @@ export class RangeLimiter {
   }
 
   static at(node: EtcdNode): RangeLimiter {
-    let limiter = this.#ofNodes.get(node);
-    if (limiter === undefined) this.#ofNodes.set(node, limiter = new RangeLimiter(node));
+    let limiter = this.#byNode.get(node);
+    if (limiter === undefined) this.#byNode.set(node, limiter = new RangeLimiter(node));
     return limiter;
   }
 
@@ -92,12 +92,12 @@ export class RangeLimiter {
       revision,
       isSorted,
     ]);
-    for (let theirs = this.#readings.get(name);; theirs = this.#readings.get(name)) {
+    for (let theirs = this.#readsByRequest.get(name);; theirs = this.#readsByRequest.get(name)) {
       if (theirs === undefined) return await this.#begin(name, read);
       // The other read may fail because its client disconnected, so try again.
       const result = await theirs.catch(() => null);
       if (result === null) continue;
-      await this.#toAnswer.run(async () => {
+      await this.#responseSlots.run(async () => {
         // Yield so that the previous response is sent and counted in `heldBytes` first.
         await nextTurn(this.#node.clock);
         await this.#untilRead();
@@ -108,7 +108,7 @@ export class RangeLimiter {
 
   /** Runs `read` under the concurrency and memory limits, without sharing its result. */
   async run<Result>(read: () => Promise<Result>): Promise<Result> {
-    return await this.#toRead.run(async () => {
+    return await this.#readSlots.run(async () => {
       await this.#untilRead();
       return await read();
     });
@@ -116,11 +116,11 @@ export class RangeLimiter {
 
   async #begin(name: string, read: () => Promise<FoundRange>): Promise<FoundRange> {
     const reading = this.run(read);
-    this.#readings.set(name, reading);
+    this.#readsByRequest.set(name, reading);
     try {
       return await reading;
     } catch (error) {
-      this.#readings.delete(name);
+      this.#readsByRequest.delete(name);
       throw error;
     } finally {
       this.#keep(name, reading);
@@ -134,7 +134,7 @@ export class RangeLimiter {
     this.#evictLast = () => {
       this.#evictLast = NOTHING;
       clock.clearTimer(timer);
-      if (this.#readings.get(name) === reading) this.#readings.delete(name);
+      if (this.#readsByRequest.get(name) === reading) this.#readsByRequest.delete(name);
     };
   }
 

@@ -50,8 +50,8 @@ const gathered = new WeakMap<EtcdClient | EtcdNode, number>();
  * Reads the rest of a range, given its `first` page. Clients that read the same range concurrently
  * share the result.
  *
- * @param isAtOnce True to read without yielding to the event loop, so that the revision cannot be
- *   compacted during the read. Used after earlier attempts failed because of compaction.
+ * @param mustNotYield True to read without yielding to the event loop, so that the revision cannot
+ *   be compacted during the read. Used after earlier attempts failed because of compaction.
  * @throws {EtcdError} If the revision is compacted during the read, or the response would be too
  *   large.
  */
@@ -59,7 +59,7 @@ export async function wholeRange(
   client: EtcdClient,
   range: KvRange,
   first: KvRangeResult,
-  isAtOnce: boolean,
+  mustNotYield: boolean,
 ): Promise<FoundRange> {
   const { limit, order } = range;
   if (!first.more || (limit > 0 && first.entries.length >= limit)) return first;
@@ -68,12 +68,12 @@ export async function wholeRange(
   const isSorted = order.by === "key" && !isBackwards;
   const what = { revision: first.revision, isSorted };
   const read = (wanted: KvRange, readAll: () => Promise<FoundRange>): Promise<FoundRange> =>
-    isAtOnce ? readAll() : RangeLimiter.at(client.node).read(wanted, what, readAll);
+    mustNotYield ? readAll() : RangeLimiter.at(client.node).read(wanted, what, readAll);
   if (isSorted) {
     const wanted = { ...range, revision };
     return await read(wanted, async () => {
       const chunks = [encodeKeys(client.node, first.entries)];
-      const more = await readPages(client, wanted, { first, isAtOnce }, (page) => {
+      const more = await readPages(client, wanted, { first, mustNotYield }, (page) => {
         chunks.push(encodeKeys(client.node, page));
       });
       return { ...first, entries: [], encoded: new EncodedItems(chunks), more };
@@ -87,7 +87,7 @@ export async function wholeRange(
   const { entries } = await read(all, async () => {
     const entries: KvEntry[] = [];
     const nothing = { ...first, entries, more: true };
-    await readPages(client, all, { first: nothing, isAtOnce }, (page) => {
+    await readPages(client, all, { first: nothing, mustNotYield }, (page) => {
       for (const entry of page) entries.push(entry);
     });
     return nothing;
@@ -96,7 +96,7 @@ export async function wholeRange(
   return {
     ...first,
     entries: [],
-    encoded: await encodePages(client.node, sorted, { withValues: range.withValues, isAtOnce }),
+    encoded: await encodePages(client.node, sorted, { withValues: range.withValues, mustNotYield }),
     more: limit > 0 && entries.length > limit,
   };
 }
@@ -105,7 +105,7 @@ export async function wholeRange(
 async function readPages(
   client: EtcdClient,
   range: KvRange,
-  { first, isAtOnce }: { readonly first: KvRangeResult; readonly isAtOnce: boolean },
+  { first, mustNotYield }: { readonly first: KvRangeResult; readonly mustNotYield: boolean },
   take: (page: readonly KvEntry[]) => void,
 ): Promise<boolean> {
   let { more } = first;
@@ -116,7 +116,7 @@ async function readPages(
     while (more && (range.limit === 0 || keyCount < range.limit)) {
       // Local queries complete immediately, so this loop would starve other requests without
       // yielding.
-      if (!isAtOnce) await nextTurn(client.node.clock);
+      if (!mustNotYield) await nextTurn(client.node.clock);
       const found = await nextPage(client, { range, last, keyCount });
       take(found.entries);
       last = found.entries.at(-1) ?? last;
@@ -165,7 +165,7 @@ function encodeKeys({ leaseIds }: EtcdNode, entries: readonly KvEntry[]): Uint8A
 async function encodePages(
   node: EtcdNode,
   entries: readonly KvEntry[],
-  { withValues, isAtOnce }: { readonly withValues: boolean; readonly isAtOnce: boolean },
+  { withValues, mustNotYield }: { readonly withValues: boolean; readonly mustNotYield: boolean },
 ): Promise<EncodedItems<KeyValue>> {
   const chunks: Uint8Array[] = [];
   let page: KvEntry[] = [];
@@ -178,7 +178,7 @@ async function encodePages(
     chunks.push(encodeKeys(node, page));
     page = [];
     bytes = 0;
-    if (!isAtOnce) await nextTurn(node.clock);
+    if (!mustNotYield) await nextTurn(node.clock);
   }
   if (page.length > 0) chunks.push(encodeKeys(node, page));
   return new EncodedItems(chunks);

@@ -38,16 +38,16 @@ const LEADERLESS_CHECKS = 3;
 export function handleGrpc(call: GrpcCall, { client, calls, stopping }: CallContext): void {
   const served = calls.grpc.get(call.path);
   if (served !== undefined) call.tally = served.tally.begin();
-  const wantsLeader = call.header("hasleader") === "true";
+  const requiresLeader = call.header("hasleader") === "true";
   if (served?.unary === null) {
-    call.isEndless = true;
+    call.isLongLived = true;
     const answer = new StreamHandler(call, client, served.stream);
     call.listen(answer);
-    return answer.begin(stopping, wantsLeader);
+    return answer.begin(stopping, requiresLeader);
   }
-  if (wantsLeader && client.node.leader === null) return finishCall(call, etcdError("noLeader"));
+  if (requiresLeader && client.node.leader === null) return finishCall(call, etcdError("noLeader"));
   if (served === undefined) return finishCall(call, unknownError(call.path, calls));
-  call.isEndless = served.unary.isEndless === true;
+  call.isLongLived = served.unary.isLongLived === true;
   call.listen(new UnaryHandler(call, client, served.unary));
 }
 
@@ -127,7 +127,7 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
   readonly #stream: StreamCall;
   /** Null before the stream starts and after it ends. */
   #requests: RequestStream<unknown> | null = null;
-  #isOver = false;
+  #isFinished = false;
   #cleanup: () => void = () => {};
 
   constructor(call: GrpcCall, client: EtcdClient, stream: StreamCall) {
@@ -136,16 +136,16 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
     this.#stream = stream;
   }
 
-  begin(stopping: Stopping, wantsLeader: boolean): void {
+  begin(stopping: Stopping, requiresLeader: boolean): void {
     const stop = (): void => this.#abandon(etcdError("stopped"));
     const unlisten = stopping.listen(stop);
-    const endChecks = wantsLeader ? this.#checkLeader() : null;
+    const endChecks = requiresLeader ? this.#checkLeader() : null;
     this.#cleanup = (): void => {
       unlisten();
       endChecks?.();
     };
     const requests = this.#stream.open(this.#client, this);
-    if (!this.#isOver) this.#requests = requests;
+    if (!this.#isFinished) this.#requests = requests;
     if (stopping.hasBegun) stop();
   }
 
@@ -182,12 +182,12 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
   }
 
   send(response: Sendable<unknown>, shared?: SharedFields<unknown>): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#call.send(encodeMessage(this.#stream.response, response), shared?.chunks);
   }
 
   finish(error: Error | null): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#end();
     finishCall(this.#call, error);
   }
@@ -219,7 +219,7 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
   }
 
   #end(): void {
-    this.#isOver = true;
+    this.#isFinished = true;
     this.#requests = null;
     this.#cleanup();
   }

@@ -84,7 +84,7 @@ export function handleHttp(exchange: HttpExchange, context: JsonContext): void {
   if (prefix === undefined) return refuse(404, "404 page not found");
   const served = context.calls.json.get(path.slice(prefix.length));
   if (served === undefined) return refuse(404, "Not Found");
-  exchange.isEndless = served.unary === null || served.unary.isEndless === true;
+  exchange.isLongLived = served.unary === null || served.unary.isLongLived === true;
   if (method !== "POST") return refuse(405, "Method Not Allowed");
   const tally = served.tally.begin();
   if (served.unary === null) {
@@ -161,7 +161,7 @@ class StreamHandler implements ResponseStream<unknown> {
   readonly #tally: Tally;
   #requests: RequestStream<unknown> | null = null;
   #hasBegun = false;
-  #isOver = false;
+  #isFinished = false;
   #unlisten: () => void = () => {};
 
   constructor(exchange: HttpExchange, stream: StreamCall, tally: Tally) {
@@ -182,7 +182,7 @@ class StreamHandler implements ResponseStream<unknown> {
     });
     try {
       const request = await readRequest(this.#exchange, this.#stream.request);
-      if (this.#isOver) return;
+      if (this.#isFinished) return;
       const stop = (): void => {
         this.finish(etcdError("stopped"));
         this.#requests?.cancelled();
@@ -203,7 +203,7 @@ class StreamHandler implements ResponseStream<unknown> {
   }
 
   finish(error: Error | null): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     const known = error === null ? null : etcdErrorOf(error);
     if (known !== null && !this.#hasBegun) sendError(this.#exchange, known);
     else {
@@ -215,7 +215,7 @@ class StreamHandler implements ResponseStream<unknown> {
   }
 
   #write(line: unknown): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#begin();
     this.#exchange.write(`${JSON.stringify(line)}\n`);
   }
@@ -227,14 +227,14 @@ class StreamHandler implements ResponseStream<unknown> {
   }
 
   #abandon(): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#end(GRPC_STATUS.cancelled);
     this.#requests?.cancelled();
   }
 
   #end(status: GrpcStatus): void {
     this.#tally.end(status);
-    this.#isOver = true;
+    this.#isFinished = true;
     this.#unlisten();
   }
 }

@@ -46,7 +46,7 @@ export const ELECTION_CALLS: EtcdCalls = {
       request: CampaignRequest,
       response: CampaignResponse,
       json: ["election/campaign"],
-      isEndless: true,
+      isLongLived: true,
       answer: async (client, request, { signal }) => {
         const { key, lease, token: rev, revision } = await awaitTurn(client, request, signal);
         const leader = { name: request.name, key, rev, lease };

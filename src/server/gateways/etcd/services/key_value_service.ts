@@ -171,10 +171,10 @@ async function anyRange(
   request: RangeRequest,
 ): Promise<Sendable<RangeResponse>> {
   const wanted = rangeOf(request);
-  const result = await readPages(client, wanted.revision === 0, async (isAtOnce) => {
-    const isSerializable = isAtOnce || isLocalRead(client, request);
+  const result = await readPages(client, wanted.revision === 0, async (mustNotYield) => {
+    const isSerializable = mustNotYield || isLocalRead(client, request);
     const first = await firstPage(client, { wanted, isSerializable });
-    return await wholeRange(client, wanted, first, isAtOnce);
+    return await wholeRange(client, wanted, first, mustNotYield);
   });
   return rangeResponse(result, client.header(result.revision), client.node.leaseIds);
 }
@@ -298,13 +298,13 @@ async function readTransaction(
   transaction: KvTransaction,
   isSerializable: boolean,
 ): Promise<KvTransactionResult> {
-  return await readPages(client, true, async (isAtOnce) => {
-    const pending = client.query(transaction, { isSerializable: isAtOnce || isSerializable });
+  return await readPages(client, true, async (mustNotYield) => {
+    const pending = client.query(transaction, { isSerializable: mustNotYield || isSerializable });
     return await readRanges(
       client,
       transaction,
       expectResult(await pending, "transaction"),
-      isAtOnce,
+      mustNotYield,
     );
   });
 }
@@ -314,16 +314,16 @@ async function readRanges(
   client: EtcdClient,
   { then, else: otherwise }: KvTransaction,
   found: KvTransactionResult,
-  isAtOnce: boolean,
+  mustNotYield: boolean,
 ): Promise<KvTransactionResult> {
   const results: KvOperationResult[] = [];
   for (const [index, step] of (found.succeeded ? then : otherwise).entries()) {
     const result = found.results[index]!;
     if (step.type === "range" && result.type === "range") {
       checkRevision(client, step, found.revision);
-      results.push(await wholeRange(client, step, result, isAtOnce));
+      results.push(await wholeRange(client, step, result, mustNotYield));
     } else if (step.type === "transaction" && result.type === "transaction") {
-      results.push(await readRanges(client, step, result, isAtOnce));
+      results.push(await readRanges(client, step, result, mustNotYield));
     } else results.push(result);
   }
   return { ...found, results };
@@ -364,7 +364,7 @@ function failCompacted(transaction: KvTransaction, keptFrom: Index): KvTransacti
 async function readPages<Result>(
   client: EtcdClient,
   isNewest: boolean,
-  read: (isAtOnce: boolean) => Promise<Result>,
+  read: (mustNotYield: boolean) => Promise<Result>,
 ): Promise<Result> {
   for (let reads = 1;; reads += 1) {
     try {

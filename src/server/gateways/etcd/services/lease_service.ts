@@ -143,7 +143,7 @@ async function list(client: EtcdClient): Promise<Sendable<LeaseLeasesResponse>> 
 class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   readonly #client: EtcdClient;
   readonly #responses: ResponseStream<LeaseKeepAliveResponse>;
-  readonly #over = new AbortController();
+  readonly #abortController = new AbortController();
   /** Ids of the leases whose keep-alive has not started yet. */
   #waiting: bigint[] = [];
   #inFlight = 0;
@@ -169,7 +169,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   }
 
   cancelled(): void {
-    this.#over.abort();
+    this.#abortController.abort();
     this.#waiting = [];
   }
 
@@ -178,7 +178,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   }
 
   #finish(error: Error | null): void {
-    if (this.#over.signal.aborted) return;
+    if (this.#abortController.signal.aborted) return;
     this.cancelled();
     this.#responses.finish(error);
   }
@@ -199,7 +199,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
 
   async #keepAlive(id: bigint, before: Promise<void>): Promise<void> {
     const client = this.#client;
-    const { signal } = this.#over;
+    const { signal } = this.#abortController;
     try {
       const run = (leaseId: Index) => client.command({ type: "leaseKeepAlive", leaseId }, signal);
       const result = await withLease(client, id, run);

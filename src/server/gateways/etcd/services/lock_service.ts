@@ -22,7 +22,7 @@ export const LOCK_CALLS: EtcdCalls = {
       request: LockRequest,
       response: LockResponse,
       json: ["lock/lock"],
-      isEndless: true,
+      isLongLived: true,
       answer: async (client, { name, lease }, { signal }) => {
         const { key, revision } = await awaitTurn(client, { name, lease, value: null }, signal);
         return { header: client.header(revision), key };

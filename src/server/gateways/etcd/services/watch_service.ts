@@ -73,7 +73,7 @@ interface NumberedWatch {
   readonly id: bigint;
   readonly request: WatchCreateRequest;
   readonly watch: ResumingWatch;
-  readonly missed: CatchUpBudget;
+  readonly catchUpBudget: CatchUpBudget;
 }
 
 /** For each client, the watch that may buffer an incomplete revision. */
@@ -108,14 +108,14 @@ class WatchStream implements RequestStream<WatchRequest> {
   #wantedProgress: Index | null = null;
   #progressTimer: TimerHandle | null = null;
   /** Watches that have sent no events since the last periodic progress notification. */
-  readonly #quiet = new Set<NumberedWatch>();
-  #noticeTimer: TimerHandle | null = null;
+  readonly #idleWatches = new Set<NumberedWatch>();
+  #notificationTimer: TimerHandle | null = null;
   /** Memory reserved for sent batches of past events that the client has not read yet. */
-  readonly #unread: CatchUpBudget;
+  readonly #unreadBudget: CatchUpBudget;
 
   constructor(client: EtcdClient, responses: ResponseStream<WatchResponse>) {
     this.#client = client;
-    this.#unread = new CatchUpBudget(client.node);
+    this.#unreadBudget = new CatchUpBudget(client.node);
     this.#responses = responses;
   }
 
@@ -133,19 +133,19 @@ class WatchStream implements RequestStream<WatchRequest> {
   cancelled(): void {
     for (const numbered of this.#watches.values()) {
       numbered.watch.close();
-      numbered.missed.free();
+      numbered.catchUpBudget.free();
     }
     this.#watches.clear();
-    this.#unread.free();
+    this.#unreadBudget.free();
     this.#waiting = [];
     const { clock } = this.#client.node;
     if (this.#progressTimer !== null) clock.clearTimer(this.#progressTimer);
-    if (this.#noticeTimer !== null) clock.clearTimer(this.#noticeTimer);
+    if (this.#notificationTimer !== null) clock.clearTimer(this.#notificationTimer);
   }
 
   /** Only releases memory. The node polls `takesMore` to resume the watches. */
   drained(): void {
-    this.#unread.free();
+    this.#unreadBudget.free();
   }
 
   #end(error: EtcdError): void {
@@ -182,7 +182,7 @@ class WatchStream implements RequestStream<WatchRequest> {
     };
     const client = this.#client;
     const responses = this.#responses;
-    const missed = new CatchUpBudget(client.node);
+    const catchUpBudget = new CatchUpBudget(client.node);
     const watch: ResumingWatch = new ResumingWatch(client, wanted, {
       get takesMore() {
         return responses.takesMore && mayHold(client, watch);
@@ -191,18 +191,18 @@ class WatchStream implements RequestStream<WatchRequest> {
       batchBytesMax: request.fragment
         ? WATCH_MISSED_BYTES_MAX
         : Math.min(WATCH_MISSED_BYTES_MAX, responses.messageBytesMax),
-      mayBatch: (bytes) => missed.reserve(bytes),
+      mayBatch: (bytes) => catchUpBudget.reserve(bytes),
       begun: (revision) => this.#begun(numbered, revision),
       changed: (changes) => this.#changed(numbered, changes),
       compacted: (keptFrom) => this.#compacted(numbered, keptFrom),
       refused: (error) => this.#refused(numbered, error),
     });
-    const numbered = { id, request, watch, missed };
+    const numbered = { id, request, watch, catchUpBudget };
     this.#watches.set(id, numbered);
     this.#starting = numbered;
     if (request.progressNotify) {
-      this.#quiet.add(numbered);
-      this.#armNotices();
+      this.#idleWatches.add(numbered);
+      this.#armNotifications();
     }
     watch.begin();
   }
@@ -226,9 +226,9 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   #forget(watch: NumberedWatch): void {
-    watch.missed.free();
+    watch.catchUpBudget.free();
     this.#watches.delete(watch.id);
-    this.#quiet.delete(watch);
+    this.#idleWatches.delete(watch);
   }
 
   #begun(watch: NumberedWatch, revision: Index): void {
@@ -239,7 +239,7 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   #changed(watch: NumberedWatch, changes: readonly KvChange[]): void {
-    this.#quiet.delete(watch);
+    this.#idleWatches.delete(watch);
     const { id: watchId, request } = watch;
     const { revision } = changes.at(-1)!;
     const parts = request.fragment ? fragmentsOf(changes) : [changes];
@@ -247,7 +247,7 @@ class WatchStream implements RequestStream<WatchRequest> {
       const events = new WatchEvents(part, this.#client.node.leaseIds);
       this.#send({ watchId, fragment: index < parts.length - 1 }, revision, events);
     }
-    watch.missed.free(this.#responses.takesMore ? undefined : this.#unread);
+    watch.catchUpBudget.free(this.#responses.takesMore ? undefined : this.#unreadBudget);
   }
 
   #compacted(watch: NumberedWatch, compactRevision: Index): void {
@@ -308,16 +308,16 @@ class WatchStream implements RequestStream<WatchRequest> {
     for (const watchId of ids) this.#send({ watchId }, revision);
   }
 
-  #armNotices(): void {
+  #armNotifications(): void {
     const { clock, watchProgressMs } = this.#client.node;
-    this.#noticeTimer ??= clock.setTimer(() => {
-      this.#noticeTimer = null;
+    this.#notificationTimer ??= clock.setTimer(() => {
+      this.#notificationTimer = null;
       for (const numbered of [...this.#watches.values()]) {
         const { id: watchId, request, watch } = numbered;
         if (!request.progressNotify) continue;
-        this.#armNotices();
-        const isQuiet = this.#quiet.has(numbered);
-        this.#quiet.add(numbered);
+        this.#armNotifications();
+        const isQuiet = this.#idleWatches.has(numbered);
+        this.#idleWatches.add(numbered);
         // The client does not know the id of a starting watch yet.
         if (!isQuiet || numbered === this.#starting || !this.#responses.takesMore) continue;
         const revision = Math.min(watch.progress(), this.#client.node.lastChange);

@@ -122,7 +122,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (this.#isClosed) return;
     this.#isStopping = true;
     const exchange = this.#exchange;
-    if (exchange === null || exchange.state === "is over") this.#close();
+    if (exchange === null || exchange.state === "finished") this.#close();
     else exchange.stop();
   }
 
@@ -136,8 +136,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
       // 15.5.9).
       if (exchange === null) {
         new Http1Exchange(this, UNREADABLE).respondError(408, reason);
-      } else if (exchange.state === "is over") this.#close();
-      else if (exchange.isEndless) exchange.refuse(reason);
+      } else if (exchange.state === "finished") this.#close();
+      else if (exchange.isLongLived) exchange.refuse(reason);
     }, STOP_GRACE_MS);
   }
 
@@ -145,8 +145,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (this.#isClosed) return;
     this.dismissSoon();
     const exchange = this.#exchange;
-    if (exchange === null || exchange.state === "is over") this.#close();
-    else if (exchange.isEndless || !this.#isComplete) exchange.refuse(reason);
+    if (exchange === null || exchange.state === "finished") this.#close();
+    else if (exchange.isLongLived || !this.#isComplete) exchange.refuse(reason);
   }
 
   dismissSoon(): void {
@@ -196,7 +196,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (part === "end") {
       this.#isComplete = true;
       this.#exchange!.ended();
-      if (this.#exchange!.state === "is over") this.#exchange = null;
+      if (this.#exchange!.state === "finished") this.#exchange = null;
     } else if (part instanceof Uint8Array) this.#exchange!.received(part);
     else {
       this.#isComplete = false;
@@ -209,7 +209,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   /** Repeats, because a handler can mark its request as endless at any time. */
   #checkHalfClosed(): void {
     if (this.#exchange !== null) this.#exchange.isAbandoned = true;
-    if (this.#exchange?.isEndless) this.#exchange.halfClosed();
+    if (this.#exchange?.isLongLived) this.#exchange.halfClosed();
     if (this.#isClosed) return;
     const { clock } = this.#options;
     this.#halfClosedTimer = clock.setTimer(() => this.#checkHalfClosed(), HALF_CLOSED_CHECK_MS);
@@ -241,7 +241,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (this.#isClosed) return;
     this.#fault = message;
     const exchange = this.#exchange;
-    const hasResponse = exchange !== null && exchange.state !== "waits";
+    const hasResponse = exchange !== null && exchange.state !== "pending";
     exchange?.cancelled(message);
     if (hasResponse) this.#close();
     else new Http1Exchange(this, UNREADABLE).respondError(status, message);

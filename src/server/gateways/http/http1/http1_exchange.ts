@@ -58,7 +58,7 @@ interface HeadStart {
 const headStarts = new Map<number, HeadStart>();
 
 /** A response is also over if the client has disconnected. */
-type ResponseState = "waits" | "goes on" | "is over";
+type ResponseState = "pending" | "streaming" | "finished";
 
 export interface ExchangeOwner {
   readonly client: HttpClient;
@@ -77,7 +77,7 @@ export class Http1Exchange implements HttpExchange {
   readonly method: string;
   readonly path: string;
   readonly query: string;
-  isEndless = false;
+  isLongLived = false;
   readonly #owner: ExchangeOwner;
   readonly #head: RequestHead;
   readonly #builder: ByteBuilder;
@@ -85,7 +85,7 @@ export class Http1Exchange implements HttpExchange {
   #listener: ExchangeListener = NO_LISTENER;
   /** True if the client has disconnected or closed its sending side, which look the same. */
   isAbandoned = false;
-  #state: ResponseState = "waits";
+  #state: ResponseState = "pending";
   #endsConnection = false;
   #moreHeaders: Readonly<Record<string, string>> = {};
   #fixedLines = "";
@@ -144,7 +144,7 @@ export class Http1Exchange implements HttpExchange {
 
   /** Does nothing if a response has already started. */
   respond(status: number, contentType: string, body: ResponseBody): void {
-    if (this.#state !== "waits") return;
+    if (this.#state !== "pending") return;
     const chunks = bodyChunks(body);
     this.#appendHead(status, contentType, `content-length: ${lengthOf(chunks)}`);
     if (this.method !== "HEAD") {
@@ -164,8 +164,8 @@ export class Http1Exchange implements HttpExchange {
   }
 
   begin(status: number, contentType: string): void {
-    if (this.#state !== "waits") return;
-    this.#state = "goes on";
+    if (this.#state !== "pending") return;
+    this.#state = "streaming";
     this.#appendHead(status, contentType, "transfer-encoding: chunked");
     this.#owner.flush();
   }
@@ -173,7 +173,7 @@ export class Http1Exchange implements HttpExchange {
   write(chunk: string | Uint8Array): void {
     const bytes = toBytes(chunk);
     // A zero-length chunk would end a chunked response.
-    if (this.#state !== "goes on" || this.method === "HEAD" || bytes.length === 0) return;
+    if (this.#state !== "streaming" || this.method === "HEAD" || bytes.length === 0) return;
     if (!this.#head.isHttp10) {
       this.#builder.append(encoder.encode(`${bytes.length.toString(16)}\r\n`));
     }
@@ -183,14 +183,14 @@ export class Http1Exchange implements HttpExchange {
   }
 
   end(): void {
-    if (this.#state !== "goes on") return;
+    if (this.#state !== "streaming") return;
     if (!this.#head.isHttp10 && this.method !== "HEAD") this.#builder.append(LAST_CHUNK);
     this.#finish();
   }
 
   /** Ends a streaming response after a delay, unless it is cancelled earlier. */
   endAfter(delayMs: number): void {
-    if (this.#state !== "goes on") return;
+    if (this.#state !== "streaming") return;
     const { clock } = this.#owner;
     const timer = clock.setTimer(() => this.end(), delayMs);
     this.listen({ cancelled: () => clock.clearTimer(timer), drained: () => {} });
@@ -202,7 +202,7 @@ export class Http1Exchange implements HttpExchange {
 
   received(bytes: Uint8Array): void {
     // After the response has finished, no handler will read the body.
-    if (this.#state !== "is over") this.#body.push(bytes);
+    if (this.#state !== "finished") this.#body.push(bytes);
   }
 
   ended(): void {
@@ -211,7 +211,7 @@ export class Http1Exchange implements HttpExchange {
 
   /** Called at node shutdown. Ends the response if it is streaming. */
   stop(): void {
-    if (this.#state !== "goes on") return;
+    if (this.#state !== "streaming") return;
     this.end();
     this.#listener.cancelled();
   }
@@ -225,7 +225,7 @@ export class Http1Exchange implements HttpExchange {
     this.#listener.cancelled();
   }
 
-  /** See `isEndless` and `filler`. */
+  /** See `isLongLived` and `filler`. */
   halfClosed(): void {
     const { filler, halfClosed } = this.#listener;
     if (halfClosed !== undefined) halfClosed();
@@ -237,13 +237,13 @@ export class Http1Exchange implements HttpExchange {
   cancelled(reason: string): void {
     this.isAbandoned = true;
     this.#body.fail(reason);
-    if (this.#state === "is over") return;
-    this.#state = "is over";
+    if (this.#state === "finished") return;
+    this.#state = "finished";
     this.#listener.cancelled();
   }
 
   drained(): void {
-    if (this.#state !== "is over") this.#listener.drained();
+    if (this.#state !== "finished") this.#listener.drained();
   }
 
   #headStart(status: number, contentType: string): Uint8Array {
@@ -268,7 +268,7 @@ export class Http1Exchange implements HttpExchange {
     this.#builder.append(this.#headStart(status, contentType));
     let head = "";
     // HTTP/1.0 has no chunked encoding, so a streaming response ends by closing the connection.
-    const endsByClosing = isHttp10 && this.#state === "goes on";
+    const endsByClosing = isHttp10 && this.#state === "streaming";
     // The length in a 304 response would describe the omitted body.
     if (!endsByClosing && status !== 304) head += `${length}\r\n`;
     const more = this.#moreHeaders;
@@ -288,7 +288,7 @@ export class Http1Exchange implements HttpExchange {
   }
 
   #finish(): void {
-    this.#state = "is over";
+    this.#state = "finished";
     this.#owner.flush();
     this.#owner.responded(this);
   }

@@ -39,7 +39,7 @@ export class FlowControl<Stream extends ReceiveState> {
   readonly #streams: { values(): readonly Stream[] };
   /** The callback must end the stream. */
   readonly #refuse: (stream: Stream, reason: string) => void;
-  readonly #wide = new Set<Stream>();
+  readonly #largeWindowStreams = new Set<Stream>();
   readonly #waiting = new Set<Stream>();
   /** Bytes received since the last WINDOW_UPDATE for the connection. */
   #receivedBytes = 0;
@@ -66,7 +66,7 @@ export class FlowControl<Stream extends ReceiveState> {
   /** Must be called for every DATA frame, including those of closed streams. */
   receive(frameBytes: number): void {
     this.#receivedBytes += frameBytes;
-    if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#widen();
+    if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#grantLargeWindow();
   }
 
   /** Counts body or header bytes that stay in memory until the response. */
@@ -80,11 +80,13 @@ export class FlowControl<Stream extends ReceiveState> {
    */
   replenish(stream: Stream): void {
     if (stream.receiveWindow >= stream.windowBytes / 2) return;
-    if (!this.#wide.has(stream) && this.#wide.size === WIDE_STREAMS_MAX) {
+    if (
+      !this.#largeWindowStreams.has(stream) && this.#largeWindowStreams.size === WIDE_STREAMS_MAX
+    ) {
       this.#waiting.add(stream);
       return;
     }
-    this.#wide.add(stream);
+    this.#largeWindowStreams.add(stream);
     const more = STREAM_WINDOW_BYTES - stream.receiveWindow;
     this.#sender.sendNumber(FrameType.windowUpdate, stream.id, more);
     stream.receiveWindow = STREAM_WINDOW_BYTES;
@@ -93,7 +95,7 @@ export class FlowControl<Stream extends ReceiveState> {
 
   /** Passes the stream's large window to the next waiting stream. */
   pass(stream: Stream): void {
-    if (!this.#wide.delete(stream)) return;
+    if (!this.#largeWindowStreams.delete(stream)) return;
     for (const next of this.#waiting) {
       this.#waiting.delete(next);
       return this.replenish(next);
@@ -105,7 +107,7 @@ export class FlowControl<Stream extends ReceiveState> {
     this.#heldBytes += keptBytes - stream.heldBytes;
     stream.heldBytes = keptBytes;
     this.pass(stream);
-    if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#widen();
+    if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#grantLargeWindow();
   }
 
   forget(stream: Stream): void {
@@ -113,7 +115,7 @@ export class FlowControl<Stream extends ReceiveState> {
     this.release(stream);
   }
 
-  #widen(): void {
+  #grantLargeWindow(): void {
     if (this.#heldBytes > CLIENT_REQUEST_BYTES_MAX) return this.#shedLoad();
     this.#sender.sendNumber(FrameType.windowUpdate, 0, this.#receivedBytes);
     this.#receivedBytes = 0;

@@ -137,12 +137,12 @@ function lengthOf(bytes: Uint8Array, at: number): number {
 /** The constraints on a frame type that do not depend on earlier frames (RFC 9113, section 6). */
 interface Rule {
   /** False if the frame must belong to the connection (stream 0). Null if both are allowed. */
-  readonly isOfStream: boolean | null;
+  readonly requiresStream: boolean | null;
   readonly fits: (bytes: number) => boolean;
 }
 
-const ofStream = (fits: Rule["fits"]): Rule => ({ isOfStream: true, fits });
-const ofConnection = (fits: Rule["fits"]): Rule => ({ isOfStream: false, fits });
+const ofStream = (fits: Rule["fits"]): Rule => ({ requiresStream: true, fits });
+const ofConnection = (fits: Rule["fits"]): Rule => ({ requiresStream: false, fits });
 const anyBytes = (): boolean => true;
 
 const rules: Readonly<Record<number, Rule>> = {
@@ -153,7 +153,7 @@ const rules: Readonly<Record<number, Rule>> = {
   [FrameType.settings]: ofConnection((bytes) => bytes % 6 === 0),
   [FrameType.ping]: ofConnection((bytes) => bytes === 8),
   [FrameType.goAway]: ofConnection((bytes) => bytes >= 8),
-  [FrameType.windowUpdate]: { isOfStream: null, fits: (bytes) => bytes === 4 },
+  [FrameType.windowUpdate]: { requiresStream: null, fits: (bytes) => bytes === 4 },
   [FrameType.continuation]: ofStream(anyBytes),
 };
 
@@ -164,7 +164,7 @@ export function checkFrame({ type, streamId, start, end }: Frame): void {
   }
   const rule = rules[type];
   if (rule === undefined) return;
-  if (rule.isOfStream !== null && rule.isOfStream !== (streamId !== 0)) {
+  if (rule.requiresStream !== null && rule.requiresStream !== (streamId !== 0)) {
     throw protocolError(`A frame of type ${type} is not allowed on stream ${streamId}`);
   }
   if (!rule.fits(end - start)) {

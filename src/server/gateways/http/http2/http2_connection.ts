@@ -94,8 +94,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #lastStreamId = 0;
   #partialHeaders: PartialHeaders | null = null;
   /** The idle frames counted against the limit, and the time when they last exceeded it. */
-  #idleCount = 0;
-  #tooIdleAtMs: number;
+  #idleFrameCount = 0;
+  #idleLimitExceededAtMs: number;
   #isStopping = false;
   /**
    * Set while the connection is being drained. The timer limits the wait for the PING
@@ -114,7 +114,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.client = { remoteAddress, certificate };
     this.sender = new Http2Sender(stream, clock, (isFull) => this.#fullChanged(isFull));
     this.#deadlines = new StreamDeadlines(clock, this.#streams);
-    this.#tooIdleAtMs = clock.nowMs();
+    this.#idleLimitExceededAtMs = clock.nowMs();
     this.#timer = clock.setTimer(() => this.#checkHandshake(), HANDSHAKE_TIMEOUT_MS);
     this.#sendSettings();
     this.#flow = new FlowControl(this.sender, this.#streams, (refused, reason) => {
@@ -201,7 +201,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     // Send GOAWAY before ending any stream, so that the client retries on another connection.
     this.#sendGoAway(ErrorCode.noError, reason);
     for (const stream of [...this.#streams.values()]) {
-      if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, reason);
+      if (stream.isLongLived) stream.refuse(GRPC_STATUS.unavailable, reason);
       else if (!stream.hasEnded && !stream.hasMessage && !stream.isFinished) {
         // REFUSED_STREAM guarantees that the request was not processed, so the client can retry it.
         this.sender.reset(stream.id, ErrorCode.refusedStream);
@@ -222,7 +222,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   responded(stream: Http2Stream): void {
     // The response is complete, so the client can stop sending the rest of the request.
     if (!stream.hasEnded) this.sender.reset(stream.id, ErrorCode.noError);
-    this.#idleCount = Math.max(0, this.#idleCount - IDLE_FRAMES_PER_CALL);
+    this.#idleFrameCount = Math.max(0, this.#idleFrameCount - IDLE_FRAMES_PER_CALL);
     this.#forget(stream);
     if (this.#isStopping) this.#closeIfDone();
   }
@@ -299,7 +299,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       case FrameType.windowUpdate:
         return this.#onWindowUpdate(frame);
       default:
-        return this.#countIdle();
+        return this.#countIdleFrame();
     }
   }
 
@@ -311,7 +311,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const stream = this.#streams.get(frame.streamId);
     const isEnd = (frame.flags & Flag.endStream) !== 0;
     // Data for a closed stream is not an error, because it may have been in flight.
-    if (stream === null || (bodyBytes === 0 && !isEnd)) this.#countIdle();
+    if (stream === null || (bodyBytes === 0 && !isEnd)) this.#countIdleFrame();
     if (stream === null) return;
     if (stream.hasEnded) return this.#reset(frame.streamId, ErrorCode.streamClosed);
     stream.hasEnded = isEnd;
@@ -343,7 +343,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
         `The header block of stream ${partial.streamId} continues on stream ${streamId}`,
       );
     }
-    this.#countIdle();
+    this.#countIdleFrame();
     partial.chunks.push(bytes.slice(start, end));
     partial.bytes += end - start;
     if (partial.bytes > HTTP_HEADERS_BYTES_MAX) {
@@ -361,7 +361,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const stream = this.#streams.get(id);
     if (stream === null) {
       // Trailers may have been in flight when the stream closed, so they are ignored.
-      this.#countIdle();
+      this.#countIdleFrame();
       if (areTrailers(block.headers)) return;
       throw protocolError(`Stream id ${id} is not higher than the earlier stream ids`);
     }
@@ -399,7 +399,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   #refuseHeaders(id: number, isEnd: boolean, { bytes }: ReadBlock["headers"]): void {
-    this.#countIdle();
+    this.#countIdleFrame();
     this.#report("http_headers", `The request headers are too large: ${bytes} bytes`);
     this.sender.beginHeaders();
     this.sender.headers.writeHttpStart(431, "", null);
@@ -408,20 +408,20 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   #onReset(id: number): void {
-    this.#countIdle();
+    this.#countIdleFrame();
     const stream = this.#streams.get(id);
     if (stream !== null) this.#cancel(stream);
   }
 
   #onPing({ flags, bytes, start, end }: Frame): void {
-    this.#countIdle();
+    this.#countIdleFrame();
     if ((flags & Flag.ack) !== 0) return this.#finishDrain();
     const at = this.sender.frame(FrameType.ping, Flag.ack, 0, end - start);
     this.sender.bytes.set(bytes.subarray(start, end), at);
   }
 
   #onSettings({ flags, bytes, start, end }: Frame): void {
-    this.#countIdle();
+    this.#countIdleFrame();
     if (!this.#hasSettings) {
       this.#hasSettings = true;
       this.#options.clock.clearTimer(this.#timer);
@@ -460,7 +460,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const change = bytes - this.initialWindow;
     this.initialWindow = bytes;
     const areValid = [...this.#streams.values()].every((stream) =>
-      this.sender.widenStream(stream, change)
+      this.sender.increaseStreamWindow(stream, change)
     );
     if (areValid && bytes <= WINDOW_BYTES_MAX) return;
     throw new Http2Error(ErrorCode.flowControl, `Invalid initial window size of ${bytes} bytes`);
@@ -469,19 +469,21 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #onWindowUpdate({ streamId, bytes, start }: Frame): void {
     const more = getUint32BigEndian(bytes, start) & WINDOW_BYTES_MAX;
     const stream = this.#streams.get(streamId);
-    if (!this.sender.spendCredit()) this.#countIdle();
+    if (!this.sender.spendCredit()) this.#countIdleFrame();
     if (streamId === 0) {
-      if (more > 0 && this.sender.widen(more)) return;
+      if (more > 0 && this.sender.increaseWindow(more)) return;
       const code = more === 0 ? ErrorCode.protocol : ErrorCode.flowControl;
       throw new Http2Error(code, `Invalid connection window increment of ${more}`);
     }
     if (stream === null) return;
     if (more === 0) this.#reset(streamId, ErrorCode.protocol);
-    else if (!this.sender.widenStream(stream, more)) this.#reset(streamId, ErrorCode.flowControl);
+    else if (!this.sender.increaseStreamWindow(stream, more)) {
+      this.#reset(streamId, ErrorCode.flowControl);
+    }
   }
 
   #reset(id: number, code: ErrorCode): void {
-    this.#countIdle();
+    this.#countIdleFrame();
     this.sender.reset(id, code);
     const stream = this.#streams.get(id);
     if (stream !== null) this.#cancel(stream);
@@ -505,14 +507,14 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
    * Rate-limits frames that advance no request, such as PING, SETTINGS and RST_STREAM. A client
    * could otherwise flood the server with them.
    */
-  #countIdle(): void {
-    this.#idleCount += 1;
-    if (this.#idleCount <= HTTP_IDLE_FRAMES_MAX) return;
+  #countIdleFrame(): void {
+    this.#idleFrameCount += 1;
+    if (this.#idleFrameCount <= HTTP_IDLE_FRAMES_MAX) return;
     const { nowMs } = this;
-    const regained = (nowMs - this.#tooIdleAtMs) * HTTP_IDLE_FRAMES_PER_MS;
-    this.#tooIdleAtMs = nowMs;
-    this.#idleCount = Math.max(0, this.#idleCount - Math.floor(regained));
-    if (this.#idleCount <= HTTP_IDLE_FRAMES_MAX) return;
+    const regained = (nowMs - this.#idleLimitExceededAtMs) * HTTP_IDLE_FRAMES_PER_MS;
+    this.#idleLimitExceededAtMs = nowMs;
+    this.#idleFrameCount = Math.max(0, this.#idleFrameCount - Math.floor(regained));
+    if (this.#idleFrameCount <= HTTP_IDLE_FRAMES_MAX) return;
     const reason =
       `The client sent a burst of more than ${HTTP_IDLE_FRAMES_MAX} frames without a request`;
     throw new Http2Error(ErrorCode.enhanceYourCalm, reason, "http_idle_frames");
@@ -538,7 +540,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#isStopping = true;
     this.#sendGoAway(ErrorCode.noError, "");
     for (const stream of this.#streams.values()) {
-      if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, this.#draining.reason);
+      if (stream.isLongLived) stream.refuse(GRPC_STATUS.unavailable, this.#draining.reason);
     }
     this.#closeIfDone();
   }

@@ -197,14 +197,14 @@ export class Http2Sender {
   }
 
   /** Returns false if the connection's window exceeds the protocol's maximum. */
-  widen(bytes: number): boolean {
+  increaseWindow(bytes: number): boolean {
     this.#window += bytes;
     this.#pump();
     return this.#window <= WINDOW_BYTES_MAX;
   }
 
   /** `bytes` may be negative. Returns false if the window exceeds the protocol's maximum. */
-  widenStream(stream: SendState, bytes: number): boolean {
+  increaseStreamWindow(stream: SendState, bytes: number): boolean {
     stream.sendWindow += bytes;
     if (stream.sendWindow <= 0) this.#ready.delete(stream);
     else if (stream.queuedBytes > 0) {

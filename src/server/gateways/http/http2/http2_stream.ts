@@ -53,7 +53,7 @@ export abstract class Http2Stream implements SendState, ReceiveState {
   hasEnded = false;
   /** True if the handler has received a gRPC message. */
   hasMessage = false;
-  isEndless = false;
+  isLongLived = false;
   /** True if the server has finished the response. Part of it may still be in the send queue. */
   isFinished = false;
   protected readonly owner: StreamOwner;

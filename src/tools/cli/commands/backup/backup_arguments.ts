@@ -8,7 +8,10 @@ import { NetworkError } from "../../../../base/runtime/runtime.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 
 export const destArgument = settings({
-  place: text({ placeholder: "DIR|URL", summary: "An existing directory, or s3://BUCKET/PREFIX" }),
+  destination: text({
+    placeholder: "DIR|URL",
+    summary: "An existing directory, or s3://BUCKET/PREFIX",
+  }),
 });
 
 /** Gives a network error from the backup destination the exit code of an unreachable cluster. */

@@ -44,7 +44,7 @@ import { alignColumns } from "../../format/style.ts";
 
 /** A null `keep` retains all backups. */
 interface Target {
-  readonly place: Destination;
+  readonly destination: Destination;
   readonly keep: RetentionPolicy | null;
 }
 
@@ -54,7 +54,7 @@ function backupFields(backup: Backup): JsonObject {
   return { file, cluster, clusterId, number, time, index, bytes, verified: backup.isVerified };
 }
 
-function takenResult({ name }: Destination, backup: TakenBackup): CommandResult {
+function backupResult({ name }: Destination, backup: TakenBackup): CommandResult {
   const { bytes, index, file, checksum } = backup;
   return {
     document: { place: name, ...backupFields(backup), checksum },
@@ -92,11 +92,14 @@ async function sourceOf(context: CommandContext, cluster: Cluster): Promise<Back
   };
 }
 
-async function runOnce(context: CommandContext, { place, keep }: Target): Promise<CommandResult> {
+async function runOnce(
+  context: CommandContext,
+  { destination, keep }: Target,
+): Promise<CommandResult> {
   const runtime = await context.runtime();
   const stopping = new AbortController();
   const { signal } = stopping;
-  const visit = place.open(signal);
+  const visit = destination.open(signal);
   const source = await sourceOf(context, await context.cluster());
   const removed: string[] = [];
   const prune = (): Promise<void> =>
@@ -114,7 +117,7 @@ async function runOnce(context: CommandContext, { place, keep }: Target): Promis
     context.warn(`warning: old backups were not deleted: ${reasonOf(error)}`);
   const work = async (): Promise<CommandResult> => {
     const earlier = await listBackups(visit, source.clusterName);
-    context.waitsFor("the backup", "it is being written, then read back for verification");
+    context.reportWaiting("the backup", "it is being written, then read back for verification");
     const backup = await takeBackup(visit, {
       runtime,
       source,
@@ -123,7 +126,7 @@ async function runOnce(context: CommandContext, { place, keep }: Target): Promis
       prune,
       pruneSkipped,
     });
-    const { document, text } = takenResult(place, backup);
+    const { document, text } = backupResult(destination, backup);
     const lines = [text, ...removed.map((file) => `removed ${file}`)];
     return { document: { ...document, removed }, text: lines.join("\n") };
   };
@@ -132,12 +135,12 @@ async function runOnce(context: CommandContext, { place, keep }: Target): Promis
 
 async function runOnSchedule(
   context: CommandContext,
-  { place, keep, everyMs }: Target & { readonly everyMs: number },
+  { destination, keep, everyMs }: Target & { readonly everyMs: number },
 ): Promise<void> {
   const runtime = await context.runtime();
   const stopping = new AbortController();
   // Fail immediately if the destination is misconfigured. Network errors may be temporary.
-  await place.open(stopping.signal).list(prefixOf("")).catch((error) => {
+  await destination.open(stopping.signal).list(prefixOf("")).catch((error) => {
     if (!(error instanceof NetworkError)) throw error;
   });
   let cluster = await connectCluster({ runtime, ...context.reach });
@@ -148,11 +151,11 @@ async function runOnSchedule(
   const warn = logTo(context.warn);
   const keeper = new BackupKeeper({
     runtime,
-    place,
+    destination,
     everyMs,
     keep,
     logger: { debug: () => {}, info: logTo(context.info), warn, error: warn },
-    writes: () => true,
+    isWriter: () => true,
     source: () =>
       sourceOf(context, cluster).catch(async (error) => {
         // A client is pinned to the first cluster id that it sees, and a restore changes the id.
@@ -160,14 +163,16 @@ async function runOnSchedule(
         cluster = await connectCluster({ runtime, ...context.reach });
         throw error;
       }),
-    taken: (backup) => void context.print(takenResult(place, backup)).catch(() => {}),
+    onBackup: (backup) => void context.print(backupResult(destination, backup)).catch(() => {}),
   });
   const release = onStopSignals(context, () => {
     stopping.abort();
     cluster.close();
   });
   context.info(
-    `writing a backup to ${place.name} every ${formatDuration(everyMs)}; press Ctrl-C to stop`,
+    `writing a backup to ${destination.name} every ${
+      formatDuration(everyMs)
+    }; press Ctrl-C to stop`,
   );
   await keeper.run(stopping.signal).finally(release);
   cluster.close();
@@ -175,7 +180,7 @@ async function runOnSchedule(
 
 export const backupRun = declareCommand({
   name: "backup run",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Back up to a directory or S3, once or on a schedule",
   description: "Each backup is a snapshot file, in the format of raft snapshot save. The command " +
     "reads it back, and writes a .verified file next to it if every byte is correct.\n\n" +
@@ -194,7 +199,7 @@ export const backupRun = declareCommand({
     "raft backup run s3://backups/raft --s3-endpoint https://s3.example --s3-region us-east-1":
       "back up to S3, with RAFT_S3_ACCESS_KEY_ID and RAFT_S3_SECRET_ACCESS_KEY set",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: destArgument,
   options: settings({
     everyMs: optional(duration({
@@ -208,11 +213,11 @@ export const backupRun = declareCommand({
     ),
     ...storeSettings,
   }),
-  async run(context, { arguments: { place: named }, options: values }) {
+  async run(context, { arguments: { destination: pathOrUrl }, options: values }) {
     const { everyMs, keep = null } = values;
-    const place = await openDestination(context, { named, values });
-    if (everyMs === undefined) return await runOnce(context, { place, keep });
-    await runOnSchedule(context, { place, keep, everyMs });
+    const destination = await openDestination(context, { pathOrUrl, values });
+    if (everyMs === undefined) return await runOnce(context, { destination, keep });
+    await runOnSchedule(context, { destination, keep, everyMs });
     return { document: { stopped: true }, isPrinted: true };
   },
 });
@@ -222,13 +227,13 @@ export const backupRun = declareCommand({
  */
 async function findLatest(
   context: CommandContext,
-  place: Destination,
+  destination: Destination,
   clusterNames: readonly string[],
 ): Promise<{ latest: Set<string>; labels: Map<string, "retired" | "held" | "ambiguous"> }> {
   const files = new Set<string>();
   const labels = new Map<string, "retired" | "held" | "ambiguous">();
   for (const clusterName of clusterNames) {
-    const histories = await readHistories(place.open(context.signal), clusterName);
+    const histories = await readHistories(destination.open(context.signal), clusterName);
     for (const one of histories) {
       if (one.isRetired) labels.set(one.clusterId, "retired");
       else if (holdersOf(one, histories).length > 0) labels.set(one.clusterId, "held");
@@ -237,7 +242,7 @@ async function findLatest(
     if (latest.kind === "backup") files.add(latest.backup.file);
     if (latest.kind !== "ambiguous") continue;
     for (const clusterId of latest.clusterIds) labels.set(clusterId, "ambiguous");
-    context.warn(`warning: ${ambiguityAdvice(place.name, latest.clusterIds)}`);
+    context.warn(`warning: ${ambiguityAdvice(destination.name, latest.clusterIds)}`);
   }
   return { latest: files, labels };
 }
@@ -254,17 +259,17 @@ export const backupLs = declareCommand({
   },
   arguments: destArgument,
   options: settings(storeSettings),
-  async run(context, { arguments: { place: named }, options: values }) {
-    const place = await openDestination(context, { named, values });
+  async run(context, { arguments: { destination: pathOrUrl }, options: values }) {
+    const destination = await openDestination(context, { pathOrUrl, values });
     const { cluster } = context.globals;
     const prefix = cluster === undefined ? "" : prefixOf(cluster);
-    const all = backupsOf(await place.open(context.signal).list(prefix).catch(explainOutage));
+    const all = backupsOf(await destination.open(context.signal).list(prefix).catch(explainOutage));
     const ofEach = [...new Set(all.map(({ clusterName }) => clusterName))]
       .sort((a, b) => a < b ? -1 : 1)
       .map((name) => all.filter(({ clusterName }) => clusterName === name));
     const { latest, labels } = await findLatest(
       context,
-      place,
+      destination,
       ofEach.map((one) => one[0]!.clusterName),
     )
       .catch(explainOutage);
@@ -286,7 +291,7 @@ export const backupLs = declareCommand({
     const whose = cluster === undefined ? "" : ` of cluster "${cluster}"`;
     return {
       document: {
-        place: place.name,
+        place: destination.name,
         backups: backups.map((one) => ({
           ...backupFields(one),
           latest: latest.has(one.file),
@@ -294,7 +299,7 @@ export const backupLs = declareCommand({
         })),
       },
       text: rows.length === 0
-        ? `no backups${whose} at ${place.name}`
+        ? `no backups${whose} at ${destination.name}`
         : alignColumns([columns.map((column) => column.toUpperCase()), ...rows]),
       table: { columns, rows },
     };
@@ -303,7 +308,7 @@ export const backupLs = declareCommand({
 
 export const backupRetire = declareCommand({
   name: "backup retire",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Exclude the backups of one cluster id from --restore latest",
   description: "Use this command if two clusters with the same name have written to one backup " +
     "destination. --restore latest then ignores the backups of the retired cluster, and the " +
@@ -321,9 +326,9 @@ export const backupRetire = declareCommand({
     }),
   }),
   options: settings(storeSettings),
-  async run(context, { arguments: { place: named, clusterId }, options: values }) {
-    const place = await openDestination(context, { named, values });
-    const visit = place.open(context.signal);
+  async run(context, { arguments: { destination: pathOrUrl, clusterId }, options: values }) {
+    const destination = await openDestination(context, { pathOrUrl, values });
+    const visit = destination.open(context.signal);
     const { cluster } = context.globals;
     const files = await visit.list(cluster === undefined ? "" : prefixOf(cluster))
       .catch(explainOutage);
@@ -331,15 +336,18 @@ export const backupRetire = declareCommand({
       (parseBackupName(name) ?? parseRecordName(name))?.clusterId === clusterId
     );
     if (found === undefined) {
-      throw new NotFoundError(`${place.name} has no files of a cluster with id "${clusterId}"`, {
-        fix: [`the file names contain the ids: raft backup ls ${shellQuote(place.name)}`],
-      });
+      throw new NotFoundError(
+        `${destination.name} has no files of a cluster with id "${clusterId}"`,
+        {
+          fix: [`the file names contain the ids: raft backup ls ${shellQuote(destination.name)}`],
+        },
+      );
     }
     const clusterName = clusterNameOf(found.name);
     await retireCluster(visit, { clusterName, clusterId }).catch(explainOutage);
     return {
-      document: { place: place.name, cluster: clusterName, clusterId, retired: true },
-      text: `retired cluster ${clusterId} at ${place.name}: --restore latest now skips its ` +
+      document: { place: destination.name, cluster: clusterName, clusterId, retired: true },
+      text: `retired cluster ${clusterId} at ${destination.name}: --restore latest now skips its ` +
         "backups, which were not deleted",
     };
   },

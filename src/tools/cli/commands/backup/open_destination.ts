@@ -23,8 +23,8 @@ const NO_SECRETS = "pass credentials with --s3-credentials FILE, or in RAFT_S3_A
   "RAFT_S3_SECRET_ACCESS_KEY";
 
 /** Returns false if the destination is a directory, and throws if it is invalid. */
-export function isBucket(named: string, { s3Endpoint, s3Region }: StoreValues): boolean {
-  const bucket = parseBucket(named, { endpoint: s3Endpoint, region: s3Region });
+export function isBucket(pathOrUrl: string, { s3Endpoint, s3Region }: StoreValues): boolean {
+  const bucket = parseBucket(pathOrUrl, { endpoint: s3Endpoint, region: s3Region });
   if (bucket === null || !("problem" in bucket)) return bucket !== null;
   switch (bucket.problem) {
     case "invalid_url":
@@ -52,18 +52,18 @@ export function isBucket(named: string, { s3Endpoint, s3Region }: StoreValues): 
 }
 
 interface NamedDestination {
-  readonly named: string;
+  readonly pathOrUrl: string;
   readonly values: StoreValues;
 }
 
 export async function locationOf(
   { host: { environment, files } }: Pick<CommandContext, "host">,
-  { named, values }: NamedDestination,
+  { pathOrUrl, values }: NamedDestination,
 ): Promise<BackupLocation> {
-  if (!isBucket(named, values)) {
+  if (!isBucket(pathOrUrl, values)) {
     // The shell does not expand `~` in an environment variable or a configuration file.
     const home = environment["HOME"];
-    return { destination: home ? named.replace(/^~(?=\/|$)/, () => home) : named };
+    return { destination: home ? pathOrUrl.replace(/^~(?=\/|$)/, () => home) : pathOrUrl };
   }
   const { credentialsOf, parseCredentials } = await import(
     "../../../../server/backup/s3_credentials.ts"
@@ -77,7 +77,7 @@ export async function locationOf(
   // Environment variables and pipes are read once.
   const credentials = path === undefined || await files.isStream(path) ? await read() : read;
   const s3 = { endpoint: s3Endpoint!, region: s3Region!, credentials, environment };
-  return { destination: named, s3 };
+  return { destination: pathOrUrl, s3 };
 }
 
 /** Does not access the destination yet. */

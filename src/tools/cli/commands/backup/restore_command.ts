@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { rivalsAdvice } from "../../../../server/backup/backup_advice.ts";
+import { notReplacedAdvice } from "../../../../server/backup/backup_advice.ts";
 import type { Backup } from "../../../../server/backup/backup_names.ts";
 import { chooseBackup, selectBackups } from "../../../../server/backup/choose_backup.ts";
 import { restoreManually } from "../../../../server/backup/manual_restore.ts";
@@ -25,7 +25,7 @@ import { openDestination } from "./open_destination.ts";
 
 export const backupRestore = declareCommand({
   name: "backup restore",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Create a new single-node cluster from a stored backup",
   description: "Verifies the latest backup, or the one named by --file, and creates a data " +
     "directory with its state. The new cluster keeps the name of the old one and gets a new " +
@@ -39,7 +39,7 @@ export const backupRestore = declareCommand({
     "raft backup restore /mnt/backups --file NAME --data new/1 --id 1":
       "restore an older backup; raft backup ls shows the names",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: destArgument,
   options: settings({
     file: optional(text({
@@ -52,18 +52,18 @@ export const backupRestore = declareCommand({
     above: aboveSetting,
     ...storeSettings,
   }),
-  async run(context, { arguments: { place: named }, options: values }) {
+  async run(context, { arguments: { destination: pathOrUrl }, options: values }) {
     const { file, data, id, above = 0 } = values;
     const { signal, globals: { cluster } } = context;
     const runtime = await context.runtime();
-    const place = await openDestination(context, { named, values });
-    const backup = await chooseBackup(place, { runtime, signal, clusterName: cluster, file })
+    const destination = await openDestination(context, { pathOrUrl, values });
+    const backup = await chooseBackup(destination, { runtime, signal, clusterName: cluster, file })
       .catch(explainOutage);
     const restored = await withProgress(
       context,
       "restoring",
       (progress) =>
-        restoreManually({ runtime, place, signal, dataPath: data }, {
+        restoreManually({ runtime, destination, signal, dataPath: data }, {
           backup,
           nodeId: id,
           above,
@@ -73,14 +73,16 @@ export const backupRestore = declareCommand({
         }),
     ).catch(explainOutage);
     const { oldAddresses, rivalIds } = restored;
-    if (rivalIds.length > 0) context.warn(`warning: ${rivalsAdvice(place.name, rivalIds)}`);
+    if (rivalIds.length > 0) {
+      context.warn(`warning: ${notReplacedAdvice(destination.name, rivalIds)}`);
+    }
     const { clusterName } = backup;
     const result = await restoredResult(runtime.files, { ...restored, id, data, clusterName });
     const time = new Date(backup.timeMs).toISOString();
     const known = oldAddresses.length === 0 ? "" : ` (last known: ${oldAddresses.join(", ")})`;
     return {
-      document: { ...result.document, place: place.name, file: backup.file, time },
-      text: [`restored the backup of ${time}: ${place.name}/${backup.file}`, ...result.text],
+      document: { ...result.document, place: destination.name, file: backup.file, time },
+      text: [`restored the backup of ${time}: ${destination.name}/${backup.file}`, ...result.text],
       notes: [
         `before you start this node, stop all nodes of the old cluster${known} and move their ` +
         "data directories away; otherwise two clusters accept writes",
@@ -96,7 +98,7 @@ interface Checked {
   readonly problem: BackupProblem | null;
 }
 
-function verifiedResult(place: string, checked: readonly Checked[]): CommandResult {
+function verifiedResult(destination: string, checked: readonly Checked[]): CommandResult {
   const problems = checked.flatMap(({ backup: { file }, problem }) =>
     problem === null ? [] : [{ file, ...problem }]
   );
@@ -105,10 +107,10 @@ function verifiedResult(place: string, checked: readonly Checked[]): CommandResu
   const lines = checked.map(({ backup: { file }, problem }) =>
     problem === null ? `ok      ${file}` : `FAILED  ${file}: ${problem.message}`
   );
-  const total = `checked ${counted(checked.length, "backup")} at ${place}: ` +
+  const total = `checked ${counted(checked.length, "backup")} at ${destination}: ` +
     (ok ? "no problems" : `${problems.length} failed`);
   return {
-    document: { ok, place, backups, problems },
+    document: { ok, place: destination, backups, problems },
     text: [...lines, total].join("\n"),
     exit: ok ? ExitCode.ok : ExitCode.badData,
   };
@@ -116,7 +118,7 @@ function verifiedResult(place: string, checked: readonly Checked[]): CommandResu
 
 export const backupVerify = declareCommand({
   name: "backup verify",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Check every byte of the backups in a directory or S3",
   description: "Reads each backup, and checks it against its own checksums, its name and its " +
     ".verified file. The command changes nothing and needs no running cluster.\n\nIt exits with " +
@@ -132,30 +134,30 @@ export const backupVerify = declareCommand({
     latest: toggle({ summary: "Check only the latest backup" }),
     ...storeSettings,
   }),
-  async run(context, { arguments: { place: named }, options: values }) {
+  async run(context, { arguments: { destination: pathOrUrl }, options: values }) {
     const { file, latest } = values;
     if (latest && file !== undefined) throw new UsageError("Cannot use --latest with --file");
     const { signal, globals: { cluster } } = context;
     const runtime = await context.runtime();
-    const place = await openDestination(context, { named, values });
+    const destination = await openDestination(context, { pathOrUrl, values });
     const selection = { runtime, signal, clusterName: cluster, file };
     const checked: Checked[] = [];
     await withProgress(context, "verifying", async (progress) => {
       const backups = latest
-        ? [await chooseBackup(place, selection)]
-        : await selectBackups(place, selection);
+        ? [await chooseBackup(destination, selection)]
+        : await selectBackups(destination, selection);
       const totalBytes = backups.reduce((sum, { bytes }) => sum + bytes, 0);
       let doneBytes = 0;
       for (const backup of backups) {
-        const verdict = await verifyStoredBackup(place.open(signal), backup, runtime.clock);
+        const verdict = await verifyStoredBackup(destination.open(signal), backup, runtime.clock);
         progress(doneBytes += backup.bytes, totalBytes);
         if (verdict === "removed") continue;
         checked.push({ backup, problem: verdict === "intact" ? null : verdict });
       }
     }).catch(explainOutage);
-    if (checked.length > 0) return verifiedResult(place.name, checked);
+    if (checked.length > 0) return verifiedResult(destination.name, checked);
     throw new NotFoundError(
-      `The selected backups were deleted from ${place.name} during the check`,
+      `The selected backups were deleted from ${destination.name} during the check`,
       { fix: ["retention may have replaced them with newer backups: run the command again"] },
     );
   },

@@ -228,7 +228,7 @@ async function deleteKey(
 
 export const del = declareCommand({
   name: "del",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Delete a key, or every key with a prefix",
   description: "Deleting a key that does not exist is not an error, so the command is safe to " +

@@ -63,7 +63,7 @@ function folderOf({ environment }: HostProcess): string | null {
 
 interface FoundFile {
   readonly path: string;
-  readonly madeAtMs: number;
+  readonly createdAtMs: number;
   readonly isPartial: boolean;
 }
 
@@ -76,7 +76,7 @@ export async function findDeletedFiles(
   const names = folder === null ? [] : await files.readDirectory(folder).catch(() => []);
   return names.filter((name) => NAME.test(name)).reverse().map((name) => ({
     path: `${folder}/${name}`,
-    madeAtMs: Date.parse(name.replace(NAME, "$1:$2:$3Z")),
+    createdAtMs: Date.parse(name.replace(NAME, "$1:$2:$3Z")),
     isPartial: name.endsWith(PARTIAL),
   }));
 }
@@ -114,8 +114,8 @@ export class DeletedFileWriter {
   ): Promise<DeletedFileWriter> {
     const { files, random } = await context.runtime();
     const now = new Date();
-    for (const { path, madeAtMs } of await findDeletedFiles(context)) {
-      const isOld = now.getTime() - madeAtMs > DELETED_FILE_DAYS * DAY_MS;
+    for (const { path, createdAtMs } of await findDeletedFiles(context)) {
+      const isOld = now.getTime() - createdAtMs > DELETED_FILE_DAYS * DAY_MS;
       // Another process may have removed the file first.
       if (isOld) await files.remove(path).catch(() => {});
     }

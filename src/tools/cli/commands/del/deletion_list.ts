@@ -46,7 +46,7 @@ type SavedFile = { readonly file: string; readonly savedAt: string; readonly und
 async function savedFiles(context: CommandContext, keys: KeySelector): Promise<SavedFile[]> {
   const clusterId = await clusterIdOf(context);
   const files: SavedFile[] = [];
-  for (const { path, madeAtMs, isPartial } of await findDeletedFiles(context)) {
+  for (const { path, createdAtMs, isPartial } of await findDeletedFiles(context)) {
     if (isPartial) continue;
     const header = await readHeader(context, path).catch(() => null);
     if (header?.clusterId !== clusterId) continue;
@@ -55,7 +55,7 @@ async function savedFiles(context: CommandContext, keys: KeySelector): Promise<S
     const undo = isWholeFile
       ? undoCommand(context, path)
       : undeleteCommand(context, { keys, flags: [flagWithValue("--file", path)] });
-    files.push({ file: path, savedAt: new Date(madeAtMs).toISOString(), undo });
+    files.push({ file: path, savedAt: new Date(createdAtMs).toISOString(), undo });
   }
   return files;
 }

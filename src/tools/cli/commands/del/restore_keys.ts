@@ -42,7 +42,7 @@ export interface KeyRestoreOptions {
   /**
    * True if the keys come from another cluster, whose lease ids and log time are not valid here.
    */
-  readonly isForeign: boolean;
+  readonly isFromOtherCluster: boolean;
   /** True to also restore keys that look like entries in a lock queue. */
   readonly withPlaces: boolean;
   readonly dryRun: boolean;
@@ -77,7 +77,7 @@ export class KeyRestorer {
   readonly #send: { readonly timeoutMs: number };
   #skipQueueCheck: boolean;
   /** The cluster's log time minus this process's clock. */
-  #aheadMs: Promise<number> | null = null;
+  #logTimeOffsetMs: Promise<number> | null = null;
 
   constructor(context: CommandContext, store: KeyValueAccess, options: KeyRestoreOptions) {
     this.#context = context;
@@ -118,13 +118,13 @@ export class KeyRestorer {
 
   async #restore(entry: KvCopiedEntry): Promise<Outcome> {
     const { key, value, leaseId, deadlineMs } = entry;
-    const { created, isForeign, dryRun } = this.#options;
+    const { created, isFromOtherCluster, dryRun } = this.#options;
     const store = this.#store;
     if (created.has(toByteString(key))) return "written";
-    if (isForeign && leaseId + deadlineMs > 0) return "ended";
+    if (isFromOtherCluster && leaseId + deadlineMs > 0) return "ended";
     let lifetime: { readonly lifetime?: KvLifetime } = {};
     if (deadlineMs > 0) {
-      const aheadMs = await (this.#aheadMs ??= this.#readClock(key));
+      const aheadMs = await (this.#logTimeOffsetMs ??= this.#readClock(key));
       const ttlMs = Math.ceil(deadlineMs - aheadMs - this.#context.host.nowMs());
       if (ttlMs <= 0) return "ended";
       lifetime = { lifetime: { type: "ttl", ttlMs } };

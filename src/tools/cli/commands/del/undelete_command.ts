@@ -46,15 +46,15 @@ interface Source extends KeyRestoreOptions {
   readonly count: number;
   readonly notes: readonly string[];
   /** Instructions for resuming after an interruption or a failure. */
-  readonly again: string;
+  readonly resumeHint: string;
 }
 
 async function restore(context: CommandContext, source: Source): Promise<CommandResult> {
-  const { entries, count, dryRun, again } = source;
+  const { entries, count, dryRun, resumeHint } = source;
   const work = new KeyRestorer(context, (await context.cluster()).keyValue, source);
   const show = (count: number): string => counted(count, "key");
   const release = onStopSignals(context, (signal) => {
-    if (!dryRun) context.warn(`interrupted before all keys were restored; ${again}`);
+    if (!dryRun) context.warn(`interrupted before all keys were restored; ${resumeHint}`);
     if (!context.isInShell) context.host.exitNow(signalExitCode(signal));
   });
   try {
@@ -71,7 +71,7 @@ async function restore(context: CommandContext, source: Source): Promise<Command
       exit: report.exit,
       applied: before > 0 ? "unknown" : report.applied,
       why: [...report.why, `restored before the failure: ${show(before)}`],
-      fix: [...report.fix, again],
+      fix: [...report.fix, resumeHint],
       isRetryable: report.retryable,
       cause,
     });
@@ -220,18 +220,18 @@ async function fromHistory(
   if (deletionCount > 1) {
     notes.push(`these keys are from ${deletionCount} separate deletions; to list them: ${listing}`);
   }
-  const again = file === null
+  const resumeHint = file === null
     ? "run the same command again to resume"
     : `resume with: ${undoCommand(context, file.path)}`;
   const source = {
     entries,
     count: entries.length,
     created,
-    isForeign: false,
+    isFromOtherCluster: false,
     withPlaces,
     dryRun,
     notes,
-    again,
+    resumeHint,
   };
   const result = await restore(context, source).catch(async (error) => {
     await file?.close();
@@ -250,8 +250,8 @@ async function fromFile(
 ): Promise<CommandResult> {
   const file = await openDeletedFile(context, path);
   const clusterId = await clusterIdOf(context);
-  const isForeign = clusterId !== file.clusterId;
-  if (isForeign && !force) {
+  const isFromOtherCluster = clusterId !== file.clusterId;
+  if (isFromOtherCluster && !force) {
     throw new CommandFailure("the file belongs to another cluster: nothing was restored", {
       exit: ExitCode.denied,
       why: [`the keys were deleted in cluster ${file.clusterId}, but this is cluster ${clusterId}`],
@@ -270,11 +270,13 @@ async function fromFile(
     skipCompacted: true,
     onCompacted: () => hasGap = true,
   };
-  const changes = isForeign ? null : await summarizeSince(context, query).catch((error) => {
-    // Continuing without the history is safe, because the restore never overwrites a key.
-    if (error instanceof RefusedError || error instanceof DeniedError) return null;
-    throw error;
-  });
+  const changes = isFromOtherCluster
+    ? null
+    : await summarizeSince(context, query).catch((error) => {
+      // Continuing without the history is safe, because the restore never overwrites a key.
+      if (error instanceof RefusedError || error instanceof DeniedError) return null;
+      throw error;
+    });
   const range = rangeOf(keys);
   // If the deletion was delayed or never applied, a key may have changed after the file was saved.
   const last = await readLastEntries(context, {
@@ -290,7 +292,7 @@ async function fromFile(
     entries: entries(),
     count: file.count,
     created: changes?.created ?? new Set(),
-    isForeign,
+    isFromOtherCluster,
     withPlaces,
     dryRun,
     notes: [
@@ -298,7 +300,7 @@ async function fromFile(
       ...(hasGap || changes === null ? [HISTORY_GAP] : []),
       ...(file.hasLifetimes ? [] : [NO_LIFETIMES]),
     ],
-    again: "run the same command again to resume",
+    resumeHint: "run the same command again to resume",
   });
 }
 
@@ -325,7 +327,7 @@ async function showDeletions(
 
 export const undelete = declareCommand({
   name: "undelete",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Restore deleted keys",
   description: "Without --deleted-at, --revision or --file, this command changes nothing. It " +

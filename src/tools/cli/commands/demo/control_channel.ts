@@ -28,7 +28,7 @@ export interface ControlledNode {
    */
   readonly runtime: Runtime;
   /** Resolves when standard input ends, which means that the node must stop. */
-  readonly released: Promise<void>;
+  readonly stopRequested: Promise<void>;
 }
 
 /** Ignores input lines that are not commands. */
@@ -44,6 +44,6 @@ export function attachParent(input: InputStream, runtime: Runtime): ControlledNo
       if (command.startsWith(CUT)) network.cut(command.slice(CUT.length).split(","));
     }
   };
-  const released = new Promise<void>((resolve) => input.onEnd(resolve, onChunk));
-  return { runtime: { name, version, files, clock, random, network }, released };
+  const stopRequested = new Promise<void>((resolve) => input.onEnd(resolve, onChunk));
+  return { runtime: { name, version, files, clock, random, network }, stopRequested };
 }

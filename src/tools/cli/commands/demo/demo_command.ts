@@ -219,7 +219,7 @@ export const demo = declareCommand({
     "raft demo --witness": "two servers and a witness; add --nodes 5 for four servers",
     "raft demo --nodes 5 --keep ./demo": "run five nodes, and keep their data and logs in ./demo",
   },
-  isForShell: false,
+  canRunInShell: false,
   hasNoFields: true,
   options: demoSettings,
   async run(context, { options }) {

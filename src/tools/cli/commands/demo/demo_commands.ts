@@ -72,13 +72,13 @@ async function resolveIds(args: readonly string[], { nodes, cluster }: DemoEnv):
 
 /** Explains how the current faults affect the quorum and the witness. */
 export function quorumNotes(
-  nodes: Pick<LocalCluster, "nodes" | "witness" | "largestSide">,
+  nodes: Pick<LocalCluster, "nodes" | "witness" | "largestPartition">,
 ): string[] {
   const servers = nodes.nodes.map(({ id }) => id).filter((id) => id !== nodes.witness?.id);
   // A witness votes only if the number of servers is even.
   const witness = servers.length % 2 === 0 ? nodes.witness?.id : undefined;
   const voters = witness === undefined ? servers : [...servers, witness];
-  const side = nodes.largestSide();
+  const side = nodes.largestPartition();
   const down = voters.filter((id) => !side.includes(id));
   const [together, all] = [voters.length - down.length, voters.length];
   if (2 * together <= all) {

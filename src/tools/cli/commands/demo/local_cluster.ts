@@ -67,8 +67,8 @@ export class LocalCluster {
   readonly #nodes: LocalNode[];
   readonly #paused = new Set<NodeId>();
   /** The partition number of each isolated node. All other nodes are in partition 0. */
-  readonly #sides = new Map<NodeId, number>();
-  #lastSide = 0;
+  readonly #partitionByNode = new Map<NodeId, number>();
+  #lastPartition = 0;
   readonly #releaseExit: () => void;
   #reportEnd: (id: NodeId) => void = () => {};
   #isStopped = false;
@@ -107,9 +107,9 @@ export class LocalCluster {
   }
 
   /** Returns the largest group of running, unpaused nodes that can reach each other. */
-  largestSide(): readonly NodeId[] {
+  largestPartition(): readonly NodeId[] {
     const working = this.running().filter((id) => !this.#paused.has(id));
-    const sideOf = (id: NodeId): number => this.#sides.get(id) ?? 0;
+    const sideOf = (id: NodeId): number => this.#partitionByNode.get(id) ?? 0;
     const sides = working.map((id) => working.filter((other) => sideOf(other) === sideOf(id)));
     return sides.sort((a, b) => b.length - a.length)[0] ?? [];
   }
@@ -160,19 +160,19 @@ export class LocalCluster {
 
   /** Partitions this group of nodes from the others. Clients can still reach all nodes. */
   isolate(ids: readonly NodeId[]): void {
-    this.#lastSide += 1;
-    for (const id of ids) this.#sides.set(id, this.#lastSide);
+    this.#lastPartition += 1;
+    for (const id of ids) this.#partitionByNode.set(id, this.#lastPartition);
     for (const id of this.running()) this.#sendPartition(id);
   }
 
   isolated(): readonly NodeId[] {
-    return [...this.#sides.keys()].sort((a, b) => a - b);
+    return [...this.#partitionByNode.keys()].sort((a, b) => a - b);
   }
 
   /** Ends all partitions. Returns the ids of the nodes that were isolated. */
   heal(): readonly NodeId[] {
     const cutOff = this.isolated();
-    this.#sides.clear();
+    this.#partitionByNode.clear();
     for (const id of this.running()) this.#sendPartition(id);
     return cutOff;
   }
@@ -249,7 +249,7 @@ export class LocalCluster {
 
   #drop(id: NodeId): void {
     this.#nodes.splice(this.#nodes.findIndex((node) => node.id === id), 1);
-    this.#sides.delete(id);
+    this.#partitionByNode.delete(id);
   }
 
   #forget(id: NodeId): void {
@@ -259,7 +259,7 @@ export class LocalCluster {
 
   /** Sends a node the addresses that it must block. */
   #sendPartition(id: NodeId): void {
-    const side = (of: NodeId): number => this.#sides.get(of) ?? 0;
+    const side = (of: NodeId): number => this.#partitionByNode.get(of) ?? 0;
     const others = this.#nodes.filter((node) => side(node.id) !== side(id));
     this.#child(id).send(blockCommand(others.map(({ address }) => address)));
   }

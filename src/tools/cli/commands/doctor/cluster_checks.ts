@@ -25,8 +25,8 @@ import { noteDetail, notesOf } from "../../../../core/wire/messages/status_notes
 import { reserveReadTime } from "../../../../client/health/check_health.ts";
 import { confirmVerdict } from "../../cluster/cluster_health.ts";
 import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
-import { needNotes, waitNotes } from "../../cluster/machine_view.ts";
-import { probeTimes } from "../../cluster/probe_timeouts.ts";
+import { requiredVersionNotes, upgradeWaitNotes } from "../../cluster/machine_view.ts";
+import { probeTimeouts } from "../../cluster/probe_timeouts.ts";
 import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
@@ -63,8 +63,8 @@ export async function checkCluster(
 ): Promise<Check[]> {
   const cluster = await context.cluster();
   // Discard the first round, because its round trip times include connection setup.
-  await cluster.statusOfAll(reserveReadTime(probeTimes(context)));
-  const times = reserveReadTime(probeTimes(context));
+  await cluster.statusOfAll(reserveReadTime(probeTimeouts(context)));
+  const times = reserveReadTime(probeTimeouts(context));
   const statuses = await cluster.statusOfAll(times);
   const probes = statuses.flatMap(({ status, address, roundTripMs, clockAheadMs }) =>
     status === null ? [] : [{ status, address, roundTripMs: roundTripMs ?? 0, clockAheadMs }]
@@ -247,12 +247,12 @@ function checkMachine({ machine }: ClusterView, { findings }: HealthVerdict): Ch
   const { version, members, waits, unknown } = machine;
   const has = [...members].map(([id, own]) => `node ${id} supports ${describeVersions(own)}`);
   const text = `version ${version} is active; ${has.join(", ")}`;
-  const needs = needNotes(machine).join("; ");
+  const needs = requiredVersionNotes(machine).join("; ");
   const name = "state machine";
   return [
     waits.length === 0
       ? ok(name, text)
-      : warning(name, text, waitNotes(machine, canCommit(findings))),
+      : warning(name, text, upgradeWaitNotes(machine, canCommit(findings))),
     ...needs === "" ? [] : [
       unknown.length === 0 ? ok("older rules", needs) : warning("older rules", needs, [
         "keep the code for older state machine versions until every member responds",

@@ -7,7 +7,7 @@
 import { splitAddress } from "../../../../base/address.ts";
 import { optional, settings, text } from "../../../../core/config/settings.ts";
 import type { TlsFiles } from "../../../../core/transport/credentials.ts";
-import { probeTimes } from "../../cluster/probe_timeouts.ts";
+import { probeTimeouts } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { type Check, ok } from "../checks/check.ts";
 import { reportChecks } from "../checks/check_report.ts";
@@ -33,7 +33,7 @@ async function checkWithTls(
   );
   if (!isUsable) return checks.found;
   checks.found.push(...await checkCluster(context, stored));
-  const statuses = await (await context.cluster()).statusOfAll(probeTimes(context));
+  const statuses = await (await context.cluster()).statusOfAll(probeTimeouts(context));
   const results = statuses.filter(({ status }) => status !== null);
   for (const { id, address } of results) {
     await checks.checkServer(splitAddress(address)!, { name: `TLS of node ${id}`, files });

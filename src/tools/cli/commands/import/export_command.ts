@@ -94,7 +94,7 @@ export const exportKeys = declareCommand({
     "raft export --prefix users/ --field key": "print only the keys",
     "raft export --snapshot backup.snapshot": "export a saved snapshot, offline",
   },
-  isForShell: false,
+  canRunInShell: false,
   options: settings({
     prefix: optional(data({ placeholder: "P", summary: "Export only keys with this prefix" })),
     snapshot: optional(text({ placeholder: "FILE", summary: "Read this snapshot file" })),

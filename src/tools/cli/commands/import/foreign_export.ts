@@ -28,9 +28,9 @@ const ETCD_FIELDS: ReadonlySet<string> = new Set(["header", "kvs", "count", "mor
 /** Scans JSON documents byte by byte, to find where each array element starts and ends. */
 class ListScanner {
   /** The text of the current document so far, with all array elements replaced by a single `{}`. */
-  #frame = "";
+  #skeleton = "";
   /** The first character of the input, `[` or `{`. Every document must start with it. */
-  #opening = "";
+  #firstCharacter = "";
   #depth = 0;
   #isInString = false;
   #isEscaped = false;
@@ -38,7 +38,7 @@ class ListScanner {
   #elementDepth = -1;
 
   get isBetweenDocuments(): boolean {
-    return this.#frame === "";
+    return this.#skeleton === "";
   }
 
   get isInElement(): boolean {
@@ -55,8 +55,8 @@ class ListScanner {
     }
     if (byte <= SPACE) return true;
     if (byte === QUOTE) this.#isInString = true;
-    if (byte === OPEN_OBJECT && !this.isInElement && /(\[|\[\{\},)$/.test(this.#frame)) {
-      this.#frame = this.#frame.replace(/\{\},$/, "");
+    if (byte === OPEN_OBJECT && !this.isInElement && /(\[|\[\{\},)$/.test(this.#skeleton)) {
+      this.#skeleton = this.#skeleton.replace(/\{\},$/, "");
       this.#elementDepth = this.#depth;
     }
     if (byte === OPEN_OBJECT || byte === OPEN_LIST) this.#depth += 1;
@@ -64,20 +64,21 @@ class ListScanner {
     if (this.isInElement) {
       if (this.#depth > this.#elementDepth) return true;
       this.#elementDepth = -1;
-      this.#frame += "{}";
+      this.#skeleton += "{}";
       return true;
     }
     if (!this.#keep(byte)) return false;
     if (this.#depth > 0) return true;
-    const isList = isListOfKeys(this.#frame);
-    this.#frame = "";
+    const isList = isListOfKeys(this.#skeleton);
+    this.#skeleton = "";
     return isList;
   }
 
   #keep(byte: number): boolean {
-    this.#frame += String.fromCharCode(byte);
-    this.#opening ||= this.#frame;
-    return this.#frame.startsWith(this.#opening) && this.#frame.length <= IMPORT_FRAME_BYTES_MAX;
+    this.#skeleton += String.fromCharCode(byte);
+    this.#firstCharacter ||= this.#skeleton;
+    return this.#skeleton.startsWith(this.#firstCharacter) &&
+      this.#skeleton.length <= IMPORT_FRAME_BYTES_MAX;
   }
 }
 

@@ -266,7 +266,7 @@ function checkComplete({ window, unit, badRecord }: Import): void {
 
 export const importKeys = declareCommand({
   name: "import",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Import a raft, Consul or etcd export, or a running etcd",
   description: "Reads FILE or standard input, and writes each key. Other keys are unchanged, and " +
@@ -297,7 +297,7 @@ export const importKeys = declareCommand({
     "raft -e old:7238 export | raft -e new:7238 import": "copy keys between clusters",
     "raft import --from-etcd 10.0.0.9:2379": "import all keys and leases from etcd",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     file: optional(
       text({ placeholder: "FILE", summary: "The file to import; - is standard input" }),

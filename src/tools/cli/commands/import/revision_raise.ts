@@ -49,11 +49,11 @@ export async function raiseRevision(
   const { revision: last, index } = await lastRevision(context);
   const isAbove = isFarAbove(Math.max(last, index), above);
   if (isAbove && !despiteKeys) return [];
-  const isFar = !isAbove && above <= REVISION_ABOVE_MAX &&
+  const isLargeJump = !isAbove && above <= REVISION_ABOVE_MAX &&
     isRestoreGap(index, above + REVISION_LEAP);
-  const kept = (why: string): string[] => keptNotes(context, { above, why, isFar });
-  if (isFar && !despiteKeys) return kept(EARLIER_BACKUPS);
-  if (isFar && !context.globals.yes) {
+  const kept = (why: string): string[] => notRaisedNotes(context, { above, why, isLargeJump });
+  if (isLargeJump && !despiteKeys) return kept(EARLIER_BACKUPS);
+  if (isLargeJump && !context.globals.yes) {
     throw new RefusedError(
       `Cannot raise the revision above ${above} without --yes`,
       [EARLIER_BACKUPS],
@@ -71,7 +71,7 @@ export async function raiseRevision(
     if (revision !== above + REVISION_LEAP) return [];
     const raised =
       `raised the revision to ${revision}, far above ${above}; earlier revisions are compacted`;
-    return isFar ? [raised, `take a new backup: ${EARLIER_BACKUPS}`] : [raised];
+    return isLargeJump ? [raised, `take a new backup: ${EARLIER_BACKUPS}`] : [raised];
   } catch (error) {
     const isRefused = error instanceof RefusedError || error instanceof DeniedError ||
       error instanceof InvalidRequestError;
@@ -80,13 +80,17 @@ export async function raiseRevision(
   }
 }
 
-function keptNotes(
+function notRaisedNotes(
   context: CommandContext,
-  { above, why, isFar }: { readonly above: Index; readonly why: string; readonly isFar: boolean },
+  { above, why, isLargeJump }: {
+    readonly above: Index;
+    readonly why: string;
+    readonly isLargeJump: boolean;
+  },
 ): string[] {
   const orRaise =
     ", or raise the revision before they connect (this discards the cluster's history): " +
-    commandHint(context, [`import --above ${above}${isFar ? " --yes" : ""} /dev/null`]);
+    commandHint(context, [`import --above ${above}${isLargeJump ? " --yes" : ""} /dev/null`]);
   return [
     `the revision was not raised above etcd's revision ${above}: ${why}`,
     "etcd clients that are still running, such as Kubernetes controllers, may miss changes " +

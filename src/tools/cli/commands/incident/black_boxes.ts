@@ -21,7 +21,7 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { describeFailure } from "../../errors/unanswered.ts";
 
 /** The result of fetching one node's recording. `source` is an address or a path. */
-export interface FetchedBox extends RecorderData {
+export interface FetchedRecording extends RecorderData {
   readonly nodeId: NodeId | null;
   /** The explanation to show if `pages` contains no usable data. */
   readonly reason: string;
@@ -32,7 +32,10 @@ export interface FetchedBox extends RecorderData {
 const NOTHING = new Uint8Array(0);
 
 /** Reads a data directory or a copied file. Does not lock or modify the directory. */
-export async function readBox(context: CommandContext, source: string): Promise<FetchedBox> {
+export async function readRecording(
+  context: CommandContext,
+  source: string,
+): Promise<FetchedRecording> {
   const isFolder = await isDirectory(await context.runtime(), source);
   const path = isFolder ? `${source}/${BLACK_BOX_FILE}` : source;
   const chunks: Uint8Array[] = [];
@@ -69,10 +72,10 @@ export async function readBox(context: CommandContext, source: string): Promise<
 }
 
 /** Skips a member that did not respond to the status request. */
-export async function fetchBox(
+export async function fetchRecording(
   context: CommandContext,
   { address, id: nodeId, status, failure }: MemberStatus,
-): Promise<FetchedBox> {
+): Promise<FetchedRecording> {
   const none = { source: address, pages: NOTHING, nodeId, isDown: false };
   if (status === null) {
     const reason = describeFailure(failure);

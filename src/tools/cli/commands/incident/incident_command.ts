@@ -11,28 +11,28 @@ import { InvalidRequestError } from "../../../../base/errors.ts";
 import { type BuiltIncident, makeIncident } from "../../../incident/make_incident.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
-import { probeTimes } from "../../cluster/probe_timeouts.ts";
+import { probeTimeouts } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { openTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
-import { fetchBox, type FetchedBox, readBox } from "./black_boxes.ts";
+import { type FetchedRecording, fetchRecording, readRecording } from "./black_boxes.ts";
 
 /** `boxes[i]` corresponds to `nodeIds[i]`. */
 interface Collected extends BuiltIncident {
-  readonly boxes: readonly FetchedBox[];
+  readonly boxes: readonly FetchedRecording[];
 }
 
 async function collect(
   context: CommandContext,
   { paths, hasNames }: { readonly paths: readonly string[]; readonly hasNames: boolean },
 ): Promise<Collected> {
-  const stored = await Promise.all(paths.map((path) => readBox(context, path)));
-  const members = await (await context.cluster()).statusOfAll(probeTimes(context));
+  const stored = await Promise.all(paths.map((path) => readRecording(context, path)));
+  const members = await (await context.cluster()).statusOfAll(probeTimeouts(context));
   // Throws if no node responded.
   if (stored.length === 0) viewCluster(members);
-  const fetched = await Promise.all(members.map((member) => fetchBox(context, member)));
-  const make = async (boxes: readonly FetchedBox[]): Promise<Collected> => {
+  const fetched = await Promise.all(members.map((member) => fetchRecording(context, member)));
+  const make = async (boxes: readonly FetchedRecording[]): Promise<Collected> => {
     if (boxes.some(hasData)) {
       return { ...await makeIncident(boxes, { hasNames }), boxes };
     }
@@ -51,12 +51,12 @@ async function collect(
   });
 }
 
-function hasData({ pages }: FetchedBox): boolean {
+function hasData({ pages }: FetchedRecording): boolean {
   const { sections, hasNewerPages } = findSections(pages);
   return sections.length > 0 || hasNewerPages;
 }
 
-function missingText({ nodeId, source, reason }: FetchedBox): string {
+function missingText({ nodeId, source, reason }: FetchedRecording): string {
   return `${nodeId === null ? "" : `node ${nodeId} at `}${source}: ${reason}`;
 }
 
@@ -114,7 +114,7 @@ function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): C
 
 export const incidentSave = declareCommand({
   name: "incident save",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Save the nodes' flight recorder data, without keys or values",
   description: "Each node has a flight recorder (the black_box file in its data directory). It " +
     "keeps the last few minutes of activity, and keeps periods with faults for longer. This " +
@@ -132,7 +132,7 @@ export const incidentSave = declareCommand({
       "also read the recording of a crashed node from its data directory",
     "raft simulate --incident night.incident": "replay the saved file in the simulator",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     file: text({ placeholder: "FILE", summary: "The file to write; - is standard output" }),
   }),

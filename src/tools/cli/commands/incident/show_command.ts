@@ -116,7 +116,7 @@ export const incidentShow = declareCommand({
     "raft incident show night.incident --html night.html": "write a page that you can share",
     "raft incident show night.incident --json": "print all events as JSON",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     file: text({ placeholder: "FILE", summary: "A file written by raft incident save" }),
   }),

@@ -22,7 +22,7 @@ export const elect = declareCommand({
   name: "elect",
   isWrite: true,
   returnsProgramCode: true,
-  isForShell: false,
+  canRunInShell: false,
   summary: "Run a command on one elected machine, and publish which one",
   description:
     "An election is a lock whose holder, the election leader, publishes a value that other " +

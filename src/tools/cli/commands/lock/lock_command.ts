@@ -30,7 +30,7 @@ export const lock = declareCommand({
   name: "lock",
   isWrite: true,
   returnsProgramCode: true,
-  isForShell: false,
+  canRunInShell: false,
   summary: "Run a command that only one machine may run at a time",
   description: "Waits for the lock in first-come order, runs CMD, and exits with CMD's exit " +
     "code. CMD gets a fencing token in RAFT_LOCK_TOKEN, which is greater than the token of " +
@@ -173,7 +173,7 @@ export const lockShow = declareCommand({
 
 export const lockBreak = declareCommand({
   name: "lock break",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Force the holder of a lock to release it",
   description:

@@ -186,7 +186,7 @@ export const once = declareCommand({
   name: "once",
   isWrite: true,
   returnsProgramCode: true,
-  isForShell: false,
+  canRunInShell: false,
   summary: "Run a scheduled job on only one of several machines",
   description: "The first machine runs CMD and exits with its exit code. That start opens a " +
     "period of length --within. A machine that calls raft once during the period does not run " +

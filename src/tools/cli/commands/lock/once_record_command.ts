@@ -137,7 +137,7 @@ export const onceShow = declareCommand({
 
 export const onceReset = declareCommand({
   name: "once reset",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Let a job run again before --within has passed",
   description:

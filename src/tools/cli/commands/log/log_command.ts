@@ -148,7 +148,7 @@ export const logCat = declareCommand({
 
 export const logVerify = declareCommand({
   name: "log verify",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Check everything in a data directory, offline",
   description: "Checks every log segment and record, every snapshot, the term and vote, and the " +
     "node identity. Lists each problem with its file, offset and index, and exits with code 9 " +
@@ -408,7 +408,7 @@ function resultOf(finding: TailFinding, file: string | null, directory: string):
 
 export const logRepair = declareCommand({
   name: "log repair",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Truncate a torn or damaged tail of the log, offline",
   description: "The node must be stopped. The command removes only the tail: invalid data at the " +
     "very end of the log, with no valid entry after it. Without --yes, it only reports what " +

@@ -55,7 +55,7 @@ export const rehearseCommand = declareCommand({
     "raft rehearse next.ts --old released.ts --backup b.snapshot --query total":
       "use a backup: check only snapshots and the result of the query total",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     file: text({
       placeholder: "NEW",

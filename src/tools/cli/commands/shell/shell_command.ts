@@ -16,7 +16,7 @@ export const shell = declareCommand({
     "raft shell < commands.txt": "run a batch on one connection",
     "raft shell -o json --keep-going < commands.txt": "print one JSON result per command",
   },
-  isForShell: false,
+  canRunInShell: false,
   hasNoFields: true,
   options: settings({
     keepGoing: toggle({ summary: "Continue after an error (piped input only)" }),

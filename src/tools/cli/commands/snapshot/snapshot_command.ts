@@ -94,7 +94,7 @@ async function take(
 
 export const snapshotSave = declareCommand({
   name: "snapshot save",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Save a backup of the cluster to a file",
   description: "The leader takes a snapshot and sends it while it keeps serving requests. The " +
     "file contains the state at one index, with every write acknowledged before the command " +
@@ -114,7 +114,7 @@ export const snapshotSave = declareCommand({
     "raft snapshot save b.snapshot --consistency stale":
       "let any node send the snapshot, to avoid load on the leader",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     file: text({ placeholder: "FILE", summary: "The file to write; - is standard output" }),
   }),
@@ -145,7 +145,7 @@ export const snapshotSave = declareCommand({
 
 export const snapshotRestore = declareCommand({
   name: "snapshot restore",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Create a new single-node cluster from a snapshot file",
   description: "Verifies every byte of FILE, then creates a data directory with its state. The " +
     "node is the first member of a new cluster with a new cluster id. Keys, revisions, leases, " +
@@ -166,7 +166,7 @@ export const snapshotRestore = declareCommand({
     "raft start --id 1 --data new/1 --listen 10.0.0.1:7238": "start the restored node",
     "raft start --id 2 --listen 10.0.0.2:7238 --join 10.0.0.1:7238": "add a second node",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     file: text({ placeholder: "FILE", summary: "A file written by raft snapshot save" }),
   }),
@@ -307,7 +307,7 @@ function badFile(file: string, error: BadDataError): CommandResult {
 
 export const snapshotVerify = declareCommand({
   name: "snapshot verify",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Check every byte of a snapshot file, offline",
   description: "If the file is damaged or truncated, the command prints the offset and exits " +
     "with code 9. FILE can be a backup, or a file in snapshots/ in a data directory.",

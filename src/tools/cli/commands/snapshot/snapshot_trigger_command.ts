@@ -22,7 +22,7 @@ function unreachable({ id, address }: ClusterMember, cause: UnreachableError): C
 
 export const snapshotTrigger = declareCommand({
   name: "snapshot trigger",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Make a node take a snapshot now",
   description: "Each node automatically takes snapshots of its own state, and deletes the log " +
     "entries that they cover. This command triggers a snapshot now, on the leader or on member " +

@@ -79,7 +79,7 @@ function exportTo(
   target: Target,
   values: SettingValues<typeof exportSettings>,
 ): Promise<Exported> {
-  const { from: named, file } = values;
+  const { from: pathOrUrl, file } = values;
   const { signal, globals: { cluster: clusterName } } = context;
   return withProgress(context, "exporting", async (progress) => {
     const exportFile = async (runtime: Runtime, path: string, from = path): Promise<Exported> => {
@@ -89,17 +89,28 @@ function exportTo(
       return { bytes: await writeDatabase(state, target), index: meta.lastIncludedIndex, from };
     };
     const runtime = await context.runtime();
-    if (named !== undefined && (isBucket(named, values) || await isDirectory(runtime, named))) {
-      const place = await openDestination(context, { named, values });
-      const backup = await chooseBackup(place, { runtime, signal, clusterName, file });
-      const stored = { io: place.open(signal), backup, path: `${place.name}/${backup.file}` };
+    if (
+      pathOrUrl !== undefined &&
+      (isBucket(pathOrUrl, values) || await isDirectory(runtime, pathOrUrl))
+    ) {
+      const destination = await openDestination(context, { pathOrUrl, values });
+      const backup = await chooseBackup(destination, { runtime, signal, clusterName, file });
+      const stored = {
+        io: destination.open(signal),
+        backup,
+        path: `${destination.name}/${backup.file}`,
+      };
       return await exportFile(withBackupFile(runtime, stored), stored.path);
     }
     if (file !== undefined) {
       throw new UsageError("Cannot use --file unless --from is a backup directory or bucket");
     }
-    if (named !== undefined) {
-      return await readSnapshotFile(context, named, (path) => exportFile(runtime, path, named));
+    if (pathOrUrl !== undefined) {
+      return await readSnapshotFile(
+        context,
+        pathOrUrl,
+        (path) => exportFile(runtime, path, pathOrUrl),
+      );
     }
     const download = await openDownload(context);
     const bytes = await writeDatabase(stateOf(download, progress), target)
@@ -119,7 +130,7 @@ async function refuseJournals({ files }: Runtime, file: string): Promise<void> {
 
 export const sqlExport = declareCommand({
   name: "sql export",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Save the SQL database as a plain SQLite file",
   description: "The file contains every transaction that was acknowledged before the command " +
     "started. It appears only when it is complete. With --consistency stale, the node in " +
@@ -129,7 +140,7 @@ export const sqlExport = declareCommand({
     "raft sql export app.db": "export from the leader",
     "raft sql export app.db --from /mnt/backups": "export from the latest backup",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     named: text({ placeholder: "FILE", summary: "The file to write; - is standard output" }),
   }),

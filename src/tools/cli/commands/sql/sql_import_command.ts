@@ -17,7 +17,7 @@ import { connectSql } from "./sql_stream.ts";
 
 export const sqlImport = declareCommand({
   name: "sql import",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Load an existing SQLite file into the cluster",
   description: "The file replaces the cluster's database atomically. If that database has " +
@@ -30,7 +30,7 @@ export const sqlImport = declareCommand({
     "raft sql import app.db": "load a file into a new cluster",
     "raft sql import app.db --force": "replace all existing tables and their data",
   },
-  isForShell: false,
+  canRunInShell: false,
   arguments: settings({
     file: text({ placeholder: "FILE", summary: "A SQLite database file; - is standard input" }),
   }),

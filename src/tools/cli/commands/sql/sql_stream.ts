@@ -32,7 +32,7 @@ export type SendCall = (call: Uint8Array, options?: CallOptions) => Promise<Uint
 export async function connectSql(context: CommandContext): Promise<SendCall> {
   const cluster = await context.cluster();
   await cluster.leader({ timeoutMs: context.remainingMs() });
-  context.endsWaiting();
+  context.stopWaitingNotice();
   const { clock } = await context.runtime();
   return async (call, { timeoutMs, signal, cannotCommit = false } = {}) => {
     const stop = new AbortController();

@@ -48,7 +48,7 @@ export async function backupOptionsOf(
 ): Promise<BackupOptions | undefined> {
   if (values.backup === undefined) return undefined;
   return {
-    ...await locationOf(context, { named: values.backup, values }),
+    ...await locationOf(context, { pathOrUrl: values.backup, values }),
     everyMs: values.backupEveryMs,
     keep: values.backupKeep && formatRetention(values.backupKeep),
     restore: values.restore,

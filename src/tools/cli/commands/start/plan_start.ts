@@ -36,7 +36,7 @@ export interface NodeRun {
   readonly monitor: RaftMonitor | undefined;
   readonly runtime: Runtime;
   /** The node stops when this promise resolves. */
-  readonly released?: Promise<void> | undefined;
+  readonly stopRequested?: Promise<void> | undefined;
 }
 
 export interface PlannedStart {
@@ -49,16 +49,21 @@ export interface PlannedStart {
 }
 
 /** True if the flags need the autopilot, which may delay or repeat the start of the node. */
-export function isPiloted({ selfRepair, find, backup }: StartValues): boolean {
+export function needsAutopilot({ selfRepair, find, backup }: StartValues): boolean {
   return selfRepair || find !== undefined || backup !== undefined;
 }
 
 export async function planStart(context: CommandContext, run: NodeRun): Promise<PlannedStart> {
-  const { values, logger, monitor, released, runtime } = run;
+  const { values, logger, monitor, stopRequested, runtime } = run;
   const dataPath = dataPathOf(values);
   const planned: PlannedStart = { options: null, last: null, trace: null };
   const hasCertificate = (nodeId: NodeId): Promise<boolean> =>
-    awaitValidCertificate(context, { nodeId, logger, released, http: monitor && pagesOf(monitor) });
+    awaitValidCertificate(context, {
+      nodeId,
+      logger,
+      stopRequested,
+      http: monitor && pagesOf(monitor),
+    });
   const beforeNode = async (overrides: NodeOverrides): Promise<NodeOptions | null> => {
     const plan = planned.last = await planRun(run, overrides);
     if (!await hasCertificate(plan.nodeId)) return null;
@@ -74,7 +79,7 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
       ? openSqlStore(values)
       : openMachine(context, { dataPath, path: values.stateMachine });
   const common = commonOptions(context, run);
-  if (!isPiloted(values)) {
+  if (!needsAutopilot(values)) {
     const plan = await beforeNode({});
     planned.options = plan && { ...plan, ...common, ...await loadMachine() };
     return planned;

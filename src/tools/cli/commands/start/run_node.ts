@@ -7,7 +7,7 @@ import type { NodeId } from "../../../../base/types.ts";
 import type { CommandContext, GlobalValues } from "../../command.ts";
 import { withFindAdvice } from "./find_advice.ts";
 import { dataPathOf, type Formation, type StartValues } from "./node_plan.ts";
-import { isPiloted, type NodeRun, type PlannedStart, planStart } from "./plan_start.ts";
+import { needsAutopilot, type NodeRun, type PlannedStart, planStart } from "./plan_start.ts";
 import { onStopSignals } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { BUILT_IN, explainMachineFailure, saveMachinePath } from "./user_machine.ts";
@@ -92,7 +92,7 @@ async function reloadCertificate(node: Raft, logger: LogtapeLogger): Promise<voi
 }
 
 /** Stops the node gracefully, or exits with code 1 if that takes too long. */
-function stopInTime(
+function stopWithinTimeout(
   context: CommandContext,
   { node, logger, values }: { node: Raft; logger: LogtapeLogger; values: StartValues },
 ): void {
@@ -116,7 +116,7 @@ function stopInTime(
 /** Calls `stop` on SIGINT or SIGTERM. Returns a function that removes the handlers. */
 function handleStopSignals(
   context: CommandContext,
-  { logger, values, released }: NodeRun,
+  { logger, values, stopRequested }: NodeRun,
   stop: () => void,
 ): () => void {
   let isActive = true;
@@ -125,7 +125,7 @@ function handleStopSignals(
     context.host.exitWithin(values.stopTimeoutMs - EXIT_AHEAD_MS);
     stop();
   };
-  released?.then(onStop);
+  stopRequested?.then(onStop);
   const release = onStopSignals(context, (signal) => {
     logger.info("Stopping", { event: "stop_signal", signal });
     void context.host.notifyServiceManager("STOPPING=1");
@@ -145,9 +145,9 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   const starting = new AbortController();
   let node: Raft | null = null;
   const stop = (): void =>
-    node === null ? starting.abort() : stopInTime(context, { node, logger, values });
+    node === null ? starting.abort() : stopWithinTimeout(context, { node, logger, values });
   // Only the autopilot can wait for long before the node starts, so only it needs the handlers early.
-  let releaseSignals = isPiloted(values) ? handleStopSignals(context, run, stop) : null;
+  let releaseSignals = needsAutopilot(values) ? handleStopSignals(context, run, stop) : null;
   try {
     node = await Raft.start({ ...planned.options, signal: starting.signal });
     releaseSignals ??= handleStopSignals(context, run, stop);

@@ -128,12 +128,12 @@ async function openMonitor(
 
 /**
  * With `--stop-with-input`, the parent process controls the node through standard input, and
- * `released` resolves when that input closes.
+ * `stopRequested` resolves when that input closes.
  */
 async function runtimeOf(
   { host, runtime }: CommandContext,
   { stopWithInput }: StartValues,
-): Promise<{ readonly runtime: Runtime; readonly released?: Promise<void> }> {
+): Promise<{ readonly runtime: Runtime; readonly stopRequested?: Promise<void> }> {
   if (!stopWithInput) return { runtime: await runtime() };
   const { attachParent: heedParent } = await import("../demo/control_channel.ts");
   return heedParent(host.standardInput, await runtime());
@@ -192,7 +192,7 @@ export const start = declareCommand({
     "raft start --id 1 --bootstrap --state-machine counter.ts":
       "a custom state machine, for raft propose and raft query",
   },
-  isForShell: false,
+  canRunInShell: false,
   hasNoFields: true,
   options: startSettings,
   async run(context, { options: values }) {

@@ -6,39 +6,39 @@ export interface Chain {
   /** The leaf certificate, followed by each issuer that was found. */
   readonly certificates: readonly Certificate[];
   /** The reason why the chain does not reach a trusted CA, or null if it does. */
-  readonly gap: string | null;
+  readonly untrustedReason: string | null;
 }
 
 export interface ChainParts {
   /** The leaf certificate, followed by the intermediates that are sent with it. */
-  readonly shown: readonly Certificate[];
+  readonly presented: readonly Certificate[];
   readonly trusted: readonly Certificate[];
 }
 
 /** Stops at a root CA, at the highest trusted CA, or at a missing issuer. */
-export async function findChain({ shown, trusted }: ChainParts): Promise<Chain> {
-  const certificates = [shown[0]!];
-  const pool = [...trusted, ...shown.slice(1)];
+export async function findChain({ presented, trusted }: ChainParts): Promise<Chain> {
+  const certificates = [presented[0]!];
+  const pool = [...trusted, ...presented.slice(1)];
   for (;;) {
     const last = certificates.at(-1)!;
     if (last.isRoot) {
       const isTrusted = trusted.some((one) => one.hasKey(last.publicKey));
-      const gap = isTrusted
+      const untrustedReason = isTrusted
         ? null
         : `the root CA "${last.commonName}" is not in the list of trusted CAs`;
-      return { certificates, gap };
+      return { certificates, untrustedReason };
     }
     const named = pool.filter((one) => one.subject === last.issuer && !certificates.includes(one));
     const signers = await Promise.all(named.map((one) => last.isSignedBy(one)));
     const next = named.find((_, position) => signers[position]);
     const isTop = trusted.includes(last) && (next === undefined || !trusted.includes(next));
-    if (isTop) return { certificates, gap: null };
+    if (isTop) return { certificates, untrustedReason: null };
     if (next === undefined) {
-      const gap = named.length === 0
+      const untrustedReason = named.length === 0
         ? `the certificate of "${last.issuer}", which issued ${nameOf(last)}, is missing`
         : `${nameOf(last)} was signed by a different key than that of the available CA ` +
           `"${last.issuer}"`;
-      return { certificates, gap };
+      return { certificates, untrustedReason };
     }
     certificates.push(next);
   }

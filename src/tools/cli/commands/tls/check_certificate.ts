@@ -135,31 +135,31 @@ function checkUsage(certificate: Certificate, { name, holder, address }: CheckOp
 }
 
 /**
- * Checks the certificate of a node or client. `shown` holds the leaf and any intermediates. If
+ * Checks the certificate of a node or client. `presented` holds the leaf and any intermediates. If
  * `trusted` is null, the chain is not checked.
  */
 export async function checkCertificate(
-  shown: readonly Certificate[],
+  presented: readonly Certificate[],
   trusted: readonly Certificate[] | null,
   options: CheckOptions,
 ): Promise<Check[]> {
-  const own = shown[0]!;
+  const own = presented[0]!;
   const checks = [checkTime(own, options, describeHolder(own)), ...checkUsage(own, options)];
-  return trusted === null ? checks : [...checks, ...await checkChain(shown, trusted, options)];
+  return trusted === null ? checks : [...checks, ...await checkChain(presented, trusted, options)];
 }
 
 async function checkChain(
-  shown: readonly Certificate[],
+  presented: readonly Certificate[],
   trusted: readonly Certificate[],
   options: CheckOptions,
 ): Promise<Check[]> {
   const name = "chain";
-  const chain = await findChain({ shown, trusted });
-  const { certificates, gap } = chain;
-  if (gap !== null) {
+  const chain = await findChain({ presented, trusted });
+  const { certificates, untrustedReason } = chain;
+  if (untrustedReason !== null) {
     return [refusal(
       name,
-      gap,
+      untrustedReason,
       "if an intermediate CA is missing, append its certificate to the node or client certificate",
       "if the root CA is missing, append its certificate to ca.crt on all nodes and clients",
     )];

@@ -104,14 +104,14 @@ export class CredentialChecks {
       this.found.push(...checkAuthorities(trusted, options));
     }
     for (const { certificate, key, holder } of pairs) {
-      const shown = await this.#read(certificate, "certificate", parseCertificates);
+      const presented = await this.#read(certificate, "certificate", parseCertificates);
       const name = baseName(certificate);
-      if (shown !== null) {
+      if (presented !== null) {
         const options = { name, nowMs: this.#nowMs, holder };
-        this.found.push(...await checkCertificate(shown, trusted, options));
-        this.#checkRevoked(name, shown[0]!);
+        this.found.push(...await checkCertificate(presented, trusted, options));
+        this.#checkRevoked(name, presented[0]!);
       }
-      await this.#checkKey(key, shown?.slice(0, 1) ?? null, name);
+      await this.#checkKey(key, presented?.slice(0, 1) ?? null, name);
     }
     return trusted;
   }
@@ -127,12 +127,12 @@ export class CredentialChecks {
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
     }
-    const shown = await this.#read(path, "certificate", parseCertificates);
-    if (shown === null) return;
+    const presented = await this.#read(path, "certificate", parseCertificates);
+    if (presented === null) return;
     this.found.push(
-      ...shown[0]!.isAuthority
-        ? checkAuthorities(shown, { name, nowMs })
-        : await checkCertificate(shown, null, { name, nowMs }),
+      ...presented[0]!.isAuthority
+        ? checkAuthorities(presented, { name, nowMs })
+        : await checkCertificate(presented, null, { name, nowMs }),
     );
   }
 
@@ -155,7 +155,7 @@ export class CredentialChecks {
       this.found.push(problem(name, { message: error.message, fix: [fix], exit }));
       return;
     }
-    const shown = served.map((content) => new Certificate(new Uint8Array(content).buffer));
+    const presented = served.map((content) => new Certificate(new Uint8Array(content).buffer));
     const ca = authoritiesFileOf(files);
     const trusted = ca === null ? null : await this.#read(ca, "certificate", parseCertificates);
     const options = {
@@ -164,8 +164,8 @@ export class CredentialChecks {
       holder: "node",
       address: joinAddress(address),
     } as const;
-    this.found.push(...await checkCertificate(shown, trusted, options));
-    this.#checkRevoked(name, shown[0]!);
+    this.found.push(...await checkCertificate(presented, trusted, options));
+    this.#checkRevoked(name, presented[0]!);
   }
 
   /** Returns null if the client's credentials are unusable, because the file checks report that. */

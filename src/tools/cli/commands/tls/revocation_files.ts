@@ -129,7 +129,7 @@ async function lockList(context: CommandContext, ca: string): Promise<FileLock> 
       return await files.lock(`${ca}/.revoked.lock`);
     } catch (error) {
       if (!(error instanceof LockedError)) throw error;
-      context.waitsFor("the revocation list", "another raft tls revoke is writing it");
+      context.reportWaiting("the revocation list", "another raft tls revoke is writing it");
     }
     await sleep(clock, LOCK_RETRY_MS);
     // Node handles no I/O while timers are due, so waiters could starve a holder in this process.
@@ -147,6 +147,6 @@ async function issuerNotes(
     .then((content) => parseCertificates(readPem(content, { path, wanted: "certificate" })))
     .catch(() => null);
   if (trusted === null || credential.chain.length === 0) return [];
-  const { gap } = await findChain({ shown: credential.chain, trusted });
-  return gap === null ? [] : [`no CA in ${path} issued this certificate: check --ca`];
+  const { untrustedReason } = await findChain({ presented: credential.chain, trusted });
+  return untrustedReason === null ? [] : [`no CA in ${path} issued this certificate: check --ca`];
 }

@@ -96,7 +96,7 @@ async function issueFor(
 
 export const tlsCa = declareCommand({
   name: "tls ca",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Create a certificate authority (CA) for a cluster",
   description: "Writes ca.crt, which is public, and ca.key. Anyone who has ca.key can issue " +
     "certificates with full access, so keep it on a machine that is not a node.\n\n" +
@@ -131,7 +131,7 @@ export const tlsCa = declareCommand({
 
 export const tlsIssue = declareCommand({
   name: "tls issue",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Issue a certificate for a node",
   description: "Writes a directory for raft start --tls-dir, with ca.crt, node.crt and node.key. " +
     "The certificate is valid only for node ID, at the hosts in --san: the names and addresses " +
@@ -163,7 +163,7 @@ export const tlsIssue = declareCommand({
 
 export const tlsHost = declareCommand({
   name: "tls host",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Issue a certificate for a host whose node uses --find",
   description: "Writes a directory for raft start --find --tls-dir. The certificate contains no " +
     "node id. It is valid for any node at one of these hosts, even after the node's id " +
@@ -219,7 +219,7 @@ function checkClientName(name: string): void {
 
 export const tlsClient = declareCommand({
   name: "tls client",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Issue a certificate for a client",
   description: "Writes a directory for --tls-dir or RAFT_TLS_DIR, with ca.crt, client.crt and " +
     "client.key. NAME identifies the client in access rules and logs.\n\n" +
@@ -282,7 +282,7 @@ export const tlsToken = declareCommand({
 
 export const tlsRevoke = declareCommand({
   name: "tls revoke",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Revoke a certificate or a token",
   description: "Adds one certificate or token to revoked.txt in the CA's directory, and in the " +
     "node and client directories below it. Copy that file to the TLS directory of every node. " +

@@ -61,11 +61,11 @@ interface StepOutput {
   readonly document: JsonObject | null;
   readonly lines: readonly string[];
   /** The lines that contain data, which are printed even with `--quiet`. Default: `lines`. */
-  readonly asked?: readonly string[];
+  readonly quietLines?: readonly string[];
 }
 
 function dataLines(described: readonly StepOutput[]): string[] {
-  return described.flatMap(({ lines, asked = lines }) => asked);
+  return described.flatMap(({ lines, quietLines = lines }) => quietLines);
 }
 
 function describeSteps(
@@ -81,8 +81,10 @@ function describeStep(step: TransactionStep, result: unknown): StepOutput {
     const { created, previous } = result as PutStepResult;
     const was = previous === null ? {} : { previous: entryFields(previous) };
     const name = printable(step.put as Uint8Array);
-    const asked = previous === null ? [] : [entryLine({ ...previous, key: step.put as Bytes })];
-    return { document: { created, ...was }, lines: [`put ${name}`, ...asked], asked };
+    const quietLines = previous === null
+      ? []
+      : [entryLine({ ...previous, key: step.put as Bytes })];
+    return { document: { created, ...was }, lines: [`put ${name}`, ...quietLines], quietLines };
   }
   if ("get" in step) {
     const entry = result as KvEntry | null;
@@ -98,14 +100,14 @@ function describeStep(step: TransactionStep, result: unknown): StepOutput {
     const { count, previous } = result as DeleteStepResult;
     const was = step.returnPrevious ? { previous: previous.map(entryFields) } : {};
     const lines = [`deleted ${counted(count, "key")}`, ...previous.map(entryLine)];
-    return { document: { deleted: count, ...was }, lines, asked: lines.slice(1) };
+    return { document: { deleted: count, ...was }, lines, quietLines: lines.slice(1) };
   }
   const { succeeded, results } = result as TransactionResult;
   const inner = describeSteps((succeeded ? step.then : step.else) ?? [], results);
   return {
     document: { succeeded, results: inner.map(({ document }) => document) },
     lines: inner.flatMap(({ lines }) => lines),
-    asked: dataLines(inner),
+    quietLines: dataLines(inner),
   };
 }
 
@@ -119,7 +121,7 @@ function entryLine({ key, value }: KvEntry): string {
 
 export const txn = declareCommand({
   name: "txn",
-  confirms: true,
+  isConfirmationOnly: true,
   isWrite: true,
   summary: "Read and change several keys in one atomic transaction",
   description: "A transaction is applied completely or not at all. The transaction comes from a " +

@@ -24,7 +24,7 @@ import { checkHealth, type HealthCheck } from "../../cluster/cluster_health.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";
 import { ownStatusOf } from "../../cluster/own_status.ts";
-import { pollTimes } from "../../cluster/probe_timeouts.ts";
+import { pollTimeouts } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readOptions } from "../../key_value_requests.ts";
@@ -32,7 +32,7 @@ import { KeyWaiter } from "./key_waiter.ts";
 
 export const waitLeader = declareCommand({
   name: "wait leader",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Wait until there is a leader",
   description: "Unreachable nodes are retried. Exits with code 4 if --timeout expires first.",
   examples: { "raft wait leader --timeout 30s": "wait up to 30 seconds for a leader" },
@@ -52,7 +52,7 @@ export const waitLeader = declareCommand({
 
 export const waitHealthy = declareCommand({
   name: "wait healthy",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Wait until the cluster is healthy",
   description: "Uses the same checks as raft health. Exits with code 4 if --timeout expires first.",
   examples: {
@@ -71,7 +71,7 @@ export const waitHealthy = declareCommand({
     return waitUntil(context, {
       what: `a healthy cluster${voters}`,
       poll: async () => {
-        const check = await checkHealth(context, reserveReadTime(pollTimes(context)));
+        const check = await checkHealth(context, reserveReadTime(pollTimeouts(context)));
         const count = check.view?.voterCount ?? 0;
         if (check.verdict.status !== "healthy") return { missing: verdictText(check) };
         if (wanted !== undefined && count !== wanted) {
@@ -90,7 +90,7 @@ function verdictText({ verdict, failures }: HealthCheck): string {
 
 export const waitSafeToStop = declareCommand({
   name: "wait safe-to-stop",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Wait until a node can be stopped without stopping writes",
   description: "Succeeds if the other voters have caught up, are connected to each other, and " +
     "form a quorum. Problems that do not affect the quorum, such as a late backup, are " +
@@ -110,7 +110,7 @@ export const waitSafeToStop = declareCommand({
     return waitUntil(context, {
       what: `a quorum without ${node === undefined ? "any one node" : `node ${node}`}`,
       poll: async (): Promise<Poll> => {
-        const check = await checkHealth(context, reserveReadTime(pollTimes(context)));
+        const check = await checkHealth(context, reserveReadTime(pollTimeouts(context)));
         const { verdict, view } = check;
         const id = view?.members.find((member) =>
           member.isMember && (String(member.id) === node || member.address === node)
@@ -164,7 +164,7 @@ export const waitKey = declareCommand({
 
 export const waitAbsent = declareCommand({
   name: "wait absent",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Wait until a key does not exist",
   description: "Exits with code 4 if --timeout expires first.",
   examples: { "raft wait absent maintenance": "wait until the key is deleted" },
@@ -187,7 +187,7 @@ export const waitAbsent = declareCommand({
 
 export const waitIndex = declareCommand({
   name: "wait index",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Wait until a log entry is committed",
   description: "N is a log index, or a revision printed by raft put. The two are equal unless an " +
     "import has raised the revision. Exits with code 4 if --timeout expires first.",
@@ -200,7 +200,7 @@ export const waitIndex = declareCommand({
     return waitUntil(context, {
       what: `entry ${index} to be committed`,
       poll: async () => {
-        const statuses = await cluster.statusOfAll(pollTimes(context));
+        const statuses = await cluster.statusOfAll(pollTimeouts(context));
         const { commitIndex } = viewCluster(statuses);
         const revision = isFarAbove(index, commitIndex)
           ? (await lastRevision(context)).revision
@@ -274,7 +274,7 @@ async function unapplied(
 
 export const waitMember = declareCommand({
   name: "wait member",
-  confirms: true,
+  isConfirmationOnly: true,
   summary: "Wait for a member to catch up, vote, or be removed",
   description:
     "caught-up: the member has stored and applied all committed entries. voter: the member " +
@@ -348,7 +348,7 @@ async function waitUntil(
       if ("result" in seen) return seen.result;
       if (context.signal.aborted) throw new CommandFailure("stopped", { exit: ExitCode.condition });
       context.detail(`not yet: ${seen.missing}`);
-      context.waitsFor(what, seen.missing);
+      context.reportWaiting(what, seen.missing);
       // The last check may fail only for lack of time, so keep the reason from the check before it.
       const leftMs = context.remainingMs() - PAUSE_MS_MIN;
       if ((!isLast && leftMs > 0) || missing === "") missing = seen.missing;

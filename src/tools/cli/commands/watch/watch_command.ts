@@ -164,7 +164,7 @@ function reportOutages(context: CommandContext, clock: Clock, watch: KeyValueWat
   const check = (): void => {
     // A watch that has not started needs no warning, because it fails at the timeout.
     if (hasBegun) report();
-    else if (watch.isCutOff) context.waitsFor("a node to accept the watch");
+    else if (watch.isCutOff) context.reportWaiting("a node to accept the watch");
     timer = clock.setTimer(check, CHECK_MS);
     clock.unref?.(timer);
   };
@@ -203,7 +203,7 @@ function explainCompacted(error: unknown): never {
       "or start with the current values: --initial",
     ],
     // Keep exit code 3 even with `-- CMD`, so that a script can detect the compaction.
-    keepsExit: true,
+    preservesExitCode: true,
     cause: error,
   });
 }

@@ -17,7 +17,7 @@ describe("attachParent", () => {
       end = callback;
       receive = (text) => data!(new TextEncoder().encode(text));
     };
-    const { runtime: { network }, released } = attachParent(input, await detectRuntime());
+    const { runtime: { network }, stopRequested } = attachParent(input, await detectRuntime());
     const peer = await network.listen({
       host: "127.0.0.1",
       port: 0,
@@ -39,6 +39,6 @@ describe("attachParent", () => {
     (await dial()).destroy();
     await peer.close();
     end();
-    await released;
+    await stopRequested;
   });
 });

@@ -35,7 +35,7 @@ describe("a demo with a witness", () => {
   for (const [count, side, note] of faults) {
     it(`describes the state of the quorum and the witness if only nodes ${side.join(", ")} of ${count} can reach each other`, () => {
       const { nodes, witness } = clusterOf(count);
-      assert.match(quorumNotes({ nodes, witness, largestSide: () => side }).join(), note);
+      assert.match(quorumNotes({ nodes, witness, largestPartition: () => side }).join(), note);
     });
   }
 });
