@@ -21,7 +21,7 @@ import { detectMicrotaskDrain, detectRuntime } from "../src/base/runtime/detect.
 import { runDisasters } from "../src/tools/simulator/disasters/run_disasters.ts";
 import { allFaultKinds } from "../src/tools/simulator/faults/fault_table.ts";
 import { runDeployment } from "../src/tools/simulator/fleet/deployment.ts";
-import { describeCoverage, runHealth } from "../src/tools/simulator/health/run_health.ts";
+import { describeCoverage, runHealth } from "../tests/tools/simulator/health/run_health.ts";
 import {
   describeFailure,
   describePlan,

@@ -15,7 +15,7 @@ import { detectMicrotaskDrain } from "../../src/base/runtime/detect.ts";
 import { runDisasters } from "../../src/tools/simulator/disasters/run_disasters.ts";
 import type { FaultKind } from "../../src/tools/simulator/faults/fault_table.ts";
 import { runDeployment } from "../../src/tools/simulator/fleet/deployment.ts";
-import { runHealth } from "../../src/tools/simulator/health/run_health.ts";
+import { runHealth } from "../../tests/tools/simulator/health/run_health.ts";
 import { simulateStateMachine } from "../../src/tools/simulator/simulate_state_machine.ts";
 import { simulate } from "../../src/tools/simulator/simulation.ts";
 import { type CorePlanOverrides, drawCorePlan } from "../../tests/kit/core_plan.ts";

@@ -24,9 +24,10 @@ const titles = { ...pages, samples: "Raft: drawings" } as const;
 export type PageName = keyof typeof titles;
 
 export async function bundlePage(name: PageName): Promise<string> {
+  const tree = name === "samples" ? "tests" : "src";
   const { outputFiles } = await build({
     absWorkingDir: root,
-    entryPoints: [`src/tools/browser/${name}/${name}_entry.tsx`],
+    entryPoints: [`${tree}/tools/browser/${name}/${name}_entry.tsx`],
     outdir: "out",
     write: false,
     bundle: true,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { gridOf } from "../../../../src/tools/browser/parts/log_grid.ts";
-import { pictures } from "../../../../src/tools/browser/samples/pictures.ts";
+import { pictures } from "../samples/pictures.ts";
 
 /** Renders the grid as one string per node, with one letter per cell. */
 function read(name: string, columnsMax = 40): string[] {

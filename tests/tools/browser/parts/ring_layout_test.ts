@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { layOutRing, type RingLayout } from "../../../../src/tools/browser/parts/ring_layout.ts";
-import { pictures } from "../../../../src/tools/browser/samples/pictures.ts";
+import { pictures } from "../samples/pictures.ts";
 
 const widths = [100, 260, 328, 640];
 

@@ -1,7 +1,7 @@
 /** The health verdict in simulated clusters. A failing seed prints its timeline. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { describeCoverage, runHealth } from "../../../../src/tools/simulator/health/run_health.ts";
+import { describeCoverage, runHealth } from "./run_health.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { HEALTH_SEEDS, seedsOf } from "../../../kit/slice.ts";
 

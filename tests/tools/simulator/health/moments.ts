@@ -3,9 +3,9 @@
  * membership change. Most last only milliseconds, so random sampling would miss them. If an active
  * fault prevents a situation, the wait for it times out.
  */
-import type { MemberAction } from "../../../base/types.ts";
-import { isExpected } from "../expected_error.ts";
-import type { FleetMachine } from "../fleet/fleet_machine.ts";
+import type { MemberAction } from "../../../../src/base/types.ts";
+import { isExpected } from "../../../../src/tools/simulator/expected_error.ts";
+import type { FleetMachine } from "../../../../src/tools/simulator/fleet/fleet_machine.ts";
 import type { HealthPlan } from "./health_plan.ts";
 import type { HealthContext } from "./health_context.ts";
 import { slowDown } from "./lasting_faults.ts";

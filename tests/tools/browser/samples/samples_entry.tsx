@@ -9,15 +9,15 @@
  */
 import { type JSX, render } from "preact";
 import { useState } from "preact/hooks";
-import { Announcement } from "../parts/announcement.tsx";
-import { Logs } from "../parts/logs.tsx";
-import { Notice } from "../parts/notice.tsx";
-import { Panel } from "../parts/panel.tsx";
-import type { Picture } from "../parts/picture.ts";
-import { Ring } from "../parts/ring.tsx";
-import { pictureSentence } from "../parts/sentences.ts";
+import { Announcement } from "../../../../src/tools/browser/parts/announcement.tsx";
+import { Logs } from "../../../../src/tools/browser/parts/logs.tsx";
+import { Notice } from "../../../../src/tools/browser/parts/notice.tsx";
+import { Panel } from "../../../../src/tools/browser/parts/panel.tsx";
+import type { Picture } from "../../../../src/tools/browser/parts/picture.ts";
+import { Ring } from "../../../../src/tools/browser/parts/ring.tsx";
+import { pictureSentence } from "../../../../src/tools/browser/parts/sentences.ts";
 import { pictures } from "./pictures.ts";
-import "../parts/theme.css";
+import "../../../../src/tools/browser/parts/theme.css";
 import "./samples.css";
 
 interface SampleProps {

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
-import { RaftClient } from "../../../client/raft_client.ts";
-import { sleep } from "../../../base/runtime/next_turn.ts";
-import { isExpected } from "../expected_error.ts";
-import type { SimulatedFleet } from "../fleet/simulated_fleet.ts";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../../../src/client/raft_client.ts";
+import { sleep } from "../../../../src/base/runtime/next_turn.ts";
+import { isExpected } from "../../../../src/tools/simulator/expected_error.ts";
+import type { SimulatedFleet } from "../../../../src/tools/simulator/fleet/simulated_fleet.ts";
 
 const PAUSE_MS_MAX = 2_000;
 const TIMEOUT_MS = 4_000;

@@ -2,10 +2,17 @@
  * Faults that start before the health verdict is computed, and stay active while the replays test
  * that verdict (see run_health.ts).
  */
-import { WITNESS_POLL_MS, WITNESS_PROBE_MS, WITNESS_PROBE_STALL_MS } from "../../../base/limits.ts";
-import { FileError } from "../../../base/runtime/runtime.ts";
-import type { FleetMachine } from "../fleet/fleet_machine.ts";
-import { type DiskCallKind, healthyDisk } from "../world/simulated_disk.ts";
+import {
+  WITNESS_POLL_MS,
+  WITNESS_PROBE_MS,
+  WITNESS_PROBE_STALL_MS,
+} from "../../../../src/base/limits.ts";
+import { FileError } from "../../../../src/base/runtime/runtime.ts";
+import type { FleetMachine } from "../../../../src/tools/simulator/fleet/fleet_machine.ts";
+import {
+  type DiskCallKind,
+  healthyDisk,
+} from "../../../../src/tools/simulator/world/simulated_disk.ts";
 import type { HealthContext } from "./health_context.ts";
 
 /** Five election timeouts. A node closes a connection after three without a keepalive. */

@@ -2,16 +2,19 @@
  * The cluster of one health simulation run, and the ground truth about it. This module never uses
  * the health verdict, which is under test. Crashed nodes are not restarted automatically.
  */
-import { allMembers } from "../../../core/consensus/quorum.ts";
-import type { Member } from "../../../base/types.ts";
-import { PropertyViolation } from "../checkers/raft_properties.ts";
-import { isRunning } from "../disasters/disaster_fleet.ts";
-import { commandOf, type Role } from "../disasters/disaster_plan.ts";
-import { addressOn, type FleetMachine } from "../fleet/fleet_machine.ts";
-import { hostName, SimulatedFleet } from "../fleet/simulated_fleet.ts";
-import type { Prng } from "../prng.ts";
-import type { SimulationHooks } from "../simulation_report.ts";
-import type { CrashKind } from "../world/simulated_process.ts";
+import { allMembers } from "../../../../src/core/consensus/quorum.ts";
+import type { Member } from "../../../../src/base/types.ts";
+import { PropertyViolation } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
+import { isRunning } from "../../../../src/tools/simulator/disasters/disaster_fleet.ts";
+import { commandOf, type Role } from "../../../../src/tools/simulator/disasters/disaster_plan.ts";
+import {
+  addressOn,
+  type FleetMachine,
+} from "../../../../src/tools/simulator/fleet/fleet_machine.ts";
+import { hostName, SimulatedFleet } from "../../../../src/tools/simulator/fleet/simulated_fleet.ts";
+import type { Prng } from "../../../../src/tools/simulator/prng.ts";
+import type { SimulationHooks } from "../../../../src/tools/simulator/simulation_report.ts";
+import type { CrashKind } from "../../../../src/tools/simulator/world/simulated_process.ts";
 import { drawHealthPlan, type HealthPlan } from "./health_plan.ts";
 import { SteadyWriter } from "./steady_writer.ts";
 

@@ -4,8 +4,8 @@
  * The first run computes the verdict at one instant. For each failure that the verdict claims is
  * tolerable, the seed is replayed to that instant and the failure is injected.
  */
-import { assert } from "../../../base/assert.ts";
-import type { SimulationHooks } from "../simulation_report.ts";
+import { assert } from "../../../../src/base/assert.ts";
+import type { SimulationHooks } from "../../../../src/tools/simulator/simulation_report.ts";
 import { HealthContext } from "./health_context.ts";
 import { type LastingFault, lastingFaults } from "./lasting_faults.ts";
 import { moments } from "./moments.ts";
@@ -19,7 +19,10 @@ import {
   type Claim,
   claimsOf,
 } from "./verdict_rules.ts";
-import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
+import {
+  type FleetOutcome,
+  fleetOutcome,
+} from "../../../../src/tools/simulator/fleet/fleet_outcome.ts";
 
 /** Maximum time until the leader sees the connections of a killed process close. */
 const CLOSE_MS_MAX = 500;

@@ -3,8 +3,11 @@
  *
  * @module
  */
-import type { DisasterPlan, Role } from "../disasters/disaster_plan.ts";
-import { Prng } from "../prng.ts";
+import type {
+  DisasterPlan,
+  Role,
+} from "../../../../src/tools/simulator/disasters/disaster_plan.ts";
+import { Prng } from "../../../../src/tools/simulator/prng.ts";
 
 /** Backups are always disabled. */
 export interface HealthPlan extends DisasterPlan {

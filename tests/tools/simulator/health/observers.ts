@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { isSafeToStop } from "../../../client/health/safe_to_stop.ts";
-import { clusterStateOf, type Probe } from "../../../client/health/cluster_state.ts";
-import { assessCluster } from "../../../client/health/verdict.ts";
-import type { HealthVerdict } from "../../../core/wire/messages/health_verdict.ts";
-import { isRunning } from "../disasters/disaster_fleet.ts";
-import type { FleetMachine } from "../fleet/fleet_machine.ts";
+import { isSafeToStop } from "../../../../src/client/health/safe_to_stop.ts";
+import { clusterStateOf, type Probe } from "../../../../src/client/health/cluster_state.ts";
+import { assessCluster } from "../../../../src/client/health/verdict.ts";
+import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
+import { isRunning } from "../../../../src/tools/simulator/disasters/disaster_fleet.ts";
+import type { FleetMachine } from "../../../../src/tools/simulator/fleet/fleet_machine.ts";
 import type { HealthContext } from "./health_context.ts";
 
 export interface Observation {

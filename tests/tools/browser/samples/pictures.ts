@@ -3,7 +3,11 @@
  *
  * @module
  */
-import type { DrawnMessage, DrawnNode, Picture } from "../parts/picture.ts";
+import type {
+  DrawnMessage,
+  DrawnNode,
+  Picture,
+} from "../../../../src/tools/browser/parts/picture.ts";
 
 type NodeDetails = Partial<DrawnNode> & Pick<DrawnNode, "role">;
 
