@@ -1,7 +1,7 @@
 /** Starting states for tests of a cluster of cores with a witness. */
 import { votingServers } from "../../src/core/consensus/witness_quorum.ts";
 import type { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
-import { configurationWithWitness } from "../../src/tools/simulator/cores/log.ts";
+import { configurationWithWitness } from "./core_fixtures.ts";
 import type { NodeId } from "../../src/base/types.ts";
 import { electedCluster } from "./core_elected_cluster.ts";
 

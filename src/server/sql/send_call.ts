@@ -21,24 +21,16 @@ export interface CallSender {
   call(request: Uint8Array): Promise<Uint8Array>;
 }
 
-/**
- * Resolves with the reply, which may be a `SqlFailure`. `timeoutMs` limits only the wait for a
- * leader. Rejects with a `RaftError` if the signal is aborted, if the cluster refuses the client's
- * certificate, or if it does not run the SQL store.
- */
-export function sendSqlCall(
-  target: Raft | RaftClient,
-  call: Uint8Array,
-  options: RequestOptions = {},
-): Promise<Uint8Array> {
-  return deliverCall(senderOf(target, options), call);
-}
-
+/** `timeoutMs` limits only the wait for a leader. */
 export function senderOf(target: Raft | RaftClient, options: RequestOptions): CallSender {
   const client = sendCall in target ? target : target.client;
   return { call: (request) => client[sendCall](request, options) };
 }
 
+/**
+ * Resolves with the reply, which may be a `SqlFailure`. Rejects with a `RaftError` if the call is
+ * aborted, if the cluster refuses the client's certificate, or if it does not run the SQL store.
+ */
 export async function deliverCall(sender: CallSender, call: Uint8Array): Promise<Uint8Array> {
   if (call.length > SQL_REQUEST_BYTES_MAX) {
     const message = `The request has ${call.length} bytes, and the limit is ` +

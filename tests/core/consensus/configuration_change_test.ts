@@ -23,11 +23,8 @@ import {
   WITNESS_FORMAT,
 } from "../../../src/base/types.ts";
 import { memberChange } from "../../../src/tools/simulator/cores/cluster.ts";
-import {
-  configurationOf,
-  configurationWithWitness,
-  membersOf,
-} from "../../../src/tools/simulator/cores/log.ts";
+import { configurationOf, membersOf } from "../../../src/tools/simulator/cores/log.ts";
+import { configurationWithWitness } from "../../kit/core_fixtures.ts";
 import { legacyErrorCode } from "../../../src/core/wire/messages/legacy_text.ts";
 import {
   decodeConfiguration,

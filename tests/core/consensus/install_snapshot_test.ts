@@ -5,8 +5,8 @@ import {
   configurationOf,
   type CoreSnapshot,
   entriesOfTerms,
-  snapshotOf,
 } from "../../../src/tools/simulator/cores/log.ts";
+import { snapshotOf } from "../../kit/core_fixtures.ts";
 import {
   acknowledgeAll,
   lead,

@@ -3,7 +3,8 @@ import { describe, it } from "node:test";
 import { Consensus } from "../../../src/core/consensus/consensus.ts";
 import type { Transition } from "../../../src/core/consensus/tracing.ts";
 import { memberChange, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
-import { configurationOf, snapshotOf } from "../../../src/tools/simulator/cores/log.ts";
+import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
+import { snapshotOf } from "../../kit/core_fixtures.ts";
 import {
   accepted,
   appendEntries,

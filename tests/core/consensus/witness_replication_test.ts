@@ -7,7 +7,7 @@ import {
   type InFlight,
   memberChange,
 } from "../../../src/tools/simulator/cores/cluster.ts";
-import { configurationWithWitness } from "../../../src/tools/simulator/cores/log.ts";
+import { configurationWithWitness } from "../../kit/core_fixtures.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import {
   activeWitness,

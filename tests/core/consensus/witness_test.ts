@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { CoreCluster, InFlight } from "../../../src/tools/simulator/cores/cluster.ts";
-import { configurationWithWitness, snapshotOf } from "../../../src/tools/simulator/cores/log.ts";
+import { configurationWithWitness, snapshotOf } from "../../kit/core_fixtures.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 import type { NodeId, Term } from "../../../src/base/types.ts";
 import { loneNode, onlySent, roleOf } from "../../kit/core_lone_node.ts";

@@ -11,7 +11,7 @@ import {
 } from "../../../src/core/state_machine/leader_service.ts";
 import { hasBaton, IN_TRANSACTION } from "../../../src/server/sql/protocol/pipeline.ts";
 import { failureOf } from "../../../src/server/sql/protocol/sql_call.ts";
-import { deliverCall, sendSqlCall } from "../../../src/server/sql/send_call.ts";
+import { deliverCall, senderOf } from "../../../src/server/sql/send_call.ts";
 import { ClusterWorld } from "../node/cluster_world.ts";
 
 const callOf = (sql: string, baton: string | null = null): Uint8Array =>
@@ -54,14 +54,14 @@ async function setUp(route: string = "directly") {
   const client = new RaftClient(runtime, { endpoints: [cluster.addressOf(follower.id)] });
   const target = route === "from a node" ? follower.running!.raft.client : client;
   const send = async (call: Uint8Array): Promise<string> =>
-    failureOf(await sendSqlCall(target, call))?.code ?? "ok";
+    failureOf(await deliverCall(senderOf(target, {}), call))?.code ?? "ok";
   assert.equal(await world.result(send(WRITE)), "ok");
   service.count = 0;
   return { world, cluster, leader, service, client, send };
 }
 
 for (const route of ["directly", "through a follower", "from a node"]) {
-  describe(`sendSqlCall ${route}`, () => {
+  describe(`deliverCall ${route}`, () => {
     for (const fault of ["killed", "paused"]) {
       it(`retries only reads outside a stream if the leader is ${fault}`, async () => {
         const { world, cluster, leader, service, send } = await setUp(route);

@@ -18,7 +18,6 @@ import {
   type NodeId,
   type Term,
   type TermRun,
-  WITNESS_FORMAT,
 } from "../../../base/types.ts";
 
 /** The entry with index i is stored at array position i - 1. */
@@ -38,23 +37,6 @@ export interface CoreSnapshot extends SnapshotSummary {
    * Set on a witness's base (a snapshot without data). `entries` is then only for tests to inspect.
    */
   readonly isBase?: true;
-}
-
-/** Returns a snapshot of a log whose entries have these terms. */
-export function snapshotOf(
-  terms: readonly Term[],
-  carried: IndexedConfiguration = { index: 0, configuration: configurationOf([1, 2, 3]) },
-): CoreSnapshot {
-  const last = terms[terms.length - 1];
-  assert(last !== undefined, "the snapshot has no entries");
-  return {
-    snapshotId: `${terms.length}@${last}`,
-    lastIncludedIndex: terms.length,
-    lastIncludedTerm: last,
-    configurationIndex: carried.index,
-    configuration: carried.configuration,
-    entries: entriesOfTerms(terms),
-  };
 }
 
 /** The `source` of an `EntriesSlice` in tests. */
@@ -84,17 +66,6 @@ export function configurationOf(
     drained: [],
     format: FORMAT_MIN,
   };
-}
-
-/** The witness is a voter if the number of servers is even, and a learner otherwise. */
-export function configurationWithWitness(
-  servers: readonly NodeId[],
-  witness: NodeId,
-): Configuration {
-  const configuration = servers.length % 2 === 0
-    ? configurationOf([...servers, witness].sort((a, b) => a - b))
-    : configurationOf(servers, { learners: [witness] });
-  return { ...configuration, format: WITNESS_FORMAT, witness };
 }
 
 /** The payload depends only on the index and the term. */

@@ -8,7 +8,7 @@ import {
   type LeaderHost,
   START_SERVICE,
 } from "../../../../src/core/state_machine/leader_service.ts";
-import { sendSqlCall } from "../../../../src/server/sql/send_call.ts";
+import { deliverCall, senderOf } from "../../../../src/server/sql/send_call.ts";
 import { SqlMachine } from "../../../../src/server/sql/sql_machine.ts";
 import { PropertyViolation } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
 import {
@@ -145,7 +145,7 @@ class ListClients implements Workload {
     this.calledCount += 1;
     for (const statements of requests) {
       for (const sql of statements) if (sql[0] === "I") pending.push(Number(sql.split(" ")[1]));
-      const reply = replyOf(await sendSqlCall(client, pipelineOf(statements, baton)));
+      const reply = replyOf(await deliverCall(senderOf(client, {}), pipelineOf(statements, baton)));
       const nowMs = Math.round(this.options.world.scheduler.nowMs);
       this.#history.push(`${nowMs} ${name}: ${statements.join("; ")}: ${reply.code ?? "ok"}`);
       if (reply.code !== undefined) {
