@@ -38,12 +38,16 @@ export function linkOtherPrograms(path: string, folder: string): void {
   }
 }
 
-/** The tests that look up or mention a tool, directly or through their helpers. */
-function findToolTests(root: string): string[] {
+/**
+ * The tests that mention a hidden tool, directly or through their helpers. A round adds the tests
+ * that look up any other program. Nothing is skipped in those, so they take as long as in their own
+ * stages.
+ */
+function findToolTests({ root, coverage }: StageContext): string[] {
   const read = readBelow(root);
   const importsOf = importsOfTests(read);
   const usesTool = (file: string): boolean =>
-    file === finder || file.startsWith("tests/") && namesTool.test(read(file));
+    file === finder ? coverage.kind === "round" : file.startsWith("tests/") && namesTool.test(read(file));
   return findFiles(root, "tests")
     .filter((file) => file.endsWith("_test.ts") && [file, ...importsOf(file)].some(usesTool));
 }
@@ -51,7 +55,7 @@ function findToolTests(root: string): string[] {
 async function runWithoutTools(context: StageContext): Promise<StageResult> {
   const env = { PATH: join(context.scratch, "programs"), TEST_CHROMIUM: "" };
   linkOtherPrograms(process.env["PATH"] ?? "", env.PATH);
-  const files = findToolTests(context.root);
+  const files = findToolTests(context);
   const endToEnd = new Set(findEndToEnd(context.root));
   const units = files.filter((file) => !endToEnd.has(file));
   // A slice is enough to show that a test does not need a hidden program.
