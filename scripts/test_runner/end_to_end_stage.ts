@@ -25,20 +25,13 @@ const PROCESSES = 4;
 
 /** The slowest groups, longest first. They start first so that they do not delay the end. */
 const slowest = [
-  ...[
-    "guides",
-    "agenda_kills",
-    "sql_operations",
-    "examples",
-    "strace_failure",
-    "commands",
-    "tls",
-    "chaos",
-    "live_page",
-    "wire_capture",
-  ],
-  ...["package", "cli_demo", "full_disk", "mixed_runtimes", "failover"],
+  ...["guides", "agenda_kills", "package", "examples", "kubernetes", "sql_operations"],
+  ...["cli_demo", "http_lock", "commands", "live_page", "chaos", "tls", "full_disk"],
+  ...["strace_failure", "autopilot", "mixed_runtimes", "sql_orms", "durability_crash"],
 ];
+
+/** How many processes share a group. In one process, the guides would outlast all other groups. */
+const SHARDS: Readonly<Record<string, number>> = { guides: 2 };
 
 const packageFolder = ({ scratch }: StageContext): string => join(scratch, "package");
 
@@ -77,18 +70,22 @@ export async function runEndToEnd(
     if ((context.results.get(needed)?.failed ?? 0) === 0) continue;
     return oneFailed(`There is nothing to test: the stage "${needed}" failed`);
   }
-  // The workers share one iterator, so each group runs once.
-  const waiting = groupFiles(files).entries();
+  // The workers share one iterator, so each shard runs once.
+  const waiting = groupFiles(files).flatMap(([group, own]) => {
+    const shards = SHARDS[group] ?? 1;
+    return Array.from({ length: shards }, (_, shard) => ({ group, own, shard, shards }));
+  }).entries();
   const results: StageResult[] = [];
   const work = async (): Promise<void> => {
-    for (const [i, [group, own]] of waiting) {
+    for (const [i, { group, own, shard, shards }] of waiting) {
       const variables = {
         // The pid keeps concurrent runs of the test suite on different ports.
         TEST_PORT_BLOCK: String(process.pid + i),
+        TEST_SHARD: `${shard}/${shards}`,
         INSTALLED_PACKAGE: packageFolder(context),
         ...env,
       };
-      const name = `${stage}_${group}`;
+      const name = `${stage}_${group}_${shard}`;
       results.push(await runTests(context, { runtime: "bun", name, files: own, env: variables }));
     }
   };

@@ -8,6 +8,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
+import { shardOf } from "../kit/slice.ts";
 import { needsTool } from "../kit/tools.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { needsNamespaces } from "./kit/guides/guide_machines.ts";
@@ -19,7 +20,7 @@ const guides = readdirSync("docs/guides").sort((a, b) => a < b ? -1 : 1)
 const missing = needsNamespaces();
 
 describe("The commands work as printed", () => {
-  for (const path of ["README.md", ...guides]) {
+  for (const path of shardOf(["README.md", ...guides])) {
     const scenarios = parseGuide(readFileSync(path, "utf8"));
     if (scenarios.length === 0) it(path, () => assert.fail("The guide has no commands to run"));
     for (const scenario of scenarios) {

@@ -4,7 +4,7 @@
  * - With TEST_SLICE=N a test runs a sample of its cases. Each commit has another slice.
  * - Without it a test runs every case, as in `npm run test:all`. TEST_ROUND=N then selects the
  *   seeds. No two rounds share a seed.
- * - TEST_SHARD=I/N keeps every Nth seed, from position I, so that N processes can share a test.
+ * - TEST_SHARD=I/N keeps every Nth case, from position I, so that N processes can share a test.
  *
  * @module
  */
@@ -41,6 +41,11 @@ export function sliceOf<Case>(
   if (SLICE === null || cases.length === 0) return [...cases];
   const parts = Math.min(oneIn, cases.length);
   return cases.filter((_, at) => at % parts === SLICE % parts);
+}
+
+/** The cases that this process runs, if several processes share a test file. */
+export function shardOf<Case>(cases: readonly Case[]): Case[] {
+  return cases.filter((_, at) => at % SHARDS === SHARD);
 }
 
 /** Counts up from 1 without end. In a slice, yields only one number in `oneIn`. */
@@ -98,8 +103,7 @@ export const DECODER_INPUTS: Runs = { whole: 4_000, slice: 100 };
 export function seedsOf({ whole, slice }: Runs): number[] {
   const count = SLICE === null ? whole : slice;
   const first = (SLICE ?? ROUND) * count + 1;
-  return Array.from({ length: count }, (_, at) => first + at)
-    .filter((_, at) => at % SHARDS === SHARD);
+  return shardOf(Array.from({ length: count }, (_, at) => first + at));
 }
 
 /** The fast-check parameters for this slice or round. */
