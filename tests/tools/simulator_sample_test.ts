@@ -1,6 +1,6 @@
 /**
  * A few seeds of the simulations whose full tests are too slow for `npm test`. Deployments and
- * state machine releases have their own fast tests in tests/tools/simulator/.
+ * state machine releases run only in the extended tier.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";

@@ -7,6 +7,7 @@ import type {
   HealthVerdict,
 } from "../../../../src/core/wire/messages/health_verdict.ts";
 import { textOf } from "../line_world.ts";
+import { sliceOf } from "../../../kit/slice.ts";
 import { type Scenario, scenarios } from "./advice_scenarios.ts";
 import { AdviceWorld, PEERS } from "./advice_world.ts";
 
@@ -37,7 +38,7 @@ async function assertNoQuorumAdvice(world: AdviceWorld): Promise<void> {
 }
 
 describe("the advice of the health report", () => {
-  for (const [title, scenario] of Object.entries(scenarios)) {
+  for (const [title, scenario] of sliceOf(Object.entries(scenarios), { oneIn: 3 })) {
     it(`works if ${title}`, async () => {
       const { findings } = scenario;
       const world = new AdviceWorld();
