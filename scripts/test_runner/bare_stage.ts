@@ -47,7 +47,9 @@ function findToolTests({ root, coverage }: StageContext): string[] {
   const read = readBelow(root);
   const importsOf = importsOfTests(read);
   const usesTool = (file: string): boolean =>
-    file === finder ? coverage.kind === "round" : file.startsWith("tests/") && namesTool.test(read(file));
+    file === finder
+      ? coverage.kind === "round"
+      : file.startsWith("tests/") && namesTool.test(read(file));
   return findFiles(root, "tests")
     .filter((file) => file.endsWith("_test.ts") && [file, ...importsOf(file)].some(usesTool));
 }

@@ -31,6 +31,7 @@ function testCommand(run: TestRun, report: string): string[] {
     case "bun":
       return [
         ...["bun", "test", `--timeout=${testTimeoutMs}`],
+        "--preload=./scripts/test_runner/unset_bun_settings.ts",
         ...["--reporter=junit", `--reporter-outfile=${report}`],
         ...run.files.map((file) => `./${file}`),
       ];
@@ -143,11 +144,11 @@ export async function runTests(context: StageContext, run: TestRun): Promise<Sta
 
 /** A stage that runs its test files in one process. */
 export function testStage(
-  stage: Omit<Stage, "parts">,
+  { env = {}, ...stage }: Omit<Stage, "parts"> & Pick<TestRun, "env">,
   runtime: RuntimeName,
-  findFiles: (root: string) => readonly string[],
+  findFiles: (context: StageContext) => readonly string[],
 ): Stage {
   const run = (context: StageContext) =>
-    runTests(context, { runtime, name: stage.name, files: findFiles(context.root) });
+    runTests(context, { runtime, name: stage.name, files: findFiles(context), env });
   return { ...stage, parts: (context) => [() => run(context)] };
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { Coverage } from "./slice.ts";
 import { importsOfTests, type ReadText } from "./test_imports.ts";
 
 /** The library's entry points, runtime detection and the runtime adapters. */
@@ -25,12 +26,33 @@ const testsOfPrograms = /^tests\/tools\/cli\/child\//;
 /** These tests cover code that runs on Bun, or import the library only for pure computation. */
 const testsOfBun = /^tests\/(?:scripts|fuzz|tools\/(?:cli|simulator|testing))\//;
 
+/** In a slice, Node and Deno each run one in this many of the files that only use the runtime. */
+const SAMPLE_ONE_IN = 3;
+
+function testsRuntimeDirectly(file: string): boolean {
+  return testsOfRuntimes.test(file) || testsOfPrograms.test(file) || file === testOfEncodings;
+}
+
 export function findRuntimeTests(files: readonly string[], read: ReadText): Set<string> {
   const importsOf = importsOfTests(read, drain);
   return new Set(files.filter((file) => {
-    if (testsOfRuntimes.test(file) || testsOfPrograms.test(file)) return true;
-    if (file === testOfEncodings) return true;
+    if (testsRuntimeDirectly(file)) return true;
     if (testsOfBun.test(file)) return false;
     return [...importsOf(file)].some((target) => runtimeModules.test(target));
   }));
+}
+
+/**
+ * Selects the files that Node or Deno runs. A round has all of them. A slice has every test of the
+ * runtime itself, and a sample of the other files that differs between the two runtimes.
+ */
+export function sampleRuntimeTests(
+  files: readonly string[],
+  { runtime, coverage }: { readonly runtime: "node" | "deno"; readonly coverage: Coverage },
+): readonly string[] {
+  if (coverage.kind === "round") return files;
+  const turn = (coverage.number + (runtime === "node" ? 0 : 1)) % SAMPLE_ONE_IN;
+  const sample = files.filter((file) => !testsRuntimeDirectly(file))
+    .filter((_, at) => at % SAMPLE_ONE_IN === turn);
+  return files.filter((file) => testsRuntimeDirectly(file) || sample.includes(file));
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { join } from "node:path";
+import { BUN_SETTINGS } from "./bun_settings.ts";
 import { compareTraces } from "./compare_runtimes.ts";
 import { runTests, type RuntimeName, runtimes, testStage } from "./run_tests.ts";
 import type { Stage } from "./stage.ts";
@@ -14,17 +15,8 @@ const SEEDS_MAX: Record<RuntimeName, number> = { bun: Infinity, deno: 2, node: 2
 /** The processes that share the seeds of a round. Each spends about 15 CPU-seconds in the JIT. */
 const SHARDS = 6;
 
-/** With these settings of Bun's allocator and JIT, 40 seeds take a fifth less CPU time. */
-const BUN_SETTINGS: Readonly<Record<string, string>> = {
-  "MIMALLOC_ALLOW_THP": "1",
-  "MIMALLOC_PURGE_DELAY": "10000",
-  "BUN_JSC_largeHeapSize": "67108864",
-  "BUN_JSC_useConcurrentGC": "0",
-  "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "640000",
-};
-
 export const sampleStage: Stage = testStage(
-  { name: "simulator", summary: "A few simulator seeds of each kind", tier: "quick" },
+  { name: "simulator", summary: "A few simulator seeds", tier: "quick", env: BUN_SETTINGS },
   "bun",
   () => ["tests/tools/simulator_sample_test.ts"],
 );

@@ -5,6 +5,7 @@
  */
 import { join } from "node:path";
 import { bareStage } from "./bare_stage.ts";
+import { BUN_SETTINGS } from "./bun_settings.ts";
 import { endToEndStage, packageStage, smokeStage } from "./end_to_end_stage.ts";
 import { findFiles } from "./find_files.ts";
 import { runCommand } from "./run_command.ts";
@@ -55,7 +56,12 @@ const docsStage: Stage = {
 };
 
 const tidyStage = testStage(
-  { name: "tidy", summary: "Layers, purity, dead exports and links", tier: "quick" },
+  {
+    name: "tidy",
+    summary: "Layers, purity, dead exports and links",
+    tier: "quick",
+    env: BUN_SETTINGS,
+  },
   "bun",
   () => ["tests/tidy_test.ts"],
 );
@@ -63,7 +69,7 @@ const tidyStage = testStage(
 const browserStage = testStage(
   { name: "browser", summary: "The pages work in a browser", tier: "extended" },
   "bun",
-  (root) => findFiles(root, "tests/tools/browser").filter((file) => file.endsWith("_test.ts")),
+  ({ root }) => findFiles(root, "tests/tools/browser").filter((file) => file.endsWith("_test.ts")),
 );
 
 /** In starting order: fast checks for early failures, then long stages, then short ones. */
@@ -96,18 +102,20 @@ export const stages: readonly Stage[] = [
   packageStage,
   endToEndStage,
   unitStage,
+  // These stages run beside the end-to-end tests. They mostly use virtual time, so the load does
+  // not disturb them.
   slowUnitStage,
+  simulatorStage("bun"),
   runtimeUnitStage("node"),
   runtimeUnitStage("deno"),
   pureUnitStage("node"),
   pureUnitStage("deno"),
-  bareStage,
   browserStage,
+  bareStage,
   commandStage(
     { name: "check_deno", summary: "Every file type-checks for Deno", tier: "all" },
     ["deno", "check"],
   ),
-  simulatorStage("bun"),
   docsStage,
   commandStage(
     { name: "pages", summary: "npm run docs has no warning", tier: "extended" },

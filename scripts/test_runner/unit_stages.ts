@@ -1,12 +1,13 @@
 /**
  * The stages that run unit tests. Bun runs every file. Node and Deno run the files that use the
- * runtime. They run the other files only in `npm run test:all`.
+ * runtime, or a sample of them in a slice. They run the other files only in `npm run test:all`.
  *
  * @module
  */
+import { BUN_SETTINGS } from "./bun_settings.ts";
 import { findFiles } from "./find_files.ts";
 import { runTests, type RuntimeName, testStage } from "./run_tests.ts";
-import { findRuntimeTests } from "./runtime_tests.ts";
+import { findRuntimeTests, sampleRuntimeTests } from "./runtime_tests.ts";
 import { SLOW_TESTS } from "./slow_tests.ts";
 import type { Part, Stage, StageContext } from "./stage.ts";
 import { readBelow } from "./test_imports.ts";
@@ -41,6 +42,7 @@ function partsOnBun(
         runtime: "bun",
         name: `${name}_${part}`,
         files: files.filter((_, at) => at % count === part),
+        env: BUN_SETTINGS,
       }),
   );
 }
@@ -66,7 +68,7 @@ export const slowUnitStage: Stage = {
     partsOnBun(context, {
       name: "unit_slow",
       files: SLOW_TESTS,
-      count: context.coverage.kind === "round" ? 8 : 1,
+      count: context.coverage.kind === "round" ? 16 : 1,
     }),
 };
 
@@ -88,7 +90,10 @@ export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
   return testStage(
     { name: `unit_${runtime}`, summary, tier: "extended" },
     runtime,
-    (root) => [...findRuntimeTests(findPortableTests(root, runtime), readBelow(root))],
+    ({ root, coverage }) => {
+      const files = findRuntimeTests(findPortableTests(root, runtime), readBelow(root));
+      return sampleRuntimeTests([...files], { runtime, coverage });
+    },
   );
 }
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { findRuntimeTests } from "../../scripts/test_runner/runtime_tests.ts";
+import { findRuntimeTests, sampleRuntimeTests } from "../../scripts/test_runner/runtime_tests.ts";
 
 const files: Record<string, string> = {
   "tests/world.ts": 'import { detectRuntime } from "../src/base/runtime/detect.ts";',
@@ -32,5 +32,24 @@ describe("findRuntimeTests", () => {
     ];
     const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
     assert.deepEqual([...findRuntimeTests(paths, read)], paths.slice(0, 1));
+  });
+});
+
+describe("sampleRuntimeTests", () => {
+  const adapter = "tests/base/runtime/own_test.ts";
+  const all = [adapter, "a", "b", "c"];
+
+  it("selects every file in a round", () => {
+    const coverage = { kind: "round", number: 1 } as const;
+    assert.deepEqual(sampleRuntimeTests(all, { runtime: "node", coverage }), all);
+  });
+
+  it("selects the adapters' tests in every slice, and each other file once in three slices", () => {
+    const samplesOf = (runtime: "node" | "deno") =>
+      [3, 4, 5].map((number) =>
+        sampleRuntimeTests(all, { runtime, coverage: { kind: "slice", number } })
+      );
+    assert.deepEqual(samplesOf("node"), [[adapter, "a"], [adapter, "b"], [adapter, "c"]]);
+    assert.deepEqual(samplesOf("deno"), [[adapter, "b"], [adapter, "c"], [adapter, "a"]]);
   });
 });
