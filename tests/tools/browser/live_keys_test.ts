@@ -171,7 +171,7 @@ describeInBrowser("the key browser", (test) => {
       await page.goto(page.url().replace("prefix=hostile%2F", "key=settings/banner"));
       assert.equal(await value.innerText(), MARKUP);
       await page.getByText("2 h", { exact: true }).waitFor();
-      const history = await page.locator(".history td").allInnerTexts();
+      const history = await page.locator(".history td :is(pre, i)").allInnerTexts();
       assert.deepEqual(history, [MARKUP, "deleted", '{\n  "text": "Closed on Monday"\n}']);
       await check(page, "key");
       assert.doesNotMatch(await page.title(), /run/);
