@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { REMOTE_TLS_ONLY } from "../../../src/base/advice.ts";
 import type { ProbeFailure } from "../../../src/client/pending/probe_failure.ts";
 import { requestReportOf } from "../../../src/client/pending/request_report.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
@@ -66,7 +67,7 @@ describe("MemberStatus.failure", () => {
     const tls = { refusal: "noCommonVersion", nodeId: 0, reason: "x" } as const;
     assert.deepEqual(
       await failureOfReply({ ...tls, reasonCode: "tls_required" }),
-      { code: "denied", detail: "x", reasonCode: "tls_required" },
+      { code: "denied", detail: REMOTE_TLS_ONLY, reasonCode: "tls_required" },
     );
   });
 
