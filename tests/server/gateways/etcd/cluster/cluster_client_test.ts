@@ -189,7 +189,7 @@ describe("ClusterClient", () => {
       "etcdserver: permission denied",
       "etcdserver: server stopped",
       "etcdserver: mvcc: database space exceeded",
-      "etcdserver: the leader runs an older raft",
+      "etcdserver: the leader runs an older raft release that does not support this request",
     ]);
   });
 });
