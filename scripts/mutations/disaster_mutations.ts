@@ -66,7 +66,7 @@ const mutations: readonly Mutation[] = [
     name: "token_falls_after_fork",
     fault: "the remaining side of a fork issues lower fencing tokens than the other side did",
     file: FORKS,
-    find: "if (forks.size === 0) void this.#parts.floor?.raise();",
+    find: "if (forks.size === 0) void this.#deps.floor?.raise();",
     replace: "",
   },
   {
@@ -99,7 +99,7 @@ const mutations: readonly Mutation[] = [
     name: "learner_outlives_recovery",
     fault: "a learner still counts its failed leader as alive, and keeps running after a recovery",
     file: "src/server/node/cluster/superseded_cluster.ts",
-    find: " && (running?.driver.leaderContact.ageMs ?? 0) < timeoutMs",
+    find: " && leaderContact.ageMs < timeoutMs",
     replace: "",
   },
   {
@@ -162,11 +162,12 @@ const mutations: readonly Mutation[] = [
     name: "clone_not_detected",
     fault: "two processes run as one member, and neither stops",
     file: "src/server/node/peers/peer_service.ts",
-    find: "      process: this.ownProcess.current,\n",
+    find: "      process: this.#deps.ownProcess.current,\n",
     replace: "",
     also: [{
       file: "src/server/node/raft_node.ts",
-      find: "await parts.peers.ownProcess.checkRecordedAddress();",
+      find:
+        "await this.#ownProcess.checkRecordedAddress({ hasResponded: this.#keptAddress !== null });",
       replace: "",
     }],
   },

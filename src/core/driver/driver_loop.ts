@@ -177,6 +177,14 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#stateKeeper = options.persistent ? new StateKeeper(options, this) : null;
   }
 
+  get consensus(): DriverOptions["consensus"] {
+    return this.#options.consensus;
+  }
+
+  get gate(): DriverOptions["gate"] {
+    return this.#options.gate;
+  }
+
   get isLeader(): boolean {
     return this.#options.consensus.isLeader;
   }

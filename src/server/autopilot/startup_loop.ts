@@ -15,7 +15,7 @@ import type { Backup } from "../backup/backup_names.ts";
 import { isSameMembers } from "../../core/consensus/quorum.ts";
 import { DeniedError, NotFoundError, RefusedError } from "../../base/errors.ts";
 import { BOOTSTRAP_DELAY_MS, JOINER_PROBE_MS } from "../../base/limits.ts";
-import { type ForeignConnection, Port } from "../node/port/port.ts";
+import { Port } from "../node/port/port.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { randomHexId } from "../../base/runtime/runtime.ts";
 import { chooseOrigin } from "../startup/choose_origin.ts";
@@ -354,8 +354,7 @@ export class StartupLoop {
     };
   }
 
-  #take({ hello, stream }: InboundConnection | ForeignConnection): boolean {
-    if (hello === null) return false;
+  #take({ hello, stream }: InboundConnection): boolean {
     if (hello.clusterName === this.#options.clusterName) this.#probes.noteDial(hello);
     stream.write(encodeHandshake({ type: "helloReply", reply: this.#reply }));
     stream.close();

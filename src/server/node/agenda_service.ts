@@ -12,12 +12,10 @@ import { TimerRunner } from "../../core/state_machine/agenda/timer_runner.ts";
 import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
 import type { MachineAgenda } from "../../core/state_machine/machine_agenda.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
-import type { NodeService } from "./node_service.ts";
-import type { Running, ThisNode } from "./this_node.ts";
+import type { Dependencies } from "./dependencies.ts";
+import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 
 const DATE_CHECK_MS = 1_000;
-
-type AgendaNode = Pick<ThisNode, "clock" | "identity" | "logger" | "running" | "runtime">;
 
 interface Runners {
   readonly term: Term;
@@ -25,8 +23,10 @@ interface Runners {
   readonly effects: EffectRunner;
 }
 
-export class AgendaService implements NodeService {
-  readonly #node: AgendaNode;
+type Deps = Dependencies<"runtime" | "clock" | "logger" | "directory" | "driver">;
+
+export class AgendaService {
+  readonly #deps: Deps;
   readonly #agenda: MachineAgenda;
   readonly #ids: RequestIds;
   #runners: Runners | null = null;
@@ -34,10 +34,10 @@ export class AgendaService implements NodeService {
   #wake: () => void = () => {};
   #isClosed = false;
 
-  constructor(node: AgendaNode, agenda: MachineAgenda) {
-    this.#node = node;
+  constructor(deps: Deps, agenda: MachineAgenda) {
+    this.#deps = deps;
     this.#agenda = agenda;
-    this.#ids = new RequestIds(node.runtime.random);
+    this.#ids = new RequestIds(deps.runtime.random);
     void this.#runDetached();
   }
 
@@ -53,7 +53,7 @@ export class AgendaService implements NodeService {
       this.#runners?.effects.close();
       this.#runners = null;
       if (term === null) return;
-      const host = this.#hostOf(this.#node.running!);
+      const host = this.#hostOf(this.#deps.driver()!);
       this.#runners = { term, timers: new TimerRunner(host), effects: new EffectRunner(host) };
     }
     this.#runners.timers.update();
@@ -69,7 +69,7 @@ export class AgendaService implements NodeService {
    * leader may have a wrong agenda.
    */
   get #activeTerm(): Term | null {
-    const driver = this.#node.running?.driver;
+    const driver = this.#deps.driver();
     if (this.#isClosed || !driver?.isLeader || driver.reads.refusal !== null) return null;
     return driver.appliedTerm === driver.term ? driver.term : null;
   }
@@ -85,8 +85,8 @@ export class AgendaService implements NodeService {
     }
   }
 
-  #hostOf(running: Running): AgendaHost {
-    const { clock, identity, logger, runtime } = this.#node;
+  #hostOf(driver: DriverLoop): AgendaHost {
+    const { clock, directory: { identity }, logger, runtime } = this.#deps;
     return {
       agenda: this.#agenda,
       clock,
@@ -97,22 +97,22 @@ export class AgendaService implements NodeService {
           this.#detached.push(callback);
           this.#wake();
         }),
-      logTimeMs: () => running.driver.logTimeMs,
-      version: () => running.gate.activeVersion.version,
+      logTimeMs: () => driver.logTimeMs,
+      version: () => driver.gate.activeVersion.version,
       jitter: () => runtime.random.uint32() / 2 ** 32,
-      propose: (command) => this.#propose(running, command),
+      propose: (command) => this.#propose(driver, command),
       effectFailed: (message, reason) => logger.warn(message, { event: "effect_failed", reason }),
     };
   }
 
-  #propose({ driver }: Running, command: Uint8Array): Promise<boolean> {
+  #propose(driver: DriverLoop, command: Uint8Array): Promise<boolean> {
     return new Promise((resolve) => {
       const sink: ProposalSink = {
         client: this,
         isInternal: true,
         proposalApplied: (_, { result }) => {
           const message = this.#agenda.errorIn(result);
-          if (message !== null) this.#node.logger.warn(message, { event: "handler_failed" });
+          if (message !== null) this.#deps.logger.warn(message, { event: "handler_failed" });
           resolve(true);
         },
         proposalFailed: () => resolve(false),

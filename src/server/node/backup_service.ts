@@ -9,63 +9,58 @@ import { allMembers } from "../../core/consensus/quorum.ts";
 import type { RaftStatus, Requests } from "../../core/driver/requests/requests.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { ForkWatch } from "./cluster/fork_watch.ts";
-import type { NodeService } from "./node_service.ts";
 import type { NodeBackups } from "./options/node_wiring.ts";
 import type { RecoveryHistory } from "./status/recovery_history.ts";
-import type { Running, ThisNode } from "./this_node.ts";
+import type { Dependencies } from "./dependencies.ts";
+import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 
-export class BackupService implements NodeService {
+interface Deps extends Dependencies<"logger" | "options" | "directory" | "signal"> {
+  readonly requests: Pick<Requests, "leader" | "openSnapshot">;
+  readonly forks: ForkWatch;
+  readonly history: RecoveryHistory;
+}
+
+export class BackupService {
   /** Null before the driver starts, and on a node that takes no backups. */
   schedule: NodeBackups | null = null;
-  readonly #node: ThisNode;
-  readonly #requests: Requests;
-  readonly #forks: ForkWatch;
-  readonly #history: RecoveryHistory;
+  readonly #deps: Deps;
 
-  constructor(
-    node: ThisNode,
-    requests: Requests,
-    { forks, history }: { readonly forks: ForkWatch; readonly history: RecoveryHistory },
-  ) {
-    this.#node = node;
-    this.#requests = requests;
-    this.#forks = forks;
-    this.#history = history;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
-  onDriverStarted({ consensus }: Running): void {
-    const { identity, logger, options, stopping } = this.#node;
+  start({ consensus }: DriverLoop): void {
+    const { directory: { identity }, logger, options, requests, signal } = this.#deps;
     if (options.backups === undefined || identity.isWitness === true) return;
     if (isDrillId(identity.clusterId)) {
       return logger.info("This cluster is a restore drill, so it takes no scheduled backups", {
         event: "drill_without_backups",
       });
     }
-    const requests = this.#requests;
     this.schedule = options.backups({
       cluster: { clusterName: identity.clusterName, clusterId: identity.clusterId },
       logger,
-      stopping,
+      stopping: signal,
       leads: () => requests.leader?.id === options.nodeId,
       formerClusterIds: identity.formerClusterIds,
       membership: () => {
         const { index, configuration } = consensus.membership.latest;
         const members = allMembers(configuration)
           .map(({ id, address }) => ({ id, address, isWitness: id === configuration.witness }));
-        const { revisionOffset } = this.#forks.statusFields;
+        const { revisionOffset } = this.#deps.forks.statusFields;
         return { index, members, ...(revisionOffset && { revisionOffset }) };
       },
       confirmedMembership: () => {
         const { configuration } = consensus.membership.latest;
-        const { instanceId, joinIndex: sinceIndex } = this.#node.identity;
+        const { instanceId, joinIndex: sinceIndex } = this.#deps.directory.identity;
         const isMember = allMembers(configuration).some((one) => one.instanceId === instanceId);
         return isMember && requests.leader !== null ? { configuration, sinceIndex } : null;
       },
       onRetired: (clusterId, index) =>
-        void this.#history.addRetirement({ clusterId, nodeId: 0, index }),
+        void this.#deps.history.addRetirement({ clusterId, nodeId: 0, index }),
       openSnapshot: () => requests.openSnapshot("linearizable"),
     });
-    void this.#forks.watch();
+    void this.#deps.forks.watch();
   }
 
   get notes(): readonly Note[] {
@@ -75,7 +70,7 @@ export class BackupService implements NodeService {
   get statusFields(): Partial<RaftStatus> {
     // Only the node that ran a restore has the former ids in its identity file.
     const ids = new Set([
-      ...this.#node.identity.formerClusterIds,
+      ...this.#deps.directory.identity.formerClusterIds,
       ...this.schedule?.ancestorIds ?? [],
     ]);
     const lineage = ids.size === 0 ? {} : { formerClusterIds: [...ids] };

@@ -16,8 +16,9 @@ import {
 } from "../../core/state_machine/leader_service.ts";
 import type { Caller } from "../../core/wire/messages/hello.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
-import type { NodeService } from "./node_service.ts";
-import type { Running, ThisNode } from "./this_node.ts";
+import type { Dependencies } from "./dependencies.ts";
+import type { DriverLoop } from "../../core/driver/driver_loop.ts";
+import { sleep } from "../../base/runtime/next_turn.ts";
 
 const CHECK_MS = 10;
 /** How long a call waits here for the service, which is quicker than the client's retry. */
@@ -29,8 +30,10 @@ const SETTLE_MS = 1_000;
 
 const PERMISSIONS = { reader: "read", writer: "write", operator: "operate" } as const;
 
-export class CallService implements NodeService {
-  readonly #node: ThisNode;
+type Deps = Dependencies<"runtime" | "clock" | "logger" | "driver" | "fail">;
+
+export class CallService {
+  readonly #deps: Deps;
   readonly #machine: ServedMachine;
   readonly #ids: RequestIds;
   #active: { readonly term: Term; readonly service: LeaderService } | null = null;
@@ -42,10 +45,10 @@ export class CallService implements NodeService {
   #mayContinue = false;
   #isClosed = false;
 
-  constructor(node: ThisNode, machine: ServedMachine) {
-    this.#node = node;
+  constructor(deps: Deps, machine: ServedMachine) {
+    this.#deps = deps;
     this.#machine = machine;
-    this.#ids = new RequestIds(node.runtime.random);
+    this.#ids = new RequestIds(deps.runtime.random);
   }
 
   get notes(): readonly Note[] {
@@ -55,14 +58,14 @@ export class CallService implements NodeService {
   /** The node must be running. As for all requests, a client without a role is not restricted. */
   async call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
     for (let heldMs = 0; !this.#admits(request); heldMs += CHECK_MS) {
-      const { driver } = this.#node.running!;
+      const driver = this.#deps.driver()!;
       if (this.#isClosed) throw new ShutdownError("The node is stopping");
       if (!driver.isLeader) throw driver.leaderContact.notLeader();
       if (heldMs >= HOLD_MS) {
         const reason = "The leader is applying its log, or is transferring leadership";
         throw new OverloadedError(driver.reads.refusal?.message ?? reason);
       }
-      await this.#sleep(CHECK_MS);
+      await sleep(this.#deps.clock, CHECK_MS);
     }
     this.#startedCount += 1;
     try {
@@ -99,9 +102,9 @@ export class CallService implements NodeService {
       this.#closing = active.service.close().then(() => {
         this.#closing = null;
         this.update();
-      }).catch((error) => this.#node.owner.fail(error));
+      }).catch((error) => this.#deps.fail(error));
     } else if (active === null && term !== null && this.#closing === null) {
-      const service = this.#machine[START_SERVICE](this.#hostOf(this.#node.running!, term));
+      const service = this.#machine[START_SERVICE](this.#hostOf(this.#deps.driver()!, term));
       this.#active = { term, service };
     }
   }
@@ -121,28 +124,24 @@ export class CallService implements NodeService {
 
   /** Waits for an interval without any call, because a transaction is idle between its calls. */
   async #awaitIdle(timeoutMs: number): Promise<void> {
-    const { clock } = this.#node;
+    const { clock } = this.#deps;
     const endMs = clock.nowMs() + timeoutMs;
     while (this.#active !== null && clock.nowMs() < endMs) {
       const settledCount = this.#settledCount;
-      await this.#sleep(2 * CHECK_MS);
+      await sleep(clock, 2 * CHECK_MS);
       if (this.#startedCount === settledCount) return;
     }
   }
 
-  #sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => this.#node.clock.setTimer(resolve, delayMs));
-  }
-
   /** Null on a leader that is applying its log, is rebuilding its state, is stuck or has diverged. */
   get #activeTerm(): Term | null {
-    const driver = this.#node.running?.driver;
+    const driver = this.#deps.driver();
     if (this.#isClosed || !driver?.isLeader || driver.reads.refusal !== null) return null;
     return driver.appliedTerm === driver.term && !driver.isRestoring ? driver.term : null;
   }
 
-  #hostOf({ driver }: Running, term: Term): LeaderHost {
-    const { clock, logger, runtime } = this.#node;
+  #hostOf(driver: DriverLoop, term: Term): LeaderHost {
+    const { clock, logger, runtime } = this.#deps;
     const isOver = (): boolean => this.#activeTerm !== term;
     return {
       clock,

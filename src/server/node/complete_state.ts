@@ -11,12 +11,16 @@ import { ShutdownError } from "../../base/errors.ts";
 import { storeFlags } from "../../base/tls_advice.ts";
 import { incompleteStateError } from "../../client/administration/snapshot_advice.ts";
 import { tlsFlagsOf } from "./options/derived_options.ts";
-import type { Running, ThisNode } from "./this_node.ts";
+import type { Dependencies } from "./dependencies.ts";
+import type { DriverLoop } from "../../core/driver/driver_loop.ts";
+import { sleep } from "../../base/runtime/next_turn.ts";
 
 const POLL_MS = 20;
 
 /** How long the node waits without applying an entry. This is enough for an election. */
 const STALLED_ELECTION_TIMEOUTS = 3;
+
+type Deps = Dependencies<"clock" | "options" | "timing" | "directory" | "storage" | "signal">;
 
 /**
  * Resolves after the node has applied its whole log. A node that lost its leader after it had caught
@@ -24,12 +28,12 @@ const STALLED_ELECTION_TIMEOUTS = 3;
  *
  * @throws {RaftError} If the node cannot apply those entries, or if its state has diverged.
  */
-export async function awaitCompleteState(node: ThisNode, { driver }: Running): Promise<void> {
-  const { clock, storage: { log }, timing: { electionTimeoutMs } } = node;
+export async function awaitCompleteState(deps: Deps, driver: DriverLoop): Promise<void> {
+  const { clock, storage: { log }, timing: { electionTimeoutMs } } = deps;
   const requestedIndex = log.lastIndex;
   let progress = { appliedIndex: -1, atMs: 0 };
   for (;;) {
-    if (node.stopping.aborted) throw new ShutdownError("Cannot take a snapshot: the node stopped");
+    if (deps.signal.aborted) throw new ShutdownError("Cannot take a snapshot: the node stopped");
     if (driver.reads.refusal !== null) throw driver.reads.refusal;
     const { appliedIndex, commitIndex, leaderContact } = driver;
     const { lastIndex } = log;
@@ -43,11 +47,14 @@ export async function awaitCompleteState(node: ThisNode, { driver }: Running): P
       : appliedIndex >= Math.min(requestedIndex, hasLeader && !isStalled ? lastIndex : commitIndex);
     if (isComplete && !driver.isRestoring) return;
     if (isStalled) {
-      const { identity: { nodeId, clusterId }, directory: { path: dataPath } } = node;
+      const { identity: { nodeId, clusterId }, path: dataPath } = deps.directory;
       const indexes = { appliedIndex, commitIndex, lastIndex };
-      const flags = [...storeFlags(node.identity.machineKind), ...tlsFlagsOf(node.options)];
+      const flags = [
+        ...storeFlags(deps.directory.identity.machineKind),
+        ...tlsFlagsOf(deps.options),
+      ];
       throw incompleteStateError({ nodeId, clusterId, dataPath, flags, ...indexes });
     }
-    await new Promise<void>((resolve) => clock.setTimer(resolve, POLL_MS));
+    await sleep(clock, POLL_MS);
   }
 }

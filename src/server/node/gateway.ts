@@ -11,17 +11,22 @@ import type { KeyValueStore } from "../../core/state_machine/key_value/key_value
 import type { Address, NodeId } from "../../base/types.ts";
 import type { AccessControl } from "./clients/access_control.ts";
 import type { NodeAddresses } from "./port/named_listener.ts";
-import type { Port, Service } from "./port/port.ts";
+import type { Port } from "./port/port.ts";
 import type { ApiOptions, EtcdOptions } from "./options/node_options.ts";
-import type { ThisNode } from "./this_node.ts";
+import type { Dependencies } from "./dependencies.ts";
 
 export interface AdministeredNode {
   readings(): NodeReadings;
   transferLeadership(target: NodeId): Promise<unknown>;
 }
 
-export interface ServingNode {
-  readonly node: ThisNode;
+type Deps = Dependencies<
+  "runtime" | "clock" | "logger" | "options" | "directory" | "port" | "driver" | "ownAddress"
+>;
+
+export interface ServingNode extends Deps {
+  /** Returns null if the member does not serve the etcd API, or has not reported its URL yet. */
+  readonly etcdUrlOf: (member: NodeId) => string | null;
   readonly requests: Requests & AdministeredNode;
   /** Null if the node runs a custom state machine. */
   readonly store: KeyValueStore | null;
@@ -29,7 +34,7 @@ export interface ServingNode {
 }
 
 /** Listens before the node opens its data directory, and stops with the node's main port. */
-export interface Gateway extends Service {
+export interface Gateway {
   readonly address: Address;
   readonly connectionCount: number;
   readonly calls: readonly CallReadings[];

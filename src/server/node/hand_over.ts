@@ -4,35 +4,41 @@
  *
  * @module
  */
-import type { TimerHandle } from "../../base/runtime/runtime.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
-import type { NodeParts } from "./node_parts.ts";
-import type { Running } from "./this_node.ts";
+import type { Dependencies } from "./dependencies.ts";
+import type { DriverLoop } from "../../core/driver/driver_loop.ts";
+import type { Gateway } from "./gateway.ts";
+import type { ClientService } from "./clients/client_service.ts";
+import type { CallService } from "./call_service.ts";
+import type { AcceptanceWatch } from "./status/acceptance_watch.ts";
+import { TaskScope } from "./task_scope.ts";
+
+interface Deps extends Dependencies<"clock" | "options" | "timing" | "port" | "transport"> {
+  readonly clients: ClientService;
+  readonly gateways: readonly Gateway[];
+  readonly acceptance: AcceptanceWatch;
+  readonly calls: CallService | null;
+  /** Null if the application has not used the node's embedded client. */
+  readonly client: RaftClient | null;
+}
 
 /**
  * Resolves early if no other voter is connected, because nothing can be committed then. That is
  * common, because an application often stops all its nodes together.
- *
- * @param client The node's embedded client, or null if the application has not used it.
  */
-export function handOverAndDrain(
-  parts: NodeParts,
-  running: Running,
-  client: RaftClient | null,
-): Promise<void> {
-  const { clock, options, timing, transport } = parts.node;
-  const others = running.consensus.configuration.voters.filter(({ id }) => id !== options.nodeId);
+export function handOverAndDrain(deps: Deps, driver: DriverLoop): Promise<void> {
+  const { clock, options, timing, transport } = deps;
+  const others = driver.consensus.configuration.voters.filter(({ id }) => id !== options.nodeId);
   return new Promise((resolve) => {
-    let timer: TimerHandle | null = null;
+    const tasks = new TaskScope(clock);
     const checkVoters = (): void => {
-      timer = null;
       if (others.some(({ id }) => transport.isConnected(id))) {
-        timer = clock.setTimer(checkVoters, timing.heartbeatMs);
+        tasks.setTimer(checkVoters, timing.heartbeatMs);
       } else resolve();
     };
     if (others.length > 0) checkVoters();
-    drain(parts, running, client).then(() => {
-      if (timer !== null) clock.clearTimer(timer);
+    drain(deps, driver).then(() => {
+      tasks.close();
       resolve();
     });
   });
@@ -43,19 +49,15 @@ export function handOverAndDrain(
  * retry a rejected request. Other clients are disconnected after the leadership transfer, so that
  * they can find the new leader.
  */
-async function drain(
-  { node, clients, etcd, api, acceptance, calls }: NodeParts,
-  running: Running,
-  client: RaftClient | null,
-): Promise<void> {
-  const { consensus, driver } = running;
-  const gatewaysLeft = Promise.all([etcd?.leave(), api?.leave()]);
+async function drain(deps: Deps, driver: DriverLoop): Promise<void> {
+  const { acceptance, calls, client, clients, gateways } = deps;
+  const gatewaysLeft = Promise.all(gateways.map((gateway) => gateway.leave()));
   await client?.settled();
-  if (consensus.isLeader) {
-    const transfer = () => driver.transferLeadership(acceptance.preferredTarget(running));
+  if (driver.isLeader) {
+    const transfer = () => driver.transferLeadership(acceptance.preferredTarget(driver));
     await (calls?.whilePaused(transfer) ?? transfer()).catch(() => {});
   }
-  const clientsLeft = clients.leave().then((streams) => node.port.linger(streams));
+  const clientsLeft = clients.leave().then((streams) => deps.port.linger(streams));
   await gatewaysLeft;
   if (calls !== null) await calls.whilePaused(() => calls.close());
   await Promise.all([driver.drain(), clientsLeft]);

@@ -1,9 +1,10 @@
 /**
- * The lifecycle of a node: it opens its storage, starts its parts, serves requests and shuts down.
- * node_parts.ts creates and connects the parts. Applications use the node through {@linkcode Raft}.
+ * One run of a node: it opens the storage, creates and connects the parts, serves requests and shuts
+ * down. Applications use the node through {@linkcode Raft}.
  *
  * @module
  */
+import { hostOf, joinAddress, splitAtPort } from "../../base/address.ts";
 import { AssertionError } from "../../base/assert.ts";
 import {
   checkFreshness,
@@ -14,6 +15,7 @@ import {
 } from "../../base/checks.ts";
 import { NoQuorumError, ShutdownError } from "../../base/errors.ts";
 import { STOP_TIMEOUT_MS } from "../../base/limits.ts";
+import { pause } from "../../base/runtime/pause.ts";
 import type { PeerCertificate, Runtime } from "../../base/runtime/runtime.ts";
 import {
   type Address,
@@ -24,9 +26,11 @@ import {
   type NodeId,
 } from "../../base/types.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
+import type { BlackBox } from "../../core/black_box/black_box.ts";
 import type { PagesRead } from "../../core/black_box/pages.ts";
+import { isWildcard } from "../../core/config/address.ts";
 import { NO_ACTIVITY } from "../../core/driver/activity.ts";
-import { restoreState } from "../../core/driver/apply/restore_state.ts";
+import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import { nodeStart } from "../../core/driver/observer.ts";
 import { LINEARIZABLE, READ_POINT } from "../../core/driver/requests/reads.ts";
 import type {
@@ -40,18 +44,22 @@ import type {
   TransferResult,
   WatchSink,
 } from "../../core/driver/requests/requests.ts";
+import { Journal } from "../../core/observability/journal.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import {
   makeRequestId,
   REQUEST_ID_RANDOM_BYTES,
 } from "../../core/state_machine/exactly_once/command_id.ts";
-import { acquireMachine } from "../../core/state_machine/machine_reuse.ts";
+import { isServed } from "../../core/state_machine/leader_service.ts";
+import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import { noSqlStoreError, onlySqlError } from "../../core/state_machine/state_machine_advice.ts";
 import type {
   SnapshotReader,
   StoredSnapshot,
 } from "../../core/storage/snapshots/snapshot_store.ts";
 import type { RaftStorage } from "../../core/storage/stores.ts";
+import { TcpTransport } from "../../core/transport/tcp_transport.ts";
+import type { InboundConnection } from "../../core/transport/transport.ts";
 import type {
   Consistency,
   QueryFreshness,
@@ -59,33 +67,66 @@ import type {
 } from "../../core/wire/messages/client_messages.ts";
 import type { Caller, Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import type { NodeActivity, NodeUsage } from "../../core/wire/messages/node_activity.ts";
+import { AgendaService } from "./agenda_service.ts";
 import { awaitQuery } from "./awaited_requests.ts";
+import { BackupService } from "./backup_service.ts";
+import { CallService } from "./call_service.ts";
+import { AccessControl } from "./clients/access_control.ts";
 import type { AuditedClient, AuditLog } from "./clients/audit_log.ts";
-import type { ServedNode } from "./clients/client_service.ts";
+import { ClientService, type ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
+import { RulesInForce } from "./clients/rules_in_force.ts";
 import type { VersionedNode } from "./clients/versioned_client.ts";
+import { BootstrapGuard } from "./cluster/bootstrap_guard.ts";
+import { CodeWarnings } from "./cluster/code_warnings.ts";
+import { ForkWatch } from "./cluster/fork_watch.ts";
+import { IdentityWriter } from "./cluster/identity_writer.ts";
+import { Initialization } from "./cluster/initialization.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
-import { chooseAddress } from "./cluster/own_address.ts";
-import { mayRemoveItself } from "./cluster/replacement.ts";
+import { Members } from "./cluster/members.ts";
+import { NamedNodes } from "./cluster/named_nodes.ts";
+import { OwnAddress } from "./cluster/own_address.ts";
+import { PeerAddresses } from "./cluster/peer_addresses.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
-import { isHoldingUpgrade } from "./cluster/upgrade_holds.ts";
+import { mayRemoveItself, Replacement } from "./cluster/replacement.ts";
+import { retireNode } from "./cluster/retire_node.ts";
+import { RevisionFloor } from "./cluster/revision_floor.ts";
+import { SupersededCluster } from "./cluster/superseded_cluster.ts";
+import { isHoldingUpgrade, warnIgnoredHolds } from "./cluster/upgrade_holds.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import { awaitCompleteState } from "./complete_state.ts";
-import type { Gateway, GatewayOpeners } from "./gateway.ts";
+import { createDriver } from "./create_driver.ts";
+import type { Dependencies } from "./dependencies.ts";
+import type { Gateway, GatewayOpeners, ServingNode } from "./gateway.ts";
 import { handOverAndDrain } from "./hand_over.ts";
-import { NodeParts } from "./node_parts.ts";
-import { nodeReadings, nodeStatus } from "./node_report.ts";
 import { checkNodeOptions } from "./options/check_options.ts";
+import { timingOf } from "./options/derived_options.ts";
 import type { NodeOptions } from "./options/node_options.ts";
-import { WaitLimiter, type WaitOptions } from "./wait_limiter.ts";
-import type { Port } from "./port/port.ts";
+import { CloneAlarm } from "./peers/clone_alarm.ts";
+import { OwnProcess } from "./peers/own_process.ts";
+import { PeerProcesses } from "./peers/peer_processes.ts";
+import { PeerService } from "./peers/peer_service.ts";
+import { clientService, type Port } from "./port/port.ts";
+import { AcceptanceWatch } from "./status/acceptance_watch.ts";
+import { CatchUp } from "./status/catch_up.ts";
+import { MembershipEvents } from "./status/membership_events.ts";
 import type { NodeEmitter } from "./status/node_events.ts";
-import type { Readiness } from "./status/readiness.ts";
+import { QuotaWatch } from "./status/quota_watch.ts";
+import { nodeStatus, readRaft, type StatusSource } from "./status/raft_status.ts";
+import { type Readiness, ReadinessWaiters } from "./status/readiness.ts";
+import { RecoveryHistory } from "./status/recovery_history.ts";
+import { UsageMeter } from "./status/usage_meter.ts";
+import { WitnessWatch } from "./status/witness_watch.ts";
+import { watchDirectory } from "./storage/directory_watch.ts";
 import { openKeptRecording } from "./storage/kept_recording.ts";
 import { NodeMachine } from "./storage/node_machine.ts";
 import { openBlackBox } from "./storage/open_black_box.ts";
 import { closeStorage, openStorage } from "./storage/open_storage.ts";
-import { type Running, ThisNode } from "./this_node.ts";
+import { cleanQuarantine } from "./storage/quarantine_cleaner.ts";
+import { savePromiseLater } from "./storage/remembered_promises.ts";
+import { watchWitnessDisk } from "./storage/witness_disk_watch.ts";
+import { TaskScope } from "./task_scope.ts";
+import { WaitLimiter, type WaitOptions } from "./wait_limiter.ts";
 
 /** The reason why a node stopped. */
 export interface StopReason {
@@ -107,51 +148,251 @@ export interface StopOptions {
   readonly timeoutMs?: number;
 }
 
+interface Resources {
+  readonly storage: RaftStorage;
+  readonly etcd: Gateway | null;
+  readonly api: Gateway | null;
+}
+
 export class RaftNode implements ServedNode {
   readonly stopped: Promise<StopReason>;
   readonly limiter: WaitLimiter;
+  readonly nodeId: NodeId;
+  /** Its network uses TLS if the node has a certificate. */
+  readonly runtime: Runtime;
+  readonly etcdAddress: Address | null;
+  readonly apiAddress: Address | null;
+  readonly status: () => RaftStatus;
+  /** Undefined if the state machine declares no versions. */
+  readonly versioned: (() => VersionedNode) | undefined;
   /** Null if the application's event listeners are not set up. */
   emitter: NodeEmitter | null = null;
   /** Returns a client that outlives this node. A graceful stop waits for its requests. */
   outerClient: () => RaftClient | null = () => null;
-  readonly #node: ThisNode;
-  readonly #parts: NodeParts;
+  /** These never change. A part can use only those that it declares. */
+  readonly #basics: Dependencies<
+    "runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage"
+  >;
+  readonly #port: Port;
+  readonly #etcd: Gateway | null;
+  readonly #api: Gateway | null;
+  readonly #gateways: readonly Gateway[];
+  readonly #tasks: TaskScope;
+  /** Aborted when the shutdown begins. */
+  readonly #signal: AbortSignal;
+  readonly #afterApplied = new Set<() => void>();
+  readonly #machine: NodeMachine;
+  readonly #transport: TcpTransport;
+  readonly #identityWriter: IdentityWriter;
+  readonly #peerAddresses: PeerAddresses;
+  readonly #members: Members;
+  readonly #init: Initialization;
+  readonly #addressUpdater: OwnAddress;
+  readonly #replacement: Replacement;
+  readonly #codeWarnings: CodeWarnings;
+  readonly #ownProcess: OwnProcess;
+  readonly #peers: PeerService;
+  readonly #forks: ForkWatch;
+  readonly #backups: BackupService;
+  readonly #rules: RulesInForce;
+  readonly #access: AccessControl;
+  readonly #clients: ClientService;
+  readonly #waiters: ReadinessWaiters;
+  readonly #usage: UsageMeter;
+  readonly #catchUp: CatchUp;
+  readonly #acceptance: AcceptanceWatch;
+  readonly #witnessWatch: WitnessWatch;
+  readonly #history: RecoveryHistory;
+  readonly #namedNodes: NamedNodes;
+  /** Null unless the state machine has a service on the leader. */
+  readonly #calls: CallService | null;
+  /** These run the state machine's timers, effects and calls while this node is the leader. */
+  readonly #leaderServices: readonly (AgendaService | CallService)[];
+  /** Null until the node has bootstrapped, joined or resumed a cluster. */
+  #driver: DriverLoop | null = null;
+  /** The registered address, if it differs from the configured one and still reaches this node. */
+  #keptAddress: Address | null = null;
+  /** Null if the flight recorder is disabled. */
+  #blackBox: BlackBox | null = null;
   /** The graceful phase of a stop. Null until it begins. */
   #leaving: Promise<void> | null = null;
   #ending: Promise<void> | null = null;
   #isStopAnnounced = false;
-  /** Aborted when the shutdown begins. */
-  readonly #stopping = new AbortController();
   /** The reason for the shutdown, for the errors of the embedded client. */
   #endNote = "";
   #client: RaftClient | null = null;
   #resolveStopped: (reason: StopReason) => void = () => {};
-  /** Releases the state machine, so that another node can use it. */
-  #endService: () => void = () => {};
-  /** Null if the state machine has no resources to open and close. */
-  readonly #machine: Pick<NodeMachine, "open" | "close"> | null;
 
-  private constructor(port: Port, options: NodeOptions, storage: RaftStorage) {
+  /** Each part receives the earlier parts that it uses, and reaches later ones through callbacks. */
+  private constructor(port: Port, options: NodeOptions, { storage, etcd, api }: Resources) {
+    const runtime = this.runtime = port.runtime;
+    const { clock } = runtime;
+    const { directory } = storage;
+    const logger = port.limitReports.logger = new Journal(options.logger, clock);
+    const timing = timingOf(options);
+    const basics = this.#basics = { runtime, clock, logger, options, timing, directory, storage };
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
-    this.#node = new ThisNode({
-      options,
-      storage,
-      port,
-      stopping: this.#stopping.signal,
-      stopped: this.stopped,
-      owner: {
-        membersChanged: () => {
-          this.#parts.waiters.check();
-          // The transport marks a connection as established only after this callback returns.
-          this.#node.clock.defer(() => this.#parts.ownAddress.check());
-        },
-        fail: (error) => void this.#end(error),
+    this.limiter = new WaitLimiter(clock);
+    const timers = this.#tasks = new TaskScope(clock);
+    const signal = this.#signal = timers.newSignal();
+    const afterApplied = this.#afterApplied;
+    const startedAtMs = clock.nowMs();
+    const uptimeMs = (): number => Math.floor(clock.nowMs() - startedAtMs);
+    const driver = (): DriverLoop | null => this.#driver;
+    const ownAddress = (): Address => this.address;
+    const fail = (error: Error): void => void this.#end(error);
+    this.nodeId = options.nodeId;
+    this.#port = port;
+    this.#etcd = etcd;
+    this.#api = api;
+    this.#gateways = [etcd, api].filter((gateway) => gateway !== null);
+    this.etcdAddress = etcd?.address ?? null;
+    this.apiAddress = api?.address ?? null;
+
+    // The state machine.
+    const { stateMachine, store, gate } = this.#machine = new NodeMachine(basics);
+    const versioned = { gate, limiter: this.limiter, clock, driver };
+    this.versioned = gate.activeVersion.isVersioned ? () => versioned : undefined;
+
+    // The membership.
+    const transport = this.#transport = new TcpTransport({
+      runtime,
+      nodeId: options.nodeId,
+      livenessMs: 3 * timing.electionTimeoutMs,
+      unreceivedBytesMax: options.unreceivedBytesMax,
+      acceptance: () => port.acceptance,
+      countsOf: (peer) => this.#peers.countsOf(peer),
+      get handler(): PeerService {
+        return peers;
       },
     });
-    this.#parts = new NodeParts(this.#node, this);
-    this.#machine = this.#parts.persistent ?? NodeMachine.of(this.#parts, storage.directory);
-    this.limiter = new WaitLimiter(this.#node.clock);
-    port.offer(this.#parts.peers);
+    const network = { port, transport, ownAddress };
+    const identityWriter = this.#identityWriter = new IdentityWriter({ ...basics, fail });
+    const changed = (): void => this.#members.follow();
+    const peerAddresses = new PeerAddresses({ clock, options, transport, changed });
+    this.#peerAddresses = peerAddresses;
+    const superseded = new SupersededCluster({ ...basics, driver });
+    const members = this.#members = new Members({
+      ...basics,
+      ...network,
+      driver,
+      fail,
+      identityWriter,
+      peerAddresses,
+      superseded,
+      onChanged: () => {
+        this.#waiters.check();
+        // The transport marks a connection as established only after this callback returns.
+        clock.defer(() => this.#addressUpdater.check());
+      },
+    });
+    const cluster = { ...basics, ...network, driver, members, peerAddresses };
+    const probing = () => ({ timers, signal: timers.newSignal(), fail });
+    const done = (): void => this.#startDriver();
+    const init = this.#init = new Initialization({ ...cluster, ...probing(), done });
+    const isBlank = (): boolean =>
+      store?.hasNeverHadKey === true ||
+      (this.#machine.startPosition.index === 0 &&
+        driver()?.applyLoop.hasAppliedToMachine === false);
+    this.#namedNodes = new NamedNodes({ ...cluster, ...probing(), afterApplied, isBlank });
+    this.#addressUpdater = new OwnAddress({ ...cluster, signal });
+    this.#replacement = new Replacement({ ...basics, transport, timers, driver });
+
+    // Forks and backups.
+    const blackBox = (): BlackBox | null => this.#blackBox;
+    const history = this.#history = new RecoveryHistory({ ...cluster, identityWriter, blackBox });
+    const recorded = (): Index => this.#backups.schedule?.forkRevision ?? 0;
+    const client = (): RaftClient => this.client;
+    const forks = this.#forks = new ForkWatch({
+      ...basics,
+      signal,
+      driver,
+      ownAddress,
+      succeededBy: (clusterId) => superseded.successorId = clusterId,
+      atDestination: () => this.#backups.schedule?.otherClusters ?? [],
+      floor: store &&
+        new RevisionFloor({ ...basics, driver, store, identityWriter, recorded, client }),
+    });
+    this.#backups = new BackupService({ ...basics, signal, requests: this, forks, history });
+
+    // Client connections.
+    const rules = this.#rules = new RulesInForce({ ...cluster, identityWriter }, gate.access);
+    const access = this.#access = new AccessControl({
+      clock,
+      logger,
+      machine: gate.access,
+      rules,
+      members: () => members.all,
+      hasTls: port.certificate !== null,
+      sessionOwner: (session) => gate.sessionOwner(session),
+    });
+    port.rankMaxOf = (certificate) => access.rankMaxOf(certificate);
+    const record = (): Promise<void> => history.retireOwn(forks.otherAddresses);
+    this.#clients = new ClientService(runtime, {
+      node: this,
+      port,
+      access,
+      retire: (request) =>
+        retireNode({ ...basics, fail, members, backups: this.#backups.schedule, record }, request),
+      warn: (event, text) => logger.warn(text, { event }),
+    });
+
+    // Peer connections.
+    const codeWarnings = this.#codeWarnings = new CodeWarnings({ ...basics, transport });
+    const alarm = new CloneAlarm({ clock, logger });
+    this.#ownProcess = new OwnProcess({ ...basics, ...probing(), port, driver, uptimeMs, alarm });
+    const peers: PeerService = this.#peers = new PeerService({
+      ...cluster,
+      init,
+      history,
+      codeWarnings,
+      ownProcess: this.#ownProcess,
+      processes: new PeerProcesses({ ...basics, ...probing(), transport, driver, alarm }),
+      bootstrapGuard: new BootstrapGuard({ ...basics, driver, ownAddress, members }),
+      etcdUrl: () => this.#etcdUrlOf(this.nodeId),
+      onReply: (peer, reply) => {
+        this.#namedNodes.memberReplied(peer, reply);
+        forks.onHandshake(reply);
+        // The transport marks the connection as established only after this callback returns.
+        if (port.certificate !== null) clock.defer(() => rules.notifyWitness());
+      },
+      onRulesNotice: (notice) => rules.receive(notice),
+    });
+    port.offer(peers);
+
+    // The work that a state machine does on the leader.
+    const agenda = agendaOf(stateMachine);
+    const agendaService = agenda && new AgendaService({ ...basics, driver }, agenda);
+    this.#calls = isServed(stateMachine)
+      ? new CallService({ ...basics, driver, fail }, stateMachine)
+      : null;
+    this.#leaderServices = [agendaService, this.#calls].filter((service) => service !== null);
+
+    // The status.
+    this.#waiters = new ReadinessWaiters((readiness) => {
+      if (readiness === "listening") return true;
+      return readiness === "joined" ? members.isMember : this.leader !== null;
+    });
+    this.#usage = new UsageMeter({ ...basics, driver }, store);
+    this.#catchUp = new CatchUp({ ...basics, driver, init });
+    this.#acceptance = new AcceptanceWatch({ ...basics, port, transport, timers, driver });
+    const status = this.status = (): RaftStatus =>
+      nodeStatus({ ...cluster, uptimeMs, init, sources, codeWarnings, witnessWatch });
+    const witnessWatch = new WitnessWatch({ ...basics, transport, timers, driver, status, peers });
+    this.#witnessWatch = witnessWatch;
+    // The status lists the notes in this order.
+    const sources: readonly StatusSource[] = [
+      forks,
+      alarm,
+      members,
+      this.#namedNodes,
+      store === null ? {} : new QuotaWatch({ logger, afterApplied, driver }, store),
+      this.#replacement,
+      this.#acceptance,
+      peers,
+      this.#backups,
+      ...this.#leaderServices,
+    ];
   }
 
   static async start(
@@ -160,7 +401,6 @@ export class RaftNode implements ServedNode {
     gateways: GatewayOpeners = {},
   ): Promise<RaftNode> {
     checkNodeOptions(options);
-    const { runtime } = port;
     // Check the certificate first, so that a wrong certificate leaves the data directory untouched.
     await port.certificate?.open();
     const etcd = options.etcd && gateways.etcd ? await gateways.etcd(port, options.etcd) : null;
@@ -168,40 +408,15 @@ export class RaftNode implements ServedNode {
     let storage: RaftStorage;
     try {
       if (options.api && gateways.api) api = await gateways.api(port, options.api);
-      storage = await openStorage(runtime, options);
+      storage = await openStorage(port.runtime, options);
     } catch (error) {
       etcd?.stop();
       api?.stop();
       throw error;
     }
-    const raft = new RaftNode(port, optionsFor(storage.directory, options), storage);
-    const node = raft.#node;
-    const parts = raft.#parts;
-    if (etcd !== null) {
-      port.offer(etcd);
-      node.etcdAddress = etcd.address;
-    }
-    if (api !== null) {
-      port.offer(api);
-      node.apiAddress = api.address;
-    }
+    const raft = new RaftNode(port, optionsFor(storage.directory, options), { storage, etcd, api });
     try {
-      const openMachine = raft.#machine?.open.bind(raft.#machine);
-      raft.#endService = await acquireMachine(parts.stateMachine, openMachine);
-      const { logger } = node;
-      const { gate, persistent } = parts;
-      parts.startPosition = await restoreState(runtime, storage, { gate, persistent, logger });
-      await parts.rules.load(parts.startPosition.index);
-      await parts.peers.code.begin();
-      parts.blackBox = await openBlackBox(node);
-      const resumedIndex = persistent?.resumed?.meta.lastIncludedIndex;
-      await options.observer?.opened({ ...nodeStart(storage), resumedIndex });
-      await port.listen((hello) => raft.helloReply(hello));
-      await chooseAddress(node);
-      await parts.peers.ownProcess.checkRecordedAddress();
-      const neighbours = { own: node.address, all: () => parts.nodeAddresses() };
-      await Promise.all([port, etcd, api].map((one) => one?.follow(neighbours)));
-      raft.#serve(etcd, api);
+      await raft.#open();
     } catch (error) {
       await raft.#end(null);
       throw error;
@@ -209,85 +424,195 @@ export class RaftNode implements ServedNode {
     return raft;
   }
 
-  /** Accepts clients, and then bootstraps, joins or resumes the cluster. */
-  #serve(etcd: Gateway | null, api: Gateway | null): void {
-    const { address, logger, options, port } = this.#node;
-    const { access, init, services, store } = this.#parts;
-    port.certificate?.reachedAt(address);
-    port.offer(this.#parts.clientService());
-    if (etcd !== null && store !== null) {
-      this.#parts.etcd = etcd;
-      etcd.serve({ node: this.#node, requests: this, store, access });
-      logger.info("etcd v3 API listening", { event: "etcd_listening", etcd: etcd.address });
-    }
-    if (api !== null) {
-      this.#parts.api = api;
-      api.serve({ node: this.#node, requests: this, store, access });
-      logger.info("HTTP API listening", { event: "api_listening", api: api.address });
-    }
-    const { version = "", earlierEvents = [] } = options;
-    logger.note("started", "Started", { version, address });
-    for (const { name, message, fields } of earlierEvents) logger.note(name, message, fields);
-    init.begin();
-    for (const service of services) service.onListening?.();
+  /** Restores the state and listens. */
+  async #open(): Promise<void> {
+    const { options, storage } = this.#basics;
+    await this.#machine.open();
+    const { persistent, startPosition } = this.#machine;
+    await this.#rules.load(startPosition.index);
+    await this.#codeWarnings.begin();
+    this.#blackBox = await openBlackBox(this.#basics);
+    const resumedIndex = persistent?.resumed?.meta.lastIncludedIndex;
+    await options.observer?.opened({ ...nodeStart(storage), resumedIndex });
+    await this.#port.listen((hello) => this.helloReply(hello));
+    this.#keptAddress = await this.#addressUpdater.addressToKeep();
+    await this.#ownProcess.checkRecordedAddress({ hasResponded: this.#keptAddress !== null });
+    const neighbours = { own: this.address, all: () => this.#nodeAddresses() };
+    await Promise.all([this.#port, ...this.#gateways].map((one) => one.follow(neighbours)));
+    this.#serve();
   }
 
-  get nodeId(): NodeId {
-    return this.#node.options.nodeId;
+  /** Accepts clients, and then bootstraps, joins or resumes the cluster. */
+  #serve(): void {
+    const { logger, options: { serveClient, version = "", earlierEvents = [] } } = this.#basics;
+    const { address, etcdAddress: etcd, apiAddress: api } = this;
+    this.#port.certificate?.reachedAt(address);
+    const serve = ({ stream, hello, decoder, handOver }: InboundConnection): void =>
+      handOver(this.#clients.accept({ stream, hello, bufferedBytes: decoder.takeRest() }));
+    this.#port.offer(clientService(serveClient ?? serve));
+    const host: ServingNode = {
+      ...this.#basics,
+      port: this.#port,
+      driver: () => this.#driver,
+      ownAddress: () => address,
+      etcdUrlOf: (member) => this.#etcdUrlOf(member),
+      requests: this,
+      store: this.#machine.store,
+      access: this.#access,
+    };
+    this.#etcd?.serve(host);
+    if (etcd !== null) logger.info("etcd v3 API listening", { event: "etcd_listening", etcd });
+    this.#api?.serve(host);
+    if (api !== null) logger.info("HTTP API listening", { event: "api_listening", api });
+    logger.note("started", "Started", { version, address });
+    for (const { name, message, fields } of earlierEvents) logger.note(name, message, fields);
+    this.#init.begin();
+    this.#history.report();
+    this.#namedNodes.start();
+    void cleanQuarantine({ ...this.#basics, signal: this.#signal, driver: () => this.#driver });
+    void this.#addressUpdater.checkAdvertised();
+  }
+
+  /** Returns the node addresses from the membership and from the start options. */
+  #nodeAddresses(): Address[] {
+    const { formation, otherAddresses = [] } = this.#basics.options;
+    const members = this.#members.all;
+    const first = members.length === 0
+      ? [...this.#init.members, ...this.#basics.directory.identity.members]
+      : [];
+    const known = [...members, ...first, ...otherAddresses];
+    const asked = formation.kind === "join" && !this.#members.isMember ? formation.endpoints : [];
+    return [...known.map(({ address }) => address), ...asked].filter((address) => address !== "");
+  }
+
+  /** Called after the node has bootstrapped, joined or resumed its cluster. */
+  #startDriver(): void {
+    const { clock, directory, logger, options, timing } = this.#basics;
+    const identityWriter = this.#identityWriter;
+    const driver: DriverLoop = this.#driver = createDriver({
+      ...this.#basics,
+      port: this.#port,
+      transport: this.#transport,
+      init: this.#init,
+      machine: this.#machine,
+      blackBox: this.#blackBox,
+      callbacks: {
+        roleChanged: () => {
+          this.#rules.roleChanged();
+          for (const service of this.#leaderServices) service.update();
+          this.#addressUpdater.check();
+          this.#notifyApplication("leader");
+        },
+        membersChanged: () => {
+          this.#members.follow();
+          this.#witnessWatch.follow();
+          this.#rules.notifyWitness();
+          membershipEvents.configurationChanged();
+          this.emitter?.changed("members");
+          // The format or the state machine version may have been upgraded since the handshakes.
+          this.#transport.recheck((id, reply) => this.#members.checkRelease(id, reply));
+        },
+        appended: (batch) => this.#rules.appended(batch),
+        truncated: (lastIndexKept) => this.#rules.truncated(lastIndexKept),
+        applied: () => {
+          this.#rules.applied();
+          for (const service of this.#leaderServices) service.update();
+          for (const listener of this.#afterApplied) listener();
+          membershipEvents.logIfCommitted();
+        },
+        saveFormat: async (formatVersion) => {
+          if (directory.identity.formatVersion >= formatVersion) return;
+          await identityWriter.save({ formatVersion });
+        },
+        diverged: (deviatesSince) => {
+          if (!directory.identity.deviatesSince) void identityWriter.save({ deviatesSince });
+        },
+        alarmRaised: () => {
+          if (driver.stateComparison.isInDoubt) this.#machine.persistent?.distrust();
+          // A node that has diverged starts to refuse requests only after this callback.
+          for (const service of this.#leaderServices) clock.defer(() => service.update());
+          this.emitter?.changed("alarm");
+        },
+        failed: (error) => void this.#end(error),
+      },
+    });
+    const membershipEvents = new MembershipEvents(driver.consensus, logger);
+    this.#members.follow();
+    this.#witnessWatch.follow();
+    this.#replacement.start(driver);
+    warnIgnoredHolds({ logger, options, afterApplied: this.#afterApplied }, driver);
+    this.#catchUp.start();
+    driver.start();
+    this.#forks.start();
+    this.#history.save();
+    this.#acceptance.start(driver);
+    const { stopped } = this;
+    savePromiseLater({ ...timing, clock, identity: directory.identity, identityWriter, stopped });
+    watchDirectory({ clock, directory, stopped }, driver);
+    const report = driver.witness?.diskChecked.bind(driver.witness);
+    if (report) watchWitnessDisk({ clock, directory, signal: this.#signal, report });
+    this.#peers.start(driver);
+    this.#notifyApplication("members");
+    this.#backups.start(driver);
+  }
+
+  #notifyApplication(change: "leader" | "members"): void {
+    this.#waiters.check();
+    this.emitter?.changed(change);
+  }
+
+  /** A wildcard listen host is replaced with the node's advertised host. */
+  #etcdUrlOf(member: NodeId): string | null {
+    if (member !== this.nodeId) return this.#transport.peerReply(member)?.etcdUrl ?? null;
+    const listens = this.etcdAddress === null ? null : splitAtPort(this.etcdAddress);
+    if (listens === null) return null;
+    const scheme = this.#port.certificate === null ? "http" : "https";
+    const host = isWildcard(this.etcdAddress!) ? hostOf(this.address) : listens.host;
+    return `${scheme}://${joinAddress({ host, port: listens.port })}`;
   }
 
   get address(): Address {
-    return this.#node.address;
-  }
-
-  /** Its network uses TLS if the node has a certificate. */
-  get runtime(): Runtime {
-    return this.#node.runtime;
+    return this.#keptAddress ?? this.#basics.options.advertise ?? this.#port.address;
   }
 
   /** True from the start of the shutdown, which follows the graceful phase of a stop. */
   get isStopping(): boolean {
-    return this.#stopping.signal.aborted;
-  }
-
-  get etcdAddress(): Address | null {
-    return this.#node.etcdAddress;
-  }
-
-  get apiAddress(): Address | null {
-    return this.#node.apiAddress;
+    return this.#signal.aborted;
   }
 
   get clusterId(): string {
-    return this.#node.identity.clusterId;
+    return this.#basics.directory.identity.clusterId;
   }
 
   get logTimeMs(): LogTimeMs {
-    return this.#node.logTimeMs;
+    return this.#driver?.logTimeMs ?? 1;
   }
 
   newCommandId(): Uint8Array {
-    const random = this.#node.runtime.random.fill(new Uint8Array(REQUEST_ID_RANDOM_BYTES));
+    const random = this.runtime.random.fill(new Uint8Array(REQUEST_ID_RANDOM_BYTES));
     return makeRequestId(this.logTimeMs, random);
   }
 
   /** Null after the shutdown has begun, because the node receives no more updates. */
   get leader(): LeaderHint | null {
-    return this.#ending === null ? this.#node.leader : null;
+    const leader = this.#ending === null ? this.#driver?.leaderContact.leader ?? null : null;
+    // A node that was just restored from a backup has not registered its address yet.
+    const isUnknown = leader?.id === this.nodeId && leader.address === "";
+    return isUnknown ? { ...leader, address: this.address } : leader;
   }
 
   get appliedIndex(): Index {
-    return this.#running?.driver.appliedIndex ?? 0;
+    return this.#driver?.appliedIndex ?? 0;
   }
 
   afterApplied(listener: () => void): void {
-    this.#node.afterApplied.add(listener);
+    this.#afterApplied.add(listener);
   }
 
   ready(readiness: Readiness, options: WaitOptions = {}): Promise<void> {
     const waiter = {};
     return this.limiter.within(options, {
-      begin: () => this.#parts.waiters.wait(readiness, waiter),
+      begin: () => this.#waiters.wait(readiness, waiter),
       applied: "no",
       expired: (timeoutMs) => {
         const why = this.status().notes.join("; ") || "no leader is known";
@@ -295,7 +620,7 @@ export class RaftNode implements ServedNode {
           `Not ready after ${timeoutMs} ms, waiting for "${readiness}": ${why}`,
         );
       },
-      end: () => this.#parts.waiters.forget(waiter),
+      end: () => this.#waiters.forget(waiter),
     });
   }
 
@@ -306,9 +631,9 @@ export class RaftNode implements ServedNode {
     sink: ProposalSink,
     correlationId: number,
   ): void {
-    if (this.#running === null) sink.proposalFailed(correlationId, this.#parts.init.notFormed());
-    else if (this.#parts.calls !== null) sink.proposalFailed(correlationId, onlySqlError());
-    else this.#running.driver.propose({ commandId, command, sink, correlationId });
+    if (this.#driver === null) sink.proposalFailed(correlationId, this.#init.notFormed());
+    else if (this.#calls !== null) sink.proposalFailed(correlationId, onlySqlError());
+    else this.#driver.propose({ commandId, command, sink, correlationId });
   }
 
   queryTo(
@@ -317,14 +642,12 @@ export class RaftNode implements ServedNode {
     sink: QuerySink,
     correlationId: number,
   ): void {
-    if (this.#running === null) {
-      return sink.queryFailed(correlationId, this.#parts.init.notFormed());
-    }
-    if (this.#parts.calls !== null && query !== READ_POINT) {
+    if (this.#driver === null) return sink.queryFailed(correlationId, this.#init.notFormed());
+    if (this.#calls !== null && query !== READ_POINT) {
       return sink.queryFailed(correlationId, onlySqlError());
     }
-    const arrivedAtMs = this.#node.clock.nowMs();
-    this.#running.driver.query({ query, sink, correlationId, arrivedAtMs }, freshness);
+    const arrivedAtMs = this.#basics.clock.nowMs();
+    this.#driver.query({ query, sink, correlationId, arrivedAtMs }, freshness);
   }
 
   watchTo(
@@ -333,25 +656,25 @@ export class RaftNode implements ServedNode {
     sink: WatchSink,
     correlationId: number,
   ): void {
-    if (this.#running === null) sink.watchFailed(correlationId, this.#parts.init.notFormed());
-    else if (this.#parts.calls !== null) sink.watchFailed(correlationId, onlySqlError());
-    else this.#running.driver.watch(watch, freshness, sink, correlationId);
+    if (this.#driver === null) sink.watchFailed(correlationId, this.#init.notFormed());
+    else if (this.#calls !== null) sink.watchFailed(correlationId, onlySqlError());
+    else this.#driver.watch(watch, freshness, sink, correlationId);
   }
 
   call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
-    if (this.#running === null) return Promise.reject(this.#parts.init.notFormed());
-    const { consensus, driver } = this.#running;
-    return this.#parts.calls?.call(request, caller) ??
-      Promise.reject(consensus.isWitness ? driver.leaderContact.notLeader() : noSqlStoreError());
+    if (this.#driver === null) return Promise.reject(this.#init.notFormed());
+    const { consensus, leaderContact } = this.#driver;
+    return this.#calls?.call(request, caller) ??
+      Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }
 
-  /** Cancels all watches of `sink` if `correlationId` is null. */
+  /** Cancels all watches of `sink` if `requestId` is null. */
   cancelWatch(sink: WatchSink, correlationId: number | null): void {
-    this.#running?.driver.watches.cancel(sink, correlationId);
+    this.#driver?.watches.cancel(sink, correlationId);
   }
 
   requestProgress(sink: WatchSink): void {
-    this.#running?.driver.watches.requestProgress(sink);
+    this.#driver?.watches.requestProgress(sink);
   }
 
   /** On the leader, applies all changes atomically, and resolves after they are committed. */
@@ -362,26 +685,23 @@ export class RaftNode implements ServedNode {
   ): Promise<MembershipOutcome> {
     checkObject("the request", request, "an object with changes");
     const changes = checkMemberChanges(request.changes);
-    if (this.#running === null) throw this.#parts.init.notFormed();
-    const { consensus, driver } = this.#running;
-    if (!request.force && consensus.isLeader) {
-      this.#parts.replacement.checkSpare(this.#running, changes);
-      this.#parts.replacement.checkNewWitness(this.#running, changes);
-      await this.#parts.ownAddress.checkNew(changes);
+    const driver = this.#startedDriver();
+    if (!request.force && driver.isLeader) {
+      this.#replacement.checkSpare(driver, changes);
+      this.#replacement.checkNewWitness(driver, changes);
+      await this.#addressUpdater.checkNew(changes);
     }
-    checkJoiner(this.#node, this.#running, { ...request, changes });
-    const isAutomatic = request.isAutomatic === true || mayRemoveItself(this.#node, changes);
+    checkJoiner(this.#basics, driver, { ...request, changes });
+    const isAutomatic = request.isAutomatic === true || mayRemoveItself(this.#transport, changes);
     const configurationIndex = await driver.changeMembership({ ...request, changes, isAutomatic });
     const joiner = changes.find(({ id }) => id === ANY_ID);
-    const given = this.#parts.members.all.find(({ instanceId }) =>
-      instanceId === joiner?.instanceId
-    );
+    const given = this.#members.all.find(({ instanceId }) => instanceId === joiner?.instanceId);
     return { configurationIndex, ...(given !== undefined && { givenId: given.id }) };
   }
 
   /** If the snapshot cannot be written, this throws a StorageError and the node keeps running. */
   async triggerSnapshot(): Promise<StoredSnapshot> {
-    return await this.#withState().driver.snapshotTaker.trigger();
+    return await this.#withState().snapshotTaker.trigger();
   }
 
   /**
@@ -390,10 +710,11 @@ export class RaftNode implements ServedNode {
    */
   async openSnapshot(consistency: Consistency = "linearizable"): Promise<SnapshotReader> {
     checkFreshness({ consistency });
-    const running = this.#withState();
-    if (consistency === "stale") await awaitCompleteState(this.#node, running);
+    const driver = this.#withState();
+    const signal = this.#signal;
+    if (consistency === "stale") await awaitCompleteState({ ...this.#basics, signal }, driver);
     else await awaitQuery(this, READ_POINT, LINEARIZABLE);
-    return await running.driver.snapshotFaults.openNewest();
+    return await driver.snapshotFaults.openNewest();
   }
 
   /** Resolves when this node could serve a query with this freshness. */
@@ -404,89 +725,99 @@ export class RaftNode implements ServedNode {
 
   /** Opens the snapshot and log entries that this node retains for `raft rehearse`. */
   async openRecording(version: number): Promise<RecordingReader> {
-    const { commitIndex } = this.#withState().driver;
-    return await openKeptRecording(this.#node.storage, { version, commitIndex });
+    const { commitIndex } = this.#withState();
+    return await openKeptRecording(this.#basics.storage, { version, commitIndex });
   }
 
   /** Returns pages of the flight recorder. */
   readBlackBox(fromRange: number): PagesRead {
-    return this.#parts.blackBox?.read(fromRange) ?? { bytes: new Uint8Array(0), nextStretch: 0 };
+    return this.#blackBox?.read(fromRange) ?? { bytes: new Uint8Array(0), nextStretch: 0 };
   }
 
   /** Returns the events after the cursor `after`, waiting up to `waitMs` for new ones. */
   eventsSince(after: number, waitMs: number): Promise<readonly WireEvent[]> {
-    return this.#node.logger.since(after, waitMs);
+    return this.#basics.logger.since(after, waitMs);
   }
 
   auditLogOf(client: AuditedClient): AuditLog {
-    return this.#parts.access.auditLogOf(client);
+    return this.#access.auditLogOf(client);
   }
 
   mayReadEverything(certificate: PeerCertificate): boolean {
-    return this.#parts.access.mayReadEverything(certificate);
-  }
-
-  status(): RaftStatus {
-    return nodeStatus(this.#parts);
+    return this.#access.mayReadEverything(certificate);
   }
 
   /** Excludes process memory and CPU time, which `options.usage` provides. */
   activity(): NodeActivity {
-    return this.#running?.driver.activity() ?? NO_ACTIVITY;
+    return this.#driver?.activity() ?? NO_ACTIVITY;
   }
 
   usage(): NodeUsage {
-    return this.#parts.usage.read();
+    return this.#usage.read();
   }
 
   readings(): NodeReadings {
-    return nodeReadings(this.#parts);
+    const { storage } = this.#basics;
+    const { schedule } = this.#backups;
+    const { gate, store } = this.#machine;
+    return {
+      status: this.status(),
+      raft: this.#driver && readRaft(this.#driver),
+      ...(this.#catchUp.lacksData && { lacksData: true }),
+      log: storage.log.usage ?? null,
+      snapshotBytes: storage.snapshots.latest?.totalBytes ?? 0,
+      clientConnections: this.#clients.connectionCount + (this.#etcd?.connectionCount ?? 0) +
+        (this.#api?.connectionCount ?? 0),
+      limitRefusals: this.#port.limitReports.counts,
+      quota: store && store.quota,
+      deniedRequests: this.#access.deniedCount,
+      keys: store && store.keyCount,
+      leases: store && store.leaseCount,
+      watches: gate.watches,
+      peers: this.#peers.readings,
+      etcdCalls: this.#etcd?.calls ?? [],
+      certificate: this.#port.certificate?.readings ?? null,
+      ...(schedule && { backups: schedule.readings }),
+    };
   }
 
   async renewCertificate(): Promise<boolean> {
-    return await this.#node.port.certificate?.renew() ?? false;
-  }
-
-  /** Undefined if the state machine declares no versions. */
-  get versioned(): (() => VersionedNode) | undefined {
-    const { gate } = this.#parts;
-    const own = { gate, node: this.#node, limiter: this.limiter };
-    return gate.activeVersion.isVersioned ? () => own : undefined;
+    return await this.#port.certificate?.renew() ?? false;
   }
 
   /** The embedded client, which is created lazily and closed with the node. */
   get client(): RaftClient {
     if (this.#client?.isClosed === false) return this.#client;
     const { versioned } = this;
-    this.#client = createEmbeddedClient(this.#node.runtime, this, { versioned });
+    this.#client = createEmbeddedClient(this.runtime, this, { versioned });
     // A client that is created after the shutdown would otherwise never be closed.
     if (this.#ending !== null) this.#client.close(this.#endNote);
     return this.#client;
   }
 
   helloReply(hello: Hello): HelloReply {
-    this.#parts.forks.onHandshake(hello);
-    return this.#parts.peers.reply(hello);
+    this.#forks.onHandshake(hello);
+    return this.#peers.reply(hello);
   }
 
   /** With null, the target is the voter with the most up-to-date log. See `Raft`. */
   async transferLeadership(target: NodeId | null = null): Promise<TransferResult> {
     checkTarget(target);
-    if (this.#running === null) throw this.#parts.init.notFormed();
-    const chosen = this.#parts.acceptance.targetFor(this.#running, target);
-    const { driver } = this.#running;
+    const driver = this.#startedDriver();
+    const chosen = this.#acceptance.targetFor(driver, target);
     const transfer = () => driver.transferLeadership(chosen);
-    return await (this.#parts.calls?.whilePaused(transfer) ?? transfer());
+    return await (this.#calls?.whilePaused(transfer) ?? transfer());
   }
 
   get holdsUpgrade(): boolean {
-    return isHoldingUpgrade(this.#node);
+    const configuration = this.#driver?.consensus.configuration;
+    return configuration !== undefined && isHoldingUpgrade(this.#basics.options, configuration);
   }
 
   announceStop(): void {
     if (this.#isStopAnnounced || this.#ending !== null) return;
     this.#isStopAnnounced = true;
-    this.#node.logger.note("stopping", "Stopping");
+    this.#basics.logger.note("stopping", "Stopping");
   }
 
   /** A second call can shorten the graceful phase with its own options. */
@@ -499,29 +830,32 @@ export class RaftNode implements ServedNode {
   }
 
   async #drainWithin(timeoutMs: number): Promise<void> {
-    if (this.#running === null) return;
-    const { clock } = this.#node;
-    let expire: () => void = () => {};
-    const expired = new Promise<void>((resolve) => expire = resolve);
-    const timer = clock.setTimer(expire, timeoutMs);
-    this.#leaving ??= handOverAndDrain(
-      this.#parts,
-      this.#running,
-      this.outerClient() ?? this.#client,
-    );
+    if (this.#driver === null) return;
+    const ending = new AbortController();
+    const expired = pause(timeoutMs, { clock: this.runtime.clock, signal: ending.signal });
+    this.#leaving ??= handOverAndDrain({
+      ...this.#basics,
+      port: this.#port,
+      transport: this.#transport,
+      clients: this.#clients,
+      gateways: this.#gateways,
+      acceptance: this.#acceptance,
+      calls: this.#calls,
+      client: this.outerClient() ?? this.#client,
+    }, this.#driver);
     await Promise.race([this.#leaving, expired, this.stopped]);
-    clock.clearTimer(timer);
-  }
-
-  get #running(): ThisNode["running"] {
-    return this.#node.running;
+    ending.abort();
   }
 
   /** Throws on a witness or an uninitialized node. */
-  #withState(): Running {
-    if (this.#node.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
-    if (this.#running === null) throw this.#parts.init.notFormed();
-    return this.#running;
+  #withState(): DriverLoop {
+    if (this.#basics.directory.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
+    return this.#startedDriver();
+  }
+
+  #startedDriver(): DriverLoop {
+    if (this.#driver === null) throw this.#init.notFormed();
+    return this.#driver;
   }
 
   #end(error: Error | null): Promise<void> {
@@ -530,34 +864,36 @@ export class RaftNode implements ServedNode {
 
   async #tearDown(error: Error | null): Promise<void> {
     this.#endNote = error === null ? "its node was stopped" : `its node failed: ${error.message}`;
-    if (error !== null && !(error instanceof RemovedError && this.#node.options.isLeaving?.())) {
-      this.#node.logger.error("Node is stopping because of an error", {
+    if (error !== null && !(error instanceof RemovedError && this.#basics.options.isLeaving?.())) {
+      this.#basics.logger.error("Node is stopping because of an error", {
         event: "failed",
         ...failureFields(error),
       });
     }
-    this.#stopping.abort();
-    this.#parts.init.close();
-    for (const service of this.#parts.services) service.close?.();
-    this.#running?.driver.stop(error);
+    this.#tasks.close();
+    for (const service of this.#leaderServices) void service.close();
+    this.#driver?.stop(error);
     this.emitter?.changed("leader");
-    const { options, port, storage, transport } = this.#node;
+    const { options, storage } = this.#basics;
     options.stopping?.();
-    port.stopServices();
+    this.#peers.stop();
+    for (const gateway of this.#gateways) gateway.stop();
+    this.#clients.close();
     // Release pending event subscriptions, because they would keep the process alive.
-    this.#node.logger.close();
+    this.#basics.logger.close();
     this.#client?.close(this.#endNote);
-    await this.#parts.members.settled();
-    transport.close();
-    if (this.#running === null) await this.#parts.init.settled();
-    if (this.#parts.blackBox !== null) await this.#parts.blackBox.close(error);
-    if (this.#parts.calls !== null) await this.#parts.calls.close();
-    const machineFailure = this.#machine === null ? null : await this.#machine.close();
-    const failure = await closeStorage(storage, port) ?? machineFailure;
-    this.#endService();
+    this.#peerAddresses.close();
+    await this.#identityWriter.settled();
+    this.#transport.close();
+    if (this.#driver === null) await this.#init.settled();
+    if (this.#blackBox !== null) await this.#blackBox.close(error);
+    if (this.#calls !== null) await this.#calls.close();
+    const machineFailure = await this.#machine.close();
+    const failure = await closeStorage(storage, this.#port) ?? machineFailure;
+    this.#machine.release();
     const reason = error ?? failure;
     this.#resolveStopped({ error: reason });
-    this.#parts.waiters.fail(reason ?? new ShutdownError("The node was stopped"));
+    this.#waiters.fail(reason ?? new ShutdownError("The node was stopped"));
   }
 }
 

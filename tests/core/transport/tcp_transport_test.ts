@@ -61,7 +61,6 @@ class TransportNode {
     this.port = new Port(runtime, { nodeId: 1, listen: { host: "0.0.0.0", port: PORT } });
     this.port.offer({
       take: (connection) => {
-        if (connection.hello === null) return false;
         this.transport.accept(connection, { ...replyOf(id), protocol: this.protocol });
         return true;
       },

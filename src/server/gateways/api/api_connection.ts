@@ -208,7 +208,8 @@ export class ApiConnection implements Holder, WatchConnection {
     if (this.#refusedTimer !== null) this.#context.clock.clearTimer(this.#refusedTimer);
     // The earlier requests have ended, because a connection handles one request at a time.
     if (this.#clients.size >= CLIENTS_MAX) this.#releaseClients();
-    const { host: { access, node, requests }, forwarders, commandIds } = this.#options.served!;
+    const { host: { access, clock, driver, requests }, forwarders, commandIds } = this.#options
+      .served!;
     const certificate = token === null ? this.stream.certificate : null;
     const caller = token === null
       ? access.callerOf(certificate, { forwarding: "none" })
@@ -216,15 +217,15 @@ export class ApiConnection implements Holder, WatchConnection {
     const forwarder = forwarders.take(caller);
     const origin = { caller, address: this.stream.remoteAddress };
     const cluster = new ClusterCalls({
-      clock: node.clock,
+      clock,
       requests,
       forwarder: access.auditLogOf(origin).watch(forwarder.node),
       call: (request) => forwarder.node.call(request, caller),
       commandIds,
       authorizer: access.authorizerOf(origin, certificate),
       clientName: token?.name ?? this.clientName,
-      connection: this,
-      appliedIndex: () => node.running?.driver.appliedIndex ?? 0,
+      line: this,
+      appliedIndex: () => driver()?.appliedIndex ?? 0,
     });
     this.#clients.set(keyOf(token), { cluster, release: forwarder.release });
     return cluster;

@@ -57,20 +57,20 @@ export class ApiPort implements Gateway {
   }
 
   serve(host: ServingNode): void {
-    const { node, requests, store } = host;
+    const { requests, store } = host;
     this.#listener?.onExposed((address) => this.#port.warnOfNoTls(address));
-    const sqlRoutes = sqlRoutesOf(node.options.stateMachine);
+    const sqlRoutes = sqlRoutesOf(host.options.stateMachine);
     this.#served = {
       host,
       machine: sqlRoutes !== null ? "sql" : store === null ? "custom" : "keyValue",
       sqlRoutes,
-      forwarders: new Forwarders(node.runtime, requests, node.port.connections),
-      commandIds: new RequestIds(node.runtime.random),
-      tokens: this.#options.tokens === true ? this.#tokenVerifier(node) : null,
+      forwarders: new Forwarders(host.runtime, requests, host.port.connections),
+      commandIds: new RequestIds(host.runtime.random),
+      tokens: this.#options.tokens === true ? this.#tokenVerifier(host) : null,
       knownHosts: () => [
         this.#options.host,
         ...this.#options.allowedHosts ?? [],
-        ...[node.address, ...this.#nodes?.all() ?? []].map(hostOf),
+        ...[host.ownAddress(), ...this.#nodes?.all() ?? []].map(hostOf),
       ],
     };
   }
@@ -78,11 +78,6 @@ export class ApiPort implements Gateway {
   async follow(nodes: NodeAddresses): Promise<void> {
     this.#nodes = nodes;
     await this.#listener?.follow(nodes);
-  }
-
-  /** The API does not handle connections on the node's main port. */
-  take(): boolean {
-    return false;
   }
 
   async leave(): Promise<void> {
@@ -98,7 +93,7 @@ export class ApiPort implements Gateway {
     for (const connection of this.#connections) connection.stop();
   }
 
-  #tokenVerifier({ clock, logger, identity }: ServingNode["node"]): TokenVerifier {
+  #tokenVerifier({ clock, logger, directory: { identity } }: ServingNode): TokenVerifier {
     const { certificate } = this.#port;
     return new TokenVerifier({
       clock,

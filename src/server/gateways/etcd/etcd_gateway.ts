@@ -35,10 +35,10 @@ export class EtcdGateway {
 
   constructor(host: StoreNode) {
     this.#host = host;
-    this.calls = new ServedCalls(etcdCalls, host.node.clock);
-    this.#forwarders = new Forwarders(host.node.runtime, host.requests, host.node.port.connections);
+    this.calls = new ServedCalls(etcdCalls, host.clock);
+    this.#forwarders = new Forwarders(host.runtime, host.requests, host.port.connections);
     this.#node = new NodeAdapter(host);
-    const { node: { options } } = host;
+    const { options } = host;
     this.#metrics = new MetricsPage({
       usage: options.usage ?? options.etcd?.usage ?? (() => null),
       moreMetrics: etcdMetrics,
@@ -46,7 +46,7 @@ export class EtcdGateway {
   }
 
   get httpOptions(): Pick<HttpOptions, "clock" | "limitReports"> {
-    const { clock, port } = this.#host.node;
+    const { clock, port } = this.#host;
     return { clock, limitReports: port.limitReports };
   }
 
@@ -58,7 +58,7 @@ export class EtcdGateway {
     { certificate, remoteAddress }: HttpClient,
     connection: WatchConnection,
   ): { readonly client: EtcdClient; readonly release: () => void } {
-    const { access, node, requests } = this.#host;
+    const { access, requests, runtime } = this.#host;
     const caller = access.callerOf(certificate, { forwarding: "none" });
     const origin = { caller, address: remoteAddress };
     const authorizer = access.authorizerOf(origin, certificate);
@@ -66,12 +66,12 @@ export class EtcdGateway {
     const forwarder = this.#forwarders.take(caller);
     const client = new ClusterClient({
       node: this.#node,
-      administration: new NodeAdministration(node, requests, { authorizer, audit }),
+      administration: new NodeAdministration(this.#host, { authorizer, audit }),
       requests,
       forwarder: audit.watch(forwarder.node),
-      random: node.runtime.random,
+      random: runtime.random,
       authorizer,
-      connection,
+      line,
       clientName: caller?.name || hostOf(remoteAddress),
     });
     const release = (): void => {
@@ -105,8 +105,8 @@ class NodeAdapter implements EtcdNode {
   #clusterId = 0n;
 
   constructor(host: StoreNode) {
-    const { nodeId, etcd } = host.node.options;
-    this.clock = host.node.clock;
+    const { nodeId, etcd } = host.options;
+    this.clock = host.clock;
     this.nodeId = nodeId;
     this.missedBytesMax = etcd?.missedBytesMax;
     this.watchProgressMs = etcd?.watchProgressMs ?? ETCD_WATCH_PROGRESS_MS;
@@ -117,11 +117,11 @@ class NodeAdapter implements EtcdNode {
   /** The first 64 bits of the Raft cluster id, or 0 until the node knows it. */
   get clusterId(): bigint {
     if (this.#clusterId !== 0n) return this.#clusterId;
-    return this.#clusterId = BigInt(`0x0${this.#host.node.identity.clusterId.slice(0, 16)}`);
+    return this.#clusterId = BigInt(`0x0${this.#host.directory.identity.clusterId.slice(0, 16)}`);
   }
 
   get term(): Term {
-    return this.#host.node.running?.driver.term ?? 0;
+    return this.#host.driver()?.term ?? 0;
   }
 
   get leader(): EtcdNode["leader"] {
@@ -133,7 +133,7 @@ class NodeAdapter implements EtcdNode {
   }
 
   get appliedIndex(): EtcdNode["appliedIndex"] {
-    return this.#host.node.running?.driver.appliedIndex ?? 0;
+    return this.#host.driver()?.appliedIndex ?? 0;
   }
 
   get lastChange(): number {
@@ -149,7 +149,7 @@ class NodeAdapter implements EtcdNode {
   }
 
   get heldBytes(): number {
-    return this.#host.node.port.memory.heldBytes;
+    return this.#host.port.memory.heldBytes;
   }
 
   get leaseIds(): EtcdNode["leaseIds"] {

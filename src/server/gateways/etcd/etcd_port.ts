@@ -22,7 +22,6 @@ import type { Address } from "../../../base/types.ts";
 import type { Gateway, ServingNode } from "../../node/gateway.ts";
 import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
-import type { ThisNode } from "../../node/this_node.ts";
 import { JSON_TYPE } from "../http/calls.ts";
 import { HttpConnection } from "../http/connection.ts";
 import { GRPC_STATUS } from "../http/grpc_status.ts";
@@ -89,7 +88,7 @@ export class EtcdPort implements Gateway {
     const { store } = node;
     assert(store !== null, "the etcd API was started without the key-value store");
     this.#gateway = new EtcdGateway({ ...node, store });
-    this.#checkStorage(node.node);
+    this.#checkStorage(node);
   }
 
   /**
@@ -98,11 +97,6 @@ export class EtcdPort implements Gateway {
    */
   async follow(neighbours: NodeAddresses): Promise<void> {
     await this.#listener?.follow(neighbours);
-  }
-
-  /** The etcd gateway does not handle connections on the node's main port. */
-  take(): boolean {
-    return false;
   }
 
   /** Stops listening and drains all connections while the node is still running. */
@@ -124,9 +118,9 @@ export class EtcdPort implements Gateway {
     for (const connection of this.#startupConnections) connection.cut();
   }
 
-  #checkStorage(node: ThisNode): void {
-    const driver = node.running?.driver;
-    const isStuck = driver !== undefined && driver.logWriter.isFull && !driver.isLeader;
+  #checkStorage(node: Pick<ServingNode, "driver" | "logger">): void {
+    const driver = node.driver();
+    const isStuck = driver !== null && driver.logWriter.isFull && !driver.isLeader;
     if (isStuck && !this.#isStuck) {
       node.logger.warn(
         "Disconnecting etcd clients so that they use other nodes: this node " +

@@ -36,7 +36,6 @@ export class BackupSession {
   #reader: SnapshotReader | null = null;
   #recording: RecordingReader | null = null;
   #isReadingEntries = false;
-  #readsCount = 0;
   /** Reads in flight per reader. A replaced reader is closed after its last read completes. */
   #reads = new Map<SnapshotReader, number>();
   /** True if the client has requested the last chunk of the open snapshot. */
@@ -123,9 +122,10 @@ export class BackupSession {
         `Cannot read the snapshot at offset ${offset}: it has only ${totalBytes} bytes`;
       throw new InvalidRequestError(message);
     }
-    if (this.#readsCount >= BACKUP_READS_MAX) {
+    const readsCount = [...this.#reads.values()].reduce((sum, count) => sum + count, 0);
+    if (readsCount >= BACKUP_READS_MAX) {
       throw new OverloadedError(
-        `Too many concurrent snapshot reads: ${this.#readsCount} chunks are being read`,
+        `Too many concurrent snapshot reads: ${readsCount} chunks are being read`,
       );
     }
     this.#isAtEnd ||= offset + SNAPSHOT_SEND_BYTES_MAX >= totalBytes;
@@ -153,7 +153,6 @@ export class BackupSession {
   }
 
   #count(reader: SnapshotReader, change: 1 | -1): void {
-    this.#readsCount += change;
     this.#reads.set(reader, (this.#reads.get(reader) ?? 0) + change);
     if (reader !== this.#reader) this.#closeIdle(reader);
   }

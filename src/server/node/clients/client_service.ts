@@ -29,12 +29,12 @@ import {
 } from "../../../core/wire/messages/hello.ts";
 import type { AccessControl } from "./access_control.ts";
 import type { AuditedClient, AuditLog } from "./audit_log.ts";
-import type { MemoryLimit } from "../port/memory_limit.ts";
 import {
   ClientServiceConnection,
   type ClientServiceConnectionOptions,
 } from "./client_service_connection.ts";
-import { Forwarders, type OutboundLimit } from "./forwarder.ts";
+import { Forwarders } from "./forwarder.ts";
+import type { Port } from "../port/port.ts";
 
 const SLOW_READER_CHECK_MS = 5;
 
@@ -59,14 +59,8 @@ export interface ServedNode extends Requests {
 
 export interface ClientServiceOptions {
   readonly node: ServedNode;
-  /** Default: clients that exceed a limit are not reported. */
-  readonly limitReports?: LimitReports;
-  /** Limits the total memory held for all clients. Default: no limit. */
-  readonly memory?: MemoryLimit;
-  /** Limits the connections for forwarding. Default: no limit. */
-  readonly connections?: OutboundLimit;
-  /** Returns why new clients from the host of `stream` are rejected, or null. */
-  readonly addressLimitOf?: (stream: ByteStream) => string | null;
+  /** The port whose limits apply to the clients. Default: no limits. */
+  readonly port?: Partial<Pick<Port, "limitReports" | "memory" | "connections" | "addressLimitOf">>;
   /** Called if a client is rejected, violates the protocol or is disconnected. */
   readonly warn: (event: string, message: string) => void;
   /** Default: every client may do everything. */
@@ -90,8 +84,9 @@ export class ClientService {
   constructor(runtime: Runtime, options: ClientServiceOptions) {
     this.#clock = runtime.clock;
     this.#options = options;
-    this.#limitReports = options.limitReports ?? new LimitReports(runtime.clock, silentLogger);
-    this.#forwarders = new Forwarders(runtime, options.node, options.connections);
+    this.#limitReports = options.port?.limitReports ??
+      new LimitReports(runtime.clock, silentLogger);
+    this.#forwarders = new Forwarders(runtime, options.node, options.port?.connections);
   }
 
   get connectionCount(): number {
@@ -115,7 +110,7 @@ export class ClientService {
       client.stream.close();
       return REFUSED;
     }
-    const { node, access } = this.#options;
+    const { node, access, port = {} } = this.#options;
     const caller = access?.callerOf(client.stream.certificate, client.hello) ?? null;
     const isForwarded = client.hello.forwarding === "wanted";
     const served = isForwarded ? this.#forwarders.take(caller) : { node, release: () => {} };
@@ -133,11 +128,10 @@ export class ClientService {
       authorizer: access?.authorizerOf(origin, certificate) ?? null,
       audit: node.auditLogOf?.(origin),
       retire: this.#options.retire,
-      addressLimitOf: this.#options.addressLimitOf,
+      port,
       program: client.hello,
       hasEveryWatch: reply.protocol >= EVERY_WATCH_PROTOCOL,
       hasKeepalive: reply.protocol >= KEEPALIVE_PROTOCOL,
-      checkMemory: () => this.#options.memory?.begin(),
       paused: (paused) => this.#onPaused(paused),
       closed: (closed, fault) => {
         served.release();
@@ -146,7 +140,7 @@ export class ClientService {
       },
     });
     this.#connections.set(connection, client.stream);
-    this.#options.memory?.add(connection);
+    port.memory?.add(connection);
     cancelExpiry = this.#endAtExpiry(connection, client.stream);
     onDistrust(client.stream, (reason) => connection.dismiss(reason, null));
     if (client.bufferedBytes.length > 0) connection.data(client.bufferedBytes);
@@ -190,7 +184,7 @@ export class ClientService {
 
   #onClosed(connection: ClientServiceConnection, fault: string | null): void {
     this.#connections.delete(connection);
-    this.#options.memory?.delete(connection);
+    this.#options.port?.memory?.delete(connection);
     this.#paused.delete(connection);
     if (this.#connections.size === 0) this.#emptied();
     if (fault === null) return;

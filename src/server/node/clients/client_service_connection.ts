@@ -102,6 +102,7 @@ import type { AuditLog } from "./audit_log.ts";
 import { BackupSession } from "./backup_session.ts";
 import { errorCodeOf, snapshotError } from "./error_code.ts";
 import { ForwardedError, type LeaderRequests } from "./forwarder.ts";
+import type { Port } from "../port/port.ts";
 
 export const PAUSE_BYTES: number = WRITE_BUFFER_BYTES_MAX / 4;
 
@@ -150,16 +151,13 @@ export interface ClientServiceConnectionOptions {
   readonly audit?: AuditLog | undefined;
   /** Default: requests to retire the node are rejected. */
   readonly retire?: ((request: RetireRequest) => Promise<RetireResponse>) | undefined;
-  /** Returns why new clients from the host of `stream` are rejected, or null. */
-  readonly addressLimitOf?: ((stream: ByteStream) => string | null) | undefined;
+  readonly port: Partial<Pick<Port, "memory" | "addressLimitOf">>;
   /** The formats and state machine versions that the client supports. */
   readonly program: Pick<Hello, "formatMax" | "machineKind" | "machineVersions">;
   /** True if the client supports keepalives and notices, which have correlation id 0. */
   readonly hasKeepalive: boolean;
   /** True if the client supports one response for all its watches. Default: false. */
   readonly hasEveryWatch?: boolean;
-  /** Called if the connection buffers much data, so that the owner can check the memory limit. */
-  readonly checkMemory: () => void;
   /** Called when reading is paused. The owner must then call `resumeIfDrained` periodically. */
   readonly paused: (connection: ClientServiceConnection) => void;
   /** Called once when the connection has ended. `fault` describes the client's error, if any. */
@@ -236,7 +234,7 @@ export class ClientServiceConnection
     this.#decoder.push(chunk);
     this.#handleFrames();
     if (this.#decoder.partialBytes < LARGE_REQUEST_BYTES) return;
-    this.#options.checkMemory();
+    this.#options.port.memory?.begin();
     this.#sendKeepalive();
   }
 
@@ -256,11 +254,11 @@ export class ClientServiceConnection
     this.#end(null);
   }
 
-  close(): void {
+  close(fault: string | null = null): void {
     if (this.#isClosed) return;
     this.#flush();
     this.#stream.close();
-    this.#end(null);
+    this.#end(fault);
   }
 
   /**
@@ -282,9 +280,7 @@ export class ClientServiceConnection
         return;
       }
       if (isAnswered) this.#sendDismissal("no");
-      this.#flush();
-      this.#stream.close();
-      this.#end(fault);
+      this.close(fault);
     };
     check();
   }
@@ -402,9 +398,9 @@ export class ClientServiceConnection
     if (this.#isClosed || first === undefined) return;
     writeClientMessage(this.#builder, {
       type: "watchAnswer",
-      correlationId: first.requestId,
+      correlationId: first.correlationId,
       servedBy: this.#node.nodeId,
-      others: others.map(({ requestId }) => requestId),
+      others: others.map(({ correlationId }) => correlationId),
       result,
     });
     if (this.#builder.length >= FLUSH_WATCH_BYTES) this.#flush();
@@ -414,7 +410,7 @@ export class ClientServiceConnection
   /** Returns false if the client does not support one progress update for all watches. */
   allProgress(result: Uint8Array): boolean {
     if (this.#options.hasEveryWatch !== true) return false;
-    this.watchEvent([{ requestId: EVERY_WATCH }], result);
+    this.watchEvent([{ correlationId: EVERY_WATCH }], result);
     return true;
   }
 
@@ -614,7 +610,7 @@ export class ClientServiceConnection
   /** Adds a note that concerns only this client's host. */
   #status(): RaftStatus {
     const status = this.#node.status();
-    const note = this.#options.addressLimitOf?.(this.#stream) ?? null;
+    const note = this.#options.port.addressLimitOf?.(this.#stream) ?? null;
     if (note === null) return status;
     const { notes, noteCodes = [] } = status;
     return { ...status, notes: [note, ...notes], noteCodes: ["connection_limit", ...noteCodes] };
@@ -743,7 +739,7 @@ export class ClientServiceConnection
     this.#isNoticeLast = false;
     this.#builder.sendTo(this.#stream);
     const waitingBytes = this.#stream.writeBufferedBytes;
-    if (waitingBytes > WATCH_UNREAD_BYTES_MAX) this.#options.checkMemory();
+    if (waitingBytes > WATCH_UNREAD_BYTES_MAX) this.#options.port.memory?.begin();
     if (waitingBytes > WRITE_BUFFER_BYTES_MAX) {
       this.#disconnect(
         `the client is not reading its responses: ${waitingBytes} bytes are buffered`,

@@ -78,28 +78,25 @@ export type LeaderRequests = Pick<
 export type OutboundLimit = Pick<ConnectionLimits, "beganOutbound" | "endedOutbound">;
 
 interface ForwarderOptions {
-  /** Null for anonymous clients. */
-  readonly caller: Caller | null;
+  readonly runtime: Runtime;
+  readonly node: Requests;
   readonly limit: OutboundLimit | undefined;
 }
 
 /** Handles requests locally if this node is the leader or knows no leader. */
 class Forwarder implements LeaderRequests {
-  readonly #runtime: Runtime;
-  readonly #node: Requests;
+  readonly #options: ForwarderOptions;
+  /** Null for anonymous clients. */
   readonly #caller: Caller | null;
-  readonly #limit: OutboundLimit | undefined;
   #link: Link | null = null;
   /** Includes connections to former leaders with pending responses. */
   readonly #connections = new Set<ClientConnection>();
   #bytes = 0;
   #isClosed = false;
 
-  constructor(runtime: Runtime, node: Requests, { caller, limit }: ForwarderOptions) {
-    this.#runtime = runtime;
-    this.#node = node;
+  constructor(options: ForwarderOptions, caller: Caller | null) {
+    this.#options = options;
     this.#caller = caller;
-    this.#limit = limit;
   }
 
   proposeTo(
@@ -109,7 +106,7 @@ class Forwarder implements LeaderRequests {
     correlationId: number,
   ): void {
     const link = this.#linkToLeader();
-    if (link === null) return this.#node.proposeTo(commandId, command, sink, correlationId);
+    if (link === null) return this.#options.node.proposeTo(commandId, command, sink, correlationId);
     const message = { type: "propose" as const, correlationId: 0, commandId, command };
     this.#send(link, message, command.length, (answer) => {
       if (answer instanceof RaftError) sink.proposalFailed(correlationId, answer);
@@ -120,32 +117,25 @@ class Forwarder implements LeaderRequests {
 
   call(request: Uint8Array): Promise<Uint8Array> {
     const link = this.#linkToLeader();
-    if (link === null) return this.#node.call(request, this.#caller);
-    return new Promise((resolve, reject) => {
-      this.#send(link, { type: "call", correlationId: 0, request }, request.length, (answer) => {
-        if (answer instanceof RaftError) reject(answer);
-        else if (answer.type === "queryAnswer") resolve(answer.result);
-        else reject(unexpected(answer));
-      });
-    });
+    if (link === null) return this.#options.node.call(request, this.#caller);
+    const message = { type: "call" as const, correlationId: 0, request };
+    return this.#request(link, message, "queryAnswer").then(({ result }) => result);
   }
 
   async changeMembership(request: MembershipRequest): Promise<MembershipOutcome> {
     // The leader must learn a joining node's formats from that node's own handshake.
     const link = request.formatMax === undefined ? this.#linkToLeader() : null;
-    if (link === null) return await this.#node.changeMembership(request);
+    if (link === null) return await this.#options.node.changeMembership(request);
     const message = { ...request, type: "changeMembership" as const, correlationId: 0 };
-    const answer = await this.#request(link, message);
-    if (answer.type !== "membershipAnswer") throw unexpected(answer);
+    const answer = await this.#request(link, message, "membershipAnswer");
     return { configurationIndex: answer.configurationIndex };
   }
 
   async transferLeadership(target: NodeId | null): Promise<TransferResult> {
     const link = this.#linkToLeader();
-    if (link === null) return await this.#node.transferLeadership(target);
+    if (link === null) return await this.#options.node.transferLeadership(target);
     const message = { type: "transferLeadership" as const, correlationId: 0, target: target ?? 0 };
-    const answer = await this.#request(link, message);
-    if (answer.type !== "transferAnswer") throw unexpected(answer);
+    const answer = await this.#request(link, message, "transferAnswer");
     return { leaderId: answer.leaderId, term: answer.term };
   }
 
@@ -161,31 +151,31 @@ class Forwarder implements LeaderRequests {
 
   /** Returns null if the request cannot or need not be forwarded. */
   #linkToLeader(): Link | null {
-    const { leader, nodeId } = this.#node;
+    const { leader, nodeId } = this.#options.node;
     if (leader === null || leader.id === nodeId || leader.address === "") return null;
     const { id, address } = leader;
     const link = this.#link;
     if (link !== null && link.leader.id === id && link.leader.address === address) {
       const { connection, refusedAtMs } = link;
       if (refusedAtMs !== null) {
-        if (this.#runtime.clock.nowMs() - refusedAtMs < REFUSED_MS) return null;
+        if (this.#options.runtime.clock.nowMs() - refusedAtMs < REFUSED_MS) return null;
       } else if (!connection.isClosed && !connection.isIdleTooLong) return link;
     }
     if (link !== null) closeIfIdle(link);
-    const isAllowed = this.#limit?.beganOutbound() ?? true;
+    const isAllowed = this.#options.limit?.beganOutbound() ?? true;
     return this.#link = isAllowed ? this.#connect({ id, address }) : null;
   }
 
   #connect(leader: Link["leader"]): Link {
-    const { clusterId, clusterName } = this.#node.status();
-    const { clock } = this.#runtime;
+    const { clusterId, clusterName } = this.#options.node.status();
+    const { clock } = this.#options.runtime;
     const check = (): void => {
       if (!connection.isOverdue) return;
-      if ((this.#node.leader?.id ?? leader.id) !== leader.id) connection.failOver();
+      if ((this.#options.node.leader?.id ?? leader.id) !== leader.id) connection.failOver();
       else timer.arm(clock.nowMs() + CHECK_MS);
     };
     const timer = new EarliestTimer(clock, check);
-    const connection: ClientConnection = new ClientConnection(this.#runtime, {
+    const connection: ClientConnection = new ClientConnection(this.#options.runtime, {
       address: leader.address,
       clusterId,
       clusterName,
@@ -199,8 +189,8 @@ class Forwarder implements LeaderRequests {
         connectionClosed: ({ kind }) => {
           timer.clear();
           this.#connections.delete(connection);
-          this.#limit?.endedOutbound();
-          if (kind === "denied") link.refusedAtMs = this.#runtime.clock.nowMs();
+          this.#options.limit?.endedOutbound();
+          if (kind === "denied") link.refusedAtMs = this.#options.runtime.clock.nowMs();
         },
       },
     });
@@ -209,11 +199,16 @@ class Forwarder implements LeaderRequests {
     return link;
   }
 
-  #request(link: Link, message: OutgoingRequest): Promise<ClientResponse> {
+  #request<Type extends ClientResponse["type"]>(
+    link: Link,
+    message: OutgoingRequest,
+    expected: Type,
+  ): Promise<ClientResponse & { type: Type }> {
     return new Promise((resolve, reject) => {
-      this.#send(link, message, 0, (answer) => {
+      this.#send(link, message, message.type === "call" ? message.request.length : 0, (answer) => {
         if (answer instanceof RaftError) reject(answer);
-        else resolve(answer);
+        else if (answer.type !== expected) reject(unexpected(answer));
+        else resolve(answer as ClientResponse & { type: Type });
       });
     });
   }
@@ -249,23 +244,18 @@ class Forwarder implements LeaderRequests {
 
 /** Clients with the same name and role share one forwarder. */
 export class Forwarders {
-  readonly #runtime: Runtime;
-  readonly #node: Requests;
-  readonly #limit: OutboundLimit | undefined;
+  readonly #options: ForwarderOptions;
   readonly #inUse = new Map<string, { readonly forwarder: Forwarder; count: number }>();
 
   constructor(runtime: Runtime, node: Requests, limit?: OutboundLimit) {
-    this.#runtime = runtime;
-    this.#node = node;
-    this.#limit = limit;
+    this.#options = { runtime, node, limit };
   }
 
   /** Call `release` when the client disconnects. */
   take(caller: Caller | null): { readonly node: LeaderRequests; readonly release: () => void } {
     const key = JSON.stringify(caller);
-    const options = { caller, limit: this.#limit };
     const used = this.#inUse.get(key) ??
-      { forwarder: new Forwarder(this.#runtime, this.#node, options), count: 0 };
+      { forwarder: new Forwarder(this.#options, caller), count: 0 };
     this.#inUse.set(key, used);
     used.count += 1;
     const release = (): void => {

@@ -17,13 +17,18 @@ import { RULES_PROTOCOL } from "../../../core/wire/messages/hello.ts";
 import type { KvAccessResult } from "../../../core/wire/messages/kv_messages.ts";
 import type { RulesNotice } from "../../../core/wire/messages/peer_codec.ts";
 import type { Members } from "../cluster/members.ts";
-import type { ThisNode } from "../this_node.ts";
 import type { RulesState } from "./access_decision.ts";
 import { LoggedRules } from "./logged_rules.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { IdentityWriter } from "../cluster/identity_writer.ts";
+
+interface Deps extends Dependencies<"directory" | "storage" | "port" | "transport" | "driver"> {
+  readonly members: Pick<Members, "isJoinPending">;
+  readonly identityWriter: IdentityWriter;
+}
 
 export class RulesInForce {
-  readonly #node: ThisNode;
-  readonly #members: Members;
+  readonly #deps: Deps;
   readonly #machine: MachineAccess | null;
   /** Null unless this node is a server with TLS, and its state machine supports rules. */
   readonly #logged: LoggedRules | null;
@@ -34,14 +39,13 @@ export class RulesInForce {
   /** On a witness: the term of the last notice since the start. */
   #noticeTerm: Term = 0;
 
-  constructor(node: ThisNode, members: Members, machine: MachineAccess | null) {
-    const hasTls = node.port.certificate !== null;
-    this.#node = node;
-    this.#members = members;
+  constructor(deps: Deps, machine: MachineAccess | null) {
+    const hasTls = deps.port.certificate !== null;
+    this.#deps = deps;
     this.#machine = machine;
     this.#logged = hasTls && machine !== null ? new LoggedRules(machine) : null;
-    this.#isTlsWitness = hasTls && node.identity.isWitness === true;
-    this.#hasRules = node.identity.hasRules;
+    this.#isTlsWitness = hasTls && deps.directory.identity.isWitness === true;
+    this.#hasRules = deps.directory.identity.hasRules;
   }
 
   get state(): RulesState {
@@ -61,7 +65,7 @@ export class RulesInForce {
 
   /** Call this before the node serves clients. */
   async load(appliedIndex: Index): Promise<void> {
-    await this.#logged?.load(this.#node.storage.log, appliedIndex);
+    await this.#logged?.load(this.#deps.storage.log, appliedIndex);
   }
 
   appended(batch: RecordBatch): void {
@@ -74,12 +78,12 @@ export class RulesInForce {
 
   applied(): void {
     if (this.#logged === null || this.#logged.isEmpty) return;
-    if (this.#logged.keep(this.#node.running!.driver.appliedIndex + 1, Infinity)) this.#changed();
+    if (this.#logged.keep(this.#deps.driver()!.appliedIndex + 1, Infinity)) this.#changed();
   }
 
   roleChanged(): void {
     this.notifyWitness();
-    const { leaderId, nodeId, term } = this.#node.running!.consensus;
+    const { leaderId, nodeId, term } = this.#deps.driver()!.consensus;
     // A leader of an older release, or without TLS, sends no notice if it adds the first rule.
     const isUnreported = leaderId !== null && leaderId !== nodeId && term > this.#noticeTerm;
     if (isUnreported && this.#hasRules === false) this.#store(undefined);
@@ -87,9 +91,10 @@ export class RulesInForce {
 
   /** Does nothing unless this node is the leader. Call it again after each reconnect. */
   notifyWitness(): void {
-    const { port, running, transport } = this.#node;
-    if (port.certificate === null || running?.consensus.isLeader !== true) return;
-    const { configuration: { witness }, nodeId, term } = running.consensus;
+    const { port, transport } = this.#deps;
+    const driver = this.#deps.driver();
+    if (port.certificate === null || driver?.consensus.isLeader !== true) return;
+    const { configuration: { witness }, nodeId, term } = driver.consensus;
     if (!witness || witness === nodeId) return;
     if ((transport.peerReply(witness)?.protocol ?? 0) < RULES_PROTOCOL) return;
     transport.send(witness, { type: "rulesNotice", term, hasRules: this.state !== "none" }, []);
@@ -97,7 +102,7 @@ export class RulesInForce {
   }
 
   receive({ term, hasRules }: RulesNotice): void {
-    const newestTerm = Math.max(this.#noticeTerm, this.#node.running?.consensus.term ?? 0);
+    const newestTerm = Math.max(this.#noticeTerm, this.#deps.driver()?.consensus.term ?? 0);
     if (!this.#isTlsWitness || term < newestTerm) return;
     this.#noticeTerm = term;
     this.#store(hasRules);
@@ -105,11 +110,12 @@ export class RulesInForce {
 
   /** True if the applied state and the log reach from the first entry to this node's join. */
   get #hasHistory(): boolean {
-    const { running, storage } = this.#node;
-    if (running === null) return false;
-    this.#hasJoined ||= !this.#members.isJoinPending;
+    const { storage } = this.#deps;
+    const driver = this.#deps.driver();
+    if (driver === null) return false;
+    this.#hasJoined ||= !this.#deps.members.isJoinPending;
     // The log starts later while a snapshot from the leader is not restored yet.
-    return this.#hasJoined && running.driver.appliedIndex + 1 >= storage.log.firstIndex;
+    return this.#hasJoined && driver.appliedIndex + 1 >= storage.log.firstIndex;
   }
 
   #changed(): void {
@@ -121,6 +127,6 @@ export class RulesInForce {
   #store(hasRules: boolean | undefined): void {
     if (hasRules === this.#hasRules) return;
     this.#hasRules = hasRules;
-    this.#members.saveHasRules(hasRules);
+    this.#deps.identityWriter.saveUnlessClosed({ hasRules });
   }
 }

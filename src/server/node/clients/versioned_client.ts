@@ -25,16 +25,15 @@ import type { CommandGate } from "../../../core/state_machine/exactly_once/comma
 import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
 import type { MachineVersion } from "../../../base/types.ts";
 import type { WaitLimiter } from "../wait_limiter.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 /** Placeholder for a command id that the client has not generated yet. */
 const NEW_ID = new Uint8Array(COMMAND_ID_BYTES);
 
 const POLL_MS = 10;
 
-export interface VersionedNode {
+export interface VersionedNode extends Dependencies<"clock" | "driver"> {
   readonly gate: CommandGate;
-  readonly node: Pick<ThisNode, "running" | "leader" | "clock">;
   readonly limiter: WaitLimiter;
 }
 
@@ -89,11 +88,11 @@ export class VersionedClient extends RaftClient {
    */
   async #reach(needed: MachineVersion, wait: { readonly isOver: boolean }): Promise<void> {
     while (this.#own().gate.activeVersion.version < needed && !this.isClosed && !wait.isOver) {
-      const { node } = this.#own();
+      const driver = this.#own().driver();
       // Just after startup, without a leader, this node does not know its peers' versions.
-      const error = node.leader === null ? null : versionError(node.running!.consensus, needed);
+      const error = driver?.leaderContact.leader ? versionError(driver.consensus, needed) : null;
       if (error !== null) throw error;
-      await sleep(node.clock, POLL_MS);
+      await sleep(this.#own().clock, POLL_MS);
     }
   }
 }

@@ -18,29 +18,30 @@ import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Hello } from "../../../core/wire/messages/hello.ts";
-import { probeNode, statusRequest } from "../probe_node.ts";
-import type { ThisNode } from "../this_node.ts";
+import { isReachedAt, tryStatus } from "../probe_node.ts";
 import type { Members } from "./members.ts";
-import { isReachedAt } from "./own_address.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 /** A cluster with more log time than this is assumed to be intended. */
 export const RECENT_BOOTSTRAP_MS = 60 * 60 * 1000;
 
+type Deps = Dependencies<"runtime" | "clock" | "timing" | "directory" | "driver" | "ownAddress"> & {
+  readonly members: Members;
+};
+
 export class BootstrapGuard {
-  readonly #node: ThisNode;
-  readonly #members: Members;
+  readonly #deps: Deps;
   #isChecking = false;
   /** When a member of each cluster without a confirmed leader first connected. */
   readonly #firstMs = new Map<string, number>();
 
-  constructor(node: ThisNode, members: Members) {
-    this.#node = node;
-    this.#members = members;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
   /** Called after this node has rejected a connection from another cluster. */
   dialed(hello: Hello): void {
-    const isForThisNode = hello.targetNodeId === this.#node.identity.nodeId;
+    const isForThisNode = hello.targetNodeId === this.#deps.directory.identity.nodeId;
     // Ignore a node that is still bootstrapping (index 0), because its peer list may be wrong.
     if (!isForThisNode || hello.configurationIndex === 0 || this.#isChecking || !this.#isNew) {
       return;
@@ -49,24 +50,23 @@ export class BootstrapGuard {
     this.#evaluate(hello).then((member) => {
       this.#isChecking = false;
       if (member === null || !this.#isNew) return;
-      this.#members.belongsTo({ clusterId: hello.clusterId, member });
+      this.#deps.members.belongsTo({ clusterId: hello.clusterId, member });
     }, () => this.#isChecking = false);
   }
 
   /** True if this node recently bootstrapped the cluster alone, and is still its only member. */
   get #isNew(): boolean {
-    const view = this.#members.membership;
-    const { born, formerClusterIds, joinIndex, replaces } = this.#node.identity;
+    const view = this.#deps.members.membership;
+    const { born, formerClusterIds, joinIndex, replaces } = this.#deps.directory.identity;
     if (view === null || !born || formerClusterIds.length > 0) return false;
-    if (joinIndex > 0 || replaces.length > 0 || this.#node.logTimeMs > RECENT_BOOTSTRAP_MS) {
-      return false;
-    }
+    const { logTimeMs } = this.#deps.driver()!;
+    if (joinIndex > 0 || replaces.length > 0 || logTimeMs > RECENT_BOOTSTRAP_MS) return false;
     return view.latest.index === 1 && allMembers(view.latest.configuration).length === 1;
   }
 
   /** Returns the sender's address if this node is a member of the sender's cluster. */
   async #evaluate(hello: Hello): Promise<Address | null> {
-    const { nodeId } = this.#node.identity;
+    const { nodeId } = this.#deps.directory.identity;
     const sender = await this.#statusOf(hello, hello.nodeId, hello.address);
     const isLed = sender !== null && sender.role !== "leader" && sender.leaderId > 0;
     const leader = isLed
@@ -79,7 +79,7 @@ export class BootstrapGuard {
     }
     const member = hello.address || "HOST:PORT";
     if (status?.role === "leader") return member;
-    const { clock, timing } = this.#node;
+    const { clock, timing } = this.#deps;
     const firstMs = this.#firstMs.get(hello.clusterId) ?? clock.nowMs();
     this.#firstMs.set(hello.clusterId, firstMs);
     return clock.nowMs() - firstMs >= timing.electionTimeoutMs ? member : null;
@@ -87,17 +87,11 @@ export class BootstrapGuard {
 
   /** Returns true if `address` leads to this node. Peers also try alternative addresses. */
   async #isAt(address: Address): Promise<boolean> {
-    return address === this.#node.address || await isReachedAt(this.#node, address);
+    return address === this.#deps.ownAddress() || await isReachedAt(this.#deps, { address });
   }
 
   async #statusOf(hello: Hello, id: NodeId, address: Address | ""): Promise<StatusResponse | null> {
     if (address === "") return null;
-    try {
-      const call = { address, hello: helloOfClient(hello, id) };
-      const { answer } = await probeNode(this.#node, call, statusRequest);
-      return answer?.type === "statusAnswer" ? answer : null;
-    } catch {
-      return null;
-    }
+    return await tryStatus(this.#deps.runtime, { address, hello: helloOfClient(hello, id) });
   }
 }

@@ -22,7 +22,7 @@ import {
   STUCK_PROTOCOL,
 } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "../options/node_options.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 /** Returns the fingerprint of custom state machine code, if the options give one. */
 export function codeOf({ stateMachine, code, version, witness }: NodeOptions): Code | undefined {
@@ -48,8 +48,10 @@ export function nameOf(code: Code): string {
   return `"${code.split(" ").slice(2).join(" ")}"`;
 }
 
+type Deps = Dependencies<"logger" | "options" | "storage" | "transport">;
+
 export class CodeWarnings {
-  readonly #node: ThisNode;
+  readonly #deps: Deps;
   /** This node's fingerprint. Undefined disables the warnings. */
   readonly #own: Code | undefined;
   /** The log ranges whose commands were first applied by different state machine code. */
@@ -57,13 +59,13 @@ export class CodeWarnings {
   /** The peers that run different code. */
   readonly #peers = new Map<NodeId, Code>();
 
-  constructor(node: ThisNode) {
-    this.#node = node;
-    this.#own = versionsOf(node.options.stateMachine) === null ? codeOf(node.options) : undefined;
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    this.#own = versionsOf(deps.options.stateMachine) === null ? codeOf(deps.options) : undefined;
   }
 
   get notes(): string[] {
-    const peers = [...this.#peers].filter(([id]) => this.#node.transport.isConnected(id));
+    const peers = [...this.#peers].filter(([id]) => this.#deps.transport.isConnected(id));
     const codes = [...new Set(peers.map(([, code]) => code))];
     const idsOf = (code: Code): NodeId[] => peers.flatMap(([id, one]) => one === code ? id : []);
     const warnings = [
@@ -80,7 +82,7 @@ export class CodeWarnings {
   async begin(): Promise<void> {
     const own = this.#own;
     if (own === undefined) return;
-    const { directory, log } = this.#node.storage;
+    const { directory, log } = this.#deps.storage;
     const { identity } = directory;
     const runs = identity.codes ?? [];
     const kept = [];
@@ -123,7 +125,7 @@ export class CodeWarnings {
   }
 
   get #snapshotIndex(): Index {
-    return this.#node.storage.snapshots.latest?.meta.lastIncludedIndex ?? 0;
+    return this.#deps.storage.snapshots.latest?.meta.lastIncludedIndex ?? 0;
   }
 
   #ofLog(): string[] {
@@ -144,6 +146,6 @@ export class CodeWarnings {
 
   #warn(reason: string): void {
     const fields = { event: "other_code", reason, fix: OTHER_CODE_FIX };
-    this.#node.logger.warn("State machine code changed, but it declares no versions", fields);
+    this.#deps.logger.warn("State machine code changed, but it declares no versions", fields);
   }
 }

@@ -14,36 +14,35 @@
 import { splitAddress } from "../../../base/address.ts";
 import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX, SEED_PROBE_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
-import { callNode } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, ClusterId } from "../../../base/types.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import { isFromWitness } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { ClusterAtDestination } from "../options/node_wiring.ts";
-import type { ThisNode } from "../this_node.ts";
 import { forkAlarmText, type ForkSide } from "../../../client/administration/fork_advice.ts";
-import { askStatus } from "./new_start.ts";
 import type { RevisionFloor } from "./revision_floor.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
-import type { NodeService } from "../node_service.ts";
+import type { Dependencies } from "../dependencies.ts";
+import { anyCluster, tryHandshake, tryStatus } from "../probe_node.ts";
 
 /**
  * A link to another cluster expires after this time. An active link is renewed every few seconds.
  */
 const LINK_TTL_MS = 10_000;
 
-interface ForkWatchParts {
-  readonly atDestination: () => readonly ClusterAtDestination[];
-  /** Null if the state machine is not the key-value store. */
-  readonly floor: RevisionFloor | null;
-  /** Called with the id of a cluster that an operator has recovered or restored from this one. */
-  readonly succeededBy: (clusterId: ClusterId) => void;
-}
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "directory" | "signal" | "driver" | "ownAddress">
+  & {
+    readonly atDestination: () => readonly ClusterAtDestination[];
+    /** Null if the state machine is not the key-value store. */
+    readonly floor: RevisionFloor | null;
+    /** Called with the id of a cluster that an operator has recovered or restored from this one. */
+    readonly succeededBy: (clusterId: ClusterId) => void;
+  };
 
-export class ForkWatch implements NodeService {
-  readonly #node: ThisNode;
-  readonly #parts: ForkWatchParts;
+export class ForkWatch {
+  readonly #deps: Deps;
   /** The addresses for the next round of probes. */
   readonly #suspects = new Set<Address>();
   #forks = new Map<ClusterId, ForkSide>();
@@ -53,17 +52,16 @@ export class ForkWatch implements NodeService {
   readonly #links = new Map<ClusterId, { readonly lastMs: number; readonly directMs: number }>();
   #isWatching = false;
 
-  constructor(node: ThisNode, parts: ForkWatchParts) {
-    this.#node = node;
-    this.#parts = parts;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
-  onDriverStarted(): void {
-    if (this.#node.identity.forkRevision !== undefined) void this.watch();
+  start(): void {
+    if (this.#deps.directory.identity.forkRevision !== undefined) void this.watch();
   }
 
   get statusFields(): Partial<RaftStatus> {
-    const revisionOffset = this.#parts.floor?.offset ?? 0;
+    const revisionOffset = this.#deps.floor?.offset ?? 0;
     return {
       ...(this.#forks.size > 0 && { forkedClusterIds: [...this.#forks.keys()] }),
       ...(revisionOffset > 0 && { revisionOffset }),
@@ -75,7 +73,7 @@ export class ForkWatch implements NodeService {
    * such a note as unhealthy.
    */
   get notes(): Note[] {
-    if (this.#forks.size === 0) return this.#parts.floor?.notes ?? [];
+    if (this.#forks.size === 0) return this.#deps.floor?.notes ?? [];
     return [...this.#forks.keys()].map((id) => ({
       code: "forked_cluster",
       message: `ALARM: ${this.#describe(id)}`,
@@ -84,7 +82,7 @@ export class ForkWatch implements NodeService {
 
   /** The addresses at which other clusters with this name may be running. */
   get otherAddresses(): Address[] {
-    const sides = [...this.#forks.values(), ...this.#parts.atDestination()];
+    const sides = [...this.#forks.values(), ...this.#deps.atDestination()];
     return [...this.#suspects, ...sides.flatMap(({ addresses }) => addresses)];
   }
 
@@ -101,15 +99,15 @@ export class ForkWatch implements NodeService {
   async watch(): Promise<void> {
     if (this.#isWatching) return;
     this.#isWatching = true;
-    const signal = this.#node.stopping;
+    const { clock, signal } = this.#deps;
     while (!signal.aborted) {
       await this.#probeAll();
-      if (!signal.aborted) await pause(SEED_PROBE_MS, { clock: this.#node.clock, signal });
+      if (!signal.aborted) await pause(SEED_PROBE_MS, { clock, signal });
     }
   }
 
   #link(clusterId: ClusterId, { isDirect }: { readonly isDirect: boolean }): void {
-    const lastMs = this.#node.clock.nowMs();
+    const lastMs = this.#deps.clock.nowMs();
     const before = this.#links.get(clusterId);
     if (before === undefined && this.#links.size >= MEMBERS_MAX) return;
     const directMs = isDirect ? lastMs : before?.directMs ?? -Infinity;
@@ -117,31 +115,31 @@ export class ForkWatch implements NodeService {
   }
 
   #isFork({ clusterId, clusterName }: Pick<Hello, "clusterId" | "clusterName">): boolean {
-    const own = this.#node.identity;
+    const own = this.#deps.directory.identity;
     return clusterName !== "" && clusterName === own.clusterName && clusterId !== "" &&
       clusterId !== own.clusterId;
   }
 
   async #probeAll(): Promise<void> {
-    const { identity, logger, running } = this.#node;
-    if (running === null || !identity.born || identity.isWitness === true) return;
-    const recorded = this.#parts.atDestination();
+    const { directory: { identity }, logger, driver } = this.#deps;
+    if (driver() === null || !identity.born || identity.isWitness === true) return;
+    const recorded = this.#deps.atDestination();
     for (const [clusterId, { lastMs }] of this.#links) {
-      if (this.#node.clock.nowMs() - lastMs > LINK_TTL_MS) this.#links.delete(clusterId);
+      if (this.#deps.clock.nowMs() - lastMs > LINK_TTL_MS) this.#links.delete(clusterId);
     }
     for (const { clusterId } of recorded) this.#link(clusterId, { isDirect: true });
     const addresses = new Set([...this.#suspects, ...recorded.flatMap((one) => one.addresses)]);
-    addresses.delete(this.#node.address);
+    addresses.delete(this.#deps.ownAddress());
     this.#suspects.clear();
     const forks = new Map<ClusterId, ForkSide>();
     await Promise.all([...addresses].map((address) => this.#probe(address, forks)));
-    if (this.#node.stopping.aborted) return;
+    if (this.#deps.signal.aborted) return;
     for (const { clusterId, isWriting, addresses, lastBackup } of recorded) {
       if (!isWriting || forks.has(clusterId)) continue;
       forks.set(clusterId, { clusterId, addresses, seen: "backup", last: lastBackup ?? undefined });
     }
     // Two running clusters must not outbid each other, so wait until the other side has stopped.
-    if (forks.size === 0) void this.#parts.floor?.raise();
+    if (forks.size === 0) void this.#deps.floor?.raise();
     const before = this.#forks;
     // The alarm survives one round of failed probes.
     const missed = [...before.values()].filter(({ clusterId, seen }) =>
@@ -167,9 +165,8 @@ export class ForkWatch implements NodeService {
   }
 
   async #probe(address: Address, forks: Map<ClusterId, ForkSide>): Promise<void> {
-    const signal = this.#node.stopping;
-    const node = this.#node;
-    const status = await askStatus(node, { address, signal });
+    const { clock, directory, ownAddress, runtime, signal } = this.#deps;
+    const status = await tryStatus(runtime, anyCluster(directory.identity, { address, signal }));
     if (status === null || !this.#isFork(status) || signal.aborted) return;
     if (status.configurationIndex === 0 || isFromWitness(status)) return;
     const { clusterId, lastWrite: last } = status;
@@ -177,7 +174,7 @@ export class ForkWatch implements NodeService {
     if (link === undefined) return;
     // A cluster that has applied no command has issued no fencing token.
     if (last !== undefined) {
-      this.#parts.floor?.observe(status.lastIndex + (status.revisionOffset ?? 0));
+      this.#deps.floor?.observe(status.lastIndex + (status.revisionOffset ?? 0));
     }
     if (isBetterEvidence(last, forks.get(clusterId)?.last)) {
       forks.set(clusterId, { clusterId, addresses: [address], seen: "node", last });
@@ -185,19 +182,12 @@ export class ForkWatch implements NodeService {
     // Probe the other members too, so that the alarm stays raised if this one fails.
     this.#suspect(address);
     for (const member of status.members) this.#suspect(member.address);
-    if (node.clock.nowMs() - link.directMs > LINK_TTL_MS) return;
+    if (clock.nowMs() - link.directMs > LINK_TTL_MS) return;
     // The other node rejects the introduction, and then probes the address in it.
-    const introduced = await callNode(node.runtime, {
-      address,
-      signal,
-      hello: { ...helloOfClient(node.identity), address: node.address },
-      request: () => null,
-      connectTimeoutMs: HANDSHAKE_TIMEOUT_MS,
-      timeoutMs: HANDSHAKE_TIMEOUT_MS,
-    }).catch(() => null);
-    if (introduced?.reply.refusal === "formerCluster") {
-      this.#parts.succeededBy(introduced.reply.clusterId);
-    }
+    const hello = { ...helloOfClient(directory.identity), address: ownAddress() };
+    const timeoutMs = HANDSHAKE_TIMEOUT_MS;
+    const reply = await tryHandshake(runtime, { address, signal, hello, timeoutMs });
+    if (reply?.refusal === "formerCluster") this.#deps.succeededBy(reply.clusterId);
   }
 
   #suspect(address: Address): void {
@@ -206,10 +196,10 @@ export class ForkWatch implements NodeService {
   }
 
   #describe(otherId: ClusterId): string {
-    const { identity: { clusterId, clusterName }, running, address } = this.#node;
-    const last = running?.driver.applyLoop.lastWrite;
+    const { clusterId, clusterName } = this.#deps.directory.identity;
+    const last = this.#deps.driver()?.applyLoop.lastWrite;
     return forkAlarmText(clusterName, {
-      own: { clusterId, addresses: [address], seen: "node", last },
+      own: { clusterId, addresses: [this.#deps.ownAddress()], seen: "node", last },
       other: this.#forks.get(otherId)!,
     });
   }

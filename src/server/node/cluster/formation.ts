@@ -43,16 +43,18 @@ import {
 import { encodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
 import { oldestFormatOf } from "../../startup/decide_kind.ts";
 import { declarationOf } from "../options/derived_options.ts";
-import type { ThisNode } from "../this_node.ts";
 import { syncLog } from "../../../core/storage/log/log.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 const FIRST_LOG_TIME_MS = 1;
 
 /** Also the initial term of every node. */
 const FIRST_TERM = 1;
 
+type Deps = Dependencies<"runtime" | "options" | "directory" | "storage">;
+
 export class Formation {
-  readonly #node: ThisNode;
+  readonly #deps: Deps;
   /** The initial members, including this node. */
   readonly #listed: readonly PeerAddress[];
   readonly #instances = new Map<NodeId, InstanceId>();
@@ -71,10 +73,10 @@ export class Formation {
   readonly complete: Promise<void>;
 
   /** Resumes from the members that are already stored in the identity file. */
-  constructor(node: ThisNode, listed: readonly PeerAddress[]) {
-    this.#node = node;
+  constructor(deps: Deps, listed: readonly PeerAddress[]) {
+    this.#deps = deps;
     this.#listed = listed;
-    const { identity } = node;
+    const { identity } = deps.directory;
     for (const member of identity.members) this.#instances.set(member.id, member.instanceId);
     this.#instances.set(identity.nodeId, identity.instanceId);
     this.#stored = new Set(this.#instances.keys());
@@ -103,7 +105,9 @@ export class Formation {
   }
 
   get others(): NodeId[] {
-    return this.#listed.map(({ id }) => id).filter((id) => id !== this.#node.identity.nodeId);
+    return this.#listed.map(({ id }) => id).filter((id) =>
+      id !== this.#deps.directory.identity.nodeId
+    );
   }
 
   addressOf(id: NodeId): Address | "" {
@@ -144,7 +148,7 @@ export class Formation {
   /** Writes the first log entry and the first term, and only then marks the node as initialized. */
   async bootstrap(): Promise<void> {
     await this.#saving;
-    const { directory, log, hardState } = this.#node.storage;
+    const { directory, log, hardState } = this.#deps.storage;
     assert(this.missing.length === 0, () => `nodes ${this.missing.join(", ")} are not known`);
     assert(log.lastIndex === 0, () => `the log of an unborn node ends at ${log.lastIndex}`);
     const first = this.#first();
@@ -163,7 +167,7 @@ export class Formation {
       ...directory.identity,
       formatVersion: this.#first().format,
       members: this.#members(),
-      machineKind: declarationOf(this.#node.options).machineKind,
+      machineKind: declarationOf(this.#deps.options).machineKind,
       born: true,
     });
   }
@@ -197,8 +201,8 @@ export class Formation {
    */
   #first(): Configuration {
     const voters = this.#members();
-    const program = declarationOf(this.#node.options);
-    const { isAgreed, formatVersion } = this.#node.identity;
+    const program = declarationOf(this.#deps.options);
+    const { isAgreed, formatVersion } = this.#deps.directory.identity;
     const agreed = isAgreed ? Math.max(SPARE_FORMAT, formatVersion) : FORMAT_MIN;
     const least = Math.max(agreed, oldestFormatOf(program.machineKind));
     if (voters.length > 1) return configurationOf(voters, least);
@@ -210,7 +214,7 @@ export class Formation {
 
   /** A sole member starts with its newest version, so the first entry can run `upgrade`. */
   #stampOf(first: Configuration): Stamp | null {
-    const { options: { stateMachine = {} }, runtime: { clock, random } } = this.#node;
+    const { options: { stateMachine = {} }, runtime: { clock, random } } = this.#deps;
     if (!needsStamp(first) || stampingOf(stateMachine) === null) return null;
     return newStamp(random, { wallMs: Math.floor(clock.wallMs()), isAgreed: true });
   }
@@ -223,7 +227,7 @@ export class Formation {
   }
 
   async #save(): Promise<void> {
-    const { directory } = this.#node;
+    const { directory } = this.#deps;
     await directory.saveIdentity({ ...directory.identity, members: this.#members() });
   }
 }

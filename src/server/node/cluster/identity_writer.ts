@@ -8,26 +8,23 @@ import { ShutdownError } from "../../../base/errors.ts";
 import { SPACE_RETRY_MS } from "../../../base/limits.ts";
 import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
+import { pause } from "../../../base/runtime/pause.ts";
+
+type Deps = Dependencies<"clock" | "logger" | "directory" | "fail">;
 
 /**
  * Serializes the changes to the identity file. If the disk is full, the node keeps running with the
  * old file, and retries the write.
  */
 export class IdentityWriter {
-  readonly #node: ThisNode;
+  readonly #deps: Deps;
   #saving: Promise<void> = Promise.resolve();
-  #isClosed = false;
-  #close: () => void = () => {};
-  readonly #closed = new Promise<void>((resolve) => this.#close = resolve);
+  readonly #closing = new AbortController();
+  readonly #closed = new Promise((resolve) => this.#closing.signal.onabort = resolve);
 
-  constructor(node: ThisNode) {
-    this.#node = node;
-  }
-
-  /** True if the node is stopping. Callers should queue no further changes. */
-  get isClosed(): boolean {
-    return this.#isClosed;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
   /** Delays all later changes until `what` resolves. They fail if the node stops first. */
@@ -36,26 +33,31 @@ export class IdentityWriter {
   }
 
   /** Queues a change, and resolves after it is durable. A failed write stops the node. */
-  save(change: (identity: Identity) => Identity): Promise<void> {
+  save(change: Partial<Identity>): Promise<void> {
     this.#saving = this.#saving.then(() => this.#save(change));
-    this.#saving.catch((error) => this.#node.owner.fail(error));
+    this.#saving.catch((error) => this.#deps.fail(error));
     return this.#saving;
+  }
+
+  /** Like `save`, but drops the change if the node is stopping. */
+  saveUnlessClosed(change: Partial<Identity>): void {
+    if (!this.#closing.signal.aborted) void this.save(change);
   }
 
   /** Stops retrying, and waits for the pending writes to finish or fail. */
   async settled(): Promise<void> {
-    this.#isClosed = true;
-    this.#close();
+    this.#closing.abort();
     await this.#saving.catch(() => {});
   }
 
-  async #save(change: (identity: Identity) => Identity): Promise<void> {
-    const { directory, logger } = this.#node;
+  async #save(change: Partial<Identity>): Promise<void> {
+    const { clock, directory, logger } = this.#deps;
+    const { signal } = this.#closing;
     for (let logged = "";;) {
       try {
-        return await directory.saveIdentity(change(directory.identity));
+        return await directory.saveIdentity({ ...directory.identity, ...change });
       } catch (error) {
-        if (!(error instanceof NoSpaceError) || this.#isClosed) throw error;
+        if (!(error instanceof NoSpaceError) || signal.aborted) throw error;
         const { message: reason } = error;
         if (reason !== logged) {
           logger.warn("Cannot save the member list to disk, retrying", {
@@ -65,19 +67,8 @@ export class IdentityWriter {
         }
         logged = reason;
       }
-      await this.#pause();
+      await pause(SPACE_RETRY_MS, { clock, signal });
     }
-  }
-
-  #pause(): Promise<void> {
-    const { clock } = this.#node;
-    return new Promise((resolve) => {
-      const timer = clock.setTimer(resolve, SPACE_RETRY_MS);
-      void this.#closed.then(() => {
-        clock.clearTimer(timer);
-        resolve();
-      });
-    });
   }
 }
 

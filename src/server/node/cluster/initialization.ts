@@ -7,60 +7,52 @@
 import { knowsMember, type LogContents, logContents } from "../../../core/driver/log_contents.ts";
 import { nodeStart } from "../../../core/driver/observer.ts";
 import { NoQuorumError } from "../../../base/errors.ts";
-import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { PeerAddress } from "../../../core/transport/transport.ts";
 import type { InstanceId, NodeId } from "../../../base/types.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import type { ThisNode } from "../this_node.ts";
 import { Formation } from "./formation.ts";
 import { Joiner, type JoinFormation } from "./join.ts";
 import type { Members } from "./members.ts";
 import { namedNodes } from "./named_nodes.ts";
 import { startupAction } from "./startup_action.ts";
+import type { Dependencies } from "../dependencies.ts";
+
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage">
+  & Dependencies<"port" | "transport" | "timers" | "signal" | "driver" | "ownAddress" | "fail">
+  & {
+    readonly members: Members;
+    /** Called when the node can start its Raft core, immediately if it is already a member. */
+    readonly done: () => void;
+  };
 
 export class Initialization {
-  readonly #node: ThisNode;
-  readonly #members: Members;
-  readonly #done: () => void;
+  readonly #deps: Deps;
   #formation: Formation | null = null;
   #joiner: Joiner | null = null;
-  #timer: TimerHandle | null = null;
-  #isClosed = false;
   /** Null until the bootstrap begins to write the log. */
   #writing: Promise<void> | null = null;
 
-  /**
-   * `done` is called when the node can start its Raft core, immediately if it is already a member.
-   */
-  constructor(node: ThisNode, members: Members, done: () => void) {
-    this.#node = node;
-    this.#members = members;
-    this.#done = done;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
   begin(): void {
-    const { formation } = this.#node.options;
-    const { born, members, nodeId } = this.#node.identity;
-    const { action } = startupAction(this.#node.identity, { formation });
+    const { formation } = this.#deps.options;
+    const { born, members, nodeId } = this.#deps.directory.identity;
+    const { action } = startupAction(this.#deps.directory.identity, { formation });
     if (action === "bootstrap") this.#bootstrap();
     else if (action === "join" && formation.kind === "join") this.#join(formation);
-    else if (born) this.#done();
+    else if (born) this.#deps.done();
     else {
       // This directory replaces a member's earlier one, so it resumes by rejoining.
-      const named = namedNodes(this.#node.options).filter(({ id }) => id !== nodeId)
+      const named = namedNodes(this.#deps.options).filter(({ id }) => id !== nodeId)
         .map(({ address }) => address);
       const known = members.filter(({ id }) => id !== nodeId).map(({ address }) => address);
       this.#join({ kind: "join", endpoints: [...new Set([...named, ...known])], learner: false });
     }
   }
 
-  close(): void {
-    this.#isClosed = true;
-    this.#joiner?.close();
-    if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
-  }
-
-  /** Waits for the writes of a bootstrap. Call it after `close`, and before closing the storage. */
+  /** Waits for the writes of a bootstrap. Call it during the shutdown, before closing the storage. */
   async settled(): Promise<void> {
     await Promise.allSettled([this.#formation?.saved, this.#writing]);
   }
@@ -78,19 +70,16 @@ export class Initialization {
     return this.#joiner !== null;
   }
 
-  get notes(): Note[] {
-    return [{ code: "not_formed", message: this.notFormed().message }];
-  }
-
   get members(): readonly PeerAddress[] {
-    const { options: { formation, nodeId }, address } = this.#node;
+    const { options: { formation, nodeId } } = this.#deps;
+    const address = this.#deps.ownAddress();
     return formation.kind === "peers" ? formation.peers : [{ id: nodeId, address }];
   }
 
   /** The summary of the log from which the Raft core starts. */
   contents(): LogContents {
     if (this.#formation !== null) return this.#formation.contents();
-    const { storage: { log, snapshots }, identity, options } = this.#node;
+    const { storage: { log, snapshots }, directory: { identity }, options } = this.#deps;
     return logContents(log, {
       snapshot: snapshots.latest?.meta ?? null,
       isJoining: !identity.born,
@@ -113,10 +102,10 @@ export class Initialization {
   }
 
   #bootstrap(): void {
-    const { options, storage, logger, transport, owner } = this.#node;
-    const formation = new Formation(this.#node, this.members);
+    const { options, storage, logger, transport, fail } = this.#deps;
+    const formation = new Formation(this.#deps, this.members);
     this.#formation = formation;
-    this.#members.forming(formation);
+    this.#deps.members.forming(formation);
     transport.setPeers(this.members);
     if (formation.missing.length > 0) {
       logger.info("Waiting for all initial members to connect before bootstrapping", {
@@ -125,51 +114,51 @@ export class Initialization {
       });
     }
     formation.complete.then(async () => {
-      if (this.#isClosed) return;
+      if (this.#deps.signal.aborted) return;
       await (this.#writing = formation.bootstrap());
       await options.observer?.opened(nodeStart(storage));
-      if (this.#isClosed) return;
+      if (this.#deps.signal.aborted) return;
       logger.info("The cluster has formed", {
         event: "bootstrapped",
-        clusterId: this.#node.identity.clusterId,
+        clusterId: this.#deps.directory.identity.clusterId,
       });
-      this.#done();
-    }).catch((error) => owner.fail(error));
+      this.#deps.done();
+    }).catch((error) => fail(error));
   }
 
   #join(formation: JoinFormation): void {
     // The log lists this node if it crashed before storing the `born` flag. Start without a join
     // request, because the other members may need this node for a quorum.
-    if (knowsMember(this.contents(), this.#node.identity)) this.#done();
+    if (knowsMember(this.contents(), this.#deps.directory.identity)) this.#deps.done();
     else this.#requestJoin(formation);
   }
 
   /** Also called on a running node that no leader has contacted since it joined. */
   #requestJoin(formation: JoinFormation): void {
-    const members = this.#members;
-    const joiner = new Joiner(this.#node, formation);
+    const { members } = this.#deps;
+    const joiner = new Joiner(this.#deps, formation);
     this.#joiner = joiner;
     members.joining();
     joiner.joined.then(async (outcome) => {
       // After the log has received a configuration that includes this node, the log is
       // authoritative.
-      if (this.#isClosed || !members.isJoinPending) return;
+      if (this.#deps.signal.aborted || !members.isJoinPending) return;
       if (outcome === null) {
         return members.leave("reported by the leader in response to the join request");
       }
       const { clusterId, configurationIndex } = outcome;
       await members.joined(outcome);
-      if (this.#isClosed) return;
-      this.#node.logger.info("Join request accepted", {
+      if (this.#deps.signal.aborted) return;
+      this.#deps.logger.info("Join request accepted", {
         event: "join_accepted",
         clusterId,
         configurationIndex,
       });
-      const { running } = this.#node;
-      if (running === null) this.#done();
-      else if (members.isJoinPending) running.consensus.setJoinIndex(configurationIndex);
+      const driver = this.#deps.driver();
+      if (driver === null) this.#deps.done();
+      else if (members.isJoinPending) driver.consensus.setJoinIndex(configurationIndex);
       this.#watch(formation);
-    }).catch((error) => this.#node.owner.fail(error));
+    }).catch((error) => this.#deps.fail(error));
   }
 
   /**
@@ -177,11 +166,11 @@ export class Initialization {
    * without ever reaching it, and the node knows no peers that could report that.
    */
   #watch(formation: JoinFormation): void {
-    const { clock, timing } = this.#node;
+    const { timers, timing } = this.#deps;
     const timeoutMs = 3 * timing.electionTimeoutMs;
-    this.#timer = clock.setTimer(() => {
-      if (!this.#members.isJoinPending) return;
-      const hasLeader = (this.#node.running?.driver.leaderContact.ageMs ?? 0) < timeoutMs;
+    timers.setTimer(() => {
+      if (!this.#deps.members.isJoinPending) return;
+      const hasLeader = (this.#deps.driver()?.leaderContact.ageMs ?? 0) < timeoutMs;
       if (hasLeader) this.#watch(formation);
       else this.#requestJoin(formation);
     }, timeoutMs);

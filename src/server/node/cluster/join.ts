@@ -26,7 +26,7 @@ import {
 import { DeniedError, ProtocolError } from "../../../base/errors.ts";
 import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX } from "../../../base/limits.ts";
 import { isValidityCode } from "../../../base/reason_codes.ts";
-import { NetworkError, type TimerHandle } from "../../../base/runtime/runtime.ts";
+import { NetworkError } from "../../../base/runtime/runtime.ts";
 import { adviseOnTwoClusters } from "../../startup/startup_advice.ts";
 import { callNode } from "../../../core/transport/call_node.ts";
 import { Backoff } from "../../../core/transport/backoff.ts";
@@ -45,10 +45,10 @@ import {
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import type { ClusterFormation } from "../options/node_options.ts";
-import type { ThisNode } from "../this_node.ts";
 import { idInUseError } from "./new_start.ts";
 import { RemovedError } from "./removed_error.ts";
 import { probeEndpoints, startupAction } from "./startup_action.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 const RETRY_FIRST_MS = 100;
 const RETRY_MAX_MS = 1_000;
@@ -81,49 +81,42 @@ type Attempt =
   | { readonly outcome: JoinOutcome | null }
   | { readonly reason: string; readonly hint: Address | "" };
 
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "directory">
+  & Dependencies<"port" | "timers" | "signal" | "ownAddress">;
+
 export class Joiner {
   /**
    * Resolves with null if the node was accepted earlier and has since been removed. Rejects with a
-   * DeniedError if the node can never join.
+   * DeniedError if the node can never join. Stays pending if the node stops.
    */
   readonly joined: Promise<JoinOutcome | null>;
   reason = "the join request is pending";
-  readonly #node: ThisNode;
+  readonly #deps: Deps;
   /** The cluster id is empty if no cluster has accepted the node before. */
   readonly #identity: Identity;
   readonly #formation: JoinFormation;
   /** The last failure reason of each endpoint. */
   readonly #reasons = new Map<Address, string>();
   readonly #foreign: ForeignReplies;
-  readonly #backoff: Backoff;
   /** The cluster of the endpoints, as determined in the current round. */
   #chosenClusterId: ClusterId | null = null;
-  #pause: TimerHandle | null = null;
-  readonly #closing = new AbortController();
 
   /** Starts the first attempt immediately. */
-  constructor(node: ThisNode, formation: JoinFormation) {
-    this.#node = node;
-    this.#identity = node.identity;
+  constructor(deps: Deps, formation: JoinFormation) {
+    this.#deps = deps;
+    this.#identity = deps.directory.identity;
     this.#formation = formation;
-    this.#foreign = new ForeignReplies(node.identity, formation.endpoints);
-    this.#backoff = new Backoff(node.runtime.random, {
-      firstMs: RETRY_FIRST_MS,
-      maxMs: RETRY_MAX_MS,
-    });
+    this.#foreign = new ForeignReplies(deps.directory.identity, formation.endpoints);
     this.joined = this.#run();
   }
 
-  /** Stops retrying. Does not settle `joined`. */
-  close(): void {
-    this.#closing.abort();
-    if (this.#pause !== null) this.#node.clock.clearTimer(this.#pause);
-  }
-
   async #run(): Promise<JoinOutcome | null> {
+    const { runtime, signal, timers } = this.#deps;
+    const backoff = new Backoff(runtime.random, { firstMs: RETRY_FIRST_MS, maxMs: RETRY_MAX_MS });
     let hint: Address | "" = "";
     for (let round = 0;; round += 1) {
-      const found = this.#node.options.found?.members().values() ?? [];
+      const found = this.#deps.options.found?.members().values() ?? [];
       const endpoints = [...new Set([...this.#formation.endpoints, ...found])];
       const endpoint: Address = hint === "" ? endpoints[round % endpoints.length]! : hint;
       const conflict = hint === "" ? await this.#findConflict() : null;
@@ -135,14 +128,14 @@ export class Joiner {
       // Every retry repeats the reason, so log only changes.
       if (this.#reasons.get(endpoint) !== reason) {
         const level = attempt.hint === "" ? "info" : "debug";
-        this.#node.logger[level]("Join request not accepted yet", {
+        this.#deps.logger[level]("Join request not accepted yet", {
           event: "join_waiting",
           endpoint,
           reason,
         });
       }
       if (round === WARN_AFTER_ATTEMPTS) {
-        this.#node.logger.warn(
+        this.#deps.logger.warn(
           "Still unable to join: check that the endpoints belong to this node's cluster",
           { event: "join_failing", endpoints: endpoints.join(","), reason },
         );
@@ -152,7 +145,10 @@ export class Joiner {
       // Follow a redirect immediately, but never two in a row, because redirects can form a loop.
       const isRedirect = attempt.hint !== "" && attempt.hint !== endpoint && hint === "";
       hint = isRedirect ? attempt.hint : "";
-      if (!isRedirect) await this.#wait();
+      if (isRedirect) continue;
+      await new Promise<void>((resolve) => {
+        if (!signal.aborted) timers.setTimer(resolve, backoff.nextMs());
+      });
     }
   }
 
@@ -165,8 +161,8 @@ export class Joiner {
     const { endpoints } = formation;
     this.#chosenClusterId = null;
     if (this.#identity.clusterId !== "" || endpoints.length < 2) return null;
-    const probes = await probeEndpoints(this.#node, { endpoints, signal: this.#closing.signal });
-    if (this.#closing.signal.aborted) return { reason: "the node is stopping", hint: "" };
+    const probes = await probeEndpoints(this.#deps, endpoints);
+    if (this.#deps.signal.aborted) return { reason: "the node is stopping", hint: "" };
     const decision = startupAction(this.#identity, { formation, probes });
     if (decision.action === "join") this.#chosenClusterId = decision.clusterId;
     if (decision.action !== "wait" || decision.reason.code !== "two_clusters") return null;
@@ -174,32 +170,24 @@ export class Joiner {
     return { reason: `${message}: ${fix.join("; ")}`, hint: "" };
   }
 
-  #wait(): Promise<void> {
-    const { clock } = this.#node;
-    return new Promise((resolve) => {
-      if (this.#closing.signal.aborted) return;
-      this.#pause = clock.setTimer(resolve, this.#backoff.nextMs());
-    });
-  }
-
   /** Throws on a permanent rejection. */
   async #attempt(endpoint: Address): Promise<Attempt> {
     // With discovery, the node's own address is a placeholder until a member is discovered.
-    if (this.#node.options.found !== undefined && endpoint === this.#node.address) {
+    if (this.#deps.options.found !== undefined && endpoint === this.#deps.ownAddress()) {
       return { reason: "discovery has not found a reachable member", hint: "" };
     }
     let problem = "";
     try {
-      const { reply, answer } = await callNode(this.#node.runtime, {
+      const { reply, answer } = await callNode(this.#deps.runtime, {
         address: endpoint,
-        hello: { ...helloOfClient(this.#identity), ...declarationOf(this.#node.options) },
+        hello: { ...helloOfClient(this.#identity), ...declarationOf(this.#deps.options) },
         request: (reply) => {
           problem = this.#checkReply(endpoint, reply);
           return problem === "" ? this.#request() : null;
         },
         connectTimeoutMs: HANDSHAKE_TIMEOUT_MS,
         timeoutMs: ATTEMPT_TIMEOUT_MS,
-        signal: this.#closing.signal,
+        signal: this.#deps.signal,
       });
       if (answer === null) return { reason: problem, hint: "" };
       if (answer.type === "errorAnswer") return await this.#refused(answer, endpoint);
@@ -217,7 +205,7 @@ export class Joiner {
       const isUntrusted = error instanceof NetworkError && error.code.startsWith("ETLS");
       if (isUntrusted) {
         const refusal = { reason, reasonCode: error.reasonCode };
-        this.#foreign.untrusted(endpoint, refusal, this.#node.clock.nowMs());
+        this.#foreign.untrusted(endpoint, refusal, this.#deps.clock.nowMs());
       }
       return { reason, hint: "" };
     }
@@ -225,10 +213,10 @@ export class Joiner {
 
   /** Returns the reason not to send the join request, or an empty string. */
   #checkReply(endpoint: Address, reply: HelloReply): string {
-    const foreign = this.#foreign.responded(endpoint, reply, this.#node.clock.nowMs());
+    const foreign = this.#foreign.responded(endpoint, reply, this.#deps.clock.nowMs());
     if (foreign !== null) return foreign;
-    if (reply.refusal !== "none") return fromRemoteNode(reply.reason);
-    const { machineKind } = declarationOf(this.#node.options);
+    if (reply.refusal !== "none") return reply.reason;
+    const { machineKind } = declarationOf(this.#deps.options);
     if (reply.formatMax < oldestFormatOf(machineKind)) throw olderClusterError(endpoint);
     // The leader address in a redirect may since have been reused by another cluster.
     if ((this.#chosenClusterId ??= reply.clusterId) !== reply.clusterId) {
@@ -245,7 +233,7 @@ export class Joiner {
 
   #request(): ClientMessage {
     const { nodeId: id, instanceId, replaces, joinIndex, isWitness, keepsDrain } = this.#identity;
-    const { address } = this.#node;
+    const address = this.#deps.ownAddress();
     const request = {
       type: "changeMembership",
       correlationId: 1,
@@ -275,7 +263,7 @@ export class Joiner {
     }
     const what = "The cluster rejected this node";
     if (reasonCode === "id_in_use") {
-      throw await idInUseError(this.#node, { what, reason: message, member: endpoint });
+      throw await idInUseError(this.#deps, { what, reason: message, member: endpoint });
     }
     const isOtherKind = reasonCode === "member_is_witness" || reasonCode === "member_is_server";
     if (isOtherKind && this.#identity.replaces.length === 0) {

@@ -20,31 +20,34 @@ import {
   ONE_MACHINE_VERSION,
 } from "../../../base/types.ts";
 import type { MachineStatus } from "../../../core/wire/messages/node_status.ts";
-import type { Running, ThisNode } from "../this_node.ts";
 import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 import { isOtherKind } from "../../startup/decide_kind.ts";
 import { declarationOf } from "../options/derived_options.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
+
+type Deps = Dependencies<"options" | "storage">;
 
 /** Returns null on a witness, or if no member is known to declare versions. */
-export function machineStatus(node: ThisNode, running: Running): MachineStatus | null {
-  if (running.consensus.isWitness) return null;
-  const { isVersioned, version, versions } = running.gate.activeVersion;
-  const waits = running.consensus.versionWaits().map(describeWait);
+export function machineStatus(deps: Deps, driver: DriverLoop): MachineStatus | null {
+  if (driver.consensus.isWitness) return null;
+  const { isVersioned, version, versions } = driver.gate.activeVersion;
+  const waits = driver.consensus.versionWaits().map(describeWait);
   if (!isVersioned && waits.length === 0) return null;
-  return { version, ...versions, needed: neededVersion(node, running), waits };
+  return { version, ...versions, needed: neededVersion(deps, driver), waits };
 }
 
 /**
  * On the leader, throws a RefusedError if a joining node lacks a state machine version that the
  * snapshot or the log needs, or if it runs another kind of state machine.
  */
-export function checkJoiner(node: ThisNode, running: Running, request: MembershipRequest): void {
-  const { configuration, isLeader, nodeId } = running.consensus;
+export function checkJoiner(deps: Deps, driver: DriverLoop, request: MembershipRequest): void {
+  const { configuration, isLeader, nodeId } = driver.consensus;
   // A node that does not support the cluster's format is rejected elsewhere.
   if (!isLeader || (request.formatMax ?? 0) < configuration.format) return;
   const ids = request.changes.map(({ id }) => id).join(", ");
   const who = ids === String(ANY_ID) ? "The joining node" : `Node ${ids}`;
-  const { machineKind } = declarationOf(node.options);
+  const { machineKind } = declarationOf(deps.options);
   // A witness that restarts without its option declares the default kind while it repairs itself.
   const isWitness = request.changes.every(({ action, id }) =>
     action === "addWitness" || (id !== ANY_ID && id === configuration.witness)
@@ -61,7 +64,7 @@ export function checkJoiner(node: ThisNode, running: Running, request: Membershi
     );
   }
   const own = request.machineVersions ?? ONE_MACHINE_VERSION;
-  const needed = { oldest: neededVersion(node, running), newest: machineVersionOf(configuration) };
+  const needed = { oldest: neededVersion(deps, driver), newest: machineVersionOf(configuration) };
   const isOlder = own.newest < needed.newest;
   if (!isOlder && own.oldest <= needed.oldest) return;
   throw new RefusedError(
@@ -76,7 +79,7 @@ export function checkJoiner(node: ThisNode, running: Running, request: Membershi
 }
 
 /** Returns the oldest version that this node's snapshot and log need. See `lastUnsentIndex`. */
-function neededVersion({ storage }: ThisNode, { gate }: Running): MachineVersion {
+function neededVersion({ storage }: Deps, { gate }: DriverLoop): MachineVersion {
   const { latest } = storage.snapshots;
   return latest === null ? gate.activeVersion.first : machineVersionOf(latest.meta.configuration);
 }

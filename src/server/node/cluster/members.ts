@@ -21,7 +21,6 @@ import { syncLog } from "../../../core/storage/log/log.ts";
 import type { PeerAddress } from "../../../core/transport/transport.ts";
 import {
   type Address,
-  type ClusterId,
   configurationOf,
   type Format,
   type Index,
@@ -38,27 +37,37 @@ import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import { olderProgramMessage, type ViewState } from "./hello_policy.ts";
-import type { ThisNode } from "../this_node.ts";
 import type { Formation } from "./formation.ts";
-import { IdentityWriter } from "./identity_writer.ts";
+import type { IdentityWriter } from "./identity_writer.ts";
 import type { JoinOutcome } from "./join.ts";
 import { idInUseError } from "./new_start.ts";
-import { PeerAddresses } from "./peer_addresses.ts";
+import type { PeerAddresses } from "./peer_addresses.ts";
 import { removedError } from "./removed_error.ts";
-import { SupersededCluster } from "./superseded_cluster.ts";
+import type { SupersededCluster } from "./superseded_cluster.ts";
 import { UntrustedPeers } from "./untrusted_peers.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 interface Provisional extends PeerAddress {
   readonly instanceId: InstanceId | "";
   readonly configurationIndex: Index;
 }
 
+type Deps =
+  & Dependencies<"runtime" | "logger" | "options" | "directory" | "storage">
+  & Dependencies<"port" | "transport" | "driver" | "ownAddress" | "fail">
+  & {
+    readonly identityWriter: IdentityWriter;
+    readonly peerAddresses: PeerAddresses;
+    readonly superseded: SupersededCluster;
+    /** Called after the known members or the connections to them have changed. */
+    readonly onChanged: () => void;
+  };
+
 export class Members {
-  readonly #node: ThisNode;
+  readonly #deps: Deps;
   readonly #provisional = new Map<NodeId, Provisional>();
   /** Disconnected provisional peers that have a member's id but a different data directory. */
   readonly #lostProvisional = new Map<NodeId, Provisional>();
-  readonly #supersededCluster: SupersededCluster;
   /** The peers that reject this node because they have another data directory registered for it. */
   readonly #refusing = new Set<NodeId>();
   readonly #untrusted: UntrustedPeers;
@@ -67,17 +76,12 @@ export class Members {
   /** True while a join request is in progress. */
   #isRequesting = false;
   #isLeaving = false;
-  readonly #writer: IdentityWriter;
-  readonly addresses: PeerAddresses;
   /** The outdated registered address of this node that was last logged, or "". */
   #wrongAddress: Address = "";
 
-  constructor(node: ThisNode) {
-    this.#node = node;
-    this.#supersededCluster = new SupersededCluster(node);
-    this.addresses = new PeerAddresses(node, () => this.follow());
-    this.#writer = new IdentityWriter(node);
-    this.#untrusted = new UntrustedPeers(node.options.nodeId);
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    this.#untrusted = new UntrustedPeers(deps.options.nodeId);
   }
 
   forming(formation: Formation): void {
@@ -93,14 +97,8 @@ export class Members {
   /** Durably stores the result of an accepted join request. */
   async joined(outcome: JoinOutcome): Promise<void> {
     const { clusterId, clusterName, configurationIndex: joinIndex } = outcome;
-    const { machineKind = this.#node.identity.machineKind } = outcome;
-    await this.#writer.save((before) => ({
-      ...before,
-      clusterId,
-      clusterName,
-      joinIndex,
-      machineKind,
-    }));
+    const { machineKind = this.#deps.directory.identity.machineKind } = outcome;
+    await this.#deps.identityWriter.save({ clusterId, clusterName, joinIndex, machineKind });
     this.#isRequesting = false;
   }
 
@@ -111,7 +109,7 @@ export class Members {
 
   /** Null until the Raft core has started. */
   get membership(): MembershipView | null {
-    return this.#node.running?.consensus.membership ?? null;
+    return this.#deps.driver()?.consensus.membership ?? null;
   }
 
   /** The members in the latest configuration. Empty until the Raft core has started. */
@@ -125,7 +123,7 @@ export class Members {
     const view = this.membership;
     // The log of a rejoining node may list its id with the previous data directory.
     return view !== null && !this.isJoinPending &&
-      memberOf(view.latest.configuration, this.#node.options.nodeId) !== null;
+      memberOf(view.latest.configuration, this.#deps.options.nodeId) !== null;
   }
 
   /** Returns "" for a reserved member slot, and null for an unknown id. */
@@ -156,7 +154,7 @@ export class Members {
     const view = this.membership;
     const { isJoinPending } = this;
     // The log may not have reached the configuration that added this node yet.
-    const { joinIndex } = this.#node.directory.identity;
+    const { joinIndex } = this.#deps.directory.identity;
     const phase = isJoinPending ? "joining" : view === null ? "forming" : "running";
     // Report no configuration during a join request, because the response may contain a later
     // `joinIndex` than the stored one.
@@ -180,7 +178,7 @@ export class Members {
     // If a newer configuration has changed the member's address, connect back to the new one.
     const hasMoved = known?.address !== address && configurationIndex > view.latest.index;
     if (known?.instanceId === instanceId && splitAddress(address) !== null) {
-      this.addresses.advertised(id, address);
+      this.#deps.peerAddresses.advertised(id, address);
     }
     const isProvisional = known?.instanceId !== instanceId || hasMoved;
     const isFull = this.#provisional.size >= MEMBERS_MAX && !this.#provisional.has(id);
@@ -210,7 +208,7 @@ export class Members {
   /** The format and the state machine version in this node's latest configuration. */
   get inForce(): { readonly format: Format; readonly machineVersion: MachineVersion } {
     const configuration = this.membership?.latest.configuration ??
-      configurationOf([], oldestFormatOf(declarationOf(this.#node.options).machineKind));
+      configurationOf([], oldestFormatOf(declarationOf(this.#deps.options).machineKind));
     return { format: configuration.format, machineVersion: machineVersionOf(configuration) };
   }
 
@@ -220,17 +218,11 @@ export class Members {
     if (older !== null) throw new DeniedError(older);
   }
 
-  /** Upgrades the format in the identity file. Call this before writing that format to the log. */
-  async saveFormat(format: Format): Promise<void> {
-    if (this.#node.directory.identity.formatVersion >= format) return;
-    await this.#writer.save((before) => ({ ...before, formatVersion: format }));
-  }
-
   /** Called after a peer has accepted this node's handshake. */
   connected(peer: NodeId): void {
-    this.addresses.reached(peer);
-    this.#node.owner.membersChanged();
-    this.#supersededCluster.accepted(peer);
+    this.#deps.peerAddresses.reached(peer);
+    this.#deps.onChanged();
+    this.#deps.superseded.accepted(peer);
     this.#refusing.delete(peer);
     this.#untrusted.reached(peer);
   }
@@ -238,18 +230,18 @@ export class Members {
   /** Stops the node if certificate errors show that it can never connect. */
   failed(peer: NodeId, error: Error): void {
     const formation = this.membership === null ? this.#formation : null;
-    const { nodeId } = this.#node.options;
+    const { nodeId } = this.#deps.options;
     const others = this.all.map(({ id }) => id).filter((id) => id !== nodeId);
     const failure = this.#untrusted.failed(peer, error, {
       ids: formation?.others ?? others,
       isForming: formation !== null,
     });
-    if (failure !== null) this.#node.owner.fail(failure);
+    if (failure !== null) this.#deps.fail(failure);
   }
 
   /** Drops a disconnected provisional peer, which reconnects if it is still running. */
   lost(peer: NodeId): void {
-    this.addresses.lost(peer);
+    this.#deps.peerAddresses.lost(peer);
     const provisional = this.#provisional.get(peer);
     if (provisional === undefined) return;
     this.#provisional.delete(peer);
@@ -271,46 +263,41 @@ export class Members {
     const isWrongCluster = reply.refusal === "wrongCluster" || reply.refusal === "formerCluster";
     if (reply.refusal !== "wrongInstance" && !isWrongCluster && !isUncertified) return;
     // Ignore rejections from an old or alternative address, which another node may be using.
-    if (!this.addresses.isAtKnown(peer)) return;
-    if (
-      ["wrongCluster", "wrongCertificate"].includes(reply.refusal) && this.addresses.hasOthers(peer)
-    ) return;
+    if (!this.#deps.peerAddresses.isAtKnown(peer)) return;
+    const mayBeOtherNode = isUncertified || reply.refusal === "wrongCluster";
+    if (mayBeOtherNode && this.#deps.peerAddresses.hasOthers(peer)) return;
     if (this.membership !== null) {
       if (reply.refusal === "wrongInstance") this.#warnRejected(peer, reply);
       const { configuration } = this.membership.latest;
-      const error = this.#supersededCluster.rejected(peer, reply, configuration);
-      if (error !== null) this.#node.owner.fail(error);
+      const error = this.#deps.superseded.rejected(peer, reply, configuration);
+      if (error !== null) this.#deps.fail(error);
       return;
     }
-    const { options: { nodeId }, owner } = this.#node;
+    const { options: { nodeId }, fail } = this.#deps;
     const { reason } = reply;
     const what = `Peer ${peer} rejected this node`;
     if (isUncertified || reply.refusal === "formerCluster") {
       const fix = [WRONG_CLUSTER_FIX, ...(isUncertified ? [certificateFix(nodeId)] : [])];
-      owner.fail(new DeniedError(`${what}: ${reason}`, { fix }));
+      fail(new DeniedError(`${what}: ${reason}`, { fix }));
     } else if (!this.#isLeaving) {
       // The cluster cannot bootstrap without this peer, so it is safe to delay the stop for a
       // better error message.
       this.#isLeaving = true;
       const member = this.addressOf(peer) || reply.address;
       const refusal = { what, reason, member, isOtherCluster: isWrongCluster };
-      void idInUseError(this.#node, refusal).then((error) => owner.fail(error));
+      void idInUseError(this.#deps, refusal).then((error) => fail(error));
     }
   }
 
   get notes(): Note[] {
-    const refusing = [...this.#refusing].map((id) =>
-      [
-        id,
-        `node ${id} refuses this node, because it has this node registered with another data ` +
-        `directory: check that node ${id} was started with its own data directory`,
-      ] as const
+    const refusing = [...this.#refusing].filter((id) => this.isKnown(id)).map((id) =>
+      `node ${id} refuses this node, because it has this node registered with another data ` +
+      `directory: check that node ${id} was started with its own data directory`
     );
-    const untrusted = [...this.#untrusted.reasons].map(([id, why]) =>
-      [id, `node ${id}: ${why}`] as const
-    );
-    return [...refusing, ...untrusted].filter(([id]) => this.isKnown(id))
-      .map(([, message]) => ({ code: "peer_refused", message }));
+    const untrusted = [...this.#untrusted.reasons].filter(([id]) => this.isKnown(id)).map((
+      [id, why],
+    ) => `node ${id}: ${why}`);
+    return [...refusing, ...untrusted].map((message) => ({ code: "peer_refused", message }));
   }
 
   /**
@@ -320,14 +307,14 @@ export class Members {
   follow(): void {
     const view = this.membership;
     if (view === null || this.#isLeaving) return;
-    const { options: { nodeId }, transport, owner } = this.#node;
+    const { options: { nodeId }, transport, onChanged } = this.#deps;
     const peers = new Map<NodeId, PeerAddress>();
     // Do not dial a reserved member slot, because a node at that address is not the member yet.
-    for (const { id, address, instanceId } of this.#node.running!.consensus.peers) {
+    for (const { id, address, instanceId } of this.#deps.driver()!.consensus.peers) {
       if (instanceId === "" || id === nodeId) continue;
-      peers.set(id, { id, address: this.addresses.of(id, address) });
+      peers.set(id, { id, address: this.#deps.peerAddresses.of(id, address) });
     }
-    this.addresses.keep(new Set(peers.keys()));
+    this.#deps.peerAddresses.keep(new Set(peers.keys()));
     for (const [id, provisional] of this.#provisional) {
       if (isCaughtUp(view, provisional)) this.#provisional.delete(id);
       else peers.set(id, provisional);
@@ -340,13 +327,13 @@ export class Members {
     }
     this.#saveMembers(view);
     this.#checkAddress(view);
-    owner.membersChanged();
+    onChanged();
   }
 
   #find(id: NodeId): Member | null {
     const view = this.membership;
     if (view === null) {
-      const { members } = this.#node.directory.identity;
+      const { members } = this.#deps.directory.identity;
       return members.find((member) => member.id === id) ?? null;
     }
     const { latest, committed } = view;
@@ -357,13 +344,13 @@ export class Members {
   /** Returns true if this node is a member in a configuration newer than `configurationIndex`. */
   #isMemberAfter(configurationIndex: Index): boolean {
     const view = this.membership;
-    if (view === null || !view.hasJoined) return false;
-    return this.isMember && view.latest.index > configurationIndex;
+    return view !== null && view.hasJoined && this.isMember &&
+      view.latest.index > configurationIndex;
   }
 
   /** The first configuration that includes this node also marks it as initialized (`born`). */
   #saveMembers({ committed, latest, hasJoined }: MembershipView): void {
-    const { identity } = this.#node.directory;
+    const { identity } = this.#deps.directory;
     if (!hasJoined) return;
     const { configuration } = identity.born && committed !== null ? committed : latest;
     const members = allMembers(configuration);
@@ -371,40 +358,8 @@ export class Members {
     if (memberOf(configuration, identity.nodeId) === null) return;
     // Sync the log first. After a crash, an initialized node whose log lacks this configuration
     // would appear to have been removed.
-    if (!identity.born) this.#writer.waitFor(() => syncLog(this.#node.storage.log));
-    this.#writer.save((before) => ({ ...before, members, born: true, replaces: [] }));
-  }
-
-  /** Records in the identity file that this node's state has diverged since entry `index`. */
-  markDiverged(index: Index): void {
-    if (this.#node.directory.identity.deviatesSince > 0) return;
-    this.#writer.save((before) => ({ ...before, deviatesSince: index })).catch(() => {});
-  }
-
-  /** For a witness. A failed write stops the node. */
-  saveHasRules(hasRules: boolean | undefined): void {
-    if (this.#writer.isClosed) return;
-    this.#writer.save((before) => ({ ...before, hasRules })).catch(() => {});
-  }
-
-  /**
-   * Stores the longest promise (not to vote for another leader) that a leader may still rely on
-   * after this node restarts.
-   */
-  savePromise(promiseMs: number): void {
-    if (this.#writer.isClosed) return;
-    this.#writer.save((before) => ({ ...before, promiseMs })).catch(() => {});
-  }
-
-  saveRecoveries(recoveries: Identity["recoveries"]): void {
-    if (this.#writer.isClosed) return;
-    this.#writer.save((before) => ({ ...before, recoveries })).catch(() => {});
-  }
-
-  /** Stops the address rotation, and waits for pending writes to the identity file. */
-  settled(): Promise<void> {
-    this.addresses.close();
-    return this.#writer.settled();
+    if (!identity.born) this.#deps.identityWriter.waitFor(() => syncLog(this.#deps.storage.log));
+    this.#deps.identityWriter.save({ members, born: true, replaces: [] });
   }
 
   /**
@@ -413,7 +368,7 @@ export class Members {
   #warnRejected(peer: NodeId, { reason }: HelloReply): void {
     if (this.#refusing.has(peer)) return;
     this.#refusing.add(peer);
-    this.#node.logger.warn("A peer has this node registered with another data directory", {
+    this.#deps.logger.warn("A peer has this node registered with another data directory", {
       event: "instance_mismatch",
       peer,
       reason,
@@ -422,7 +377,8 @@ export class Members {
   }
 
   #checkAddress({ latest }: MembershipView): void {
-    const { options: { nodeId }, address, logger } = this.#node;
+    const { options: { nodeId }, logger } = this.#deps;
+    const address = this.#deps.ownAddress();
     const known = memberOf(latest.configuration, nodeId)?.address ?? "";
     if (known === "" || known === address) this.#wrongAddress = "";
     else if (known !== this.#wrongAddress) {
@@ -437,8 +393,8 @@ export class Members {
   /** Records the removal and stops the node. `how` describes how the removal was detected. */
   leave(how: string, removal?: Removal): void {
     if (this.#isLeaving) return;
-    const level = this.#node.options.isLeaving?.() ? "info" : "error";
-    this.#node.logger[level]("This node was removed from the cluster", { event: "removed", how });
+    const level = this.#deps.options.isLeaving?.() ? "info" : "error";
+    this.#deps.logger[level]("This node was removed from the cluster", { event: "removed", how });
     const cause = removal === "operator" ? { isRemovedByOperator: true } as const : {};
     this.#end({ removed: true, ...cause }, removal);
   }
@@ -449,26 +405,16 @@ export class Members {
     if (!this.#isLeaving) this.#end({ removed: true, earlierCluster });
   }
 
-  /** Records that an operator recovered or restored cluster `clusterId` from this cluster. */
-  succeededBy(clusterId: ClusterId): void {
-    this.#supersededCluster.successorId = clusterId;
-  }
-
-  saveForkRevision(forkRevision: Index | undefined): Promise<void> {
-    return this.#writer.save((before) => ({ ...before, forkRevision }));
-  }
-
   /** Records durably that an operator has retired the cluster. The caller stops the node. */
   async saveRetired(): Promise<void> {
     this.#isLeaving = true;
-    await this.#writer.save((before) => ({ ...before, removed: true, isRetired: true }));
+    await this.#deps.identityWriter.save({ removed: true, isRetired: true });
   }
 
   #end(why: Partial<Identity>, removal?: Removal): void {
     this.#isLeaving = true;
-    const { directory, owner } = this.#node;
-    const saved = this.#writer.save((before) => ({ ...before, ...why }));
-    saved.then(() => owner.fail(removedError(directory, removal)), () => {});
+    const { directory, identityWriter, fail } = this.#deps;
+    identityWriter.save(why).then(() => fail(removedError(directory, removal)), () => {});
   }
 }
 

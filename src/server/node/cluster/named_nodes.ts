@@ -26,16 +26,17 @@ import {
 } from "../membership_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { SEED_CACHE_MS, SEED_PROBE_MS } from "../../../base/limits.ts";
-import { NetworkError, type TimerHandle } from "../../../base/runtime/runtime.ts";
+import { NetworkError } from "../../../base/runtime/runtime.ts";
 import type { Address, ClusterId, NodeId } from "../../../base/types.ts";
 import type { HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { prefixedNote } from "../../../core/wire/messages/status_notes.ts";
 import type { NodeOptions } from "../options/node_options.ts";
-import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
-import { askAnyNode, askStatus, holderOf, newStart } from "./new_start.ts";
-import type { NodeService } from "../node_service.ts";
+import { holderOf, newStart } from "./new_start.ts";
+import type { Dependencies } from "../dependencies.ts";
+import { anyCluster, probeNode, tryStatus } from "../probe_node.ts";
+import type { PeerAddresses } from "./peer_addresses.ts";
 
 /** A response from another cluster at a configured address. */
 interface ProbeResult {
@@ -55,10 +56,18 @@ export function namedNodes(
   return formation.kind === "join" ? formation.endpoints.map((address) => ({ address })) : [];
 }
 
-export class NamedNodes implements NodeService {
-  readonly #node: ThisNode;
-  readonly #members: Members;
-  readonly #isBlank: () => boolean;
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "directory">
+  & Dependencies<"port" | "timers" | "signal" | "afterApplied" | "driver" | "ownAddress" | "fail">
+  & {
+    readonly members: Members;
+    readonly peerAddresses: PeerAddresses;
+    /** Returns true if the applied state has never contained a key. */
+    readonly isBlank: () => boolean;
+  };
+
+export class NamedNodes {
+  readonly #deps: Deps;
   /** Empty on an uninitialized node, which uses these addresses to bootstrap or join. */
   readonly #addresses: readonly Address[];
   /**
@@ -74,46 +83,34 @@ export class NamedNodes implements NodeService {
   readonly #untrusted = new Map<Address, { readonly reason: string; readonly atMs: number }>();
   /** True if the cluster had no other member when this node started. */
   #isAlone = true;
-  readonly #timers = new Set<TimerHandle>();
-  readonly #closing = new AbortController();
 
-  /** `isBlank` returns true if the applied state has never contained a key. */
-  constructor(
-    node: ThisNode,
-    { members, isBlank }: { readonly members: Members; readonly isBlank: () => boolean },
-  ) {
-    this.#node = node;
-    this.#members = members;
-    this.#isBlank = isBlank;
-    const { born, replaces } = node.identity;
-    const named = born || replaces.length > 0 ? namedNodes(node.options) : [];
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    const { born, replaces } = deps.directory.identity;
+    const named = born || replaces.length > 0 ? namedNodes(deps.options) : [];
     this.#addresses = [...new Set(named.map(({ address }) => address))];
-    this.#ownEntry = named.find(({ id }) => id === node.options.nodeId)?.address ?? null;
+    this.#ownEntry = named.find(({ id }) => id === deps.options.nodeId)?.address ?? null;
   }
 
-  onListening(): void {
-    const { identity, address: own } = this.#node;
-    const known = [...identity.members, ...this.#members.all];
+  /** Call this after the node listens and knows its address. */
+  start(): void {
+    const { directory: { identity }, ownAddress } = this.#deps;
+    const known = [...identity.members, ...this.#deps.members.all];
     this.#isAlone = known.every(({ id }) => id === identity.nodeId);
     const dialed = known.filter(({ id }) => id !== identity.nodeId).map(({ address }) => address);
     for (const address of this.#addresses) {
-      if (address !== own && !dialed.includes(address)) void this.#probe(address);
+      if (address !== ownAddress() && !dialed.includes(address)) void this.#probe(address);
     }
   }
 
-  close(): void {
-    this.#closing.abort();
-    for (const timer of this.#timers) this.#node.clock.clearTimer(timer);
-  }
-
   memberReplied(peer: NodeId, reply: HelloReply): void {
-    const address = this.#members.addressOf(peer);
-    if (!this.#addresses.includes(address) || !this.#members.addresses.isAtKnown(peer)) return;
+    const address = this.#deps.members.addressOf(peer);
+    if (!this.#addresses.includes(address) || !this.#deps.peerAddresses.isAtKnown(peer)) return;
     this.#record(address, { reply, way: null });
   }
 
   get notes(): Note[] {
-    const sinceMs = this.#node.clock.nowMs() - SEED_CACHE_MS;
+    const sinceMs = this.#deps.clock.nowMs() - SEED_CACHE_MS;
     const untrusted = [...this.#untrusted.values()].filter(({ atMs }) => atMs > sinceMs);
     return [
       ...this.#others.flatMap((results) => [
@@ -128,39 +125,34 @@ export class NamedNodes implements NodeService {
 
   /** The probe results that have not expired, grouped by cluster. */
   get #others(): ProbeResult[][] {
-    const sinceMs = this.#node.clock.nowMs() - SEED_CACHE_MS;
+    const sinceMs = this.#deps.clock.nowMs() - SEED_CACHE_MS;
     const fresh = [...this.#results.values()].filter(({ atMs }) => atMs > sinceMs);
     const ids = new Set(fresh.map(({ clusterId }) => clusterId));
     return [...ids].map((id) => fresh.filter(({ clusterId }) => clusterId === id));
   }
 
   async #probe(address: Address): Promise<void> {
-    const { clock, identity } = this.#node;
+    const { directory: { identity }, timers } = this.#deps;
     const reply = await this.#handshake(address);
     const advice = reply !== null && this.#isOther(reply)
       ? await this.#joinAdvice(address, reply)
       : null;
-    if (this.#closing.signal.aborted) return;
+    if (this.#deps.signal.aborted) return;
     if (reply !== null) this.#record(address, { reply, way: advice });
-    if (reply?.clusterId === identity.clusterId || this.#closing.signal.aborted) return;
-    const timer = clock.setTimer(() => {
-      this.#timers.delete(timer);
-      void this.#probe(address);
-    }, SEED_PROBE_MS);
-    this.#timers.add(timer);
+    if (reply?.clusterId === identity.clusterId) return;
+    timers.setTimer(() => void this.#probe(address), SEED_PROBE_MS);
   }
 
   /** Returns the hello reply, even if it is a rejection, or null if the connection fails. */
   async #handshake(address: Address): Promise<HelloReply | null> {
-    const { clock, logger } = this.#node;
-    const { signal } = this.#closing;
+    const { clock, directory: { identity }, logger, runtime, signal } = this.#deps;
     try {
-      const { reply } = await askAnyNode(this.#node, { address, signal, request: () => null });
+      const { reply } = await probeNode(runtime, anyCluster(identity, { address, signal }));
       this.#untrusted.delete(address);
       return reply;
     } catch (error) {
       if (!(error instanceof NetworkError) || !error.code.startsWith("ETLS")) return null;
-      const reason = this.#format(untrustedNamed(this.#node.identity, error.message));
+      const reason = this.#format(untrustedNamed(this.#deps.directory.identity, error.message));
       if (!this.#untrusted.has(address)) {
         logger.warn("There may be two clusters: cannot check the cluster of a configured peer", {
           event: "peer_cluster_unknown",
@@ -173,28 +165,28 @@ export class NamedNodes implements NodeService {
   }
 
   #isOther({ clusterId }: HelloReply): boolean {
-    return clusterId !== "" && clusterId !== this.#node.identity.clusterId;
+    return clusterId !== "" && clusterId !== this.#deps.directory.identity.clusterId;
   }
 
   async #joinAdvice(address: Address, { clusterName, refusal }: HelloReply): Promise<JoinAdvice> {
-    const node = this.#node;
-    const { nodeId } = node.identity;
-    const { signal } = this.#closing;
-    const status = refusal === "none" ? await askStatus(node, { address, signal }) : null;
+    const deps = this.#deps;
+    const { nodeId } = deps.directory.identity;
+    const probe = anyCluster(deps.directory.identity, { address, signal: deps.signal });
+    const status = refusal === "none" ? await tryStatus(deps.runtime, probe) : null;
     const members = status?.members ?? [];
     const ids = members.map(({ id }) => id);
-    const here = members.find((member) => member.address === node.address);
+    const here = members.find((member) => member.address === deps.ownAddress());
     if (status?.configurationIndex === 0 && here !== undefined) {
       const list = members.map(({ id, address }) => `${id}=${address}`).join(",");
-      const start = await newStart(node, { id: here.id, clusterName });
+      const start = await newStart(deps, { id: here.id, clusterName });
       return { start, how: ["peers", list], holder: null };
     }
     // The status shows a reserved member slot as a learner that has acknowledged no entry.
     const isReserved = here !== undefined && !here.voter && here.matchIndex === 0;
     const free = ids.includes(nodeId) ? suggestNodeId(ids) : nodeId;
     const id = status === null ? "NEW" : isReserved ? here.id : free;
-    const holder = here === undefined || isReserved ? null : await holderOf(node, here);
-    return { start: await newStart(node, { id, clusterName }), how: ["join", address], holder };
+    const holder = here === undefined || isReserved ? null : await holderOf(deps, here);
+    return { start: await newStart(deps, { id, clusterName }), how: ["join", address], holder };
   }
 
   #record(
@@ -206,18 +198,19 @@ export class NamedNodes implements NodeService {
     const isNew = !this.#others.flat().some((one) =>
       one.clusterId === clusterId && (one.address === address || one.address !== this.#ownEntry)
     );
-    const atMs = this.#node.clock.nowMs();
+    const atMs = this.#deps.clock.nowMs();
     this.#results.set(address, { address, clusterId, clusterName, atMs, way });
     if (isNew) this.#report();
   }
 
   readonly #report = (): void => {
-    const { afterApplied, identity, logger, owner, running } = this.#node;
-    if (this.#closing.signal.aborted) return;
-    const isEmpty = this.#isAlone && this.#members.all.length === 1 &&
-      identity.formerClusterIds.length === 0 && this.#isBlank();
+    const { afterApplied, directory: { identity }, logger, fail } = this.#deps;
+    const driver = this.#deps.driver();
+    if (this.#deps.signal.aborted) return;
+    const isEmpty = this.#isAlone && this.#deps.members.all.length === 1 &&
+      identity.formerClusterIds.length === 0 && this.#deps.isBlank();
     // Wait until the whole log is applied, because an unapplied entry may write the first key.
-    if (isEmpty && running!.driver.appliedIndex < running!.consensus.status().lastIndex) {
+    if (isEmpty && driver!.appliedIndex < driver!.consensus.status().lastIndex) {
       return void afterApplied.add(this.#report);
     }
     afterApplied.delete(this.#report);
@@ -225,7 +218,7 @@ export class NamedNodes implements NodeService {
       const message = this.#format(this.#message(results));
       const ends = isEmpty && results.some(({ address }) => address !== this.#ownEntry);
       const fix = this.#fix(results, !ends);
-      if (ends) return owner.fail(new DeniedError(message, { fix }));
+      if (ends) return fail(new DeniedError(message, { fix }));
       logger.warn(
         "Found two clusters: a configured peer is in another cluster, and this node " +
           "stays in its own",
@@ -239,17 +232,17 @@ export class NamedNodes implements NodeService {
   };
 
   #message(results: readonly ProbeResult[]): Words {
-    const { identity, directory: { path } } = this.#node;
+    const { identity, path } = this.#deps.directory;
     const addresses = results.map(({ address }) => address);
     return twoClusters({ ...identity, path }, { ...results[0]!, addresses });
   }
 
   /** Returns the steps that fix the problem, with the harmless option first. */
   #fix(results: readonly ProbeResult[], keepsRunning: boolean): Words[] {
-    const { clusterId, formerClusterIds } = this.#node.identity;
+    const { clusterId, formerClusterIds } = this.#deps.directory.identity;
     const { clusterId: otherId, way } = results.find(({ way }) => way !== null) ?? results[0]!;
     if (formerClusterIds.includes(otherId)) return [OWN_CLUSTER_FIX, FORMER_CLUSTER_FIX];
-    const members = this.#members.all;
+    const members = this.#deps.members.all;
     const strays = members
       .filter((member) => results.some(({ address }) => address === member.address))
       .map(({ id, address }) => strayMemberFix(id, address));
@@ -260,6 +253,6 @@ export class NamedNodes implements NodeService {
 
   /** Chooses the wording for the CLI or for the library. */
   #format(text: Words): string {
-    return this.#node.options.commandLine === undefined ? libraryText(text) : cliText(text);
+    return this.#deps.options.commandLine === undefined ? libraryText(text) : cliText(text);
   }
 }

@@ -21,57 +21,37 @@ import {
 } from "../membership_advice.ts";
 import { majority } from "../../../core/consensus/quorum.ts";
 import { DeniedError } from "../../../base/errors.ts";
-import { FREE_PATH_TRIES_MAX, HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
+import { FREE_PATH_TRIES_MAX } from "../../../base/limits.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
-import { callNode, type NodeCall } from "../../../core/transport/call_node.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address } from "../../../base/types.ts";
-import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
-import { statusRequest } from "../probe_node.ts";
-import type { ThisNode } from "../this_node.ts";
+import { anyCluster, tryHandshake, tryStatus } from "../probe_node.ts";
+import type { Dependencies } from "../dependencies.ts";
 
-type Where = Pick<NodeCall, "address" | "signal">;
-
-/** Sends a request as a client without a cluster id. Every release accepts such a client. */
-export function askAnyNode(
-  { runtime, identity: { clusterName } }: ThisNode,
-  question: Where & Pick<NodeCall, "request">,
-): ReturnType<typeof callNode> {
-  return callNode(runtime, {
-    ...question,
-    hello: helloOfClient({ clusterId: "", clusterName }),
-    connectTimeoutMs: HANDSHAKE_TIMEOUT_MS,
-    timeoutMs: HANDSHAKE_TIMEOUT_MS,
-  });
-}
-
-export async function askStatus(node: ThisNode, where: Where): Promise<StatusResponse | null> {
-  const result = await askAnyNode(node, { ...where, request: statusRequest }).catch(() => null);
-  return result?.answer?.type === "statusAnswer" ? result.answer : null;
-}
+type Deps = Dependencies<"runtime" | "options" | "directory" | "port" | "ownAddress">;
 
 /** The member counts as down if this node itself now responds at the member's address. */
 export async function holderOf(
-  node: ThisNode,
+  deps: Deps,
   { id, address, reachable }: StatusMember,
 ): Promise<ConflictingMember> {
-  if (!reachable || address !== node.address) return { id, address, isUp: reachable };
-  const result = await askAnyNode(node, { address, request: () => null }).catch(() => null);
-  return { id, address, isUp: result?.reply.instanceId !== node.identity.instanceId };
+  if (!reachable || address !== deps.ownAddress()) return { id, address, isUp: reachable };
+  const reply = await tryHandshake(deps.runtime, anyCluster(deps.directory.identity, { address }));
+  return { id, address, isUp: reply?.instanceId !== deps.directory.identity.instanceId };
 }
 
 export async function newStart(
-  node: ThisNode,
+  deps: Deps,
   { id, clusterName }: Pick<EmptyStartSettings, "id" | "clusterName">,
 ): Promise<EmptyStartSettings> {
-  const { address, port, options: { nodeId, commandLine } } = node;
+  const { port, options: { nodeId, commandLine } } = deps;
+  const address = deps.ownAddress();
   return {
     id,
     clusterName,
     address,
     listen: port.address,
-    data: await freePath(node, id),
+    data: await freePath(deps, id),
     flags: commandLine?.flags ?? [],
     needsCertificate: port.certificate !== null && id !== nodeId,
   };
@@ -88,25 +68,28 @@ interface Refusal {
 
 /** Returns the error for a node whose id may be registered with another data directory. */
 export async function idInUseError(
-  node: ThisNode,
+  deps: Deps,
   { what, reason, member, isOtherCluster = false }: Refusal,
 ): Promise<DeniedError> {
-  const { nodeId } = node.options;
-  const status = await askStatus(node, { address: member });
+  const { nodeId } = deps.options;
+  const status = await tryStatus(
+    deps.runtime,
+    anyCluster(deps.directory.identity, { address: member }),
+  );
   const known = status?.members.find(({ id }) => id === nodeId);
   if (status === null || known === undefined || status.configurationIndex === 0) {
     const fix = isOtherCluster
       ? [WRONG_CLUSTER_FIX]
-      : keepingRole(node.identity, lostDirectoryFix(nodeId, member));
+      : keepingRole(deps.directory.identity, lostDirectoryFix(nodeId, member));
     return new DeniedError(`${what}: ${reason}`, { fix });
   }
   const id = suggestNodeId(status.members.map(({ id }) => id));
-  const start = await newStart(node, { id, clusterName: status.clusterName });
-  const holder = await holderOf(node, known);
+  const start = await newStart(deps, { id, clusterName: status.clusterName });
+  const holder = await holderOf(deps, known);
   const voters = status.members.filter(({ voter }) => voter);
   const others = voters.filter(({ id, reachable }) => reachable && id !== nodeId);
   const fix = holder.isUp || others.length >= majority(voters.length)
-    ? keepingRole(node.identity, idInUseFix(holder, { member, start }))
+    ? keepingRole(deps.directory.identity, idInUseFix(holder, { member, start }))
     : noQuorumToReplaceFix(nodeId, member);
   if (!isOtherCluster) return new DeniedError(`${what}: ${idInUse(holder)}`, { fix });
   const message = `${what}: ${conflictStatus(holder)}, in that peer's cluster. ${reason}`;
@@ -114,10 +97,7 @@ export async function idInUseError(
 }
 
 /** Returns an unused path next to the data directory, with `id` in its name. */
-async function freePath(
-  { runtime, options }: ThisNode,
-  id: EmptyStartSettings["id"],
-): Promise<string> {
+async function freePath({ runtime, options }: Deps, id: EmptyStartSettings["id"]): Promise<string> {
   const own = options.dataPath.replace(/[/\\]+$/, "");
   const stem = new RegExp(`^(.*\\D|)${options.nodeId}$`).exec(own)?.[1] ?? `${own}-`;
   for (let tries = 1; tries <= FREE_PATH_TRIES_MAX; tries += 1) {

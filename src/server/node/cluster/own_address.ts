@@ -16,40 +16,77 @@ import { fromRemoteNode } from "../../../base/advice.ts";
 import { splitAddress } from "../../../base/address.ts";
 import { allMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import { ChangeInProgressError, ProtocolError, RefusedError } from "../../../base/errors.ts";
-import type { NodeCall } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
-import type { HelloReply } from "../../../core/wire/messages/hello.ts";
-import { probeNode } from "../probe_node.ts";
-import type { Running, ThisNode } from "../this_node.ts";
+import { isReachedAt, probeNode } from "../probe_node.ts";
 import type { Members } from "./members.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
+import type { PeerAddresses } from "./peer_addresses.ts";
 
 const MOVE_RETRY_MS = 5_000;
 
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory">
+  & Dependencies<"port" | "transport" | "signal" | "driver" | "ownAddress">
+  & {
+    readonly members: Members;
+    readonly peerAddresses: PeerAddresses;
+  };
+
 export class OwnAddress {
-  readonly #node: ThisNode;
-  readonly #members: Members;
+  readonly #deps: Deps;
   #isUpdating = false;
   /** The failed address updates that are waiting for a retry. */
   readonly #refused = new Map<NodeId, Address>();
 
-  constructor(node: ThisNode, members: Members) {
-    this.#node = node;
-    this.#members = members;
+  constructor(deps: Deps) {
+    this.#deps = deps;
+  }
+
+  /** Returns the registered address if it is not the configured one, but still works. */
+  async addressToKeep(): Promise<Address | null> {
+    const { options: { knownAs }, logger } = this.#deps;
+    const address = this.#deps.ownAddress();
+    if (knownAs === undefined || knownAs === address) return null;
+    if (await isReachedAt(this.#deps, { address: knownAs })) return knownAs;
+    const message = "This node's address has changed: it is unreachable at its registered address";
+    const next =
+      "the node advertises the new address, and the leader registers it after connecting to it";
+    logger.warn(message, { event: "own_address_changed", known: knownAs, address, next });
+    return null;
+  }
+
+  /**
+   * Warns if the node cannot reach itself at an advertised port that differs from the listening port.
+   * This is no error, because the address may belong to a proxy that only other hosts can reach.
+   */
+  async checkAdvertised(): Promise<void> {
+    const { port: { address: listens }, logger, signal } = this.#deps;
+    const address = this.#deps.ownAddress();
+    if (signal.aborted || splitAddress(address)?.port === splitAddress(listens)?.port) return;
+    if (await isReachedAt(this.#deps, { address, signal }) || signal.aborted) return;
+    logger.warn("This node is unreachable at its advertised address", {
+      event: "own_address_unreachable",
+      address,
+      listens,
+      next: "listen on the advertised port, unless a proxy or NAT forwards it to this node",
+    });
   }
 
   /** On the leader, starts the update of one outdated address. */
   check(): void {
-    const { running, address } = this.#node;
-    if (this.#isUpdating || running === null || !running.consensus.isLeader) return;
-    const { nodeId: id, configuration } = running.consensus;
+    const driver = this.#deps.driver();
+    const address = this.#deps.ownAddress();
+    if (this.#isUpdating || driver === null || !driver.consensus.isLeader) return;
+    const { nodeId: id, configuration } = driver.consensus;
     const known = memberOf(configuration, id)?.address;
     const isFree = known === "" || allMembers(configuration).length === 1;
-    if (known === undefined || known === address || !isFree) return this.#checkOthers(running);
+    if (known === undefined || known === address || !isFree) return this.#checkOthers(driver);
     const change: MemberChange = { action: "setAddress", id, address, instanceId: "" };
-    const { clock, logger, timing } = this.#node;
+    const { clock, logger, timing } = this.#deps;
     this.#isUpdating = true;
-    running.driver.changeMembership({ changes: [change], force: false }).then(() => {
+    driver.changeMembership({ changes: [change], force: false }).then(() => {
       this.#isUpdating = false;
       logger.info("Updated this node's address in the membership", {
         event: "own_address_updated",
@@ -67,15 +104,16 @@ export class OwnAddress {
   /** Throws a RefusedError unless the right member responds at each new address in `changes`. */
   async checkNew(changes: readonly MemberChange[]): Promise<void> {
     for (const { action, id, address } of changes) {
-      const current = this.#members.membership?.latest.configuration;
+      const current = this.#deps.members.membership?.latest.configuration;
       const known = current === undefined ? null : memberOf(current, id);
       if (action !== "setAddress" || known === null || known.address === address) continue;
       // The validation of the membership change rejects a malformed address later.
       if (splitAddress(address) === null) continue;
       try {
-        const reply = await handshakeAt(this.#node, { id, address });
-        if (reply.refusal !== "none") throw new ProtocolError(fromRemoteNode(reply.reason));
-        this.#members.checkInstance(id, reply.instanceId);
+        const hello = helloOfClient(this.#deps.directory.identity, id);
+        const { reply } = await probeNode(this.#deps.runtime, { address, hello });
+        if (reply.refusal !== "none") throw new ProtocolError(reply.reason);
+        this.#deps.members.checkInstance(id, reply.instanceId);
       } catch (error) {
         const cause = error instanceof Error ? error : new Error(String(error));
         throw new RefusedError(
@@ -90,13 +128,13 @@ export class OwnAddress {
     }
   }
 
-  #checkOthers(running: Running): void {
-    const { clock, logger, timing } = this.#node;
-    const next = this.#moved(running).find(({ id, address }) => this.#refused.get(id) !== address);
+  #checkOthers(driver: DriverLoop): void {
+    const { clock, logger, timing } = this.#deps;
+    const next = this.#moved(driver).find(({ id, address }) => this.#refused.get(id) !== address);
     if (next === undefined) return;
     const { id, address } = next;
     this.#isUpdating = true;
-    this.#move(running, { action: "setAddress", id, address, instanceId: "" }).then(() => {
+    this.#move(driver, { action: "setAddress", id, address, instanceId: "" }).then(() => {
       this.#isUpdating = false;
       logger.info("Updated a member's address", { event: "member_address_updated", id, address });
       this.check();
@@ -112,77 +150,28 @@ export class OwnAddress {
   }
 
   /** Returns the members that advertise another address than the registered one. */
-  #moved({ consensus: { nodeId, configuration } }: Running): { id: NodeId; address: Address }[] {
-    const { address: own, transport } = this.#node;
-    const { elsewhere } = this.#members.addresses;
+  #moved({ consensus: { nodeId, configuration } }: DriverLoop): { id: NodeId; address: Address }[] {
+    const { ownAddress, transport } = this.#deps;
+    const { elsewhere } = this.#deps.peerAddresses;
     return allMembers(configuration).flatMap(({ id, address: known }) => {
       const advertised = elsewhere.includes(id) ? transport.peerReply(id)?.address ?? "" : "";
-      const address = id === nodeId ? own : advertised;
+      const address = id === nodeId ? ownAddress() : advertised;
       return address === "" || address === known ? [] : [{ id, address }];
     });
   }
 
-  async #move({ consensus, driver }: Running, change: MemberChange): Promise<void> {
+  async #move(driver: DriverLoop, change: MemberChange): Promise<void> {
+    const { consensus } = driver;
     const { nodeId } = consensus;
     const known = memberOf(consensus.configuration, nodeId)?.address ?? "";
-    if (change.id === nodeId && await isReachedAt(this.#node, known)) {
+    if (change.id === nodeId && await isReachedAt(this.#deps, { address: known })) {
       throw new RefusedError(`Node ${nodeId} is still reachable at ${known}`, [], {
         fix: ["restart the node at its new address first, with the same data directory and id"],
       });
     }
     if (consensus.isLeader) await this.checkNew([change]);
-    const isFound = this.#node.options.found !== undefined;
+    const isFound = this.#deps.options.found !== undefined;
     const reached = [change.id];
     await driver.changeMembership({ changes: [change], force: false, reached, isFound });
   }
-}
-
-/** Makes the node keep its registered address if it is still reachable there. */
-export async function chooseAddress(node: ThisNode): Promise<void> {
-  const { options: { knownAs }, address } = node;
-  if (knownAs === undefined || knownAs === address) return;
-  if (await isReachedAt(node, knownAs)) node.keptAddress = knownAs;
-  else {
-    const message = "This node's address has changed: it is unreachable at its registered address";
-    const next =
-      "the node advertises the new address, and the leader registers it after connecting to it";
-    node.logger.warn(message, { event: "own_address_changed", known: knownAs, address, next });
-  }
-}
-
-/**
- * Warns if the node cannot reach itself at an advertised port that differs from the listening port.
- * This is no error, because the address may belong to a proxy that only other hosts can reach.
- */
-export async function checkAdvertised(node: ThisNode): Promise<void> {
-  const { address, port: { address: listens }, logger, stopping } = node;
-  if (stopping.aborted || splitAddress(address)?.port === splitAddress(listens)?.port) return;
-  if (await isReachedAt(node, address, { signal: stopping }) || stopping.aborted) return;
-  logger.warn("This node is unreachable at its advertised address", {
-    event: "own_address_unreachable",
-    address,
-    listens,
-    next: "listen on the advertised port, unless a proxy or NAT forwards it to this node",
-  });
-}
-
-/** Returns true if any process with this node's instance id responds at `address`. */
-export async function isReachedAt(
-  node: ThisNode,
-  address: Address,
-  options: Pick<NodeCall, "signal"> = {},
-): Promise<boolean> {
-  const { nodeId: id, instanceId } = node.identity;
-  try {
-    return (await handshakeAt(node, { ...options, id, address })).instanceId === instanceId;
-  } catch {
-    return false;
-  }
-}
-
-async function handshakeAt(
-  node: ThisNode,
-  { id, ...where }: Pick<NodeCall, "address" | "signal"> & { readonly id: NodeId },
-): Promise<HelloReply> {
-  return (await probeNode(node, { ...where, hello: helloOfClient(node.identity, id) })).reply;
 }

@@ -14,7 +14,7 @@
  */
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 /** The bounds of the time for which one address is tried. The time doubles after each round. */
 const TURN_MS_MIN = 500;
@@ -31,33 +31,27 @@ interface Route {
   timer: TimerHandle | null;
 }
 
+interface Deps extends Dependencies<"clock" | "options" | "transport"> {
+  /** Called whenever the address to dial changes for a member. */
+  readonly changed: () => void;
+}
+
 export class PeerAddresses {
-  readonly #node: ThisNode;
-  readonly #changed: () => void;
+  readonly #deps: Deps;
   readonly #routes = new Map<NodeId, Route>();
   #isClosed = false;
 
-  /** `changed` is called whenever the address to dial changes for a member. */
-  constructor(node: ThisNode, changed: () => void) {
-    this.#node = node;
-    this.#changed = changed;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
   of(id: NodeId, configured: Address): Address {
     let route = this.#routes.get(id);
     if (route === undefined || route.configured !== configured) {
       this.#clear(route);
-      const advertised = route?.advertised ?? "";
-      const isThere = route !== undefined && route.address === configured;
-      const reached = isThere ? route!.reached : "";
-      route = {
-        configured,
-        advertised,
-        address: configured,
-        reached,
-        turnMs: TURN_MS_MIN,
-        timer: null,
-      };
+      const reached = route?.address === configured ? route.reached : "";
+      const known = { configured, advertised: route?.advertised ?? "", reached };
+      route = { ...known, address: configured, turnMs: TURN_MS_MIN, timer: null };
       this.#routes.set(id, route);
     }
     this.#arm(id, route);
@@ -69,10 +63,10 @@ export class PeerAddresses {
     const route = this.#routes.get(id);
     if (route === undefined || route.advertised === address) return;
     route.advertised = address;
-    if (route.address === address || this.#node.transport.isConnected(id)) return;
+    if (route.address === address || this.#deps.transport.isConnected(id)) return;
     route.address = address;
     this.#clear(route);
-    this.#changed();
+    this.#deps.changed();
   }
 
   reached(id: NodeId): void {
@@ -100,7 +94,7 @@ export class PeerAddresses {
   /** The members that are connected at a different address than the configured one. */
   get elsewhere(): NodeId[] {
     return [...this.#routes].flatMap(([id, { configured, reached }]) =>
-      reached !== "" && reached !== configured && this.#node.transport.isConnected(id) ? [id] : []
+      reached !== "" && reached !== configured && this.#deps.transport.isConnected(id) ? [id] : []
     );
   }
 
@@ -124,7 +118,7 @@ export class PeerAddresses {
   }
 
   #candidates(id: NodeId, { configured, reached, advertised }: Route): Address[] {
-    const { otherAddresses = [], found } = this.#node.options;
+    const { otherAddresses = [], found } = this.#deps.options;
     const named = otherAddresses.filter((one) => one.id === undefined || one.id === id);
     const all = [
       configured,
@@ -140,7 +134,7 @@ export class PeerAddresses {
 
   /** Schedules the switch to the next candidate address. */
   #arm(id: NodeId, route: Route): void {
-    const { clock, transport } = this.#node;
+    const { clock, transport } = this.#deps;
     if (this.#isClosed || route.timer !== null) return;
     if (transport.isConnected(id) || !this.hasOthers(id)) return;
     route.timer = clock.setTimer(() => {
@@ -151,13 +145,13 @@ export class PeerAddresses {
       // Allow more time in the next round, because the network may be slow.
       if (route.address === candidates[0]) route.turnMs = Math.min(TURN_MS_MAX, 2 * route.turnMs);
       this.#arm(id, route);
-      this.#changed();
+      this.#deps.changed();
     }, route.turnMs);
   }
 
   #clear(route: Route | undefined): void {
     if (route === undefined || route.timer === null) return;
-    this.#node.clock.clearTimer(route.timer);
+    this.#deps.clock.clearTimer(route.timer);
     route.timer = null;
   }
 }

@@ -8,7 +8,6 @@
 import { allMembers, isVoter, memberOf } from "../../../core/consensus/quorum.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
 import { ChangeInProgressError, RefusedError } from "../../../base/errors.ts";
-import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import {
   type Address,
   ANY_ID,
@@ -21,7 +20,6 @@ import { REMOVAL_PROTOCOL } from "../../../core/wire/messages/hello.ts";
 import type { PendingReplacement } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { declarationOf } from "../options/derived_options.ts";
-import type { Running, ThisNode } from "../this_node.ts";
 import { waitingWitnessMessage } from "./replacement_advice.ts";
 import {
   forecastReplacements,
@@ -32,7 +30,9 @@ import {
 } from "./replacement_plan.ts";
 import { type HoldFacts, mayBeLastHolder } from "./upgrade_holds.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
-import type { NodeService } from "../node_service.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
+import type { TcpTransport } from "../../../core/transport/tcp_transport.ts";
 
 /** A gap of this many election timeouts between checks means that the process was paused. */
 const CHECKS_MISSED_MAX = 2;
@@ -46,8 +46,12 @@ interface Outage {
   readonly sinceMs: number;
 }
 
-export class Replacement implements NodeService {
-  readonly #node: ThisNode;
+type Deps = Dependencies<
+  "clock" | "logger" | "options" | "timing" | "transport" | "timers" | "driver"
+>;
+
+export class Replacement {
+  readonly #deps: Deps;
   /** The unreachable members in `#term`. */
   #outages = new Map<NodeId, Outage>();
   #term: Term = 0;
@@ -61,20 +65,20 @@ export class Replacement implements NodeService {
   #newWitness:
     | { readonly address: Address; readonly replaces: NodeId; readonly atMs: number }
     | null = null;
-  #timer: TimerHandle | null = null;
 
-  constructor(node: ThisNode) {
-    this.#node = node;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
   get notes(): Note[] {
-    const { options: { found }, running } = this.#node;
-    if (found === undefined || !running?.consensus.isLeader) return [];
+    const { options: { found } } = this.#deps;
+    const driver = this.#deps.driver();
+    if (found === undefined || !driver?.consensus.isLeader) return [];
     if (this.#waitReason !== null) {
       return [{ code: "voters_missing", message: this.#waitReason }, ...this.#holderNotes];
     }
     // Also report missing voters before the first check, and while a promotion is in progress.
-    const { configuration } = running.consensus;
+    const { configuration } = driver.consensus;
     const drained = configuration.drained.filter((id) => !configuration.spares?.includes(id));
     const count = votingServers(configuration).length + drained.length;
     if (count >= found.voters) return this.#holderNotes;
@@ -84,7 +88,7 @@ export class Replacement implements NodeService {
 
   get statusFields(): Partial<RaftStatus> {
     const replacements = this.#pending;
-    const { found } = this.#node.options;
+    const { found } = this.#deps.options;
     return {
       ...(replacements.length > 0 && { replacements }),
       ...(found && found.replaceAfterMs !== null && { targetVoters: found.voters }),
@@ -93,16 +97,17 @@ export class Replacement implements NodeService {
 
   /** The voters that this leader will replace, including those that failed after the last check. */
   get #pending(): PendingReplacement[] {
-    const { clock, options: { found }, running, timing: { electionTimeoutMs } } = this.#node;
+    const { clock, options: { found }, timing: { electionTimeoutMs } } = this.#deps;
+    const driver = this.#deps.driver();
     const replaceAfterMs = found?.replaceAfterMs ?? null;
-    if (replaceAfterMs === null || !running?.consensus.isLeader) return [];
+    if (replaceAfterMs === null || !driver?.consensus.isLeader) return [];
     const nowMs = clock.nowMs();
     const checkMs = Math.max(nowMs, this.#nextCheckMs);
-    const outages = this.#outagesAt(running, checkMs);
+    const outages = this.#outagesAt(driver, checkMs);
     return forecastReplacements({
-      configuration: running.consensus.configuration,
+      configuration: driver.consensus.configuration,
       silentMs: (id) => outages.has(id) ? checkMs - outages.get(id)!.sinceMs : null,
-      isFit: (id) => isFit(running, id),
+      isFit: (id) => isFit(driver, id),
     }, (id) => {
       const dueMs = outages.get(id)!.sinceMs + replaceAfterMs;
       if (dueMs <= this.#checkedMs) return 0;
@@ -112,30 +117,26 @@ export class Replacement implements NodeService {
     });
   }
 
-  onCoreCreated(running: Running): void {
-    if (this.#node.options.found !== undefined) this.#scheduleCheck(running);
+  start(driver: DriverLoop): void {
+    if (this.#deps.options.found !== undefined) this.#scheduleCheck(driver);
   }
 
-  #scheduleCheck(running: Running): void {
-    const { clock, timing } = this.#node;
+  #scheduleCheck(driver: DriverLoop): void {
+    const { clock, timers, timing } = this.#deps;
     this.#nextCheckMs = clock.nowMs() + timing.electionTimeoutMs;
-    this.#timer = clock.setTimer(() => {
-      this.#scheduleCheck(running);
-      if (running.consensus.isLeader) this.#check(running);
+    timers.setTimer(() => {
+      this.#scheduleCheck(driver);
+      if (driver.consensus.isLeader) this.#check(driver);
     }, timing.electionTimeoutMs);
   }
 
-  close(): void {
-    if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
-  }
-
   /** Throws a RefusedError if `changes` transfer a leaving member's vote to an unhealthy spare. */
-  checkSpare(running: Running, changes: readonly MemberChange[]): void {
+  checkSpare(driver: DriverLoop, changes: readonly MemberChange[]): void {
     // With `addSpare`, a voter that blocks an upgrade is demoted instead of removed.
     if (!changes.some(({ action }) => action === "remove" || action === "addSpare")) return;
     for (const { action, id } of changes) {
-      if (action !== "promote" || !running.consensus.configuration.spares?.includes(id)) continue;
-      const fault = faultOf(running, id);
+      if (action !== "promote" || !driver.consensus.configuration.spares?.includes(id)) continue;
+      const fault = faultOf(driver, id);
       if (fault !== null) {
         throw new RefusedError(`Cannot promote spare ${id} because ${fault}`, []);
       }
@@ -143,8 +144,8 @@ export class Replacement implements NodeService {
   }
 
   /** Throws a ChangeInProgressError to make a new witness wait until the old one is removed. */
-  checkNewWitness({ consensus }: Running, changes: readonly MemberChange[]): void {
-    const { clock, options: { found }, transport } = this.#node;
+  checkNewWitness({ consensus }: DriverLoop, changes: readonly MemberChange[]): void {
+    const { clock, options: { found }, transport } = this.#deps;
     const { configuration } = consensus;
     const joiner = changes.find(({ action, id }) => action === "addWitness" && id === ANY_ID);
     const old = configuration.witness === undefined
@@ -161,18 +162,18 @@ export class Replacement implements NodeService {
   }
 
   /** Returns true if a check at `atMs` may use the results of the previous check. */
-  #isContinuous({ consensus }: Running, atMs: number): boolean {
+  #isContinuous({ consensus }: DriverLoop, atMs: number): boolean {
     // After a pause of this process, any member may have failed or responded in the meantime.
     return consensus.term === this.#term &&
-      atMs - this.#checkedMs < CHECKS_MISSED_MAX * this.#node.timing.electionTimeoutMs;
+      atMs - this.#checkedMs < CHECKS_MISSED_MAX * this.#deps.timing.electionTimeoutMs;
   }
 
   /** Returns the unreachable members, as a check at `atMs` would record them. */
-  #outagesAt(running: Running, atMs: number): Map<NodeId, Outage> {
-    const { options: { nodeId }, transport } = this.#node;
-    const { consensus } = running;
+  #outagesAt(driver: DriverLoop, atMs: number): Map<NodeId, Outage> {
+    const { options: { nodeId }, transport } = this.#deps;
+    const { consensus } = driver;
     const { configuration } = consensus;
-    const before = this.#isContinuous(running, atMs) ? this.#outages : null;
+    const before = this.#isContinuous(driver, atMs) ? this.#outages : null;
     const unreachable = allMembers(configuration)
       .filter(({ id }) => id !== nodeId && !(consensus.isUp(id) && transport.isConnected(id)));
     return new Map(unreachable.map(({ id, instanceId }) => {
@@ -182,13 +183,13 @@ export class Replacement implements NodeService {
     }));
   }
 
-  #check(running: Running): void {
-    const { clock, logger, options } = this.#node;
-    const { consensus } = running;
+  #check(driver: DriverLoop): void {
+    const { clock, logger, options } = this.#deps;
+    const { consensus } = driver;
     const { term, configuration, followers } = consensus.status();
     const nowMs = clock.nowMs();
-    const isContinuous = this.#isContinuous(running, nowMs);
-    this.#outages = this.#outagesAt(running, nowMs);
+    const isContinuous = this.#isContinuous(driver, nowMs);
+    this.#outages = this.#outagesAt(driver, nowMs);
     this.#checkedMs = nowMs;
     if (term !== this.#term) {
       this.#lastId = Math.max(...allMembers(configuration).map(({ id }) => id));
@@ -215,7 +216,7 @@ export class Replacement implements NodeService {
       silentMs: (id) => this.#outages.has(id) ? nowMs - this.#outages.get(id)!.sinceMs : null,
       isStarting: (id) =>
         id > this.#lastId && followers.some((one) => one.id === id && one.matchIndex === 0),
-      isFit: (id) => isFit(running, id),
+      isFit: (id) => isFit(driver, id),
       applyBehind: consensus.applyBehind,
       mayHold: (id) =>
         mayBeLastHolder(
@@ -231,20 +232,20 @@ export class Replacement implements NodeService {
       logger.warn("The cluster is missing voters", { event: "voters_wait", reason: waits });
     }
     this.#waitReason = waits;
-    if (step !== null) this.#submit(running, step);
+    if (step !== null) this.#submit(driver, step);
   }
 
   /** The transport keeps a member's last handshake after the connection has closed. */
   #declarationOf({ id, instanceId }: Member): HoldFacts["declared"] {
-    const { options, transport } = this.#node;
+    const { options, transport } = this.#deps;
     if (id === options.nodeId) return declarationOf(options);
     const reply = transport.peerReply(id);
     return reply?.refusal === "none" && reply.instanceId === instanceId ? reply : null;
   }
 
   /** If the change is rejected, the next check plans it again. */
-  #submit({ driver }: Running, { event, changes, message }: ReplacementStep): void {
-    const { logger } = this.#node;
+  #submit(driver: DriverLoop, { event, changes, message }: ReplacementStep): void {
+    const { logger } = this.#deps;
     driver.changeMembership({ changes, force: false, isAutomatic: true }).then(
       () => logger.info(message, { event, nodes: changes.map(({ id }) => id) }),
       (error: Error) =>
@@ -262,7 +263,7 @@ export class Replacement implements NodeService {
  * still be able to rejoin after it is upgraded.
  */
 export function mayRemoveItself(
-  { transport }: ThisNode,
+  transport: TcpTransport,
   changes: readonly MemberChange[],
 ): boolean {
   return changes.some(({ action, id }) =>
@@ -271,12 +272,13 @@ export function mayRemoveItself(
   );
 }
 
-function isFit(running: Running, id: NodeId): boolean {
-  return running.consensus.isCaughtUp(id) && faultOf(running, id) === null;
+function isFit(driver: DriverLoop, id: NodeId): boolean {
+  return driver.consensus.isCaughtUp(id) && faultOf(driver, id) === null;
 }
 
 /** Returns why a spare must not be promoted even if it has caught up, or null. */
-function faultOf({ consensus, driver }: Running, id: NodeId): string | null {
+function faultOf(driver: DriverLoop, id: NodeId): string | null {
+  const { consensus } = driver;
   if (consensus.configuration.drained.includes(id)) {
     return "it is drained (its vote was removed for maintenance)";
   }

@@ -9,12 +9,12 @@ import { RETIRE_BACKUPS_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import type { RetireRequest, RetireResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { NodeBackups } from "../options/node_wiring.ts";
-import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 import { removedError } from "./removed_error.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { Clock } from "../../../base/runtime/runtime.ts";
 
-interface Retirement {
-  readonly request: RetireRequest;
+interface Deps extends Dependencies<"clock" | "logger" | "directory" | "fail"> {
   readonly members: Members;
   readonly backups: NodeBackups | null;
   /** Adds the retirement to the events of both sides of the fork. */
@@ -26,10 +26,11 @@ interface Retirement {
  * the response is sent.
  */
 export async function retireNode(
-  node: ThisNode,
-  { request: { correlationId, clusterId }, members, backups, record }: Retirement,
+  deps: Deps,
+  { correlationId, clusterId }: RetireRequest,
 ): Promise<RetireResponse> {
-  const { clock, directory, identity, logger, owner } = node;
+  const { backups, clock, directory, logger, members, fail, record } = deps;
+  const { identity } = directory;
   if (clusterId !== identity.clusterId) {
     throw new RefusedError(
       `Cannot retire node ${identity.nodeId}: its cluster is ${identity.clusterId}, ` +
@@ -43,10 +44,10 @@ export async function retireNode(
     clusterId,
   });
   const [backupFailure] = await Promise.all([
-    backups === null ? "" : markDestination(node, backups),
+    backups === null ? "" : markDestination(clock, backups),
     record(),
   ]);
-  clock.setTimer(() => owner.fail(removedError(directory)), 0);
+  clock.setTimer(() => fail(removedError(directory)), 0);
   return { type: "retireAnswer", correlationId, backupFailure };
 }
 
@@ -54,7 +55,7 @@ export async function retireNode(
  * Returns the failure reason, or "" on success. It has a timeout, because an unresponsive
  * destination must not keep the node running.
  */
-async function markDestination({ clock }: ThisNode, backups: NodeBackups): Promise<string> {
+async function markDestination(clock: Clock, backups: NodeBackups): Promise<string> {
   const ending = new AbortController();
   const failure = await Promise.race([
     backups.retire().then(() => "", (error: Error) => error.message),

@@ -16,37 +16,35 @@ import type { Index } from "../../../base/types.ts";
 import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import { encodeKvCommand } from "../../../core/wire/messages/kv_codec.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { IdentityWriter } from "./identity_writer.ts";
 
 /** Allows for the revisions that the other side issues after it was last observed. */
 const MARGIN = 500_000;
 
-interface RevisionFloorParts {
+interface Deps extends Dependencies<"logger" | "options" | "directory" | "storage" | "driver"> {
   readonly store: KeyValueStore;
-  /** Stores the floor in the identity file, or removes it. */
-  readonly save: (floor: Index | undefined) => Promise<void>;
+  readonly identityWriter: IdentityWriter;
   /** The other side's highest revision according to the backup destination, or 0. */
   readonly recorded: () => Index;
   readonly client: () => RaftClient;
 }
 
 export class RevisionFloor {
-  readonly #node: ThisNode;
-  readonly #parts: RevisionFloorParts;
+  readonly #deps: Deps;
   /** The revision that this cluster must exceed, or 0. */
   #floor: Index;
   #isRaising = false;
   #failure = "";
 
-  constructor(node: ThisNode, parts: RevisionFloorParts) {
-    this.#node = node;
-    this.#parts = parts;
-    this.#floor = node.identity.forkRevision ?? 0;
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    this.#floor = deps.directory.identity.forkRevision ?? 0;
   }
 
   /** The difference between a revision and its log index. */
   get offset(): Index {
-    return this.#parts.store.history.revisionOffset;
+    return this.#deps.store.history.revisionOffset;
   }
 
   /** Applies only after the fork has ended. */
@@ -68,17 +66,17 @@ export class RevisionFloor {
   async raise(): Promise<void> {
     const above = this.#target;
     if (this.#revision >= above) return this.#setFloor(0);
-    if (this.#isRaising || this.#node.leader === null) return;
+    if (this.#isRaising || !this.#deps.driver()?.leaderContact.leader) return;
     this.#isRaising = true;
     try {
       // This node may lag. A needless raise would discard the cluster's history.
-      const client = this.#parts.client();
+      const client = this.#deps.client();
       if ((await new KeyValueClient(client).history()).revision >= above) return;
       await client.propose(
         encodeKvCommand({ type: "raiseRevision", above, despiteKeys: true }),
       );
       this.#failure = "";
-      this.#node.logger.info("Raised the revision above that of the other side of the fork", {
+      this.#deps.logger.info("Raised the revision above that of the other side of the fork", {
         event: "revision_raised",
         above,
       });
@@ -91,8 +89,10 @@ export class RevisionFloor {
 
   /** Only the leader uses the destination, because a new member's revision is always lower. */
   get #target(): Index {
-    const { leader, options } = this.#node;
-    const recorded = leader?.id === options.nodeId ? this.#parts.recorded() : 0;
+    const { driver, options } = this.#deps;
+    const recorded = driver()?.leaderContact.leader?.id === options.nodeId
+      ? this.#deps.recorded()
+      : 0;
     return Math.max(this.#floor, this.#floorFor(recorded));
   }
 
@@ -107,14 +107,14 @@ export class RevisionFloor {
 
   /** Uses the last index of the log, because the state machine lags after a restart. */
   get #revision(): Index {
-    return this.#node.storage.log.lastIndex + this.offset;
+    return this.#deps.storage.log.lastIndex + this.offset;
   }
 
   #setFloor(floor: Index): void {
     if (floor === this.#floor) return;
     this.#floor = floor;
     // A failed write stops the node.
-    this.#parts.save(floor || undefined).catch(() => {});
+    void this.#deps.identityWriter.save({ forkRevision: floor || undefined });
   }
 }
 

@@ -14,7 +14,9 @@ import type { Address } from "../../../base/types.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import type { ClusterFormation } from "../options/node_options.ts";
 import { probeNode, statusRequest } from "../probe_node.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
+
+type Deps = Dependencies<"runtime" | "directory" | "signal" | "ownAddress">;
 
 export function startupAction(
   identity: Identity,
@@ -35,18 +37,15 @@ export function startupAction(
   });
 }
 
-export async function probeEndpoints(
-  node: ThisNode,
-  { endpoints, signal }: { readonly endpoints: readonly Address[]; readonly signal: AbortSignal },
-): Promise<Probe[]> {
-  const { identity, address: own } = node;
+export async function probeEndpoints(deps: Deps, endpoints: readonly Address[]): Promise<Probe[]> {
+  const { directory: { identity }, ownAddress, runtime, signal } = deps;
   const probes = await Promise.all(endpoints.map(async (address): Promise<Probe[]> => {
-    const call = { address, signal, hello: helloOfClient(identity) };
-    const response = await probeNode(node, call, statusRequest).catch(() => null);
+    const call = { address, signal, hello: helloOfClient(identity), request: statusRequest };
+    const response = await probeNode(runtime, call).catch(() => null);
     if (response === null) return [];
     const { reply, answer } = response;
     const status = answer?.type === "statusAnswer" ? answer : null;
-    const result = classifyReply({ reply, status }, { ...identity, address: own });
+    const result = classifyReply({ reply, status }, { ...identity, address: ownAddress() });
     return [{ address, source: "configured", result, inconclusiveMs: 0 }];
   }));
   return probes.flat();

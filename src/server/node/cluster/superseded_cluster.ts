@@ -34,9 +34,9 @@ import { hasQuorum } from "../../../core/consensus/quorum.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import type { ClusterId, Configuration, NodeId } from "../../../base/types.ts";
 import type { HelloRefusal, HelloReply } from "../../../core/wire/messages/hello.ts";
-import type { ThisNode } from "../this_node.ts";
 import { abandonedWitnessText } from "../../../client/administration/fork_advice.ts";
 import { RemovedError } from "./removed_error.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 /** A rejection expires if it is not repeated within three election timeouts plus this margin. */
 const MEMORY_MS = 5_000;
@@ -50,24 +50,27 @@ interface Rejection {
   readonly lastMs: number;
 }
 
+type Deps = Dependencies<"clock" | "options" | "timing" | "directory" | "driver">;
+
 export class SupersededCluster {
-  readonly #node: ThisNode;
+  readonly #deps: Deps;
   /** The rejections from each peer since this node lost contact with a leader. */
   readonly #rejections = new Map<NodeId, Rejection>();
 
   /** The last cluster that reported being recovered or restored from this one by an operator. */
   successorId: ClusterId | null = null;
 
-  constructor(node: ThisNode) {
-    this.#node = node;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
   /** Records a peer's rejection. Returns the error with which the node must stop, or null. */
   rejected(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
-    const { clock, identity, leader, options, running, timing } = this.#node;
+    const { clock, directory: { identity }, options, timing } = this.#deps;
+    const leaderContact = this.#deps.driver()?.leaderContact;
     const timeoutMs = 3 * timing.electionTimeoutMs;
     // A learner never campaigns, so it keeps its leader id however old the last contact is.
-    if (leader !== null && (running?.driver.leaderContact.ageMs ?? 0) < timeoutMs) {
+    if (leaderContact?.leader && leaderContact.ageMs < timeoutMs) {
       this.#rejections.clear();
       return null;
     }
@@ -109,7 +112,7 @@ export class SupersededCluster {
   }
 
   #recovered({ reason, address }: HelloReply): DeniedError {
-    const { nodeId } = this.#node.identity;
+    const { nodeId } = this.#deps.directory.identity;
     return new DeniedError(
       `Node ${nodeId} belongs to a former cluster that has been replaced: ${reason}`,
       { fix: this.#joinFix(address, "it may hold writes that the new cluster does not have") },
@@ -117,7 +120,7 @@ export class SupersededCluster {
   }
 
   #abandoned({ clusterId, address }: HelloReply): RemovedError {
-    const { identity } = this.#node;
+    const { identity } = this.#deps.directory;
     return new RemovedError(abandonedWitnessText(identity, clusterId), {
       fix: this.#joinFix(address, "it may hold the last writes of the old cluster"),
     });
@@ -125,7 +128,7 @@ export class SupersededCluster {
 
   /** The peers reject this node's data directory or its certificate. */
   #denied({ refusal, reason, address }: HelloReply, lasting: readonly NodeId[]): DeniedError {
-    const { identity } = this.#node;
+    const { identity } = this.#deps.directory;
     const ids = lasting.join(", ");
     const message = `Nodes ${ids} rejected this node, and there is no quorum without them`;
     const fix = refusal === "wrongCertificate"
@@ -140,7 +143,7 @@ export class SupersededCluster {
 
   #foreign(reply: HelloReply, lasting: readonly NodeId[]): DeniedError {
     const { clusterId: otherId, clusterName: otherName, address } = reply;
-    const { nodeId, clusterId, clusterName } = this.#node.identity;
+    const { nodeId, clusterId, clusterName } = this.#deps.directory.identity;
     const ids = lasting.join(", ");
     return new DeniedError(
       `Node ${nodeId} belongs to cluster "${clusterName}" (${clusterId}), but nodes ${ids} ` +
@@ -157,7 +160,7 @@ export class SupersededCluster {
   }
 
   #joinFix(address: HelloReply["address"], why: string): ReturnType<typeof keepingRole> {
-    const { identity } = this.#node;
+    const { identity } = this.#deps.directory;
     return keepingRole(identity, joinSuccessorFix(identity.nodeId, address, why));
   }
 }

@@ -9,9 +9,11 @@
 import type { Capabilities } from "../../../core/consensus/input.ts";
 import { type Configuration, MACHINE_VERSION_MIN, machineVersionOf } from "../../../base/types.ts";
 import { declarationOf } from "../options/derived_options.ts";
-import type { Running, ThisNode } from "../this_node.ts";
 import { idleFormatHold, idleVersionHold } from "./hold_advice.ts";
 import type { LogFields } from "../../../core/observability/logger.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
+import type { NodeOptions } from "../options/node_options.ts";
 
 type Declaration = Omit<Capabilities, "instanceId">;
 
@@ -41,9 +43,9 @@ const VERSION: Upgrade = {
   appliesToWitness: false,
 };
 
-export function isHoldingUpgrade({ options, running }: ThisNode): boolean {
-  if (running === null) return false;
-  const { configuration } = running.consensus;
+type Deps = Dependencies<"logger" | "options" | "afterApplied">;
+
+export function isHoldingUpgrade(options: NodeOptions, configuration: Configuration): boolean {
   return [FORMAT, VERSION].some((upgrade) => holds(upgrade, declarationOf(options), configuration));
 }
 
@@ -68,8 +70,8 @@ export function mayBeLastHolder(
 }
 
 /** Warns once about each hold option of this node that has no effect. */
-export function warnIgnoredHolds(node: ThisNode, { consensus }: Running): void {
-  const { options, logger, afterApplied } = node;
+export function warnIgnoredHolds(deps: Deps, { consensus }: DriverLoop): void {
+  const { options, logger, afterApplied } = deps;
   const declared = declarationOf(options);
   const pending = new Set([FORMAT, VERSION].filter((upgrade) => upgrade.isHeld(declared)));
   const warn = (advice: LogFields): void => {

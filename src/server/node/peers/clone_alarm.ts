@@ -7,22 +7,24 @@
 import type { NodeId } from "../../../base/types.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import type { ThisNode } from "../this_node.ts";
 import { cloneAlarmText } from "./clone_advice.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 /** How long the alarm lasts after the clone was last seen. */
 const ALARM_MS = 10_000;
 
+type Deps = Dependencies<"clock" | "logger">;
+
 export class CloneAlarm {
-  readonly #node: ThisNode;
+  readonly #deps: Deps;
   readonly #latest = new Map<NodeId, { readonly pair: ClonePair; readonly atMs: number }>();
 
-  constructor(node: ThisNode) {
-    this.#node = node;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
   get notes(): Note[] {
-    const sinceMs = this.#node.clock.nowMs() - ALARM_MS;
+    const sinceMs = this.#deps.clock.nowMs() - ALARM_MS;
     return [...this.#latest].filter(([, { atMs }]) => atMs > sinceMs)
       .map(([nodeId, { pair }]) => ({
         code: "cloned_node",
@@ -32,7 +34,7 @@ export class CloneAlarm {
 
   /** Raises or extends the alarm. Each clone is logged only once. */
   raise(nodeId: NodeId, pair: ClonePair): void {
-    const { clock, logger } = this.#node;
+    const { clock, logger } = this.#deps;
     const isLogged = this.#latest.get(nodeId)?.pair.cloneId === pair.cloneId;
     this.#latest.set(nodeId, { pair, atMs: clock.nowMs() });
     if (isLogged) return;

@@ -15,38 +15,41 @@ import type {
   LogState,
   NodeProcess,
 } from "../../../core/wire/messages/hello.ts";
-import { probeNode } from "../probe_node.ts";
-import type { ThisNode } from "../this_node.ts";
+import { tryHandshake } from "../probe_node.ts";
 import type { CloneAlarm } from "./clone_alarm.ts";
 import { ClonedNodeError, markAsClone, type Survivor } from "./clone_mark.ts";
 import { confirmPair, otherInPair, proposePair, remember } from "./clone_pair.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 /** How many election timeouts a process waits for a leader to confirm that its entries are committed. */
 const CONFIRMATION_ELECTION_TIMEOUTS = 5;
 
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage">
+  & Dependencies<"port" | "signal" | "driver" | "uptimeMs" | "fail">
+  & { readonly alarm: CloneAlarm };
+
 export class OwnProcess {
-  readonly #node: ThisNode;
-  readonly #alarm: CloneAlarm;
+  readonly #deps: Deps;
   readonly #id: string;
   /** The first pair that was proposed for each other process, keyed by its id. */
   readonly #orders = new Map<string, ClonePair>();
   /** The acknowledgement of the last clone notice from each peer. */
   readonly #acks = new Map<NodeId, ClonePair>();
-  readonly #closing = new AbortController();
   /** On a clone, resolves with the exit error after the data directory is marked. */
   #exit: Promise<Error> | null = null;
 
-  constructor(node: ThisNode, alarm: CloneAlarm) {
-    this.#node = node;
-    this.#alarm = alarm;
-    this.#id = randomHexId(node.runtime.random);
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    this.#id = randomHexId(deps.runtime.random);
   }
 
   get current(): NodeProcess {
-    const { running, uptimeMs } = this.#node;
-    if (running === null) return { id: this.#id, uptimeMs };
-    const { lastIndex, lastTerm, commitIndex } = running.consensus;
-    const commitTerm = running.consensus.termAt(commitIndex) ?? 0;
+    const driver = this.#deps.driver();
+    const uptimeMs = this.#deps.uptimeMs();
+    if (driver === null) return { id: this.#id, uptimeMs };
+    const { lastIndex, lastTerm, commitIndex } = driver.consensus;
+    const commitTerm = driver.consensus.termAt(commitIndex) ?? 0;
     return { id: this.#id, uptimeMs, log: { lastIndex, lastTerm, commitIndex, commitTerm } };
   }
 
@@ -65,7 +68,7 @@ export class OwnProcess {
 
   /** Never pass the hello of a client, because only nodes may make this process exit. */
   receive({ clusterId, nodeId, cloneNotice }: Hello | HelloReply): void {
-    if (cloneNotice === undefined || clusterId !== this.#node.identity.clusterId) return;
+    if (cloneNotice === undefined || clusterId !== this.#deps.directory.identity.clusterId) return;
     const ack = this.acknowledge(cloneNotice);
     if (ack === undefined) return;
     this.#acks.set(nodeId, ack);
@@ -78,11 +81,11 @@ export class OwnProcess {
    *
    * @throws {ClonedNodeError} If this process is the clone.
    */
-  async checkRecordedAddress(): Promise<void> {
-    const { identity, port, keptAddress } = this.#node;
+  async checkRecordedAddress({ hasResponded }: { readonly hasResponded: boolean }): Promise<void> {
+    const { directory: { identity }, port } = this.#deps;
     const address = identity.members.find(({ id }) => id === identity.nodeId)?.address ?? "";
     if (address === "" || address === port.address) return;
-    const { lastIndex, recovery } = this.#node.storage.log;
+    const { lastIndex, recovery } = this.#deps.storage.log;
     const lastTerm = recovery.termRuns.at(-1)?.term ?? 0;
     const compared = this.#compareWith(
       address,
@@ -90,21 +93,16 @@ export class OwnProcess {
         identity.members.length > 1 && (lastIndex > other.lastIndex || lastTerm > other.lastTerm),
     );
     // Wait only if the address has just responded. An unreachable one must not delay a restart.
-    if (keptAddress === null) return;
+    if (!hasResponded) return;
     await compared;
     if (this.#exit !== null) throw await this.#exit;
   }
 
-  close(): void {
-    this.#closing.abort();
-  }
-
   /** `mayBeAhead` returns true if a leader may yet confirm that the other process is outdated. */
   async #compareWith(address: Address, mayBeAhead: (other: LogState) => boolean): Promise<void> {
-    const { clock, identity, port, timing } = this.#node;
+    const { clock, directory: { identity }, port, runtime, signal, timing } = this.#deps;
     const { nodeId, instanceId } = identity;
-    const { signal } = this.#closing;
-    const send = (hello: Hello) => probe(this.#node, { address, hello, signal });
+    const send = (hello: Hello) => tryHandshake(runtime, { address, hello, signal });
     const asClient = helloOfClient(identity, nodeId);
     const first = await send(asClient);
     if (first?.instanceId !== instanceId || first.process?.id === this.#id) return;
@@ -118,11 +116,11 @@ export class OwnProcess {
       return;
     }
     const nowMs = clock.nowMs();
-    const ownAddress = this.#node.options.advertise ?? port.address;
+    const ownAddress = this.#deps.options.advertise ?? port.address;
     const order = this.acknowledge(proposePair(
       { id: otherId, address, startedAtMs: nowMs - uptimeMs, log },
-      { ...this.current, address: ownAddress, startedAtMs: nowMs - this.#node.uptimeMs },
-      { nodeId, consensus: this.#node.running?.consensus },
+      { ...this.current, address: ownAddress, startedAtMs: nowMs - this.#deps.uptimeMs() },
+      { nodeId, consensus: this.#deps.driver()?.consensus },
     ))!;
     const second = await send({ ...asClient, cloneNotice: order });
     if (second?.process?.id !== otherId || second.cloneAck === undefined) return;
@@ -134,12 +132,12 @@ export class OwnProcess {
 
   #resolve(pair: ClonePair): void {
     if (pair.cloneId === this.#id) this.#stop(pair);
-    else this.#alarm.raise(this.#node.identity.nodeId, pair);
+    else this.#deps.alarm.raise(this.#deps.directory.identity.nodeId, pair);
   }
 
   #stop(survivor: Survivor): void {
-    if (this.#exit !== null || this.#closing.signal.aborted) return;
-    const { directory, logger, owner, runtime } = this.#node;
+    if (this.#exit !== null || this.#deps.signal.aborted) return;
+    const { directory, logger, fail, runtime } = this.#deps;
     const error = new ClonedNodeError(directory, survivor);
     this.#exit = markAsClone(runtime.files, directory).catch((failure: Error) => {
       logger.warn("Cannot mark the data directory as a clone", {
@@ -147,18 +145,8 @@ export class OwnProcess {
         reason: failure.message,
       });
     }).then(() => {
-      owner.fail(error);
+      fail(error);
       return error;
     });
   }
-}
-
-/** Sends a hello on a new connection. Returns the reply, or null if there is none. */
-export async function probe(
-  node: ThisNode,
-  question: { readonly address: Address; readonly hello: Hello; readonly signal: AbortSignal },
-): Promise<HelloReply | null> {
-  if (question.signal.aborted) return null;
-  const result = await probeNode(node, question).catch(() => null);
-  return result?.reply ?? null;
 }

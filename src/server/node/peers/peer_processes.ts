@@ -16,11 +16,11 @@ import { pause } from "../../../base/runtime/pause.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { InstanceId, NodeId } from "../../../base/types.ts";
 import type { ClonePair, Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
-import type { ThisNode } from "../this_node.ts";
 import { cloneAlarmText } from "./clone_advice.ts";
 import type { CloneAlarm } from "./clone_alarm.ts";
 import { confirmPair, otherInPair, proposePair, remember, type SeenProcess } from "./clone_pair.ts";
-import { probe } from "./own_process.ts";
+import type { Dependencies } from "../dependencies.ts";
+import { tryHandshake } from "../probe_node.ts";
 
 /** Shorter than the peer's handshake timeout, so that a delayed reply still arrives in time. */
 const WAIT_MS_MAX = HANDSHAKE_TIMEOUT_MS / 2;
@@ -55,15 +55,16 @@ interface Instance {
   readonly waits: Set<() => void>;
 }
 
-export class PeerProcesses {
-  readonly #node: ThisNode;
-  readonly #alarm: CloneAlarm;
-  readonly #instances = new Map<NodeId, Instance>();
-  readonly #closing = new AbortController();
+type Deps =
+  & Dependencies<"runtime" | "clock" | "timing" | "directory" | "transport" | "signal" | "driver">
+  & { readonly alarm: CloneAlarm };
 
-  constructor(node: ThisNode, alarm: CloneAlarm) {
-    this.#node = node;
-    this.#alarm = alarm;
+export class PeerProcesses {
+  readonly #deps: Deps;
+  readonly #instances = new Map<NodeId, Instance>();
+
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
   /** Outgoing hellos include the last confirmed pair, in case they reach the clone. */
@@ -82,7 +83,7 @@ export class PeerProcesses {
     const linked = this.#linkedProcess(hello.nodeId, instance);
     if (linked === null || linked.id === dialer.id || instance.clones.has(dialer.id)) return null;
     if (instance.clones.has(linked.id)) return null;
-    const { clock } = this.#node;
+    const { clock } = this.#deps;
     return new Promise((resolve) => {
       const end = (): void => {
         clock.clearTimer(timer);
@@ -112,7 +113,7 @@ export class PeerProcesses {
     if (instance === undefined || dialer === undefined) return {};
     const pair = instance.clones.get(dialer.id);
     if (pair !== undefined) {
-      this.#alarm.raise(nodeId, pair);
+      this.#deps.alarm.raise(nodeId, pair);
       return { ...refusal(cloneAlarmText(nodeId, pair)), cloneNotice: pair };
     }
     const isRival = (other: SeenProcess | null): other is SeenProcess =>
@@ -131,7 +132,7 @@ export class PeerProcesses {
       dialer.startedAtMs < instance.acceptedAtMs;
     if (hasOverlapped) void this.#startNewTerm();
     instance.accepted = dialer;
-    instance.acceptedAtMs = this.#node.clock.nowMs();
+    instance.acceptedAtMs = this.#deps.clock.nowMs();
     return notice;
   }
 
@@ -147,7 +148,6 @@ export class PeerProcesses {
   }
 
   close(): void {
-    this.#closing.abort();
     for (const peer of this.#instances.keys()) this.lost(peer);
   }
 
@@ -157,11 +157,11 @@ export class PeerProcesses {
     { instanceId }: Instance,
     cloneNotice?: ClonePair,
   ): Promise<HelloReply | null> {
-    const { identity, transport } = this.#node;
+    const { directory: { identity }, runtime, signal, transport } = this.#deps;
     const address = transport.dialedAddress(peer);
     if (address === null) return null;
     const hello = { ...helloOfClient(identity, peer), cloneNotice };
-    const reply = await probe(this.#node, { address, hello, signal: this.#closing.signal });
+    const reply = await tryHandshake(runtime, { address, hello, signal });
     if (reply?.instanceId === instanceId) this.#record(reply);
     return reply;
   }
@@ -172,7 +172,8 @@ export class PeerProcesses {
    * older log state would ignore the entries that were committed before the other process returned.
    */
   #notice(nodeId: NodeId, pair: readonly [SeenProcess, SeenProcess]): ClonePair | undefined {
-    const { clock, running } = this.#node;
+    const { clock } = this.#deps;
+    const driver = this.#deps.driver();
     const [first, second] = pair.map(({ id }) => this.#instances.get(nodeId)?.processes.get(id));
     if (!first?.overlapIds.includes(pair[1].id) || !second?.overlapIds.includes(first.id)) {
       return undefined;
@@ -180,12 +181,12 @@ export class PeerProcesses {
     if (clock.nowMs() - Math.min(first.seenAtMs, second.seenAtMs) > LOG_STATE_MS_MAX) {
       return undefined;
     }
-    return proposePair(first, second, { nodeId, consensus: running?.consensus });
+    return proposePair(first, second, { nodeId, consensus: driver?.consensus });
   }
 
   /** Returns the process at the other end of the outgoing connection to `peer`. */
   #linkedProcess(peer: NodeId, instance: Instance): SeenProcess | null {
-    const { transport } = this.#node;
+    const { transport } = this.#deps;
     const id = transport.isConnected(peer) ? transport.peerReply(peer)?.process?.id : undefined;
     const linked = id === undefined ? undefined : instance.processes.get(id);
     if (linked === undefined) return null;
@@ -200,7 +201,7 @@ export class PeerProcesses {
   ): { readonly instance: Instance; readonly dialer: SeenProcess } | null {
     if (sender === undefined) return null;
     const instance = this.#instanceOf(nodeId, instanceId);
-    const seenAtMs = this.#node.clock.nowMs();
+    const seenAtMs = this.#deps.clock.nowMs();
     // Keep the earliest estimate, because network delay can only make the start appear later.
     const startedAtMs = Math.min(
       seenAtMs - sender.uptimeMs,
@@ -228,8 +229,8 @@ export class PeerProcesses {
   ): void {
     if (instance.clones.has(pair.cloneId)) return;
     remember(instance.clones, pair.cloneId, pair);
-    this.#alarm.raise(nodeId, pair);
-    const { transport } = this.#node;
+    this.#deps.alarm.raise(nodeId, pair);
+    const { transport } = this.#deps;
     if (instance.accepted?.id === pair.cloneId) transport.endAccepted(nodeId);
     transport.recheck((_peer, { process: sender }) => {
       if (sender?.id === pair.cloneId) throw new DeniedError(cloneAlarmText(nodeId, pair));
@@ -242,15 +243,15 @@ export class PeerProcesses {
    * entries that the clone has acknowledged.
    */
   async #startNewTerm(): Promise<void> {
-    const { clock, running, timing } = this.#node;
-    if (running === null || !running.consensus.isLeader) return;
-    const { signal } = this.#closing;
-    const { term } = running.consensus.status();
+    const { clock, signal, timing } = this.#deps;
+    const driver = this.#deps.driver();
+    if (driver === null || !driver.consensus.isLeader) return;
+    const { term } = driver.consensus.status();
     for (let attempt = 0; attempt < NEW_TERM_ATTEMPTS; attempt += 1) {
       // The original process needs time to reconnect, and may be the only other voter.
       await pause(timing.electionTimeoutMs, { clock, signal });
-      if (signal.aborted || running.consensus.status().term !== term) return;
-      await running.driver.transferLeadership(null).catch(() => {});
+      if (signal.aborted || driver.consensus.status().term !== term) return;
+      await driver.transferLeadership(null).catch(() => {});
     }
   }
 

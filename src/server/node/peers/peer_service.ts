@@ -10,7 +10,6 @@ import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import { verifiedMessage } from "../../../core/driver/message_intake.ts";
 import { HelloRefusedError } from "../../../core/transport/peer_connection.ts";
 import { DurationHistogram, type PeerReadings } from "../../../core/observability/node_readings.ts";
-import { TcpTransport } from "../../../core/transport/tcp_transport.ts";
 import { clusterProblem, dialerProblem } from "../../../core/transport/node_identity.ts";
 import type {
   InboundConnection,
@@ -28,81 +27,67 @@ import type { PeerFrame, RulesNotice } from "../../../core/wire/messages/peer_co
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import type { Initialization } from "../cluster/initialization.ts";
 import type { Members } from "../cluster/members.ts";
-import { BootstrapGuard } from "../cluster/bootstrap_guard.ts";
+import type { BootstrapGuard } from "../cluster/bootstrap_guard.ts";
 import { declarationOf } from "../options/derived_options.ts";
-import type { Running, ThisNode } from "../this_node.ts";
-import { OwnProcess } from "./own_process.ts";
-import { PeerProcesses } from "./peer_processes.ts";
-import { CloneAlarm } from "./clone_alarm.ts";
+import type { OwnProcess } from "./own_process.ts";
+import type { PeerProcesses } from "./peer_processes.ts";
 import { checkHello, commonProtocol } from "../cluster/hello_policy.ts";
-import type { ForeignConnection, Service } from "../port/port.ts";
-import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
-import type { NodeService } from "../node_service.ts";
+import type { Service } from "../port/port.ts";
+import { codeOf, type CodeWarnings } from "../cluster/code_warnings.ts";
 import type { RecoveryHistory } from "../status/recovery_history.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { PeerAddresses } from "../cluster/peer_addresses.ts";
 
 /** A peer counts as empty for this long after its last response. Redialing is more frequent. */
 const EMPTY_TTL_MS = 5_000;
 
-export class PeerService implements NodeService, Service, TransportHandler {
-  /** Called with the hello reply, or rejection, of every outgoing connection. */
-  onReply: (peer: NodeId, reply: HelloReply) => void = () => {};
-  onRulesNotice: (notice: RulesNotice) => void = () => {};
-  readonly code: CodeWarnings;
-  readonly cloneAlarm: CloneAlarm;
-  readonly ownProcess: OwnProcess;
-  readonly #history: RecoveryHistory;
-  readonly #processes: PeerProcesses;
-  readonly #node: ThisNode;
-  readonly #members: Members;
-  readonly #init: Initialization;
-  readonly #bootstrapGuard: BootstrapGuard;
+type Deps =
+  & Dependencies<"clock" | "logger" | "options" | "directory">
+  & Dependencies<"port" | "transport" | "driver" | "ownAddress">
+  & {
+    readonly members: Members;
+    readonly peerAddresses: PeerAddresses;
+    readonly init: Pick<Initialization, "accepted">;
+    readonly history: RecoveryHistory;
+    readonly codeWarnings: CodeWarnings;
+    readonly ownProcess: OwnProcess;
+    readonly processes: PeerProcesses;
+    readonly bootstrapGuard: BootstrapGuard;
+    readonly etcdUrl: () => string | null;
+    /** Called with the hello reply, or rejection, of every outgoing connection. */
+    readonly onReply: (peer: NodeId, reply: HelloReply) => void;
+    readonly onRulesNotice: (notice: RulesNotice) => void;
+  };
+
+export class PeerService implements Service, TransportHandler {
+  readonly #deps: Deps;
   readonly #counts = new Map<NodeId, PeerCounts & { readonly roundTrips: DurationHistogram }>();
   /** The last logged failure of each peer, so that an unreachable peer does not flood the log. */
   readonly #failures = new Map<NodeId, string>();
   /** The time at which a node without data last responded at a peer's address. */
   readonly #emptyAtMs = new Map<NodeId, number>();
 
-  /** Also creates `node.transport`. */
-  constructor(
-    node: ThisNode,
-    members: Members,
-    { init, history }: { readonly init: Initialization; readonly history: RecoveryHistory },
-  ) {
-    this.code = new CodeWarnings(node);
-    this.cloneAlarm = new CloneAlarm(node);
-    this.ownProcess = new OwnProcess(node, this.cloneAlarm);
-    this.#processes = new PeerProcesses(node, this.cloneAlarm);
-    this.#node = node;
-    this.#members = members;
-    this.#init = init;
-    this.#history = history;
-    this.#bootstrapGuard = new BootstrapGuard(node, members);
-    node.transport = new TcpTransport({
-      runtime: node.runtime,
-      nodeId: node.options.nodeId,
-      livenessMs: 3 * node.timing.electionTimeoutMs,
-      unreceivedBytesMax: node.options.unreceivedBytesMax,
-      handler: this,
-      acceptance: () => node.port.acceptance,
-      countsOf: (peer) => {
-        const counts = this.#counts.get(peer) ??
-          { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: new DurationHistogram() };
-        this.#counts.set(peer, counts);
-        return counts;
-      },
-    });
+  constructor(deps: Deps) {
+    this.#deps = deps;
+  }
+
+  countsOf(peer: NodeId): PeerCounts {
+    const counts = this.#counts.get(peer) ??
+      { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: new DurationHistogram() };
+    this.#counts.set(peer, counts);
+    return counts;
   }
 
   get readings(): readonly PeerReadings[] {
-    return this.#members.all.flatMap(({ id }) => {
+    return this.#deps.members.all.flatMap(({ id }) => {
       const counts = this.#counts.get(id);
       return counts === undefined ? [] : [{ ...counts, id, roundTrips: counts.roundTrips.read() }];
     });
   }
 
   hello(peer: NodeId): Hello {
-    assert(this.#node.identity.clusterId !== "", "a node without a cluster dials nobody");
+    assert(this.#deps.directory.identity.clusterId !== "", "a node without a cluster dials nobody");
     return {
       ...this.#self,
       protocolMin: PROTOCOL_VERSION_MIN,
@@ -110,16 +95,16 @@ export class PeerService implements NodeService, Service, TransportHandler {
       role: "peer",
       targetNodeId: peer,
       forwarding: "none",
-      configurationIndex: this.#members.standing.latestIndex,
-      cloneNotice: this.#processes.confirmedPair(peer),
-      cloneAck: this.ownProcess.ackFor(peer),
-      recoveries: this.#history.records,
+      configurationIndex: this.#deps.members.standing.latestIndex,
+      cloneNotice: this.#deps.processes.confirmedPair(peer),
+      cloneAck: this.#deps.ownProcess.ackFor(peer),
+      recoveries: this.#deps.history.records,
     };
   }
 
   reply(hello: Hello): HelloReply {
-    const { etcdUrl, identity, logTimeMs, options } = this.#node;
-    const members = this.#members;
+    const { driver, directory: { identity }, members, options } = this.#deps;
+    const etcdUrl = this.#deps.etcdUrl();
     const verdict = checkHello(hello, {
       ...identity,
       machineKind: declarationOf(options).machineKind,
@@ -132,10 +117,10 @@ export class PeerService implements NodeService, Service, TransportHandler {
       ...this.#self,
       ...verdict,
       protocol: verdict.refusal === "none" ? commonProtocol(hello) : 0,
-      logTimeMs,
+      logTimeMs: driver()?.logTimeMs ?? 1,
       version: options.version ?? "",
       ...(etcdUrl === null ? {} : { etcdUrl }),
-      cloneAck: this.ownProcess.acknowledge(hello.cloneNotice),
+      cloneAck: this.#deps.ownProcess.acknowledge(hello.cloneNotice),
       removal: hello.clusterId === identity.clusterId ? members.removalOf(hello.nodeId) : undefined,
     };
   }
@@ -146,8 +131,9 @@ export class PeerService implements NodeService, Service, TransportHandler {
    * `stepPeerReached` in consensus/election.ts). So this method reports the connections that were
    * established before the core existed.
    */
-  onDriverStarted({ consensus, driver }: Running): void {
-    const { clock, transport } = this.#node;
+  start(driver: DriverLoop): void {
+    const { consensus } = driver;
+    const { clock, transport } = this.#deps;
     const { voters } = consensus.configuration;
     const others = voters.filter(({ id }) => id !== consensus.nodeId);
     if (others.length === 0 && voters.length === 1) {
@@ -161,24 +147,23 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   /** Takes the connections of peers, and any connection whose certificate must be rejected. */
-  take(connection: InboundConnection | ForeignConnection): boolean {
-    if (connection.hello === null) return false;
+  take(connection: InboundConnection): boolean {
     const { hello } = connection;
     const objection = this.#certificateObjection(connection);
     if (objection === null && hello.role === "client") {
-      this.#history.receiveRetirement(connection);
+      this.#deps.history.receiveRetirement(connection);
       return false;
     }
     const reply = objection === null ? this.reply(hello) : this.#deny(hello, objection);
-    if (objection === null) this.ownProcess.receive(hello);
+    if (objection === null) this.#deps.ownProcess.receive(hello);
     if (reply.refusal !== "none") {
-      this.#node.port.refuse(connection, reply);
+      this.#deps.port.refuse(connection, reply);
       if (hello.role === "peer" && reply.refusal === "wrongCluster") {
-        this.#bootstrapGuard.dialed(hello);
+        this.#deps.bootstrapGuard.dialed(hello);
       }
       return true;
     }
-    const check = this.#processes.check(hello);
+    const check = this.#deps.processes.check(hello);
     if (check === null) this.#admit(connection, reply);
     // The membership may change during the check, so evaluate the hello again.
     else this.#defer(connection, check, () => this.#admit(connection, this.reply(hello)));
@@ -189,19 +174,19 @@ export class PeerService implements NodeService, Service, TransportHandler {
   #admit(connection: InboundConnection, membersReply: HelloReply): void {
     const { hello } = connection;
     const reply = membersReply.refusal === "none"
-      ? { ...membersReply, ...this.#processes.admit(hello) }
+      ? { ...membersReply, ...this.#deps.processes.admit(hello) }
       : membersReply;
-    if (reply.refusal !== "none") return this.#node.port.refuse(connection, reply);
+    if (reply.refusal !== "none") return this.#deps.port.refuse(connection, reply);
     // Reply only after the peer's instance id is stored, because the peer relies on this node
     // remembering it after a crash.
-    const stored = this.#members.accepted(hello);
+    const stored = this.#deps.members.accepted(hello);
     if (stored === null) this.#accept(connection, reply);
     else this.#defer(connection, stored, () => this.#accept(connection, reply));
   }
 
   /** The certificate must belong to this cluster and, for a peer, match the node in the hello. */
   #certificateObjection({ hello, stream }: InboundConnection): string | null {
-    const { port: { certificate }, options } = this.#node;
+    const { port: { certificate }, options } = this.#deps;
     if (certificate === null) return null;
     const { nodeId: id, role } = hello;
     const shown = stream.certificate ?? null;
@@ -209,17 +194,18 @@ export class PeerService implements NodeService, Service, TransportHandler {
     const own = certificate.facts?.own;
     const foreign = own === undefined ? null : clusterProblem(own, shown);
     if (foreign !== null || role === "client") return foreign;
-    return dialerProblem(shown, { id, address: this.#members.addressOf(id) || hello.address });
+    return dialerProblem(shown, { id, address: this.#deps.members.addressOf(id) || hello.address });
   }
 
   #deny(hello: Hello, objection: string): HelloReply {
-    const reason = `Node ${this.#node.identity.nodeId} rejected the connection: ${objection}`;
+    const reason =
+      `Node ${this.#deps.directory.identity.nodeId} rejected the connection: ${objection}`;
     return { ...this.reply(hello), refusal: "wrongCertificate", reason, protocol: 0 };
   }
 
   /** This method and the following ones implement {@linkcode TransportHandler}. */
   message(from: NodeId, frame: PeerFrame): void {
-    const driver = this.#driver;
+    const driver = this.#deps.driver();
     if (frame.type === "stateHash") {
       driver?.stuckNodes.applied(from, frame.index);
       return driver?.stateComparison.receive(from, frame);
@@ -229,30 +215,30 @@ export class PeerService implements NodeService, Service, TransportHandler {
       return driver?.stateComparison.sendHashAfter(frame.index);
     }
     if (frame.type === "wallClock") return driver?.clusterClock.receive(from, frame);
-    if (frame.type === "rulesNotice") return this.onRulesNotice(frame);
+    if (frame.type === "rulesNotice") return this.#deps.onRulesNotice(frame);
     const message = verifiedMessage(frame);
     driver?.push({ type: "message", from, message });
   }
 
   /** Throws if this node must not use the peer. */
   connected(peer: NodeId, reply: HelloReply): void {
-    const driver = this.#driver;
-    const members = this.#members;
-    this.ownProcess.receive(reply);
+    const driver = this.#deps.driver();
+    const { members } = this.#deps;
+    this.#deps.ownProcess.receive(reply);
     this.#emptyAtMs.delete(peer);
     members.checkInstance(peer, reply.instanceId);
-    this.#processes.connected(reply);
+    this.#deps.processes.connected(reply);
     members.checkRelease(peer, reply);
     members.connected(peer);
-    this.code.checkPeer(peer, reply);
-    this.onReply(peer, reply);
-    this.#node.logger.info("Connected to a peer", {
+    this.#deps.codeWarnings.checkPeer(peer, reply);
+    this.#deps.onReply(peer, reply);
+    this.#deps.logger.info("Connected to a peer", {
       event: "connected",
       peer,
       address: reply.address,
     });
     // After bootstrap, the log determines the instance ids.
-    if (driver === null) this.#init.accepted(peer, reply.instanceId);
+    if (driver === null) this.#deps.init.accepted(peer, reply.instanceId);
     driver?.clusterClock.connected(peer);
     // Messages sent before this connection were dropped. Make the core resend them now.
     driver?.push({ type: "connectionLost", peer });
@@ -261,48 +247,50 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   lost(peer: NodeId): void {
-    this.#node.logger.warn("Lost the connection to a peer", { event: "disconnected", peer });
-    this.#driver?.push({ type: "connectionLost", peer });
-    this.#driver?.stateComparison.forget(peer);
-    this.#members.lost(peer);
-    this.#processes.lost(peer);
+    this.#deps.logger.warn("Lost the connection to a peer", { event: "disconnected", peer });
+    this.#deps.driver()?.push({ type: "connectionLost", peer });
+    this.#deps.driver()?.stateComparison.forget(peer);
+    this.#deps.members.lost(peer);
+    this.#deps.processes.lost(peer);
   }
 
   /** Records in the core's trace that an extra heartbeat overtook entries in flight. */
   sentAhead(peer: NodeId, message: AppendEntriesRequest): void {
-    this.#node.running?.consensus.heartbeatRepeated(peer, message);
+    this.#deps.driver()?.consensus.heartbeatRepeated(peer, message);
   }
 
   /** Called if no process listens at the address at which a peer is dialed. */
   gone(peer: NodeId): void {
     // A failure at an alternative address does not prove that the peer is down.
-    if (this.#members.addresses.isAtKnown(peer)) this.#driver?.push({ type: "peerGone", peer });
+    if (this.#deps.peerAddresses.isAtKnown(peer)) {
+      this.#deps.driver()?.push({ type: "peerGone", peer });
+    }
   }
 
   refused(peer: NodeId, reply: HelloReply): void {
-    this.ownProcess.receive(reply);
+    this.#deps.ownProcess.receive(reply);
     this.#noteEmpty(peer, reply);
-    this.onReply(peer, reply);
-    this.#members.refused(peer, reply);
+    this.#deps.onReply(peer, reply);
+    this.#deps.members.refused(peer, reply);
     // The reply comes from a shared port that serves only other clusters, so the peer is down.
     if (reply.refusal === "notReady" && reply.instanceId === "") this.gone(peer);
   }
 
   failed(peer: NodeId, error: Error): void {
-    this.#members.lost(peer);
-    this.#members.failed(peer, error);
+    this.#deps.members.lost(peer);
+    this.#deps.members.failed(peer, error);
     const reason = describeReceiveFailure(error);
     if (this.#failures.get(peer) === reason) return;
     this.#failures.set(peer, reason);
     // `notReady` is normal if nodes start at the same time, and the connection is retried.
     if (error instanceof HelloRefusedError && error.refusal === "notReady") {
-      this.#node.logger.info("Waiting for a peer to become ready", {
+      this.#deps.logger.info("Waiting for a peer to become ready", {
         event: "peer_not_ready",
         peer,
         reason,
       });
     } else {
-      this.#node.logger.warn("Connection to a peer failed", {
+      this.#deps.logger.warn("Connection to a peer failed", {
         event: "peer_connection_failed",
         peer,
         reason,
@@ -311,7 +299,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   get statusFields(): Partial<RaftStatus> {
-    const { clock, transport } = this.#node;
+    const { clock, transport } = this.#deps;
     const emptyMembers = [...this.#emptyAtMs]
       .filter(([id, atMs]) => clock.nowMs() - atMs < EMPTY_TTL_MS && !transport.isConnected(id))
       .map(([id]) => id);
@@ -320,20 +308,18 @@ export class PeerService implements NodeService, Service, TransportHandler {
 
   #noteEmpty(peer: NodeId, { refusal, clusterId, reasonCode }: HelloReply): void {
     // Another node may be using an old or alternative address.
-    if (!this.#members.addresses.isAtKnown(peer)) return;
+    if (!this.#deps.peerAddresses.isAtKnown(peer)) return;
     const isEmpty = refusal === "notReady" && clusterId === "" &&
       reasonCode !== "cluster_not_on_port";
-    if (isEmpty && this.#driver !== null) this.#emptyAtMs.set(peer, this.#node.clock.nowMs());
-    else this.#emptyAtMs.delete(peer);
-  }
-
-  get #driver(): DriverLoop | null {
-    return this.#node.running?.driver ?? null;
+    if (isEmpty && this.#deps.driver() !== null) {
+      this.#emptyAtMs.set(peer, this.#deps.clock.nowMs());
+    } else this.#emptyAtMs.delete(peer);
   }
 
   /** The fields that a hello and a hello reply have in common. */
   get #self() {
-    const { identity, address, options } = this.#node;
+    const { directory: { identity }, options } = this.#deps;
+    const address = this.#deps.ownAddress();
     const { clusterId, clusterName, nodeId, instanceId } = identity;
     const code = codeOf(options);
     return {
@@ -342,7 +328,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
       nodeId,
       instanceId,
       address,
-      process: this.ownProcess.current,
+      process: this.#deps.ownProcess.current,
       ...declarationOf(options),
       ...(code !== undefined && { code }),
     };
@@ -351,11 +337,11 @@ export class PeerService implements NodeService, Service, TransportHandler {
   #accept(connection: InboundConnection, reply: HelloReply): void {
     const { nodeId } = connection.hello;
     this.#failures.delete(nodeId);
-    this.#history.add(connection.hello.recoveries);
-    this.code.checkPeer(nodeId, connection.hello);
-    this.#node.port.accepted(nodeId);
-    if (connection.hello.role === "peer") this.#driver?.stateComparison.forget(nodeId);
-    this.#node.transport.accept(connection, reply);
+    this.#deps.history.add(connection.hello.recoveries);
+    this.#deps.codeWarnings.checkPeer(nodeId, connection.hello);
+    this.#deps.port.accepted(nodeId);
+    if (connection.hello.role === "peer") this.#deps.driver()?.stateComparison.forget(nodeId);
+    this.#deps.transport.accept(connection, reply);
   }
 
   #defer(connection: InboundConnection, ready: Promise<void>, proceed: () => void): void {
@@ -372,7 +358,6 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   stop(): void {
-    this.ownProcess.close();
-    this.#processes.close();
+    this.#deps.processes.close();
   }
 }

@@ -16,7 +16,7 @@ import { DeniedError } from "../../../base/errors.ts";
 import { TLS_RELOAD_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { CertificateReadings } from "../../../core/observability/node_readings.ts";
-import type { Clock, Runtime, TimerHandle, TlsFacts } from "../../../base/runtime/runtime.ts";
+import type { Clock, Runtime, TlsFacts } from "../../../base/runtime/runtime.ts";
 import {
   dateProblem,
   dayOf,
@@ -31,6 +31,7 @@ import { securedNetwork } from "../../../core/transport/secured_network.ts";
 import { type Address, ANY_ID, type NodeId } from "../../../base/types.ts";
 import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import { TaskScope } from "../task_scope.ts";
 
 export interface NodeCertificateOptions {
   readonly nodeId: NodeId;
@@ -49,8 +50,7 @@ export class NodeCertificate {
   readonly #credentials: Credentials;
   /** The advertised address. Empty until it is known. */
   #address: Address | "" = "";
-  #timer: TimerHandle | null = null;
-  #isClosed = false;
+  readonly #tasks: TaskScope;
   #opening: Promise<void> | null = null;
   /** The note about the last failed reload, or "". Each reason is logged only once. */
   #failure = "";
@@ -60,12 +60,16 @@ export class NodeCertificate {
     const { name, version, network, files, clock, random } = runtime;
     this.#options = options;
     this.#clock = clock;
+    this.#tasks = new TaskScope(clock);
     this.#credentials = new Credentials(options.tls, {
       holder: "node",
       clock,
       network,
       files,
-      check: (facts) => this.#check(facts),
+      check: (facts) => {
+        this.#checkHolder(facts);
+        this.#checkDates(facts);
+      },
       isReloadedByOwner: true,
       logger: options.logger,
     });
@@ -138,12 +142,11 @@ export class NodeCertificate {
   }
 
   get #problems(): string[] {
-    const refused = this.#failure === "" ? [] : [this.#failure];
+    const notes = this.#failure === "" ? [] : [this.#failure];
     const { facts } = this;
-    if (facts === null) return refused;
+    if (facts === null) return notes;
     const { own, authority, expiresAtMs } = facts;
     const holder = hostNamedBy(own) ?? this.#options.nodeId;
-    const notes = refused;
     const nowMs = this.#clock.wallMs();
     if (this.#isRevoked) {
       notes.push(`its certificate has been revoked: ${certificateRenewalFix(holder)}`);
@@ -184,8 +187,7 @@ export class NodeCertificate {
   }
 
   close(): void {
-    this.#isClosed = true;
-    if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
+    this.#tasks.close();
   }
 
   async #renew(): Promise<boolean> {
@@ -231,13 +233,9 @@ export class NodeCertificate {
   }
 
   #scheduleReload(): void {
-    if (this.#isClosed || "ca" in this.#options.tls) return;
-    this.#timer = this.#clock.setTimer(
-      () => {
-        this.#renew().catch(() => {}).finally(() => this.#scheduleReload());
-      },
-      TLS_RELOAD_MS,
-    );
+    if ("ca" in this.#options.tls) return;
+    const reload = () => this.#renew().catch(() => {}).finally(() => this.#scheduleReload());
+    this.#tasks.setTimer(reload, TLS_RELOAD_MS);
   }
 
   #expiryText(expiresAtMs: number): string {
@@ -251,11 +249,6 @@ export class NodeCertificate {
     const host = splitAddress(this.#address)?.host ?? "";
     const isNamed = "serverName" in this.#options.tls;
     return !isNamed && !["", "0.0.0.0", "::"].includes(host);
-  }
-
-  #check(facts: TlsFacts): void {
-    this.#checkHolder(facts);
-    this.#checkDates(facts);
   }
 
   #checkHolder({ own, isTrusted }: TlsFacts): void {

@@ -42,26 +42,19 @@ import { NodeCertificate } from "./node_certificate.ts";
 
 const LINGER_CHECK_MS = 5;
 
-/** A connection that does not start with a hello. The decoder holds all bytes received so far. */
-export interface ForeignConnection extends Omit<InboundConnection, "hello"> {
-  readonly hello: null;
-}
-
 /** A handler for one kind of incoming connection. */
 export interface Service {
   /**
    * To take a connection, the service must call `handOver` or close the stream, and return true.
    */
-  take(connection: InboundConnection | ForeignConnection): boolean;
-  /** Called when the node stops, after all pending requests have received a response. */
-  stop?(): void;
+  take(connection: InboundConnection): boolean;
 }
 
 /** Returns a service that passes every client connection to `serve`. */
 export function clientService(serve: (connection: InboundConnection) => void): Service {
   return {
     take: (connection) => {
-      if (connection.hello === null || connection.hello.role !== "client") return false;
+      if (connection.hello.role !== "client") return false;
       serve(connection);
       return true;
     },
@@ -127,6 +120,10 @@ export class Port {
   get acceptance(): Acceptance {
     if (this.certificate?.isValid === false) return "invalidCertificate";
     return this.connections.isFull(this.clients) ? "full" : "open";
+  }
+
+  addressLimitOf(stream: ByteStream): string | null {
+    return this.connections.addressLimitOf(stream, this.clients);
   }
 
   /** The service receives the connections that no earlier service takes. */
@@ -199,20 +196,12 @@ export class Port {
     }
   }
 
-  stopServices(): void {
-    for (const service of this.#services) service.stop?.();
-  }
-
   async close(): Promise<void> {
     this.connections.close();
     this.memory.stop();
     this.certificate?.close();
     await Promise.all([this.#listener?.close(), this.#ipv6?.close()]);
     for (const stream of this.connections.streams) stream.destroy();
-  }
-
-  take(connection: InboundConnection | ForeignConnection): boolean {
-    return this.#services.some((service) => service.take(connection));
   }
 
   /** Sends a rejection and closes the connection. */
@@ -244,7 +233,7 @@ export class Port {
     const { clock } = this.runtime;
     const decoder = new FrameDecoder();
     decoder.frameBytesMax = HELLO_FRAME_BYTES_MAX;
-    const chunks: Uint8Array[] = [];
+    let firstChunk: Uint8Array | null = null;
     let handler: ByteStreamHandler | null = null;
     const handOver = (next: ByteStreamHandler): void => void (handler = next);
     const isTaken = this.connections.began(stream);
@@ -256,15 +245,12 @@ export class Port {
     stream.start({
       data: (chunk) => {
         if (handler !== null) return handler.data(chunk);
-        chunks.push(chunk);
+        firstChunk ??= chunk;
         const hello = readHello(decoder, chunk);
         if (hello === null) return;
         clock.clearTimer(timer);
         if (!(hello instanceof Error)) return this.dispatch({ stream, hello, decoder, handOver });
-        const replay = new FrameDecoder();
-        for (const part of chunks) replay.push(part);
-        if (this.take({ stream, hello: null, decoder: replay, handOver })) return;
-        const notice = httpNoticeFor(chunks[0]!);
+        const notice = httpNoticeFor(firstChunk);
         if (notice !== null) {
           handOver({ data: () => {}, closed: () => {} });
           this.logOnce(
@@ -274,7 +260,7 @@ export class Port {
           stream.write(notice);
           return stream.close();
         }
-        const isTls = beginsWithTls(chunks[0]!);
+        const isTls = beginsWithTls(firstChunk);
         // Log TLS problems only once per host, because the remote side keeps retrying.
         if (isTls || hello instanceof RefusedByDialerError) this.logOnce(stream, hello.message);
         else this.#logClose(stream, describeReceiveFailure(hello));
@@ -299,7 +285,7 @@ export class Port {
     const { hello, stream } = connection;
     const rank = rankOf(hello, stream.certificate ? this.rankMaxOf(stream.certificate) : "peer");
     const reason = this.connections.admit(stream, rank, this.clients);
-    if (reason === null && this.take(connection)) return;
+    if (reason === null && this.#services.some((service) => service.take(connection))) return;
     const reply = this.replyTo(hello);
     if (reason === null) {
       this.refuse(connection, {

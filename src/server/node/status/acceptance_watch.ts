@@ -11,13 +11,12 @@
  * @module
  */
 import { RefusedError } from "../../../base/errors.ts";
-import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { allServers, votingServers } from "../../../core/consensus/witness_quorum.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { Acceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
-import type { NodeService } from "../node_service.ts";
-import type { Running, ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 /** A transfer blocks writes for up to one election timeout, so repeated failures are spaced out. */
 const RETRY_TIMEOUTS_MAX = 32;
@@ -27,31 +26,30 @@ const FULL_NOTE: Note = {
   message: "it rejects new clients, because it has reached its connection limit",
 };
 
-export class AcceptanceWatch implements NodeService {
-  readonly #node: ThisNode;
-  #timer: TimerHandle | null = null;
+type Deps =
+  & Dependencies<"clock" | "logger" | "options" | "timing" | "directory">
+  & Dependencies<"port" | "transport" | "timers" | "driver">;
+
+export class AcceptanceWatch {
+  readonly #deps: Deps;
   /** True if the certificate was already invalid at the previous check. */
   #wasInvalid = false;
   /** The number of consecutive failed transfers, and the earliest time for the next one. */
   #failedCount = 0;
   #retryAtMs = -Infinity;
 
-  constructor(node: ThisNode) {
-    this.#node = node;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
-  onDriverStarted(running: Running): void {
-    if (this.#node.port.certificate !== null) this.#check(running);
-  }
-
-  close(): void {
-    if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
+  start(driver: DriverLoop): void {
+    if (this.#deps.port.certificate !== null) this.#check(driver);
   }
 
   get notes(): Note[] {
     const message = this.#writeObstacle;
     return [
-      ...this.#node.port.acceptance === "full" ? [FULL_NOTE] : [],
+      ...this.#deps.port.acceptance === "full" ? [FULL_NOTE] : [],
       ...message === null ? [] : [{ code: "clients_blocked", message } as const],
     ];
   }
@@ -61,14 +59,14 @@ export class AcceptanceWatch implements NodeService {
    *
    * @throws {RefusedError} If no client could write to the requested target, or to any target.
    */
-  targetFor(running: Running, requested: NodeId | null): NodeId | null {
-    const { consensus } = running;
+  targetFor(driver: DriverLoop, requested: NodeId | null): NodeId | null {
+    const { consensus } = driver;
     if (!consensus.isLeader || requested === consensus.nodeId) return requested;
     const isInvalid = (id: NodeId): boolean => this.#acceptanceOf(id) === "invalidCertificate";
     if (requested === null) {
       const others = votingServers(consensus.configuration).map(({ id }) => id)
         .filter((id) => id !== consensus.nodeId);
-      if (others.length === 0 || !others.every(isInvalid)) return this.preferredTarget(running);
+      if (others.length === 0 || !others.every(isInvalid)) return this.preferredTarget(driver);
       throw new RefusedError("Cannot transfer leadership", [
         "no other voting server has a valid certificate, so none accepts connections",
       ], { fix: ["renew the certificates of the other servers"] });
@@ -80,20 +78,21 @@ export class AcceptanceWatch implements NodeService {
   }
 
   /** Avoids a server with an invalid certificate if possible. Null lets the consensus core choose. */
-  preferredTarget(running: Running): NodeId | null {
-    const needsChoice = running.consensus.configuration.voters
+  preferredTarget(driver: DriverLoop): NodeId | null {
+    const needsChoice = driver.consensus.configuration.voters
       .some(({ id }) => this.#acceptanceOf(id) === "invalidCertificate");
-    return needsChoice ? this.#successors(running)[0] ?? null : null;
+    return needsChoice ? this.#successors(driver)[0] ?? null : null;
   }
 
   /** Returns why a new client cannot write, or null. */
   get #writeObstacle(): string | null {
-    const { leader, running } = this.#node;
-    if (leader === null || running === null) return null;
+    const driver = this.#deps.driver();
+    const leader = driver?.leaderContact.leader;
+    if (!leader) return null;
     if (this.#acceptanceOf(leader.id) === "invalidCertificate") {
       return `new clients cannot write, because the certificate of leader ${leader.id} is not valid`;
     }
-    const servers = allServers(running.consensus.configuration);
+    const servers = allServers(driver.consensus.configuration);
     const isOpen = servers.some(({ id }) => this.#acceptanceOf(id) === "open");
     const isFull = !isOpen && this.#acceptanceOf(leader.id) === "full";
     return isFull ? "new clients cannot write, because no server accepts their connections" : null;
@@ -101,32 +100,32 @@ export class AcceptanceWatch implements NodeService {
 
   /** Null for a peer that is not connected. */
   #acceptanceOf(id: NodeId): Acceptance | null {
-    const { options, port, transport } = this.#node;
+    const { options, port, transport } = this.#deps;
     return id === options.nodeId ? port.acceptance : transport.acceptanceOf(id);
   }
 
   /** Polls, because a change of the wall clock can also invalidate a certificate. */
-  #check(running: Running): void {
-    const { clock, port, timing } = this.#node;
-    this.#timer = clock.setTimer(() => this.#check(running), timing.electionTimeoutMs / 2);
+  #check(driver: DriverLoop): void {
+    const { clock, port, timers, timing } = this.#deps;
+    timers.setTimer(() => this.#check(driver), timing.electionTimeoutMs / 2);
     const isInvalid = port.acceptance === "invalidCertificate";
     // Certificates often expire together, so wait one keepalive interval for the peers' reports.
     const isDue = isInvalid && this.#wasInvalid && clock.nowMs() >= this.#retryAtMs;
     this.#wasInvalid = isInvalid;
-    if (isDue && running.consensus.isLeader) void this.#transfer(running);
+    if (isDue && driver.consensus.isLeader) void this.#transfer(driver);
   }
 
-  async #transfer(running: Running): Promise<void> {
-    const { clock, identity, logger, timing } = this.#node;
-    const successors = this.#successors(running);
-    const isBusy = running.consensus.status().transferTarget !== null;
+  async #transfer(driver: DriverLoop): Promise<void> {
+    const { clock, directory: { identity }, logger, timing } = this.#deps;
+    const successors = this.#successors(driver);
+    const isBusy = driver.consensus.status().transferTarget !== null;
     if (successors.length === 0 || isBusy || identity.isWitness === true) return;
     const target = successors[this.#failedCount % successors.length]!;
     logger.warn("Transferring leadership, because this node's certificate is not valid", {
       event: "certificate_transfer",
       target,
     });
-    const isDone = await running.driver.transferLeadership(target).then(() => true, () => false);
+    const isDone = await driver.transferLeadership(target).then(() => true, () => false);
     this.#failedCount = isDone ? 0 : this.#failedCount + 1;
     const timeouts = Math.min(2 ** this.#failedCount, RETRY_TIMEOUTS_MAX);
     this.#retryAtMs = clock.nowMs() + timeouts * timing.electionTimeoutMs;
@@ -136,7 +135,8 @@ export class AcceptanceWatch implements NodeService {
    * Returns the caught-up servers that accept connections. Excludes those that would not campaign,
    * or would transfer leadership back.
    */
-  #successors({ consensus, driver }: Running): NodeId[] {
+  #successors(driver: DriverLoop): NodeId[] {
+    const { consensus } = driver;
     const unfit = [
       consensus.nodeId,
       ...consensus.status().withoutRoom,

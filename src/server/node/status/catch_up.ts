@@ -15,8 +15,8 @@
  */
 import { isVoter } from "../../../core/consensus/quorum.ts";
 import type { Initialization } from "../cluster/initialization.ts";
-import type { Running, ThisNode } from "../this_node.ts";
-import type { NodeService } from "../node_service.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 /** The state counts as current if it lags the leader by at most this many election timeouts. */
 const LAG_ELECTION_TIMEOUTS = 3;
@@ -24,22 +24,24 @@ const LAG_ELECTION_TIMEOUTS = 3;
 /** A restarted node waits this many election timeouts for a leader to report its lag. */
 const LEADER_WAIT_ELECTION_TIMEOUTS = 3;
 
-export class CatchUp implements NodeService {
-  readonly #node: ThisNode;
-  readonly #init: Pick<Initialization, "isJoining">;
+interface Deps extends Dependencies<"clock" | "timing" | "directory" | "driver"> {
+  readonly init: Pick<Initialization, "isJoining">;
+}
+
+export class CatchUp {
+  readonly #deps: Deps;
   #startedAtMs = 0;
   /** Never reset, so that a later partition or election does not make the node unready. */
   #hasCaughtUp = false;
   /** Never reset, so that a later apply backlog does not make the node unready. */
   #hasApplied = false;
 
-  constructor(node: ThisNode, init: Pick<Initialization, "isJoining">) {
-    this.#node = node;
-    this.#init = init;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
-  onCoreCreated(): void {
-    this.#startedAtMs = this.#node.clock.nowMs();
+  start(): void {
+    this.#startedAtMs = this.#deps.clock.nowMs();
   }
 
   /**
@@ -51,39 +53,41 @@ export class CatchUp implements NodeService {
   }
 
   #isReplaying(): boolean {
-    const { clock, running, timing } = this.#node;
-    if (this.#hasApplied || running === null) return false;
-    const { applyLag, leaderContact } = running.driver;
+    const { clock, timing } = this.#deps;
+    const driver = this.#deps.driver();
+    if (this.#hasApplied || driver === null) return false;
+    const { applyLag, leaderContact } = driver;
     if (applyLag?.isBehind !== true) {
       this.#hasApplied = Number.isFinite(leaderContact.ageMs);
       return false;
     }
-    if (running.driver.appliedIndex < running.consensus.commitIndex) return true;
+    if (driver.appliedIndex < driver.consensus.commitIndex) return true;
     // Without a leader, the node cannot learn how much of its log is committed.
     const leaderlessMs = Math.min(leaderContact.ageMs, clock.nowMs() - this.#startedAtMs);
     return leaderlessMs < LEADER_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
   }
 
   #lacksLog(): boolean {
-    const { identity, running } = this.#node;
+    const { identity } = this.#deps.directory;
+    const driver = this.#deps.driver();
     if (identity.isWitness === true || this.#hasCaughtUp) return false;
-    if (running === null) return this.#init.isJoining;
-    if (!running.consensus.membership.hasJoined) return true;
-    this.#hasCaughtUp = this.#isCurrent(running);
-    return !this.#hasCaughtUp && !this.#isReadyWithoutLeader(running);
+    if (driver === null) return this.#deps.init.isJoining;
+    if (!driver.consensus.membership.hasJoined) return true;
+    this.#hasCaughtUp = this.#isCurrent(driver);
+    return !this.#hasCaughtUp && !this.#isReadyWithoutLeader(driver);
   }
 
-  #isCurrent({ consensus, driver: { leaderContact } }: Running): boolean {
+  #isCurrent({ consensus, leaderContact }: DriverLoop): boolean {
     // The leader promotes a learner to voter only after it has caught up.
     if (isVoter(consensus.configuration, consensus.nodeId)) return true;
     const { ageMs, stateAgeMs } = leaderContact;
     // Use the lag at the time of the last contact, because the leader may have failed since then.
-    const lagMsMax = LAG_ELECTION_TIMEOUTS * this.#node.timing.electionTimeoutMs;
+    const lagMsMax = LAG_ELECTION_TIMEOUTS * this.#deps.timing.electionTimeoutMs;
     return Number.isFinite(stateAgeMs) && stateAgeMs - ageMs <= lagMsMax;
   }
 
-  #isReadyWithoutLeader({ driver: { leaderContact } }: Running): boolean {
-    const { clock, timing } = this.#node;
+  #isReadyWithoutLeader({ leaderContact }: DriverLoop): boolean {
+    const { clock, timing } = this.#deps;
     const waitMs = LEADER_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
     return !Number.isFinite(leaderContact.ageMs) && clock.nowMs() - this.#startedAtMs >= waitMs;
   }

@@ -6,9 +6,9 @@
 import { CLOCK_SKEW_MS_MAX } from "../../../base/limits.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import type { Running } from "../this_node.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
-export function clockNotes({ driver: { clusterClock }, gate }: Running, ownMs: number): Note[] {
+export function clockNotes({ clusterClock, gate }: DriverLoop, ownMs: number): Note[] {
   const { isSkewed } = clusterClock;
   const lastTimeMs = gate.stamping?.lastTimeMs ?? 0;
   if (!isSkewed && lastTimeMs === 0) return [];

@@ -3,26 +3,22 @@
  *
  * @module
  */
-import { MACHINE_VERSION_MIN, machineVersionOf } from "../../../base/types.ts";
+import { machineVersionOf } from "../../../base/types.ts";
 import { allMembers, isVoter } from "../../../core/consensus/quorum.ts";
-import type { Members } from "../cluster/members.ts";
-import type { NodeService } from "../node_service.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Journal } from "../../../core/observability/journal.ts";
+import type { Consensus } from "../../../core/consensus/consensus.ts";
 
-export class MembershipEvents implements NodeService {
-  readonly #node: ThisNode;
-  readonly #members: Members;
+export class MembershipEvents {
+  readonly #consensus: Consensus;
+  readonly #logger: Journal;
   /** True until the latest configuration is logged. */
   #isPending = true;
-  #loggedVersion = MACHINE_VERSION_MIN;
+  #loggedVersion: number;
 
-  constructor(node: ThisNode, members: Members) {
-    this.#node = node;
-    this.#members = members;
-  }
-
-  onCoreCreated(): void {
-    this.#loggedVersion = this.#members.inForce.machineVersion;
+  constructor(consensus: Consensus, logger: Journal) {
+    this.#consensus = consensus;
+    this.#logger = logger;
+    this.#loggedVersion = machineVersionOf(consensus.membership.latest.configuration);
   }
 
   configurationChanged(): void {
@@ -32,7 +28,7 @@ export class MembershipEvents implements NodeService {
 
   logIfCommitted(): void {
     if (!this.#isPending) return;
-    const { latest, committed } = this.#node.running!.consensus.membership;
+    const { latest, committed } = this.#consensus.membership;
     const { index, configuration } = latest;
     if (index !== committed?.index || configuration.votersOld.length > 0) return;
     this.#isPending = false;
@@ -42,7 +38,7 @@ export class MembershipEvents implements NodeService {
       const spare = configuration.spares?.includes(id) === true && { spare: true };
       return { id, address, voter: isVoter(configuration, id), ...kind, ...spare };
     });
-    this.#node.logger.note("members", "Cluster membership updated", {
+    this.#logger.note("members", "Cluster membership updated", {
       index,
       members,
       drained,
@@ -52,6 +48,6 @@ export class MembershipEvents implements NodeService {
     if (machineVersion <= this.#loggedVersion) return;
     this.#loggedVersion = machineVersion;
     const fields = { event: "machine_version", machineVersion, index };
-    this.#node.logger.info("State machine version upgraded", fields);
+    this.#logger.info("State machine version upgraded", fields);
   }
 }

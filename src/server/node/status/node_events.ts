@@ -173,24 +173,20 @@ export type ListenerOptions = boolean | {
   readonly signal?: AbortSignal;
 };
 
+type Deps = { readonly clock: Clock; readonly logger: Logger };
+
 export class NodeEmitter {
   #node: ObservedNode;
-  readonly #env: { readonly clock: Clock; readonly logger: Logger };
+  readonly #deps: Deps;
   readonly #emit: (event: Event) => void;
   /** The last key (see `views`) of each event name that has ever had a listener. */
   readonly #lastKeys = new Map<StateEventName, string | number>();
   readonly #due = new Set<StateEventName>();
   readonly #guards = new WeakMap<object, (event: Event) => void>();
-  /** The alarms that each listener has already received. */
-  readonly #seenAlarms = new WeakMap<object, Set<string>>();
 
-  constructor(
-    node: ObservedNode,
-    env: { readonly clock: Clock; readonly logger: Logger },
-    emit: (event: Event) => void,
-  ) {
+  constructor(node: ObservedNode, deps: Deps, emit: (event: Event) => void) {
     this.#node = node;
-    this.#env = env;
+    this.#deps = deps;
     this.#emit = emit;
   }
 
@@ -220,7 +216,7 @@ export class NodeEmitter {
   changed(name: StateEventName): void {
     if (!this.#lastKeys.has(name) || this.#due.has(name)) return;
     this.#due.add(name);
-    if (this.#due.size === 1) this.#env.clock.defer(() => this.#emitDue());
+    if (this.#due.size === 1) this.#deps.clock.defer(() => this.#emitDue());
   }
 
   /**
@@ -233,14 +229,19 @@ export class NodeEmitter {
     }
     let guard = this.#guards.get(listener);
     if (guard === undefined) {
+      const seenAlarms = new Set<string>();
       guard = async (event) => {
-        if (event instanceof AlarmEvent && !this.#isNewAlarm(listener, event.alarm)) return;
+        if (event instanceof AlarmEvent) {
+          const key = `${event.alarm.node} ${event.alarm.index}`;
+          if (seenAlarms.has(key)) return;
+          seenAlarms.add(key);
+        }
         try {
           const item = event as never;
           await (typeof listener === "function" ? listener(item) : listener.handleEvent(item));
         } catch (error) {
           const reason = error instanceof Error ? error.stack ?? error.message : String(error);
-          this.#env.logger.error("An event listener threw an error", {
+          this.#deps.logger.error("An event listener threw an error", {
             event: "listener_failed",
             type: event.type,
             reason,
@@ -253,13 +254,6 @@ export class NodeEmitter {
       this.#guards.set(guard, guard);
     }
     return guard;
-  }
-
-  #isNewAlarm(listener: object, { node, index }: Alarm): boolean {
-    const seen = this.#seenAlarms.get(listener) ?? new Set();
-    const isNew = !seen.has(`${node} ${index}`);
-    this.#seenAlarms.set(listener, seen.add(`${node} ${index}`));
-    return isNew;
   }
 
   #emitAlarms(): void {

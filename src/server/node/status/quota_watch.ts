@@ -11,20 +11,22 @@ import { quotaNote, quotaUse } from "../../../core/state_machine/state_machine_a
 import type { Fullness } from "../../../core/state_machine/key_value/key_value_settings.ts";
 import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 const STATES = ["", "The store is nearly full", "The store is full, and rejects writes"] as const;
 
+type Deps = Dependencies<"logger" | "afterApplied" | "driver">;
+
 export class QuotaWatch {
-  readonly #node: ThisNode;
+  readonly #deps: Deps;
   readonly #store: KeyValueStore;
   #reported: Fullness = 0;
 
-  constructor(node: ThisNode, store: KeyValueStore) {
-    this.#node = node;
+  constructor(deps: Deps, store: KeyValueStore) {
+    this.#deps = deps;
     this.#store = store;
-    node.afterApplied.add(this.#check);
-    store.quotaChanged = () => void node.afterApplied.add(this.#check);
+    deps.afterApplied.add(this.#check);
+    store.quotaChanged = () => void deps.afterApplied.add(this.#check);
   }
 
   get notes(): Note[] {
@@ -36,12 +38,12 @@ export class QuotaWatch {
 
   readonly #check = (): void => {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
-    if (quotaBytes === 0) this.#node.afterApplied.delete(this.#check);
+    if (quotaBytes === 0) this.#deps.afterApplied.delete(this.#check);
     const before = this.#reported;
     if (fullness === before) return;
     this.#reported = fullness;
-    if (!this.#node.running?.consensus.isLeader) return;
-    const { logger } = this.#node;
+    if (!this.#deps.driver()?.consensus.isLeader) return;
+    const { logger } = this.#deps;
     const fields = { event: "quota", reason: quotaUse(usedBytes, quotaBytes) };
     if (fullness > before) logger.warn(STATES[fullness], fields);
     else logger.info("Store usage has dropped relative to its quota", fields);

@@ -14,29 +14,41 @@ import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { noteFields } from "../../../core/wire/messages/status_notes.ts";
 import type { Initialization } from "../cluster/initialization.ts";
-import { codeOf } from "../cluster/code_warnings.ts";
+import { codeOf, type CodeWarnings } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
-import type { Running, ThisNode } from "../this_node.ts";
 import { clockNotes } from "./clock_notes.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
-export function runningStatus(
-  node: ThisNode,
-  running: Running,
-  { notes, warnings, watch }: {
-    readonly notes: readonly Note[];
-    readonly warnings: readonly string[];
-    readonly watch: WitnessWatch;
-  },
-): RaftStatus {
-  const { consensus, driver } = running;
-  const machine = machineStatus(node, running);
+/** A part of the node that contributes to its status. */
+export interface StatusSource {
+  readonly notes?: readonly Note[];
+  readonly statusFields?: Partial<RaftStatus>;
+}
+
+type Deps =
+  & Dependencies<"clock" | "options" | "directory" | "storage">
+  & Dependencies<"port" | "transport" | "driver" | "uptimeMs">
+  & {
+    readonly init: Initialization;
+    readonly sources: readonly StatusSource[];
+    readonly codeWarnings: CodeWarnings;
+    readonly witnessWatch: WitnessWatch;
+  };
+
+export function nodeStatus(deps: Deps): RaftStatus {
+  const driver = deps.driver();
+  if (driver === null) return formingStatus(deps);
+  const notes = deps.sources.flatMap(({ notes = [] }) => notes);
+  const warnings = deps.codeWarnings.notes;
+  const machine = machineStatus(deps, driver);
   const stuck = driver.stuckNodes.all;
-  const { log, snapshots } = node.storage;
-  const { logWriter, snapshotFaults } = driver;
+  const { log, snapshots } = deps.storage;
+  const { consensus, logWriter, snapshotFaults } = driver;
   const core = consensus.status();
-  const witness = watch.statusOf(core);
+  const witness = deps.witnessWatch.statusOf(core);
   const members = allMembers(core.configuration);
   // The log of a rejoining node may list its previous instance as a voter.
   const { hasJoined } = consensus.membership;
@@ -48,12 +60,12 @@ export function runningStatus(
     ...logWriter.notes,
     ...driver.witness?.notes ?? [],
     ...snapshotFaults.notes,
-    ...applyLagNotes(running),
-    ...clockNotes(running, node.clock.wallMs()),
-    ...certificateNotes(node),
+    ...applyLagNotes(driver),
+    ...clockNotes(driver, deps.clock.wallMs()),
+    ...deps.port.certificate?.notes ?? [],
   ];
   const status: RaftStatus = {
-    ...common(node),
+    ...common(deps),
     ...noteFields(allNotes),
     role: hasJoined ? roleName(core) : "learner",
     term: core.term,
@@ -64,7 +76,7 @@ export function runningStatus(
     firstIndex: log.firstIndex,
     lastIndex: core.lastIndex,
     logTimeMs: driver.logTimeMs,
-    leaderContactAgeMs: Math.floor(Math.min(driver.leaderContact.ageMs, node.uptimeMs)),
+    leaderContactAgeMs: Math.floor(Math.min(driver.leaderContact.ageMs, deps.uptimeMs())),
     configurationIndex: core.configurationIndex,
     snapshotIndex: snapshots.latest?.meta.lastIncludedIndex ?? 0,
     joint: core.configuration.votersOld.length > 0,
@@ -92,24 +104,24 @@ export function runningStatus(
       address: member.address,
       voter: isVoter(core.configuration, member.id) &&
         (hasJoined || member.id !== core.nodeId),
-      ...reach(node, member.id, core),
+      ...reach(deps, member.id, core),
     })),
   };
   // Report witness alarms as notes, because older clients interpret every alarm as divergence.
   const alarms = witness === null ? [] : viewWitness([status])?.alarms ?? [];
   const own = alarms.filter(({ node }) => node === core.nodeId)
     .map(({ name, message }): Note => ({ code: name, message }));
-  return own.length === 0 ? status : { ...status, ...noteFields([...own, ...allNotes]) };
+  if (own.length > 0) Object.assign(status, noteFields([...own, ...allNotes]));
+  return Object.assign(status, ...deps.sources.map(({ statusFields }) => statusFields));
 }
 
 /** Returns the status of a node that has not bootstrapped or joined its cluster yet. */
-export function formingStatus(
-  node: ThisNode,
-  { isJoining, members, notes }: Pick<Initialization, "isJoining" | "members" | "notes">,
-): RaftStatus {
+function formingStatus(deps: Deps): RaftStatus {
+  const { isJoining, members } = deps.init;
+  const note: Note = { code: "not_formed", message: deps.init.notFormed().message };
   return {
-    ...common(node),
-    ...noteFields([...notes, ...certificateNotes(node)]),
+    ...common(deps),
+    ...noteFields([note, ...deps.port.certificate?.notes ?? []]),
     role: isJoining ? "learner" : "follower",
     term: 0,
     leaderId: 0,
@@ -119,14 +131,15 @@ export function formingStatus(
     firstIndex: 1,
     lastIndex: 0,
     logTimeMs: 1,
-    leaderContactAgeMs: node.uptimeMs,
+    leaderContactAgeMs: deps.uptimeMs(),
     configurationIndex: 0,
     snapshotIndex: 0,
     joint: false,
     promotions: [],
     transferTarget: 0,
     alarms: [],
-    ...(node.identity.isWitness && { witness: { ...UNKNOWN_WITNESS, id: node.options.nodeId } }),
+    ...(deps.directory.identity.isWitness &&
+      { witness: { ...UNKNOWN_WITNESS, id: deps.options.nodeId } }),
     format: 0,
     formatWaits: [],
     drained: [],
@@ -134,13 +147,13 @@ export function formingStatus(
       id,
       address,
       voter: !isJoining,
-      ...reach(node, id, null),
+      ...reach(deps, id, null),
     })),
   };
 }
 
 /** A stuck node gets an alarm instead of this note. */
-function applyLagNotes({ driver }: Running): readonly Note[] {
+function applyLagNotes(driver: DriverLoop): readonly Note[] {
   const { appliedIndex, applyLag, stuckNodes } = driver;
   if (applyLag?.isBehind !== true || stuckNodes.isStuck) return [];
   const { dueIndex } = applyLag;
@@ -150,11 +163,9 @@ function applyLagNotes({ driver }: Running): readonly Note[] {
   return [{ code: "apply_behind", message }];
 }
 
-function certificateNotes({ port }: ThisNode): readonly Note[] {
-  return port.certificate?.notes ?? [];
-}
-
-function common({ identity, options, uptimeMs, clock, port }: ThisNode) {
+function common(deps: Deps) {
+  const { directory: { identity }, options, clock, port } = deps;
+  const uptimeMs = deps.uptimeMs();
   const { nodeId, clusterId, clusterName } = identity;
   const wallTimeMs = Math.floor(clock.wallMs());
   const code = codeOf(options);
@@ -171,7 +182,7 @@ function roleName(core: ConsensusStatus): RaftStatus["role"] {
 }
 
 function reach(
-  { options, transport }: ThisNode,
+  { options, transport }: Deps,
   id: NodeId,
   core: ConsensusStatus | null,
 ): Pick<StatusMember, "reachable" | "matchIndex" | "version"> {
@@ -186,9 +197,17 @@ function reach(
   };
 }
 
-export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
-  const { logWriter, proposals, snapshotTaker, snapshotFaults, stateComparison, leaderContact } =
-    driver;
+export function readRaft(driver: DriverLoop): RaftReadings {
+  const {
+    consensus,
+    gate,
+    logWriter,
+    proposals,
+    snapshotTaker,
+    snapshotFaults,
+    stateComparison,
+    leaderContact,
+  } = driver;
   const { stateAgeMs } = leaderContact;
   return {
     durableIndex: consensus.status().durableIndex,

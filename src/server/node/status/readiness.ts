@@ -11,15 +11,10 @@ import { checkEnum } from "../../../base/checks.ts";
  */
 export type Readiness = "listening" | "joined" | "leader";
 
-interface Waiter {
-  readonly readiness: Readiness;
-  readonly resolve: () => void;
-  readonly reject: (error: Error) => void;
-}
-
 export class ReadinessWaiters {
   readonly #isReady: (readiness: Readiness) => boolean;
-  readonly #waiting = new Map<object, Waiter>();
+  /** Each callback settles its promise if the stage is reached or the node has stopped. */
+  readonly #waiting = new Map<object, () => void>();
   /** The error with which the node stopped. */
   #failure: Error | null = null;
 
@@ -30,10 +25,14 @@ export class ReadinessWaiters {
   /** Rejects if the node has stopped. */
   async wait(readiness: Readiness, owner: object = {}): Promise<void> {
     checkEnum("readiness", readiness, ["listening", "joined", "leader"]);
-    if (this.#failure !== null) throw this.#failure;
-    if (this.#isReady(readiness)) return;
     await new Promise<void>((resolve, reject) => {
-      this.#waiting.set(owner, { readiness, resolve, reject });
+      const check = (): void => {
+        if (this.#failure !== null) reject(this.#failure);
+        else if (this.#isReady(readiness)) resolve();
+        else return void this.#waiting.set(owner, check);
+        this.forget(owner);
+      };
+      check();
     });
   }
 
@@ -44,16 +43,11 @@ export class ReadinessWaiters {
 
   fail(error: Error): void {
     this.#failure = error;
-    for (const { reject } of this.#waiting.values()) reject(error);
-    this.#waiting.clear();
+    this.check();
   }
 
   /** Call this after the node's state changes. */
   check(): void {
-    for (const [owner, { readiness, resolve }] of this.#waiting) {
-      if (!this.#isReady(readiness)) continue;
-      this.#waiting.delete(owner);
-      resolve();
-    }
+    for (const check of this.#waiting.values()) check();
   }
 }

@@ -13,7 +13,6 @@ import { RETIRE_NOTICE_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import type { Address, ClusterId, Index, NodeId } from "../../../base/types.ts";
 import type { BlackBox } from "../../../core/black_box/black_box.ts";
-import { callNode } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import { dialerProblem } from "../../../core/transport/node_identity.ts";
 import type { InboundConnection } from "../../../core/transport/transport.ts";
@@ -23,35 +22,27 @@ import {
   type RecoveryRecord,
   recoveryText,
 } from "../../../base/recovery_record.ts";
-import type { Members } from "../cluster/members.ts";
-import { askStatus } from "../cluster/new_start.ts";
-import type { NodeService } from "../node_service.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
+import { anyCluster, tryHandshake, tryStatus } from "../probe_node.ts";
+import type { IdentityWriter } from "../cluster/identity_writer.ts";
 
-interface HistoryParts {
-  readonly members: Pick<Members, "saveRecoveries">;
-  readonly blackBox: () => BlackBox | null;
-}
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "directory" | "storage">
+  & Dependencies<"driver" | "ownAddress">
+  & {
+    readonly identityWriter: IdentityWriter;
+    readonly blackBox: () => BlackBox | null;
+  };
 
-export class RecoveryHistory implements NodeService {
+export class RecoveryHistory {
   /** Oldest first. */
   records: readonly RecoveryRecord[];
-  readonly #node: ThisNode;
-  readonly #parts: HistoryParts;
+  readonly #deps: Deps;
   #isSaved = true;
 
-  constructor(node: ThisNode, parts: HistoryParts) {
-    this.#node = node;
-    this.#parts = parts;
-    this.records = node.identity.recoveries ?? [];
-  }
-
-  onListening(): void {
-    this.#report(this.records);
-  }
-
-  onDriverStarted(): void {
-    this.#save();
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    this.records = deps.directory.identity.recoveries ?? [];
   }
 
   add(records: readonly RecoveryRecord[] = []): void {
@@ -61,15 +52,15 @@ export class RecoveryHistory implements NodeService {
     if (added.length === 0) return;
     this.records = merged;
     this.#isSaved = false;
-    this.#report(added);
-    this.#save();
+    this.report(added);
+    this.save();
   }
 
   /** Records that a cluster with this name was retired just now. */
   addRetirement(
     retired: { readonly clusterId: ClusterId; readonly nodeId: NodeId; readonly index: Index },
   ): RecoveryRecord {
-    const timeMs = Math.floor(this.#node.clock.wallMs());
+    const timeMs = Math.floor(this.#deps.clock.wallMs());
     const record: RecoveryRecord = {
       ...retired,
       event: "retired",
@@ -83,7 +74,7 @@ export class RecoveryHistory implements NodeService {
 
   /** Accepts the notice of `retireOwn`. With TLS, it must come from a node and not from a client. */
   receiveRetirement({ hello, stream: { certificate } }: InboundConnection): void {
-    const { clusterId, clusterName } = this.#node.identity;
+    const { clusterId, clusterName } = this.#deps.directory.identity;
     const record = hello.recoveries?.[0];
     if (record?.event !== "retired" || record.clusterId !== hello.clusterId) return;
     if (hello.clusterName !== clusterName || hello.clusterId === clusterId) return;
@@ -96,25 +87,21 @@ export class RecoveryHistory implements NodeService {
    * `otherSides`. A member that misses the notice receives it from its peers later.
    */
   async retireOwn(otherSides: readonly Address[]): Promise<void> {
-    const node = this.#node;
-    const { clock, identity, storage: { log } } = node;
+    const { clock, directory: { identity }, ownAddress, runtime, storage: { log } } = this.#deps;
     const { clusterId, nodeId } = identity;
     const record = this.addRetirement({ clusterId, nodeId, index: log.lastIndex });
-    const hello = { ...helloOfClient(identity), address: node.address, recoveries: [record] };
+    const hello = { ...helloOfClient(identity), address: ownAddress(), recoveries: [record] };
     const ending = new AbortController();
     const { signal } = ending;
-    const limits = { signal, connectTimeoutMs: RETIRE_NOTICE_MS, timeoutMs: RETIRE_NOTICE_MS };
     const notified = new Set<Address>();
     const notify = async (address: Address): Promise<void> => {
       if (notified.has(address) || splitAddress(address) === null) return;
       notified.add(address);
       // The node rejects the handshake, because it names another cluster id.
-      await callNode(node.runtime, { address, hello, request: () => null, ...limits }).catch(
-        () => {},
-      );
+      await tryHandshake(runtime, { address, hello, signal, timeoutMs: RETIRE_NOTICE_MS });
     };
     const notifySide = async (address: Address): Promise<void> => {
-      const status = await askStatus(node, { address, signal });
+      const status = await tryStatus(runtime, anyCluster(identity, { address, signal }));
       if (status?.clusterName !== identity.clusterName || status.clusterId === clusterId) return;
       await Promise.all([address, ...status.members.map((one) => one.address)].map(notify));
     };
@@ -125,7 +112,8 @@ export class RecoveryHistory implements NodeService {
     ending.abort();
   }
 
-  #report(added: readonly RecoveryRecord[]): void {
+  /** Call this at startup, to report the stored records. */
+  report(added: readonly RecoveryRecord[] = this.records): void {
     for (const record of added) {
       const { event: name, nodeId: node, timeMs: wallMs, formerClusterId, ...rest } = record;
       const fields = {
@@ -134,15 +122,15 @@ export class RecoveryHistory implements NodeService {
         ...(formerClusterId && { formerClusterId }),
       };
       const message = recoveryText(record);
-      this.#node.logger.keep(recoveryKey(record), { name, message, fields, wallMs });
+      this.#deps.logger.keep(recoveryKey(record), { name, message, fields, wallMs });
     }
-    this.#parts.blackBox()?.setRecoveries(this.records);
+    this.#deps.blackBox()?.setRecoveries(this.records);
   }
 
-  /** Waits for the driver, because the bootstrap writes the identity file without a queue. */
-  #save(): void {
-    if (this.#isSaved || this.#node.running === null) return;
+  /** Does nothing before the driver starts, because a bootstrap bypasses the `IdentityWriter`. */
+  save(): void {
+    if (this.#isSaved || this.#deps.driver() === null) return;
     this.#isSaved = true;
-    this.#parts.members.saveRecoveries(this.records);
+    this.#deps.identityWriter.saveUnlessClosed({ recoveries: this.records });
   }
 }

@@ -5,29 +5,32 @@
  */
 import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import type { NodeUsage } from "../../../core/wire/messages/node_activity.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 /** The minimum time between two measurements of the free disk space. */
 const MEASURE_MS = 2_000;
 
+type Deps = Dependencies<"clock" | "directory" | "storage" | "driver">;
+
 export class UsageMeter {
-  readonly #node: ThisNode;
+  readonly #deps: Deps;
   readonly #store: KeyValueStore | null;
   #freeBytes: number | null = null;
   /** Infinity while a measurement is running, so that a stalled disk gets only one request. */
   #dueMs = -Infinity;
 
-  constructor(node: ThisNode, store: KeyValueStore | null) {
-    this.#node = node;
+  constructor(deps: Deps, store: KeyValueStore | null) {
+    this.#deps = deps;
     this.#store = store;
   }
 
   /** Does not wait for the disk. The free space is the result of the previous measurement. */
   read(): NodeUsage {
-    const { clock, identity, running, storage: { log, snapshots } } = this.#node;
+    const { clock, directory: { identity }, storage: { log, snapshots } } = this.#deps;
+    const driver = this.#deps.driver();
     if (clock.nowMs() >= this.#dueMs) void this.#measure();
     const store = identity.isWitness === true ? null : this.#store;
-    const timed = running?.driver.timedCommits;
+    const timed = driver?.timedCommits;
     return {
       dataBytes: (log.usage?.bytes ?? 0) + (snapshots.latest?.totalBytes ?? 0),
       freeBytes: this.#freeBytes,
@@ -42,7 +45,7 @@ export class UsageMeter {
   }
 
   async #measure(): Promise<void> {
-    const { clock, storage } = this.#node;
+    const { clock, storage } = this.#deps;
     this.#dueMs = Infinity;
     const freeBytes = await storage.snapshots.freeBytes().catch(() => null);
     // Some network file systems report more space than the wire format can represent.

@@ -17,11 +17,9 @@ import { votingServers } from "../../../core/consensus/witness_quorum.ts";
 import { namedNodes } from "../../../base/counted.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { PeerReadings } from "../../../core/observability/node_readings.ts";
-import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Index, NodeId } from "../../../base/types.ts";
 import { hasOneCopy, type WitnessStatus } from "../../../core/wire/messages/node_status.ts";
-import type { ThisNode } from "../this_node.ts";
-import type { NodeService } from "../node_service.ts";
+import type { Dependencies } from "../dependencies.ts";
 
 export const UNKNOWN_WITNESS: Omit<WitnessStatus, "id"> = {
   isCalled: false,
@@ -41,16 +39,14 @@ interface Sample {
   readonly wallMs: number;
 }
 
-interface WitnessWatchParts {
+type Deps = Dependencies<"clock" | "logger" | "timing" | "transport" | "timers" | "driver"> & {
   readonly status: () => RaftStatus;
-  readonly peers: () => readonly PeerReadings[];
-}
+  readonly peers: { readonly readings: readonly PeerReadings[] };
+};
 
-export class WitnessWatch implements NodeService {
-  readonly #node: ThisNode;
-  readonly #parts: WitnessWatchParts;
-  #timer: TimerHandle | null = null;
-  #isClosed = false;
+export class WitnessWatch {
+  readonly #deps: Deps;
+  #isScheduled = false;
   #last: Sample;
   /** A server that lacks this entry has been behind for at least one election timeout. */
   #dueIndex: Index = 0;
@@ -60,33 +56,29 @@ export class WitnessWatch implements NodeService {
   /** The conditions that have begun and not yet ended, so that each transition is logged once. */
   readonly #active = new Set<string>();
 
-  constructor(node: ThisNode, parts: WitnessWatchParts) {
-    this.#node = node;
-    this.#parts = parts;
-    this.#startedMs = Math.floor(node.clock.wallMs());
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    this.#startedMs = Math.floor(deps.clock.wallMs());
     this.#last = { index: 0, wallMs: this.#startedMs };
   }
 
   /** Starts the periodic check if there is a witness. Call this after each membership change. */
   follow(): void {
-    const { clock, running, timing } = this.#node;
-    if (this.#timer !== null || this.#isClosed) return;
-    if (running?.consensus.configuration.witness === undefined) return this.#active.clear();
-    this.#timer = clock.setTimer(() => {
-      this.#timer = null;
-      this.#check(running.consensus.status());
+    const { timers, timing } = this.#deps;
+    const driver = this.#deps.driver();
+    if (this.#isScheduled) return;
+    if (driver?.consensus.configuration.witness === undefined) return this.#active.clear();
+    this.#isScheduled = true;
+    timers.setTimer(() => {
+      this.#isScheduled = false;
+      this.#check(driver.consensus.status());
       this.follow();
     }, timing.electionTimeoutMs);
   }
 
-  close(): void {
-    this.#isClosed = true;
-    if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
-  }
-
   /** Returns null if the cluster has no witness. */
   statusOf(core: ConsensusStatus): WitnessStatus | null {
-    const own = this.#node.running?.driver.witness?.status;
+    const own = this.#deps.driver()?.witness?.status;
     if (own !== undefined) return { ...UNKNOWN_WITNESS, ...own, id: core.nodeId };
     const { configuration } = core;
     const { witness: id, voters, promotions, drained } = configuration;
@@ -94,13 +86,13 @@ export class WitnessWatch implements NodeService {
     const servers = votingServers(configuration).map(({ id }) => id);
     const isAlone = voters.length === 1 && servers[0] === core.nodeId &&
       promotions.length + drained.length > 0;
-    const trips = this.#parts.peers().find((peer) => peer.id === id)?.roundTrips;
+    const trips = this.#deps.peers.readings.find((peer) => peer.id === id)?.roundTrips;
     return {
       ...UNKNOWN_WITNESS,
       ...core.witness,
       id,
       roundTripMs: trips?.count ? Math.round(1000 * trips.totalSeconds / trips.count) : 0,
-      electionTimeoutMs: Math.round(this.#node.timing.electionTimeoutMs),
+      electionTimeoutMs: Math.round(this.#deps.timing.electionTimeoutMs),
       standsInFor: core.witness?.isCalled === true
         ? servers.filter((id) => id !== core.nodeId && !this.#has(core, id, this.#dueIndex))
         : [],
@@ -113,7 +105,7 @@ export class WitnessWatch implements NodeService {
 
   /** True if the server is connected and is known to have the log up to `index`. */
   #has({ followers }: ConsensusStatus, id: NodeId, index: Index): boolean {
-    return this.#node.transport.isConnected(id) &&
+    return this.#deps.transport.isConnected(id) &&
       followers.some((follower) => follower.id === id && follower.matchIndex >= index);
   }
 
@@ -124,12 +116,12 @@ export class WitnessWatch implements NodeService {
       .filter((id) => id !== nodeId && id !== configuration.witness);
     if (others.some((id) => id === leaderId || this.#has(core, id, index))) this.#copiedMs = wallMs;
     this.#dueIndex = index;
-    this.#last = { index: commitIndex, wallMs: Math.floor(this.#node.clock.wallMs()) };
-    this.#report(core, this.#parts.status());
+    this.#last = { index: commitIndex, wallMs: Math.floor(this.#deps.clock.wallMs()) };
+    this.#report(core, this.#deps.status());
   }
 
   #report(core: ConsensusStatus, status: RaftStatus): void {
-    const { logger } = this.#node;
+    const { logger } = this.#deps;
     const view = viewWitness([status]);
     if (view === null) return;
     const begins = (name: string, isTrue: boolean): boolean =>

@@ -9,11 +9,14 @@
  * @module
  */
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { Running, ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 const CHECK_MS = 1_000;
 
-export function watchDirectory({ clock, directory, stopped }: ThisNode, { driver }: Running): void {
+type Deps = Dependencies<"clock" | "directory"> & { readonly stopped: Promise<unknown> };
+
+export function watchDirectory({ clock, directory, stopped }: Deps, driver: DriverLoop): void {
   const watcher = directory.watchPlace((loss) => driver.directoryChanged(loss));
   let hasStopped = false;
   let timer: TimerHandle;

@@ -1,60 +1,87 @@
 /**
- * Gives a node's state machine an empty directory at startup, and closes the state machine at
- * shutdown.
+ * Creates a node's state machine, opens and restores it at startup, and closes it at shutdown.
  *
  * @module
  */
-import type { CommandGate } from "../../../core/state_machine/exactly_once/command_gate.ts";
+import { CommandGate } from "../../../core/state_machine/exactly_once/command_gate.ts";
 import {
   closeMachine,
   hasLifecycle,
   openMachine,
 } from "../../../core/state_machine/machine_lifecycle.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
-import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
+import type { Dependencies } from "../dependencies.ts";
+import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import { DEDUPLICATION_LIMITS } from "../../../core/state_machine/exactly_once/deduplication.ts";
+import { PersistentState } from "../../../core/driver/persistent/persistent_state.ts";
+import { isPersistent } from "../../../core/state_machine/persistent_state_machine.ts";
+import { acquireMachine } from "../../../core/state_machine/machine_reuse.ts";
+import { restoreState } from "../../../core/driver/apply/restore_state.ts";
+import { NOTHING_APPLIED } from "../../../core/driver/apply/apply_loop.ts";
+import type { AppliedPosition } from "../../../core/driver/inbox.ts";
+
+type Deps = Dependencies<"runtime" | "clock" | "logger" | "options" | "directory" | "storage">;
 
 /** The node must hold the lock on the data directory from `open` until `close` has finished. */
 export class NodeMachine {
-  readonly #machine: StateMachine;
-  readonly #gate: CommandGate;
-  readonly #directory: DataDirectory;
+  readonly stateMachine: StateMachine;
+  /** The state machine if it is the key-value store, otherwise null. */
+  readonly store: KeyValueStore | null;
+  readonly gate: CommandGate;
+  /** Undefined unless the state machine keeps its files across restarts. */
+  readonly persistent: PersistentState | undefined;
+  /** The position up to which `open` has restored the state. */
+  startPosition: AppliedPosition = NOTHING_APPLIED;
+  /** Lets another node use the state machine. */
+  release: () => void = () => {};
+  readonly #deps: Deps;
   #isOpen = false;
   #hasDirectory = false;
 
-  private constructor(machine: StateMachine, gate: CommandGate, directory: DataDirectory) {
-    this.#machine = machine;
-    this.#gate = gate;
-    this.#directory = directory;
-  }
-
-  /** Returns null if the state machine has neither `openState` nor `closeState`. */
-  static of(
-    { stateMachine, gate }: { readonly stateMachine: StateMachine; readonly gate: CommandGate },
-    directory: DataDirectory,
-  ): NodeMachine | null {
-    return hasLifecycle(stateMachine) ? new NodeMachine(stateMachine, gate, directory) : null;
+  constructor(deps: Deps) {
+    const { stateMachine, requestIdsMax: idsMax = DEDUPLICATION_LIMITS.idsMax } = deps.options;
+    const machine = stateMachine ?? Object.assign(new KeyValueStore(), { dropsState: true });
+    this.#deps = deps;
+    this.stateMachine = machine;
+    this.store = machine instanceof KeyValueStore ? machine : null;
+    this.gate = new CommandGate(machine, { limits: { ...DEDUPLICATION_LIMITS, idsMax } });
+    this.persistent = isPersistent(machine)
+      ? new PersistentState(machine, { ...deps, gate: this.gate })
+      : undefined;
   }
 
   async open(): Promise<void> {
-    if (this.#machine.openState !== undefined) {
-      const path = await this.#directory.resetMachineDirectory();
+    const { logger, runtime, storage } = this.#deps;
+    const { gate, persistent, stateMachine } = this;
+    const openState = hasLifecycle(stateMachine) ? () => this.#openState() : undefined;
+    const open = persistent?.open.bind(persistent) ?? openState;
+    this.release = await acquireMachine(stateMachine, open);
+    this.startPosition = await restoreState(runtime, storage, { gate, persistent, logger });
+  }
+
+  /** Gives the state machine an empty directory. */
+  async #openState(): Promise<void> {
+    if (this.stateMachine.openState !== undefined) {
+      const path = await this.#deps.directory.resetMachineDirectory();
       this.#hasDirectory = true;
-      openMachine(this.#machine, path);
+      openMachine(this.stateMachine, path);
     }
     this.#isOpen = true;
   }
 
   /** Returns the error from `closeState`, or null. */
   async close(): Promise<Error | null> {
+    if (this.persistent !== undefined) return await this.persistent.close();
+    if (!hasLifecycle(this.stateMachine)) return null;
     try {
-      await this.#gate.endCalls();
-      if (this.#isOpen) closeMachine(this.#machine);
+      await this.gate.endCalls();
+      if (this.#isOpen) closeMachine(this.stateMachine);
       return null;
     } catch (error) {
       return error as Error;
     } finally {
       // A failure is harmless, because the next start deletes the files.
-      if (this.#hasDirectory) await this.#directory.removeMachineDirectory().catch(() => {});
+      if (this.#hasDirectory) await this.#deps.directory.removeMachineDirectory().catch(() => {});
     }
   }
 }

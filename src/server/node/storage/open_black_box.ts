@@ -8,20 +8,22 @@ import { BlackBox, type BlackBoxOptions } from "../../../core/black_box/black_bo
 import { readSavedFile } from "../../../core/black_box/box_file.ts";
 import { BLACK_BOX_BYTES_DEFAULT } from "../../../base/limits.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
-import type { ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
+
+type Deps = Dependencies<"clock" | "logger" | "options" | "directory">;
 
 /** Returns null if recording is disabled. */
-export async function openBlackBox(node: ThisNode): Promise<BlackBox | null> {
-  const { blackBoxBytes: bytesMax = BLACK_BOX_BYTES_DEFAULT, savesBlackBox } = node.options;
+export async function openBlackBox(deps: Deps): Promise<BlackBox | null> {
+  const { blackBoxBytes: bytesMax = BLACK_BOX_BYTES_DEFAULT, savesBlackBox } = deps.options;
   if (bytesMax === 0) return null;
-  const saved = savesBlackBox === true ? await openFile(node, bytesMax) : {};
-  const box = new BlackBox({ clock: node.clock, bytesMax, ...saved });
-  node.logger.listener = (name, fields) => box.event(name, fields);
+  const saved = savesBlackBox === true ? await openFile(deps, bytesMax) : {};
+  const box = new BlackBox({ clock: deps.clock, bytesMax, ...saved });
+  deps.logger.listener = (name, fields) => box.event(name, fields);
   return box;
 }
 
 async function openFile(
-  { directory, logger }: ThisNode,
+  { directory, logger }: Deps,
   bytesMax: number,
 ): Promise<Pick<BlackBoxOptions, "saved">> {
   let file: File | null = null;

@@ -14,12 +14,17 @@ import {
   listQuarantined,
   type Quarantined,
 } from "../../../core/storage/repair/quarantine.ts";
-import type { Running, ThisNode } from "../this_node.ts";
+import type { Dependencies } from "../dependencies.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 const CHECK_INTERVAL_MS = 500;
 
-export async function cleanQuarantine(node: ThisNode): Promise<void> {
-  const { clock, directory, logger, runtime, stopping: signal, timing } = node;
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage">
+  & Dependencies<"signal" | "driver">;
+
+export async function cleanQuarantine(deps: Deps): Promise<void> {
+  const { clock, directory, logger, runtime, signal, timing } = deps;
   // Files are quarantined only while the node is not running, so no new ones can appear.
   let hasMore = true;
   let lastFailure = "";
@@ -28,10 +33,10 @@ export async function cleanQuarantine(node: ThisNode): Promise<void> {
     try {
       folders ??= await listQuarantined(runtime, directory.path);
       hasMore = folders.length > 0;
-      const { running, leader } = node;
-      const isLed = running !== null && leader !== null &&
-        running.driver.leaderContact.ageMs < timing.electionTimeoutMs;
-      if (hasMore && isLed && await deleteOne(node, running, folders)) folders = null;
+      const driver = deps.driver();
+      const isLed = driver !== null && driver.leaderContact.leader !== null &&
+        driver.leaderContact.ageMs < timing.electionTimeoutMs;
+      if (hasMore && isLed && await deleteOne(deps, driver, folders)) folders = null;
     } catch (error) {
       const reason = (error as Error).message;
       if (reason !== lastFailure && !signal.aborted) {
@@ -49,18 +54,24 @@ export async function cleanQuarantine(node: ThisNode): Promise<void> {
 
 /** Empties one folder if space is low, preferring redundant data. Returns true if it did. */
 async function deleteOne(
-  node: ThisNode,
-  { driver }: Running,
+  deps: Deps,
+  driver: DriverLoop,
   folders: readonly Quarantined[],
 ): Promise<boolean> {
-  const { identity, logger, options, runtime: { files }, storage: { log, snapshots } } = node;
+  const {
+    directory: { identity },
+    logger,
+    options,
+    runtime: { files },
+    storage: { log, snapshots },
+  } = deps;
   const { segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   const isRedundant = ({ clusterId, hasDiverged }: Quarantined): boolean =>
     !hasDiverged && (clusterId === null || clusterId === identity.clusterId);
   const redundant = folders.find(isRedundant);
   const { path, bytes, clusterId } = redundant ?? folders[0]!;
-  const freeBytes = await files.freeBytes(node.directory.path) ?? Infinity;
-  if (node.stopping.aborted || driver.logWriter.isDirectoryGone) return false;
+  const freeBytes = await files.freeBytes(deps.directory.path) ?? Infinity;
+  if (deps.signal.aborted || driver.logWriter.isDirectoryGone) return false;
   const snapshotBytes = snapshots.latest?.totalBytes ?? 0;
   const isCatchUpFailing = driver.snapshotFaults.readings.notReceived;
   const isBlocked = driver.logWriter.isFull || freeBytes < snapshotBytes + segmentBytes ||

@@ -22,8 +22,8 @@ import type { Logger } from "../../../core/observability/logger.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { Members } from "../cluster/members.ts";
 import type { RaftTiming } from "../options/derived_options.ts";
+import type { IdentityWriter } from "../cluster/identity_writer.ts";
 
 export function promiseMsOf({ leaseReads, electionTimeoutMs }: RaftTiming): number {
   return !leaseReads ? 0 : Math.min(PROMISE_MS_MAX, Math.floor(electionTimeoutMs));
@@ -60,17 +60,20 @@ export function owedMsOf(
 
 /** Stores this run's promise duration after all promises of earlier runs have expired. */
 export function savePromiseLater(
-  { clock, identity, members, stopped, ...timing }: RaftTiming & {
+  { clock, identity, identityWriter, stopped, ...timing }: RaftTiming & {
     readonly clock: Clock;
     readonly identity: Pick<DataDirectory["identity"], "promiseMs">;
-    readonly members: Pick<Members, "savePromise">;
+    readonly identityWriter: Pick<IdentityWriter, "saveUnlessClosed">;
     readonly stopped: Promise<unknown>;
   },
 ): void {
   const promiseMs = promiseMsOf(timing);
   if (identity.promiseMs === promiseMs) return;
   const startupPromiseMs = owedMsOf(identity, timing);
-  const timer = clock.setTimer(() => members.savePromise(promiseMs), startupPromiseMs);
+  const timer = clock.setTimer(
+    () => identityWriter.saveUnlessClosed({ promiseMs }),
+    startupPromiseMs,
+  );
   void stopped.then(() => clock.clearTimer(timer));
 }
 

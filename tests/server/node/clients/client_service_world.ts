@@ -294,7 +294,7 @@ export class ServiceWorld {
     const warn = (_event: string, message: string) => void this.warnings.push(message);
     this.memory = new MemoryLimit(this.node.clock, new LimitReports(this.node.clock, silentLogger));
     const { memory } = this;
-    this.service = new ClientService(this.node, { node: this.backend, memory, warn });
+    this.service = new ClientService(this.node, { node: this.backend, port: { memory }, warn });
   }
 
   /** Starts a node. Pass `world` to put several nodes on one network. */

@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, it } from "node:test";
 import { Formation } from "../../../../src/server/node/cluster/formation.ts";
-import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { encodeConfiguration } from "../../../../src/core/wire/messages/storage_codec.ts";
 
@@ -21,10 +20,12 @@ describe("Formation with agreed initial members", () => {
     const all = [{ holdFormat: true }, { formatMax: FORMAT_MAX + 1 }, { stateMachine }];
     for (const [at, { id: nodeId, instanceId }] of members.entries()) {
       const node = {
-        identity: { nodeId, instanceId, members, isAgreed: true, formatVersion: 1 },
+        directory: { identity: { nodeId, instanceId, members, isAgreed: true, formatVersion: 1 } },
         options: all[at],
       };
-      const [first] = new Formation(node as unknown as ThisNode, members).contents().configurations;
+      const [first] =
+        new Formation(node as unknown as ConstructorParameters<typeof Formation>[0], members)
+          .contents().configurations;
       const bytes = encodeConfiguration(first!.configuration);
       assert.equal(first!.configuration.format, 8);
       assert.equal(

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { SPACE_RETRY_MS } from "../../../../src/base/limits.ts";
 import { IdentityWriter } from "../../../../src/server/node/cluster/identity_writer.ts";
-import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import { NoSpaceError } from "../../../../src/core/storage/storage_errors.ts";
@@ -26,35 +25,38 @@ class Fixture {
       this.directory.identity = identity;
     },
   };
-  readonly writer = new IdentityWriter({
-    directory: this.directory,
-    clock: this.clock,
-    logger: silentLogger,
-    owner: { fail: (error: Error) => void this.failures.push(error) },
-  } as unknown as ThisNode);
+  readonly writer = new IdentityWriter(
+    {
+      directory: this.directory,
+      clock: this.clock,
+      logger: silentLogger,
+      fail: (error: Error) => void this.failures.push(error),
+    } as unknown as ConstructorParameters<typeof IdentityWriter>[0],
+  );
 }
 
 describe("IdentityWriter", () => {
   it("waits for free space and keeps the changes in order", async () => {
     const fixture = new Fixture();
-    void fixture.writer.save((before) => ({ ...before, clusterName: "first" }));
-    void fixture.writer.save((before) => ({
-      ...before,
-      clusterName: `${before.clusterName}, second`,
-    }));
+    void fixture.writer.save({ clusterName: "first", joinIndex: 77 });
+    void fixture.writer.save({ clusterName: "second" });
     await fixture.clock.settle();
     await fixture.clock.pass(3 * SPACE_RETRY_MS);
     assert.equal(fixture.directory.identity.clusterName, "writer");
     assert.ok(fixture.tries >= 3, `tried ${fixture.tries} times`);
     fixture.error = null;
     await fixture.clock.pass(SPACE_RETRY_MS);
-    assert.equal(fixture.directory.identity.clusterName, "first, second");
+    assert.deepEqual(fixture.directory.identity, {
+      ...WRITTEN,
+      clusterName: "second",
+      joinIndex: 77,
+    });
     assert.deepEqual([fixture.failures, fixture.clock.waiting], [[], 0]);
   });
 
   it("stops with the node and leaves no timer running", async () => {
     const fixture = new Fixture();
-    fixture.writer.save((before) => before).catch(() => {});
+    fixture.writer.save({}).catch(() => {});
     await fixture.clock.settle();
     assert.equal(fixture.clock.waiting, 1);
     await fixture.writer.settled();
@@ -64,7 +66,7 @@ describe("IdentityWriter", () => {
   it("does not retry errors other than a full disk", async () => {
     const fixture = new Fixture();
     fixture.error = new FileError("EIO", "identity", "It is broken");
-    fixture.writer.save((before) => before).catch(() => {});
+    fixture.writer.save({}).catch(() => {});
     await fixture.clock.settle();
     await fixture.clock.pass(3 * SPACE_RETRY_MS);
     assert.deepEqual([fixture.tries, fixture.failures], [1, [fixture.error]]);

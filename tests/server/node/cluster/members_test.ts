@@ -2,13 +2,15 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MembershipView } from "../../../../src/core/consensus/consensus.ts";
 import { Members } from "../../../../src/server/node/cluster/members.ts";
-import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { Hello, HelloReply } from "../../../../src/core/wire/messages/hello.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { configurationOf } from "../../../../src/tools/simulator/cores/log.ts";
 import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
+import { IdentityWriter } from "../../../../src/server/node/cluster/identity_writer.ts";
+import { PeerAddresses } from "../../../../src/server/node/cluster/peer_addresses.ts";
+import { SupersededCluster } from "../../../../src/server/node/cluster/superseded_cluster.ts";
 
 const JOINING: Identity = {
   ...SAMPLE_IDENTITY,
@@ -17,30 +19,43 @@ const JOINING: Identity = {
   born: false,
 };
 
+interface NodeState {
+  driver: object | null;
+}
+
 /** Creates Members for a stub of node 4. `changes` overrides fields of the stub. */
-function membersOf(changes: object): { readonly members: Members; readonly node: ThisNode } {
+function membersOf(changes: object): { readonly members: Members; readonly node: NodeState } {
   const directory = { identity: JOINING };
-  const node = {
+  const state: NodeState = { driver: null };
+  const deps = {
     options: { nodeId: 4 },
     storage: { log: { sync: (done: (error: null) => void) => done(null) } },
     directory,
-    identity: JOINING,
     clock: new DriverClock(),
     logger: silentLogger,
     timing: { electionTimeoutMs: 300 },
-    address: "node-4:7238",
-    leader: null,
-    running: null,
+    ownAddress: () => "node-4:7238",
+    driver: () => state.driver,
     transport: { setPeers: () => {}, isConnected: () => false },
-    owner: { membersChanged: () => {}, fail: (error: Error) => assert.fail(error) },
+    onChanged: () => {},
+    changed: () => members.follow(),
+    fail: (error: Error) => assert.fail(error),
     ...changes,
-  } as unknown as ThisNode;
-  return { members: new Members(node), node };
+  };
+  const members: Members = new Members(
+    {
+      ...deps,
+      identityWriter: new IdentityWriter(deps as never),
+      peerAddresses: new PeerAddresses(deps as never),
+      superseded: new SupersededCluster(deps as never),
+    } as never,
+  );
+  return { members, node: state };
 }
 
 /** Marks the node as running with the given membership. */
-function run(node: ThisNode, membership: MembershipView): void {
-  node.running = { consensus: { membership, peers: [] } } as unknown as ThisNode["running"];
+function run(node: NodeState, membership: MembershipView): void {
+  node.driver = { consensus: { membership, peers: [] } };
 }
 
 describe("members", () => {
@@ -124,7 +139,7 @@ describe("members", () => {
 
   it("a bootstrapping node stops as soon as a peer rejects its data directory (wrongInstance)", async () => {
     const error = await new Promise<Error>((fail) => {
-      const { members } = membersOf({ owner: { fail } });
+      const { members } = membersOf({ fail });
       const reply = { refusal: "wrongInstance", reason: "forgotten", address: "" };
       members.refused(2, reply as HelloReply);
     });

@@ -9,9 +9,7 @@ import { describe, it } from "node:test";
 import { Raft } from "../../../../mod.ts";
 import type { Consensus } from "../../../../src/core/consensus/consensus.ts";
 import { ChangeInProgressError, NotLeaderError } from "../../../../src/base/errors.ts";
-import type { Members } from "../../../../src/server/node/cluster/members.ts";
-import { checkAdvertised, OwnAddress } from "../../../../src/server/node/cluster/own_address.ts";
-import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+import { OwnAddress } from "../../../../src/server/node/cluster/own_address.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { NetworkError } from "../../../../src/base/runtime/runtime.ts";
 import type { Configuration, Member } from "../../../../src/base/types.ts";
@@ -57,14 +55,15 @@ class Fixture {
       clock: this.clock,
       // Dials never complete, so the addresses of other members do not change.
       runtime: { clock: this.clock, network: { connect: () => new Promise(() => {}) } },
-      identity: SAMPLE_IDENTITY,
-      running: { consensus, driver },
-      address: "n1:1",
+      directory: { identity: SAMPLE_IDENTITY },
+      driver: () => ({ ...driver, consensus }),
+      ownAddress: () => "n1:1",
+      members: {},
+      peerAddresses: { elsewhere: [] },
       timing: { heartbeatMs: RETRY_MS },
       logger: { info: (text: string) => void this.lines.push(text) },
     };
-    const members = { addresses: { elsewhere: [] } };
-    this.own = new OwnAddress(node as unknown as ThisNode, members as unknown as Members);
+    this.own = new OwnAddress(node as unknown as ConstructorParameters<typeof OwnAddress>[0]);
   }
 
   async #change(request: unknown): Promise<void> {
@@ -143,12 +142,13 @@ describe("checkAdvertised", () => {
           clock: new DriverClock(),
           network: { connect: () => Promise.reject(new NetworkError("ECONNREFUSED", "refused")) },
         },
-        identity: SAMPLE_IDENTITY,
-        address: "n1:1",
+        directory: { identity: SAMPLE_IDENTITY },
+        ownAddress: () => "n1:1",
+        signal: new AbortController().signal,
         port: { address: listens },
         logger: { warn: (text: string) => void warnings.push(text) },
       };
-      await checkAdvertised({ ...node, stopping: new AbortController().signal } as never);
+      await new OwnAddress(node as never).checkAdvertised();
     };
     // The ports are equal, so the node does not probe.
     await check("0.0.0.0:1");

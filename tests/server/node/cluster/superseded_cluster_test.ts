@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf } from "../../../../src/base/errors.ts";
 import { SupersededCluster } from "../../../../src/server/node/cluster/superseded_cluster.ts";
-import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import { type Configuration, configurationOf } from "../../../../src/base/types.ts";
 import type { HelloReply } from "../../../../src/core/wire/messages/hello.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
@@ -30,14 +29,14 @@ const VOTERS: Configuration = configurationOf(
 
 function setUp(hasLeader: () => boolean) {
   const clock = new DriverClock();
-  const former = new SupersededCluster({
-    clock,
-    identity: { nodeId: 3, clusterId: "old", clusterName: "raft" } as Identity,
-    get leader() {
-      return hasLeader() ? { id: 1, address: "n1:7238" } : null;
-    },
-    timing: { electionTimeoutMs: TIMEOUT_MS / 3 },
-  } as unknown as ThisNode);
+  const former = new SupersededCluster(
+    {
+      clock,
+      directory: { identity: { nodeId: 3, clusterId: "old", clusterName: "raft" } as Identity },
+      driver: () => ({ leaderContact: { leader: hasLeader() ? { id: 1 } : null, ageMs: 0 } }),
+      timing: { electionTimeoutMs: TIMEOUT_MS / 3 },
+    } as unknown as ConstructorParameters<typeof SupersededCluster>[0],
+  );
   const report = (peer = 1, reply = REPLY) => former.rejected(peer, reply, VOTERS);
   return { clock, former, tell: report };
 }

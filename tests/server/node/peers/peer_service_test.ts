@@ -2,11 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
-import type { Initialization } from "../../../../src/server/node/cluster/initialization.ts";
-import type { Members } from "../../../../src/server/node/cluster/members.ts";
 import { PeerService } from "../../../../src/server/node/peers/peer_service.ts";
 import { clientService, Port } from "../../../../src/server/node/port/port.ts";
-import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import type { LogFields, Logger } from "../../../../src/core/observability/logger.ts";
 import type { SimulatedRuntime } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { HelloRefusedError } from "../../../../src/core/transport/peer_connection.ts";
@@ -22,6 +19,11 @@ import {
   TransportWorld,
 } from "../../../core/transport/transport_world.ts";
 import { RecoveryHistory } from "../../../../src/server/node/status/recovery_history.ts";
+import { OwnProcess } from "../../../../src/server/node/peers/own_process.ts";
+import { PeerProcesses } from "../../../../src/server/node/peers/peer_processes.ts";
+import { BootstrapGuard } from "../../../../src/server/node/cluster/bootstrap_guard.ts";
+import { CodeWarnings } from "../../../../src/server/node/cluster/code_warnings.ts";
+import { TcpTransport } from "../../../../src/core/transport/tcp_transport.ts";
 
 const FAILED = "Connection to a peer failed";
 
@@ -31,7 +33,7 @@ class PortWorld extends TransportWorld {
   /** The levels at which a failed connection to a peer was logged. */
   readonly failures: string[] = [];
   readonly port: Port;
-  readonly #node: ThisNode;
+  readonly #transport: TcpTransport;
   readonly #peers: PeerService;
   readonly #dialer: SimulatedRuntime;
 
@@ -55,15 +57,17 @@ class PortWorld extends TransportWorld {
       logger,
     });
     const node = {
-      identity: { ...SAMPLE_IDENTITY, clusterId, clusterName, instanceId: instanceOf(1) },
+      directory: {
+        identity: { ...SAMPLE_IDENTITY, clusterId, clusterName, instanceId: instanceOf(1) },
+      },
       options: { nodeId: 1, version: "1.2.3" },
-      address: `node-1:${PORT}`,
-      logTimeMs: 1,
-      uptimeMs: 0,
+      ownAddress: () => `node-1:${PORT}`,
+      etcdUrl: () => null,
+      uptimeMs: () => 0,
       port: this.port,
       runtime: this.port.runtime,
       logger,
-      running: null,
+      driver: () => null,
       timing: { electionTimeoutMs: 1_000 },
     };
     const members = {
@@ -75,10 +79,24 @@ class PortWorld extends TransportWorld {
       accepted: () => null,
       lost: () => {},
       failed: () => {},
-    } as unknown as Members;
-    this.#node = node as unknown as ThisNode;
-    const history = new RecoveryHistory(this.#node, { members, blackBox: () => null });
-    this.#peers = new PeerService(this.#node, members, { init: {} as Initialization, history });
+    };
+    const transport = this.#transport = new TcpTransport({
+      runtime: node.runtime,
+      nodeId: 1,
+      livenessMs: 3_000,
+      get handler(): PeerService {
+        return peers;
+      },
+    });
+    const deps = { ...node, members, transport };
+    const peers: PeerService = this.#peers = new PeerService({
+      ...deps,
+      history: new RecoveryHistory(deps as never),
+      codeWarnings: new CodeWarnings(deps as never),
+      ownProcess: new OwnProcess(deps as never),
+      processes: new PeerProcesses(deps as never),
+      bootstrapGuard: new BootstrapGuard(deps as never),
+    } as never);
     this.port.offer(this.#peers);
     this.#dialer = this.boot(2);
   }
@@ -93,7 +111,7 @@ class PortWorld extends TransportWorld {
   }
 
   close(): Promise<void> {
-    this.#node.transport.close();
+    this.#transport.close();
     return this.port.close();
   }
 

@@ -68,7 +68,6 @@ class PortWorld extends TransportWorld {
     });
     this.port.offer({
       take: (connection) => {
-        if (connection.hello === null) return false;
         const later = { bytes: connection.decoder.takeRest().length, isClosed: false };
         this.later.push(later);
         this.accepted.push(connection);

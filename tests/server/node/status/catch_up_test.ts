@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CatchUp } from "../../../../src/server/node/status/catch_up.ts";
-import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 
 /** A voter with 100 committed entries, none of them applied, and no contact with a leader. */
 function restartedVoter() {
@@ -10,7 +9,7 @@ function restartedVoter() {
   const driver = {
     appliedIndex: 0,
     applyLag: { isBehind: true },
-    contact: { ageMs: Infinity, stateAgeMs: Infinity },
+    leaderContact: { ageMs: Infinity, stateAgeMs: Infinity },
   };
   const consensus = {
     nodeId: 1,
@@ -19,13 +18,14 @@ function restartedVoter() {
     configuration: { voters: [{ id: 1 }, { id: 2 }, { id: 3 }], votersOld: [] },
   };
   const node = {
-    identity: {},
+    directory: { identity: {} },
     clock: { nowMs: () => time.nowMs },
     timing: { electionTimeoutMs: 1_000 },
-    running: { driver, consensus },
+    driver: () => ({ ...driver, consensus }),
+    init: { isJoining: false },
   };
-  const catchUp = new CatchUp(node as unknown as ThisNode, { isJoining: false });
-  catchUp.onCoreCreated();
+  const catchUp = new CatchUp(node as unknown as ConstructorParameters<typeof CatchUp>[0]);
+  catchUp.start();
   return { catchUp, driver, time };
 }
 
@@ -47,7 +47,7 @@ describe("CatchUp", () => {
 
   it("stays ready if load makes it fall behind later", () => {
     const { catchUp, driver } = restartedVoter();
-    driver.contact.ageMs = 0;
+    driver.leaderContact.ageMs = 0;
     driver.applyLag.isBehind = false;
     assert.equal(catchUp.lacksData, false);
     driver.applyLag.isBehind = true;

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { QuotaWatch } from "../../../../src/server/node/status/quota_watch.ts";
-import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import type { KvCommand } from "../../../../src/core/wire/messages/kv_messages.ts";
@@ -14,11 +13,14 @@ function leader() {
   const logged: string[] = [];
   const log = (text: string) => void logged.push(text);
   const afterApplied = new Set<() => void>();
-  const running = { consensus: { isLeader: true } };
+  const driver = () => ({ consensus: { isLeader: true } });
   const store = new KeyValueStore();
   store.useFormat(4);
-  const node = { afterApplied, running, logger: { warn: log, info: log } };
-  const room = new QuotaWatch(node as unknown as ThisNode, store);
+  const node = { afterApplied, driver, logger: { warn: log, info: log } };
+  const room = new QuotaWatch(
+    node as unknown as ConstructorParameters<typeof QuotaWatch>[0],
+    store,
+  );
   let index = 0;
   const apply = (command: KvCommand) => {
     store.apply(encodeKvCommand(command), { index: ++index, term: 1, logTimeMs: 1 });

@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { RaftStatus } from "../../../../src/core/driver/requests/requests.ts";
 import { UNKNOWN_WITNESS, WitnessWatch } from "../../../../src/server/node/status/witness_watch.ts";
-import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
 import { memberOf, statusOf } from "../../../tools/cli/fake_status.ts";
 
@@ -25,14 +23,16 @@ function watching(): (seen: Seen) => string[] {
   let unreachable: NodeId[] = [];
   const core = { configuration, commitIndex: 0, followers: [{ id: 2, matchIndex: 0 }] };
   const node = {
-    clock: { wallMs: () => 0, setTimer: (next: () => void) => check = next },
+    clock: { wallMs: () => 0 },
+    timers: { setTimer: (next: () => void) => check = next },
     timing: { electionTimeoutMs: 1_000 },
     logger: { info: log, warn: log, error: log },
-    running: { consensus: { configuration, status: () => core } },
+    driver: () => ({ consensus: { configuration, status: () => core } }),
+    status: () => status,
+    peers: { readings: [] },
     transport: { isConnected: (id: NodeId) => !unreachable.includes(id) },
   };
-  const parts = { status: () => status as RaftStatus, peers: () => [] };
-  new WitnessWatch(node as unknown as ThisNode, parts).follow();
+  new WitnessWatch(node as unknown as ConstructorParameters<typeof WitnessWatch>[0]).follow();
   return ({ promotions = [], standsInFor, members = [1, 2, 3], voters = members, down = [] }) => {
     unreachable = down;
     status = statusOf({

@@ -91,7 +91,7 @@ describe("a node's promise not to vote during a leader lease", () => {
         ...timing(leaseReads),
         clock,
         identity: { promiseMs: before },
-        members: { savePromise: (promiseMs) => void noted.push(promiseMs) },
+        identityWriter: { saveUnlessClosed: ({ promiseMs }) => void noted.push(promiseMs!) },
         stopped: stops ? Promise.resolve() : new Promise(() => {}),
       });
       await clock.pass(startupPromiseMs - 1);

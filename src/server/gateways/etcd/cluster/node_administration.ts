@@ -9,9 +9,10 @@ import type { NodeReadings } from "../../../../core/observability/node_readings.
 import type { NodeId } from "../../../../base/types.ts";
 import type { ClientAuthorizer } from "../../../node/clients/access_control.ts";
 import type { AuditLog } from "../../../node/clients/audit_log.ts";
-import type { AdministeredNode } from "../../../node/gateway.ts";
-import type { ThisNode } from "../../../node/this_node.ts";
+import type { ServingNode } from "../../../node/gateway.ts";
 import { etcdError } from "../etcd_error.ts";
+
+type Host = Pick<ServingNode, "driver" | "etcdUrlOf" | "port" | "requests">;
 
 interface ClientAccess {
   /** Null if the client may do everything. */
@@ -21,23 +22,21 @@ interface ClientAccess {
 
 /** Each client connection has its own instance, which checks that client's permissions. */
 export class NodeAdministration {
-  readonly #node: ThisNode;
-  readonly #requests: AdministeredNode;
+  readonly #node: Host;
   readonly #access: ClientAccess;
 
-  constructor(node: ThisNode, requests: AdministeredNode, access: ClientAccess) {
+  constructor(node: Host, access: ClientAccess) {
     this.#node = node;
-    this.#requests = requests;
     this.#access = access;
   }
 
   readings(): NodeReadings {
-    return this.#requests.readings();
+    return this.#node.requests.readings();
   }
 
   /** A leader knows this for all members, and a follower only for itself. */
   get fullDiskIds(): readonly NodeId[] {
-    return this.#node.running?.consensus.status().withoutRoom ?? [];
+    return this.#node.driver()?.consensus.status().withoutRoom ?? [];
   }
 
   get scheme(): string {
@@ -46,8 +45,7 @@ export class NodeAdministration {
 
   /** Returns null if the member does not serve the etcd API, or has not reported its URL yet. */
   etcdUrlOf(member: NodeId): string | null {
-    if (member === this.#node.options.nodeId) return this.#node.etcdUrl;
-    return this.#node.transport.peerReply(member)?.etcdUrl ?? null;
+    return this.#node.etcdUrlOf(member);
   }
 
   /**
@@ -58,9 +56,9 @@ export class NodeAdministration {
     const { authorizer, audit } = this.#access;
     const denied = authorizer?.errorOf("transferLeadership") ?? null;
     if (denied !== null) throw denied;
-    const { leader, options: { nodeId } } = this.#node;
-    if (leader?.id !== nodeId) throw etcdError("notLeader");
-    const transfer = this.#requests.transferLeadership(target);
+    const { driver, requests: { nodeId } } = this.#node;
+    if (driver()?.leaderContact.leader?.id !== nodeId) throw etcdError("notLeader");
+    const transfer = this.#node.requests.transferLeadership(target);
     await audit.record("transfer_leadership", transfer, { target }).catch((error) => {
       const isBadTarget = error instanceof RefusedError || error instanceof InvalidRequestError;
       throw isBadTarget ? etcdError("badTransferee") : error;

@@ -7,31 +7,29 @@ import { TYPED_FORMAT } from "../../base/types.ts";
 import type { BlackBox } from "../../core/black_box/black_box.ts";
 import { Consensus } from "../../core/consensus/consensus.ts";
 import type { ConsensusOptions } from "../../core/consensus/state.ts";
-import type { PersistentState } from "../../core/driver/persistent/persistent_state.ts";
 import { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { DriverNode } from "../../core/driver/driver_options.ts";
-import type { AppliedPosition } from "../../core/driver/inbox.ts";
-import type { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
 import type { Initialization } from "./cluster/initialization.ts";
 import { declarationOf, heartbeatsPerAnswerOf } from "./options/derived_options.ts";
 import { owedMsOf, promiseMsOf, wasAlwaysAlone } from "./storage/remembered_promises.ts";
-import type { Running, ThisNode } from "./this_node.ts";
+import type { Dependencies } from "./dependencies.ts";
+import type { NodeMachine } from "./storage/node_machine.ts";
 
-interface RunningParts {
-  readonly init: Initialization;
-  readonly gate: CommandGate;
-  readonly persistent: PersistentState | undefined;
-  readonly blackBox: BlackBox | null;
-  readonly appliedPosition: AppliedPosition;
-  readonly callbacks: DriverNode;
-}
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage">
+  & Dependencies<"port" | "transport">
+  & {
+    readonly init: Initialization;
+    readonly machine: NodeMachine;
+    readonly blackBox: BlackBox | null;
+    readonly callbacks: DriverNode;
+  };
 
 /** The caller starts the driver. */
-export function createRunning(
-  node: ThisNode,
-  { init, gate, persistent, blackBox, appliedPosition, callbacks }: RunningParts,
-): Running {
-  const { clock, identity, logger, options, runtime, storage, timing, transport } = node;
+export function createDriver(deps: Deps): DriverLoop {
+  const { clock, directory: { identity }, logger, options, runtime, storage, timing } = deps;
+  const { init, blackBox, callbacks, transport } = deps;
+  const { gate, persistent, startPosition: appliedPosition } = deps.machine;
   const { nodeId, version = "" } = options;
   const { clusterId, instanceId } = identity;
   const { heartbeatMs, electionTimeoutMs } = timing;
@@ -57,7 +55,7 @@ export function createRunning(
   };
   const owner = { nodeId, clusterId, instanceId, version, heartbeatMs, electionTimeoutMs };
   const consensus = blackBox?.createCore(coreOptions, owner) ?? new Consensus(coreOptions);
-  const driver = new DriverLoop({
+  return new DriverLoop({
     // The driver takes the settings and stores that it needs from these three objects.
     ...options,
     ...timing,
@@ -65,18 +63,17 @@ export function createRunning(
     clock,
     random: runtime.random,
     logger,
-    limitReports: node.port.limitReports,
+    limitReports: deps.port.limitReports,
     consensus,
     transport,
     startupPromiseMs,
     gate,
     persistent,
     clusterId,
-    usesTls: node.port.certificate !== null,
+    usesTls: deps.port.certificate !== null,
     lastTimestampMs: contents.lastTimestampMs,
     appliedPosition,
     deviatesSince: identity.deviatesSince,
     node: callbacks,
   });
-  return { consensus, driver, gate };
 }
