@@ -33,7 +33,7 @@ const mutations: readonly Mutation[] = [
     name: "joiner_asks_as_another",
     fault: "a node that crashed before it stored its id retries the join with a new instance id",
     file: "src/server/autopilot/startup_loop.ts",
-    find: "const stored = find && await readBootstrap(runtime, dataPath);",
+    find: "const stored = discovery && await readBootstrap(runtime, dataPath);",
     replace: "const read = await readBootstrap(runtime, dataPath);\n" +
       "    const stored = read?.knownClusterId\n" +
       "      ? { ...read, instanceId: randomHexId(runtime.random) }\n      : read;",

@@ -40,7 +40,7 @@ import { provision, provisionNamed } from "./provision.ts";
 import type {
   AutopilotOptions,
   BackupOptions,
-  FindOptions,
+  DiscoverySettings,
   NodeOverrides,
 } from "./autopilot_options.ts";
 import { DiscoveryLoop } from "./discovery_loop.ts";
@@ -66,13 +66,13 @@ class Autopilot {
   }
 
   async run(): Promise<void> {
-    const { runtime, dataPath, tls, find, canSelfRepair, signal } = this.#options;
+    const { runtime, dataPath, tls, discovery, canSelfRepair, signal } = this.#options;
     // The node checks this too, but a repair or a restore would run first.
     if (tls === undefined) await checkPlaintextAllowed(runtime.files, dataPath);
     while (!signal.aborted) {
       try {
-        if (find === null) return await this.#runNamed();
-        if (await this.#step(find) === "stopped") return;
+        if (discovery === null) return await this.#runNamed();
+        if (await this.#step(discovery) === "stopped") return;
       } catch (error) {
         const repair = canSelfRepair && !signal.aborted
           ? await selfRepair(this.#options, error)
@@ -91,7 +91,7 @@ class Autopilot {
   }
 
   /** Initializes the directory, runs its node, or quarantines the data of a removed member. */
-  async #step(find: FindOptions): Promise<"stopped" | "again"> {
+  async #step(discovery: DiscoverySettings): Promise<"stopped" | "again"> {
     const { runtime, dataPath } = this.#options;
     if (await runtime.files.size(identityPath(dataPath)) === null) {
       await provision(this.#options);
@@ -102,7 +102,7 @@ class Autopilot {
     // bootstrapped by mistake. Start the node instead, which rejects such a directory.
     const isOwn = identity.clusterName === this.#options.clusterName && !identity.earlierCluster;
     if (identity.isRemovedByOperator && isOwn) throw removedError({ identity, path: dataPath });
-    const ending = identity.removed && isOwn || await this.#serve(identity, find);
+    const ending = identity.removed && isOwn || await this.#serve(identity, discovery);
     if (ending === false) return "stopped";
     if (ending !== true) return await this.#follow(ending.restoredId);
     const { nodeId, clusterId, deviatesSince } = await readIdentity(runtime, dataPath);
@@ -145,15 +145,16 @@ class Autopilot {
    */
   async #serve(
     identity: Identity,
-    find: FindOptions,
+    discovery: DiscoverySettings,
   ): Promise<boolean | { readonly restoredId: ClusterId }> {
-    const { voters, replaceAfterMs } = find;
+    const { voters, replaceAfterMs } = discovery;
     const { nodeId, members } = identity;
     const stored = members.find(({ id }) => id === nodeId)?.address || null;
-    const address = await this.#awaitAddress(find, stored);
+    const address = await this.#awaitAddress(discovery, stored);
     if (address === null) return false;
-    const loop = new DiscoveryLoop(this.#options, { find, identity, address });
-    const follower = identity.isWitness && new RestoreFollower(this.#options, { find, identity });
+    const loop = new DiscoveryLoop(this.#options, { discovery, identity, address });
+    const follower = identity.isWitness &&
+      new RestoreFollower(this.#options, { discovery, identity });
     try {
       await this.#runNode({
         nodeId,
@@ -194,17 +195,20 @@ class Autopilot {
   }
 
   /** Returns null if the autopilot stops first. */
-  async #awaitAddress({ discovery }: FindOptions, stored: Address | null): Promise<Address | null> {
+  async #awaitAddress(
+    { resolver }: DiscoverySettings,
+    stored: Address | null,
+  ): Promise<Address | null> {
     const { runtime: { clock }, signal } = this.#options;
     let waiting: WaitReporter | null = null;
     for (; !signal.aborted; await pause(JOINER_PROBE_MS, { clock, signal })) {
-      const address = await discovery.ownAddress(stored);
+      const address = await resolver.ownAddress(stored);
       if (address !== null) return address;
       waiting ??= new WaitReporter(
         this.#options,
         "Waiting for discovery to return this node's address",
       );
-      waiting.report(`${discovery.source} does not resolve to this machine yet`);
+      waiting.report(`${resolver.source} does not resolve to this machine yet`);
     }
     return null;
   }
@@ -270,7 +274,7 @@ class Autopilot {
     }
     if (identity.renumberTo === 0) return;
     if (!isDrill) await this.#claimRevision(identity, backups);
-    if (backups.wantsLatest) this.#reportRestore(identity, backups);
+    if (backups.restoreLatest) this.#reportRestore(identity, backups);
   }
 
   /** Records the first revision of a restored or recovered cluster at the backup destination. */

@@ -48,8 +48,8 @@ export interface WaitDetails {
 }
 
 /** The settings of a node that uses discovery (`--find`) and has no configured id. */
-export interface FindOptions {
-  readonly discovery: Discovery;
+export interface DiscoverySettings {
+  readonly resolver: Discovery;
   /** The number of initial members needed to bootstrap a cluster. */
   readonly expect: number;
   readonly voters: number;
@@ -69,7 +69,7 @@ export interface AutopilotOptions
   /** The formats and state machine versions that this binary supports. Sent in handshakes. */
   readonly program: Pick<Hello, "formatMax" | "holdsFormat"> & MachineFields;
   /** Null if the node's id and cluster formation are configured explicitly. */
-  readonly find: FindOptions | null;
+  readonly discovery: DiscoverySettings | null;
   /** Required if `backups` is set and the node does not use discovery. */
   readonly named?: NamedStart | undefined;
   readonly backups?: BackupOptions | undefined;

@@ -15,7 +15,7 @@ import { DISCOVERY_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Address, Index, NodeId, Removal } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
-import type { AutopilotOptions, FindOptions, PilotedNode } from "./autopilot_options.ts";
+import type { AutopilotOptions, DiscoverySettings, PilotedNode } from "./autopilot_options.ts";
 import type { Discovery } from "./discovery.ts";
 import { AdminClient } from "./admin_client.ts";
 
@@ -42,7 +42,7 @@ export class DiscoveryLoop {
   /** True if a peer has reported a committed configuration from which this node was removed. */
   isRemoved = false;
   readonly #options: AutopilotOptions;
-  readonly #discovery: Discovery;
+  readonly #resolver: Discovery;
   readonly #identity: Identity;
   readonly #admin: AdminClient;
   /** The index of a configuration that is known to include this node, or 0. */
@@ -58,14 +58,14 @@ export class DiscoveryLoop {
 
   constructor(
     options: AutopilotOptions,
-    { find: { discovery, replaceAfterMs }, identity, address }: {
-      readonly find: FindOptions;
+    { discovery: { resolver, replaceAfterMs }, identity, address }: {
+      readonly discovery: DiscoverySettings;
       readonly identity: Identity;
       readonly address: Address;
     },
   ) {
     this.#options = options;
-    this.#discovery = discovery;
+    this.#resolver = resolver;
     this.#identity = identity;
     // An initial member belongs to the first configuration, at index 1.
     this.#memberIndex = identity.joinIndex || (identity.isAgreed ? 1 : 0);
@@ -91,7 +91,7 @@ export class DiscoveryLoop {
   /** Requests the cause of this node's removal from the other nodes. */
   async requestRemoval(): Promise<Removal | undefined> {
     const { nodeId, members } = this.#identity;
-    const found = await this.#discovery.addresses().catch((): Address[] => []);
+    const found = await this.#resolver.addresses().catch((): Address[] => []);
     const known = [...this.members.values(), ...members.map(({ address }) => address)];
     return await this.#admin.removalOf(nodeId, [...found, ...known]);
   }
@@ -119,7 +119,7 @@ export class DiscoveryLoop {
     // Without a leader, probe the reachable members too. They may have been removed together with
     // this node.
     const skipped = status.leaderId !== 0 ? reached.map(({ address }) => address) : [];
-    const found = await this.#discovery.addresses().catch((): Address[] => []);
+    const found = await this.#resolver.addresses().catch((): Address[] => []);
     const asked = found.filter((one) => one !== this.#admin.address && !skipped.includes(one));
     const outcomes = await this.#admin.probe(asked);
     this.members.clear();

@@ -16,10 +16,10 @@ import { namedNodes } from "../../base/counted.ts";
 import type { Address, Member } from "../../base/types.ts";
 import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import type { StatusMember } from "../../core/wire/messages/node_status.ts";
-import type { FindOptions } from "./autopilot_options.ts";
+import type { DiscoverySettings } from "./autopilot_options.ts";
 import type { ProbeOutcome } from "./admin_client.ts";
 
-export interface LostIdFacts extends Pick<FindOptions, "joinsAs" | "replaceAfterMs"> {
+export interface LostIdFacts extends Pick<DiscoverySettings, "joinsAs" | "replaceAfterMs"> {
   /** This node's address, or null if it is unknown. */
   readonly address: Address | null;
   readonly leader: StatusResponse;

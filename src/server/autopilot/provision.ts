@@ -40,7 +40,7 @@ export async function provision(options: AutopilotOptions): Promise<void> {
   await withOutcome(options, null, async (outcome) => {
     if (outcome.action === "enroll") return await create(options, outcome);
     if (outcome.action === "join") {
-      throw new Error('Unexpected startup action "join" for a node that uses discovery');
+      throw new Error('Unexpected startup action "join" for a node that uses resolver');
     }
     const { founders: members, instanceId, restores, firstFormat } = outcome.own;
     const { id: nodeId } = members.find((member) => member.instanceId === instanceId)!;
@@ -121,11 +121,11 @@ async function withOutcome<Result>(
   forming: Identity | null,
   act: (outcome: StartupOutcome) => Promise<Result>,
 ): Promise<Result | null> {
-  const { runtime: { files }, dataPath: path, find, backups } = options;
+  const { runtime: { files }, dataPath: path, discovery, backups } = options;
   await files.makeDirectory(path);
   const names = await files.readDirectory(path);
   // Skip the directory check after an interrupted automatic restore, which will run again.
-  const mayRedo = find === null ? backups?.wantsLatest : names.includes(BOOTSTRAP_FILE);
+  const mayRedo = discovery === null ? backups?.restoreLatest : names.includes(BOOTSTRAP_FILE);
   if (!mayRedo || !await hasAutomaticRestoreMark(files, path)) await inspectDirectory(files, path);
   const lock = await takeLock(files, path);
   const loop = new StartupLoop(options, forming?.clusterId ?? null);
@@ -160,9 +160,9 @@ async function create(
   options: AutopilotOptions,
   { nodeId, first }: { readonly nodeId: NodeId; readonly first: Partial<Identity> },
 ): Promise<void> {
-  const { runtime, dataPath: path, clusterName, segmentBytes, find } = options;
+  const { runtime, dataPath: path, clusterName, segmentBytes, discovery } = options;
   await abandonRestore(options);
-  const isWitness = find?.joinsAs === "addWitness";
+  const isWitness = discovery?.joinsAs === "addWitness";
   const segments = segmentBytes === undefined ? {} : { segmentBytes };
   const made = { path, nodeId, clusterName, isWitness, first, ...segments };
   await (await openDataDirectory(runtime, made)).close();

@@ -17,7 +17,7 @@ import type { StatusResponse } from "../../core/wire/messages/client_messages.ts
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import { AdminClient } from "./admin_client.ts";
 import { witnessDelayText } from "./autopilot_advice.ts";
-import type { AutopilotOptions, FindOptions, PilotedNode } from "./autopilot_options.ts";
+import type { AutopilotOptions, DiscoverySettings, PilotedNode } from "./autopilot_options.ts";
 
 /** A longer round means that the process was paused, and could not have noticed a response. */
 const ROUND_MS_MAX = 5 * DISCOVERY_MS;
@@ -26,7 +26,7 @@ export class RestoreFollower {
   /** The restored cluster that the witness must join, or null. */
   move: { readonly restoredId: ClusterId } | null = null;
   readonly #options: AutopilotOptions;
-  readonly #find: FindOptions;
+  readonly #discovery: DiscoverySettings;
   readonly #identity: Identity;
   readonly #admin: AdminClient;
   /** For how long no server has responded. */
@@ -36,10 +36,10 @@ export class RestoreFollower {
 
   constructor(
     options: AutopilotOptions,
-    { find, identity }: { readonly find: FindOptions; readonly identity: Identity },
+    { discovery, identity }: { readonly discovery: DiscoverySettings; readonly identity: Identity },
   ) {
     this.#options = options;
-    this.#find = find;
+    this.#discovery = discovery;
     this.#identity = identity;
     this.#admin = new AdminClient(options, { nodeId: identity.nodeId, clusterId: "" });
   }
@@ -73,7 +73,7 @@ export class RestoreFollower {
   async #probe(node: PilotedNode): Promise<StatusResponse[] | null> {
     const { nodeId, clusterId } = this.#identity;
     if (isConnected(node)) return null;
-    const found = await this.#find.discovery.addresses().catch((): Address[] => []);
+    const found = await this.#discovery.resolver.addresses().catch((): Address[] => []);
     const members = node.status().members.map(({ address }) => address);
     const outcomes = (await this.#admin.probe([...found, ...members].filter(Boolean)))
       .filter((outcome) => outcome.reply !== null);
@@ -107,7 +107,7 @@ export class RestoreFollower {
   }
 
   #reasonToStay(others: readonly StatusResponse[]): string | null {
-    const { restoreAfterMs = RESTORE_AFTER_MS_DEFAULT } = this.#find;
+    const { restoreAfterMs = RESTORE_AFTER_MS_DEFAULT } = this.#discovery;
     if (new Set(others.map(({ clusterId }) => clusterId)).size > 1) {
       return "discovery returns several other clusters with this name: retire all but one";
     }

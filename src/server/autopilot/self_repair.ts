@@ -109,7 +109,7 @@ function isBadData(error: unknown): boolean {
 
 /** Returns the reason why the corruption must be left to an operator, or null. */
 async function reasonNotToRepair(
-  { runtime, dataPath, find }: AutopilotOptions,
+  { runtime, dataPath, discovery }: AutopilotOptions,
   { identity, problems }: DirectoryReport,
 ): Promise<string | null> {
   const other = problems.find(({ kind }) => NEEDS_OPERATOR.has(kind));
@@ -117,7 +117,7 @@ async function reasonNotToRepair(
   if ((identity?.deviatesSince ?? 0) > 0) {
     return "this node's state has diverged from the other nodes, but it may be the correct state";
   }
-  if (!canRejoin(identity) && find === null) {
+  if (!canRejoin(identity) && discovery === null) {
     return "this node cannot rejoin under its id, and cannot get a new id without discovery";
   }
   if (identity?.born && identity.members.length === 1) {
@@ -152,7 +152,7 @@ async function repair(
   options: AutopilotOptions,
   { identity, damage }: { readonly identity: Identity | null; readonly damage: Problem },
 ): Promise<SelfRepair | string> {
-  const { runtime, dataPath: path, logger, find } = options;
+  const { runtime, dataPath: path, logger, discovery } = options;
   const reason = describe(damage);
   logger.warn("Data directory is damaged, repairing it from the other members", {
     event: "self_repair",
@@ -180,7 +180,7 @@ async function repair(
     return { reason, aside: await rejoin(options) };
   } catch (error) {
     if (!(error instanceof NoMemberError)) throw error;
-    if (find === null) return error.message;
+    if (discovery === null) return error.message;
     const gone = { clusterId: identity!.clusterId, reason: "damaged" } as const;
     return { reason, aside: await resetToJoiner(runtime, path, gone) };
   }
@@ -197,12 +197,12 @@ async function giveUpVote(
   options: AutopilotOptions,
   identity: Identity | null,
 ): Promise<WithoutVote | null> {
-  const { runtime: { clock }, find, signal } = options;
+  const { runtime: { clock }, discovery, signal } = options;
   const admin = new AdminClient(options, identity ?? { nodeId: ANY_ID, clusterId: "" });
   const waiting = new WaitReporter(options, "Waiting to repair the data directory");
   const known = identity?.members.map(({ address }) => address).filter(Boolean) ?? [];
   const attempt = async (): Promise<WithoutVote | string> => {
-    const found = await find?.discovery.addresses().catch((): Address[] => []) ?? [];
+    const found = await discovery?.resolver.addresses().catch((): Address[] => []) ?? [];
     const outcomes = await admin.probe([...known, ...found]);
     refuseClone(options, { identity, outcomes });
     const leader = await admin.findLeader(outcomes);
@@ -278,14 +278,14 @@ function otherName(
  * wait.
  */
 async function suspendCandidates(
-  { runtime, find }: AutopilotOptions,
+  { runtime, discovery }: AutopilotOptions,
   { admin, leader }: { readonly admin: AdminClient; readonly leader: LeaderProbe },
 ): Promise<WithoutVote | string> {
   const { status, reply: { clusterId, clusterName } } = leader;
   const candidates = findCandidates({
-    ...find!,
+    ...discovery!,
     leader: status,
-    address: await find!.discovery.ownAddress(null),
+    address: await discovery!.resolver.ownAddress(null),
     outcomes: await admin.probe(status.members.map(({ address }) => address)),
   });
   if (typeof candidates === "string") return candidates;

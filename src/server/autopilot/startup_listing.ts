@@ -107,8 +107,8 @@ export class StartupListing {
   }
 
   #listedAs(listing: BackupListing, { latest = null, error = null }: Partial<Listed> = {}): Listed {
-    const { wantsLatest, mayBeNew, restoreAfterMs, restoreFrom } = this.#backups;
-    const facts = { wantsLatest, mayBeNew, restoreAfterMs, restoreFrom, listing };
+    const { restoreLatest, allowNew, restoreAfterMs, restoreFrom } = this.#backups;
+    const facts = { restoreLatest, allowNew, restoreAfterMs, restoreFrom, listing };
     return { facts, latest, error };
   }
 }

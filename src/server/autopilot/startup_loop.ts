@@ -106,9 +106,9 @@ export class StartupLoop {
    * Resolves with null if the process is stopped first. The caller must hold the directory lock.
    */
   async run(): Promise<StartupOutcome | null> {
-    const { runtime, dataPath, signal, find } = this.#options;
+    const { runtime, dataPath, signal, discovery } = this.#options;
     await this.#port.certificate?.open();
-    const stored = find && await readBootstrap(runtime, dataPath);
+    const stored = discovery && await readBootstrap(runtime, dataPath);
     // Fsync first, because files left by a killed process may be visible but not yet durable.
     await syncAncestors(runtime.files, dataPath);
     await this.#store(stored ?? this.#newState());
@@ -132,9 +132,9 @@ export class StartupLoop {
   }
 
   #newState(): BootstrapState {
-    const { runtime, find, program: { formatMax, holdsFormat } } = this.#options;
+    const { runtime, discovery, program: { formatMax, holdsFormat } } = this.#options;
     const state = blankState(randomHexId(runtime.random));
-    return find?.joinsAs === "addSpare" && !holdsFormat ? { ...state, formatMax } : state;
+    return discovery?.joinsAs === "addSpare" && !holdsFormat ? { ...state, formatMax } : state;
   }
 
   /** Returns null if the node must wait, or "again" to start the next round immediately. */
@@ -192,24 +192,24 @@ export class StartupLoop {
   }
 
   get #formation(): StartupFormation {
-    const { find, named } = this.#options;
-    if (find === null) return named!.formation;
-    return { kind: "find", expect: find.joinsAs === "addSpare" ? find.expect : null };
+    const { discovery, named } = this.#options;
+    if (discovery === null) return named!.formation;
+    return { kind: "find", expect: discovery.joinsAs === "addSpare" ? discovery.expect : null };
   }
 
   async #discover(): Promise<{ configured: Address[]; discoveryFailure: string | null }> {
-    const { find, named } = this.#options;
-    if (find === null) {
+    const { discovery, named } = this.#options;
+    if (discovery === null) {
       const { formation, nodeId } = named!;
       const peers = formation.kind === "peers" ? formation.peers : [];
       const configured = peers.filter(({ id }) => id !== nodeId).map(({ address }) => address);
       return { configured, discoveryFailure: null };
     }
-    this.#address = await find.discovery.ownAddress(null);
+    this.#address = await discovery.resolver.ownAddress(null);
     if (this.#address !== null) this.#port.certificate?.reachedAt(this.#address);
     const committed = this.#own.isWritten ? this.#own.founders.map(({ address }) => address) : [];
     try {
-      const found = await find.discovery.addresses();
+      const found = await discovery.resolver.addresses();
       return { configured: [...found, ...committed], discoveryFailure: null };
     } catch (error) {
       return { configured: committed, discoveryFailure: (error as Error).message };
@@ -220,7 +220,7 @@ export class StartupLoop {
     proposal: StartupDecision & { readonly action: "propose" },
   ): Promise<"again" | null> {
     const { members: founders, lacking, restores, firstFormat } = proposal;
-    if (this.#options.find === null) {
+    if (this.#options.discovery === null) {
       this.#own = { ...this.#own, founders, restores, isWritten: true };
       return "again";
     }
@@ -246,7 +246,7 @@ export class StartupLoop {
   /** Withdraws the proposed initial members, unless the node has already written them to disk. */
   #stopProposing(): void {
     this.#agreedSinceMs = null;
-    if (this.#own.isWritten && this.#options.find !== null) return;
+    if (this.#own.isWritten && this.#options.discovery !== null) return;
     this.#own = { ...this.#own, founders: [], isWritten: false };
   }
 
@@ -254,9 +254,9 @@ export class StartupLoop {
     clusterId: ClusterId,
     seen: { readonly outcomes: readonly ProbeOutcome[]; readonly configured: readonly Address[] },
   ): Promise<StartupOutcome | null> {
-    const { find, logger } = this.#options;
+    const { discovery, logger } = this.#options;
     const outcomes = seen.outcomes.filter(({ reply }) => reply?.clusterId === clusterId);
-    if (find === null) {
+    if (discovery === null) {
       const endpoints = new Set([...outcomes.map(({ address }) => address), ...seen.configured]);
       return { action: "join", clusterId, endpoints: [...endpoints] };
     }
@@ -274,7 +274,7 @@ export class StartupLoop {
       return this.#wait(`the cluster has no leader; if this persists, ${NO_QUORUM_FIX}`);
     }
     const { instanceId } = this.#own;
-    const change = { action: find.joinsAs, id: ANY_ID, address, instanceId };
+    const change = { action: discovery.joinsAs, id: ANY_ID, address, instanceId };
     const attempt = await admin.change(leader.address, change, clusterId);
     if (attempt.answer === null) return this.#wait(attempt.reason);
     const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
@@ -314,10 +314,10 @@ export class StartupLoop {
   }
 
   #advise(reason: StartupReason): StartupAdvice {
-    const { clusterName, find, backups, namesOptions } = this.#options;
+    const { clusterName, discovery, backups, namesOptions } = this.#options;
     const advice = adviseOn(reason, {
       clusterName,
-      discovery: find?.discovery.source ?? "",
+      discovery: discovery?.resolver.source ?? "",
       destination: backups?.destination.name ?? "",
       restoreAfterMs: backups?.restoreAfterMs ?? 0,
       restoreFrom: backups?.restoreFrom,
@@ -326,25 +326,25 @@ export class StartupLoop {
   }
 
   async #store(own: BootstrapState): Promise<void> {
-    const { runtime, dataPath, find } = this.#options;
-    if (find !== null) await writeBootstrap(runtime.files, dataPath, own);
+    const { runtime, dataPath, discovery } = this.#options;
+    if (discovery !== null) await writeBootstrap(runtime.files, dataPath, own);
     this.#own = own;
   }
 
   get #reply(): HelloReply {
-    const { clusterName, program, find, named } = this.#options;
+    const { clusterName, program, discovery, named } = this.#options;
     const own = this.#own;
     // A learner or witness never bootstraps, so other nodes need its state only if it knows of an
     // existing cluster.
-    const showsState = find === null
+    const showsState = discovery === null
       ? this.#knowsOrigin
-      : find.joinsAs === "addSpare" || own.knownClusterId !== "";
-    const reason = find === null
+      : discovery.joinsAs === "addSpare" || own.knownClusterId !== "";
+    const reason = discovery === null
       ? this.#waiting.reason
       : withUninitializedPrefix(this.#waiting.reason);
     return {
       ...refuseHello("notReady", reason.slice(0, REASON_LENGTH_MAX)),
-      ...(find !== null && { reasonCode: "uninitialized" }),
+      ...(discovery !== null && { reasonCode: "uninitialized" }),
       ...program,
       clusterName,
       nodeId: named?.nodeId ?? ANY_ID,

@@ -53,7 +53,7 @@ const EVIDENCE_MS = BACKUP_POLL_MS + 3 * BUSY_POLL_MS;
 
 export interface WatchOptions extends RestoreCheckOptions, Pick<KeeperOptions, "everyMs"> {
   /** True if `--new` was given. */
-  readonly mayBeNew: boolean;
+  readonly allowNew: boolean;
 }
 
 export class DestinationWatch {
@@ -288,7 +288,7 @@ export class DestinationWatch {
     if (known !== undefined) return known;
     if (own?.recordFiles.at(-1)?.isHeld) return "empty";
     if (hasBackups) return "existing";
-    return this.#options.mayBeNew && !this.#options.wantsLatest ? "new" : "empty";
+    return this.#options.allowNew && !this.#options.restoreLatest ? "new" : "empty";
   }
 
   async #write(record: MembershipRecord): Promise<void> {

@@ -19,7 +19,7 @@ import type { OpenedSnapshot } from "./take_backup.ts";
 const CLEANUP_MS = 1_000;
 
 export interface ScheduleOptions
-  extends Pick<WatchOptions, "wantsLatest" | "mayBeNew" | "refusesRestore"> {
+  extends Pick<WatchOptions, "restoreLatest" | "allowNew" | "refusesRestore"> {
   readonly runtime: Runtime;
   readonly destination: Destination;
   readonly everyMs: number;

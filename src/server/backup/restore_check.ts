@@ -22,7 +22,7 @@ const FAILED_LISTINGS_MIN = 2;
 
 export interface RestoreCheckOptions {
   /** True if `--restore latest` was given. */
-  readonly wantsLatest: boolean;
+  readonly restoreLatest: boolean;
   /** Returns true if the startup decision would refuse to restore, given this latest backup. */
   readonly refusesRestore: (latest: LatestBackup["kind"]) => boolean;
   readonly runtime: Runtime;
@@ -92,7 +92,7 @@ export class RestoreCheck {
 
   async #open(backup: Backup): Promise<void> {
     const key = `${backup.file} ${backup.bytes}`;
-    if (key === this.#opened || !this.#options.wantsLatest) return;
+    if (key === this.#opened || !this.#options.restoreLatest) return;
     await openBackup({ ...this.#options, io: this.#io }, { backup, damageFix: null });
     this.#opened = key;
   }
@@ -106,8 +106,8 @@ export class RestoreCheck {
   }
 
   #refusal(reason: string): Note | null {
-    const { wantsLatest, destination } = this.#options;
-    if (!wantsLatest) return null;
+    const { restoreLatest, destination } = this.#options;
+    if (!restoreLatest) return null;
     return { code: "backup_late", message: unrestorableAdvice(destination.name, reason) };
   }
 }

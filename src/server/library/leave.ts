@@ -7,12 +7,12 @@ import { leaveBeforeStop } from "../../client/leave/leave_before_stop.ts";
 import { leaveCluster } from "../../client/leave/leave_cluster.ts";
 import { CLIENT_TIMEOUT_MS } from "../../client/raft_client.ts";
 import { STOP_TIMEOUT_MS } from "../../base/limits.ts";
-import { stoppedHolderAdvice } from "../node/cluster/hold_advice.ts";
+import { blockedLeaveAdvice } from "../node/cluster/hold_advice.ts";
 import { RemovedError } from "../node/cluster/removed_error.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import { SPARE_FORMAT } from "../../base/types.ts";
-import { stayedMemberFix } from "./leave_advice.ts";
+import { stillMemberFix } from "./leave_advice.ts";
 import type { RaftNode } from "../node/raft_node.ts";
 import type { WaitOptions } from "../node/wait_limiter.ts";
 
@@ -78,7 +78,7 @@ export async function leaveOnStop(
   if (holdsUpgrade && !(error instanceof RemovedError)) {
     return logger.warn("Stopping without leaving the cluster", {
       event: "leave_failed",
-      ...stoppedHolderAdvice(node.nodeId),
+      ...blockedLeaveAdvice(node.nodeId),
     });
   }
   if (error instanceof RemovedError || failure === null) {
@@ -87,7 +87,7 @@ export async function leaveOnStop(
   logger.warn("Stopping without leaving the cluster", {
     event: "leave_failed",
     reason: failure.message,
-    fix: stayedMemberFix(node.nodeId),
+    fix: stillMemberFix(node.nodeId),
   });
 }
 

@@ -518,7 +518,7 @@ export class Raft extends EventTarget implements Proposer {
     options: WaitOptions = {},
   ): Promise<{ readonly index: Index } & StoredSnapshot> {
     return this.#node.limiter.within(options, {
-      known: OPTIONS.request,
+      knownOptions: OPTIONS.request,
       begin: async () => {
         const stored = await this.#node.triggerSnapshot();
         return { ...stored, index: stored.meta.lastIncludedIndex };
@@ -554,7 +554,7 @@ export class Raft extends EventTarget implements Proposer {
   transferLeadership(input: TransferOptions | NodeId | null = {}): Promise<TransferOutcome> {
     const options = typeof input === "object" ? input ?? {} : { target: input };
     return this.#node.limiter.within(options, {
-      known: OPTIONS.transferLeadership,
+      knownOptions: OPTIONS.transferLeadership,
       begin: () => this.#node.transferLeadership(options.target ?? null),
       applied: "unknown",
       expired: (timeoutMs) => timeoutError("The leadership transfer", timeoutMs),

@@ -18,7 +18,7 @@ import { readMembership } from "../../core/storage/directory/identity_file.ts";
 import { readableFiles } from "../../core/transport/credentials.ts";
 import { withAbsoluteNames } from "../autopilot/absolute_names.ts";
 import { runAutopilot } from "../autopilot/autopilot.ts";
-import type { AutopilotOptions, FindOptions } from "../autopilot/autopilot_options.ts";
+import type { AutopilotOptions, DiscoverySettings } from "../autopilot/autopilot_options.ts";
 import { discoverBy } from "../autopilot/discovery.ts";
 import { openLocation } from "../backup/backup_location.ts";
 import { checkNodeOptions } from "../node/options/check_options.ts";
@@ -50,7 +50,10 @@ interface SupervisedLifecycle {
 
 /** A runtime without DNS can still use a list of addresses. */
 const NO_ROUTES: Routes = {
-  lookUp: () => Promise.reject(new InvalidRequestError("This runtime has no network.routes")),
+  lookUp: () =>
+    Promise.reject(
+      new InvalidRequestError("Cannot resolve names: the runtime lacks network.routes"),
+    ),
   lookUpOwn: () => Promise.resolve([]),
   sourceFor: () => Promise.resolve(null),
 };
@@ -120,7 +123,9 @@ export async function supervise(
     signal: stopping,
     canSelfRepair: options.selfRepair === true,
     program: declarationOf({ ...base, ...unused }),
-    find: discovery ? findOptionsOf({ ...options, runtime }, { base, absoluteNames }) : null,
+    discovery: discovery
+      ? discoverySettingsOf({ ...options, runtime }, { base, absoluteNames })
+      : null,
     named: discovery ? undefined : { nodeId, formation, address: ownAddressOf(base) },
     // A witness takes no backups, so it needs no access to the backup destination.
     backups: backup === undefined || isWitness ? undefined : await scheduleOf(runtime, backup),
@@ -141,10 +146,10 @@ function withNetwork(runtime: Runtime, absoluteNames: ReadonlySet<string>): Runt
   return { ...runtime, name, version, files, clock, random, network };
 }
 
-function findOptionsOf(
+function discoverySettingsOf(
   { discovery, backup, cli, runtime }: SupervisedOptions & { readonly runtime: Runtime },
   { base, absoluteNames }: { readonly base: NodeOptions; readonly absoluteNames: Set<string> },
-): FindOptions {
+): DiscoverySettings {
   const { expect, voters, learner, replaceAfterMs = REPLACE_AFTER_MS_DEFAULT } = discovery!;
   const { listen, advertise, witness } = base;
   const { routes = NO_ROUTES } = runtime.network;
@@ -153,7 +158,7 @@ function findOptionsOf(
       new TextDecoder().decode(await readableFiles(runtime.files).read(path)));
   const lookUp = { listen, advertise, routes, readText, absoluteNames };
   return {
-    discovery: discoverBy(sourceOf(discovery!), lookUp),
+    resolver: discoverBy(sourceOf(discovery!), lookUp),
     expect: expect ?? voters ?? 1,
     voters: voters ?? expect ?? 1,
     replaceAfterMs: voters === undefined ? null : replaceAfterMs,
@@ -171,9 +176,9 @@ async function scheduleOf(
     destination: await openLocation(runtime, backup),
     everyMs: backup.everyMs ?? BACKUP_EVERY_MS_DEFAULT,
     keep: backup.keep === undefined ? null : parseRetention(backup.keep),
-    wantsLatest: backup.restore !== undefined || backup.restoreFrom !== undefined,
+    restoreLatest: backup.restore !== undefined || backup.restoreFrom !== undefined,
     // A drill that starts empty would hide that the backups are missing.
-    mayBeNew: backup.allowNew === true && backup.restoreFrom === undefined,
+    allowNew: backup.allowNew === true && backup.restoreFrom === undefined,
     restoreFrom: backup.restoreFrom,
     restoreAfterMs: backup.restoreAfterMs ?? RESTORE_AFTER_MS_DEFAULT,
   };

@@ -47,12 +47,9 @@ export async function awaitCompleteState(deps: Deps, driver: DriverLoop): Promis
       : appliedIndex >= Math.min(requestedIndex, hasLeader && !isStalled ? lastIndex : commitIndex);
     if (isComplete && !driver.isRestoring) return;
     if (isStalled) {
-      const { identity: { nodeId, clusterId }, path: dataPath } = deps.directory;
+      const { identity: { nodeId, clusterId, machineKind }, path: dataPath } = deps.directory;
       const indexes = { appliedIndex, commitIndex, lastIndex };
-      const flags = [
-        ...storeFlags(deps.directory.identity.machineKind),
-        ...tlsFlagsOf(deps.options),
-      ];
+      const flags = [...storeFlags(machineKind), ...tlsFlagsOf(deps.options)];
       throw incompleteStateError({ nodeId, clusterId, dataPath, flags, ...indexes });
     }
     await sleep(clock, POLL_MS);

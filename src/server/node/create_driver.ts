@@ -10,8 +10,8 @@ import type { ConsensusOptions } from "../../core/consensus/state.ts";
 import { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { DriverNode } from "../../core/driver/driver_options.ts";
 import type { Initialization } from "./cluster/initialization.ts";
-import { declarationOf, heartbeatsPerAnswerOf } from "./options/derived_options.ts";
-import { owedMsOf, promiseMsOf, wasAlwaysAlone } from "./storage/remembered_promises.ts";
+import { declarationOf, heartbeatsPerAckOf } from "./options/derived_options.ts";
+import { promiseMsOf, startupPromiseMsOf, wasAlwaysAlone } from "./storage/remembered_promises.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { NodeMachine } from "./storage/node_machine.ts";
 
@@ -34,8 +34,8 @@ export function createDriver(deps: Deps): DriverLoop {
   const { clusterId, instanceId } = identity;
   const { heartbeatMs, electionTimeoutMs } = timing;
   const contents = init.contents();
-  const owesNothing = init.hasFormed || wasAlwaysAlone(nodeId, contents);
-  const startupPromiseMs = owesNothing ? 0 : owedMsOf(identity, timing);
+  const owesNothing = init.isInitialMember || wasAlwaysAlone(nodeId, contents);
+  const startupPromiseMs = owesNothing ? 0 : startupPromiseMsOf(identity, timing);
   const coreOptions: ConsensusOptions = {
     nodeId,
     instanceId,
@@ -49,7 +49,7 @@ export function createDriver(deps: Deps): DriverLoop {
     ...(options.tracer === undefined ? {} : { tracer: options.tracer }),
     promiseMs: promiseMsOf(timing),
     mayHavePromised: startupPromiseMs > 0,
-    heartbeatsPerAnswer: heartbeatsPerAnswerOf(timing),
+    heartbeatsPerAnswer: heartbeatsPerAckOf(timing),
     ...declarationOf(options),
     ...(gate.stamping?.needsUpgradeStamp && { versionFormat: TYPED_FORMAT }),
   };

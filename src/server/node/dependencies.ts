@@ -21,6 +21,8 @@ interface DependencyTypes {
   readonly clock: Clock;
   readonly logger: Journal;
   readonly options: NodeOptions;
+  /** Undefined without discovery. The option that carries it keeps its released name. */
+  readonly discovery: NodeOptions["found"];
   readonly timing: RaftTiming;
   readonly directory: DataDirectory;
   readonly storage: RaftStorage;

@@ -40,7 +40,7 @@ export interface Gateway {
   readonly calls: readonly CallReadings[];
   serve(node: ServingNode): void;
   /** Listens on the same additional addresses as the main port. See `NamedListener`. */
-  follow(neighbours: NodeAddresses): Promise<void>;
+  follow(nodeAddresses: NodeAddresses): Promise<void>;
   /** Directs the clients to other nodes, and resolves after all their requests have finished. */
   leave(): Promise<void>;
   /** Stops listening. Connected clients still receive the responses that are ready. */

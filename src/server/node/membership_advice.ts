@@ -35,7 +35,7 @@ function startJoining(
 }
 
 /** Adds the witness option to the start commands in `fix` on a witness. */
-export function keepingRole(
+export function withRoleFlags(
   { isWitness }: { readonly isWitness?: boolean },
   fix: readonly Words[],
 ): readonly Words[] {
@@ -63,7 +63,7 @@ export const FORMATION_FIX: readonly Words[] = [
       "HOST:PORT",
   },
   {
-    program: "if this node is new, set the formation option (see Formation)",
+    program: "if this node is new, set the formation option (see ClusterFormation)",
     command: "if this node was a member before, its data is in another directory: --data DIR",
   },
 ];
@@ -104,7 +104,7 @@ export function rejoinFix(id: NodeId, member: Address): Words[] {
 export function wrongRoleFix(id: NodeId, member: Address, isWitness: boolean): readonly Words[] {
   const before = `to join as ${isWitness ? "the witness" : "a server"}, with an empty directory`;
   return [
-    ...keepingRole({ isWitness }, [startJoining(before, { id, data: "NEW_DIR", join: member })]),
+    ...withRoleFlags({ isWitness }, [startJoining(before, { id, data: "NEW_DIR", join: member })]),
     cliOnlyAdvice(
       "if it was added with the wrong role, remove it first",
       `raft member remove ${id}`,
@@ -132,7 +132,7 @@ export function removedFix(id: NodeId, member: Address, own: Address): Words {
 function checkFirst(id: NodeId, member: Address): Words {
   const check = `first check where node ${id} runs and whether it is reachable`;
   return {
-    program: `${check}: statusOfAll() of a client of ${member}`,
+    program: `${check}: call statusOfAll() on a client connected to ${member}`,
     command: `${check}: raft status -e ${shellQuote(member)}`,
   };
 }
@@ -221,7 +221,7 @@ export const OWN_CLUSTER_FIX: Words = {
 };
 
 /** The warning that the TLS error `reason` hides the cluster of a configured peer. */
-export function untrustedNamed(own: NamedCluster, reason: string): Words {
+export function untrustedPeerMessage(own: NamedCluster, reason: string): Words {
   const text = (by: string, without: string): string =>
     `This node stays in cluster "${own.clusterName}" (${own.clusterId}); ${by} points to a ` +
     `node whose cluster cannot be checked (${reason}); fix that TLS error to allow the check; ` +
@@ -291,6 +291,6 @@ export function movedFix(id: NodeId, address: Address): string {
 }
 
 /** For a node whose host name resolves only to a loopback address. */
-export function ownNameFix(name: string): string {
+export function hostNameFix(name: string): string {
   return `map ${name} to this machine's network address in /etc/hosts, and restart the node`;
 }

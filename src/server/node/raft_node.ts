@@ -75,7 +75,7 @@ import { AccessControl } from "./clients/access_control.ts";
 import type { AuditedClient, AuditLog } from "./clients/audit_log.ts";
 import { ClientService, type ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
-import { RulesInForce } from "./clients/rules_in_force.ts";
+import { ActiveRules } from "./clients/active_rules.ts";
 import type { VersionedNode } from "./clients/versioned_client.ts";
 import { BootstrapGuard } from "./cluster/bootstrap_guard.ts";
 import { CodeWarnings } from "./cluster/code_warnings.ts";
@@ -84,8 +84,8 @@ import { IdentityWriter } from "./cluster/identity_writer.ts";
 import { Initialization } from "./cluster/initialization.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
 import { Members } from "./cluster/members.ts";
-import { NamedNodes } from "./cluster/named_nodes.ts";
-import { OwnAddress } from "./cluster/own_address.ts";
+import { ConfiguredPeers } from "./cluster/configured_peers.ts";
+import { AddressUpdater } from "./cluster/address_updater.ts";
 import { PeerAddresses } from "./cluster/peer_addresses.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
 import { mayRemoveItself, Replacement } from "./cluster/replacement.ts";
@@ -187,14 +187,14 @@ export class RaftNode implements ServedNode {
   readonly #peerAddresses: PeerAddresses;
   readonly #members: Members;
   readonly #init: Initialization;
-  readonly #addressUpdater: OwnAddress;
+  readonly #addressUpdater: AddressUpdater;
   readonly #replacement: Replacement;
   readonly #codeWarnings: CodeWarnings;
   readonly #ownProcess: OwnProcess;
   readonly #peers: PeerService;
   readonly #forks: ForkWatch;
   readonly #backups: BackupService;
-  readonly #rules: RulesInForce;
+  readonly #rules: ActiveRules;
   readonly #access: AccessControl;
   readonly #clients: ClientService;
   readonly #waiters: ReadinessWaiters;
@@ -203,7 +203,7 @@ export class RaftNode implements ServedNode {
   readonly #acceptance: AcceptanceWatch;
   readonly #witnessWatch: WitnessWatch;
   readonly #history: RecoveryHistory;
-  readonly #namedNodes: NamedNodes;
+  readonly #configuredPeers: ConfiguredPeers;
   /** Null unless the state machine has a service on the leader. */
   readonly #calls: CallService | null;
   /** These run the state machine's timers, effects and calls while this node is the leader. */
@@ -219,7 +219,7 @@ export class RaftNode implements ServedNode {
   #ending: Promise<void> | null = null;
   #isStopAnnounced = false;
   /** The reason for the shutdown, for the errors of the embedded client. */
-  #endNote = "";
+  #stopReasonText = "";
   #client: RaftClient | null = null;
   #resolveStopped: (reason: StopReason) => void = () => {};
 
@@ -266,12 +266,13 @@ export class RaftNode implements ServedNode {
         return peers;
       },
     });
-    const network = { port, transport, ownAddress };
+    const { found: discovery } = options;
+    const network = { discovery, port, transport, ownAddress };
     const identityWriter = this.#identityWriter = new IdentityWriter({ ...basics, fail });
-    const changed = (): void => this.#members.follow();
-    const peerAddresses = new PeerAddresses({ clock, options, transport, changed });
+    const changed = (): void => this.#members.applyConfiguration();
+    const peerAddresses = new PeerAddresses({ clock, options, discovery, transport, changed });
     this.#peerAddresses = peerAddresses;
-    const superseded = new SupersededCluster({ ...basics, driver });
+    const superseded = new SupersededCluster({ ...basics, discovery, driver });
     const members = this.#members = new Members({
       ...basics,
       ...network,
@@ -290,13 +291,18 @@ export class RaftNode implements ServedNode {
     const probing = () => ({ timers, signal: timers.newSignal(), fail });
     const done = (): void => this.#startDriver();
     const init = this.#init = new Initialization({ ...cluster, ...probing(), done });
-    const isBlank = (): boolean =>
+    const hasNeverHadData = (): boolean =>
       store?.hasNeverHadKey === true ||
       (this.#machine.startPosition.index === 0 &&
         driver()?.applyLoop.hasAppliedToMachine === false);
-    this.#namedNodes = new NamedNodes({ ...cluster, ...probing(), afterApplied, isBlank });
-    this.#addressUpdater = new OwnAddress({ ...cluster, signal });
-    this.#replacement = new Replacement({ ...basics, transport, timers, driver });
+    this.#configuredPeers = new ConfiguredPeers({
+      ...cluster,
+      ...probing(),
+      afterApplied,
+      hasNeverHadData,
+    });
+    this.#addressUpdater = new AddressUpdater({ ...cluster, signal });
+    this.#replacement = new Replacement({ ...basics, discovery, transport, timers, driver });
 
     // Forks and backups.
     const blackBox = (): BlackBox | null => this.#blackBox;
@@ -308,15 +314,15 @@ export class RaftNode implements ServedNode {
       signal,
       driver,
       ownAddress,
-      succeededBy: (clusterId) => superseded.successorId = clusterId,
-      atDestination: () => this.#backups.schedule?.otherClusters ?? [],
+      onSuccessor: (clusterId) => superseded.successorId = clusterId,
+      clustersAtDestination: () => this.#backups.schedule?.otherClusters ?? [],
       floor: store &&
         new RevisionFloor({ ...basics, driver, store, identityWriter, recorded, client }),
     });
     this.#backups = new BackupService({ ...basics, signal, requests: this, forks, history });
 
     // Client connections.
-    const rules = this.#rules = new RulesInForce({ ...cluster, identityWriter }, gate.access);
+    const rules = this.#rules = new ActiveRules({ ...cluster, identityWriter }, gate.access);
     const access = this.#access = new AccessControl({
       clock,
       logger,
@@ -351,7 +357,7 @@ export class RaftNode implements ServedNode {
       bootstrapGuard: new BootstrapGuard({ ...basics, driver, ownAddress, members }),
       etcdUrl: () => this.#etcdUrlOf(this.nodeId),
       onReply: (peer, reply) => {
-        this.#namedNodes.memberReplied(peer, reply);
+        this.#configuredPeers.memberReplied(peer, reply);
         forks.onHandshake(reply);
         // The transport marks the connection as established only after this callback returns.
         if (port.certificate !== null) clock.defer(() => rules.notifyWitness());
@@ -385,7 +391,7 @@ export class RaftNode implements ServedNode {
       forks,
       alarm,
       members,
-      this.#namedNodes,
+      this.#configuredPeers,
       store === null ? {} : new QuotaWatch({ logger, afterApplied, driver }, store),
       this.#replacement,
       this.#acceptance,
@@ -437,8 +443,8 @@ export class RaftNode implements ServedNode {
     await this.#port.listen((hello) => this.helloReply(hello));
     this.#keptAddress = await this.#addressUpdater.addressToKeep();
     await this.#ownProcess.checkRecordedAddress({ hasResponded: this.#keptAddress !== null });
-    const neighbours = { own: this.address, all: () => this.#nodeAddresses() };
-    await Promise.all([this.#port, ...this.#gateways].map((one) => one.follow(neighbours)));
+    const nodeAddresses = { own: this.address, all: () => this.#nodeAddresses() };
+    await Promise.all([this.#port, ...this.#gateways].map((one) => one.follow(nodeAddresses)));
     this.#serve();
   }
 
@@ -468,7 +474,7 @@ export class RaftNode implements ServedNode {
     for (const { name, message, fields } of earlierEvents) logger.note(name, message, fields);
     this.#init.begin();
     this.#history.report();
-    this.#namedNodes.start();
+    this.#configuredPeers.start();
     void cleanQuarantine({ ...this.#basics, signal: this.#signal, driver: () => this.#driver });
     void this.#addressUpdater.checkAdvertised();
   }
@@ -504,8 +510,8 @@ export class RaftNode implements ServedNode {
           this.#notifyApplication("leader");
         },
         membersChanged: () => {
-          this.#members.follow();
-          this.#witnessWatch.follow();
+          this.#members.applyConfiguration();
+          this.#witnessWatch.scheduleCheck();
           this.#rules.notifyWitness();
           membershipEvents.configurationChanged();
           this.emitter?.changed("members");
@@ -537,8 +543,8 @@ export class RaftNode implements ServedNode {
       },
     });
     const membershipEvents = new MembershipEvents(driver.consensus, logger);
-    this.#members.follow();
-    this.#witnessWatch.follow();
+    this.#members.applyConfiguration();
+    this.#witnessWatch.scheduleCheck();
     this.#replacement.start(driver);
     warnIgnoredHolds({ logger, options, afterApplied: this.#afterApplied }, driver);
     this.#catchUp.start();
@@ -631,7 +637,7 @@ export class RaftNode implements ServedNode {
     sink: ProposalSink,
     correlationId: number,
   ): void {
-    if (this.#driver === null) sink.proposalFailed(correlationId, this.#init.notFormed());
+    if (this.#driver === null) sink.proposalFailed(correlationId, this.#init.notFormedError());
     else if (this.#calls !== null) sink.proposalFailed(correlationId, onlySqlError());
     else this.#driver.propose({ commandId, command, sink, correlationId });
   }
@@ -642,7 +648,7 @@ export class RaftNode implements ServedNode {
     sink: QuerySink,
     correlationId: number,
   ): void {
-    if (this.#driver === null) return sink.queryFailed(correlationId, this.#init.notFormed());
+    if (this.#driver === null) return sink.queryFailed(correlationId, this.#init.notFormedError());
     if (this.#calls !== null && query !== READ_POINT) {
       return sink.queryFailed(correlationId, onlySqlError());
     }
@@ -656,19 +662,19 @@ export class RaftNode implements ServedNode {
     sink: WatchSink,
     correlationId: number,
   ): void {
-    if (this.#driver === null) sink.watchFailed(correlationId, this.#init.notFormed());
+    if (this.#driver === null) sink.watchFailed(correlationId, this.#init.notFormedError());
     else if (this.#calls !== null) sink.watchFailed(correlationId, onlySqlError());
     else this.#driver.watch(watch, freshness, sink, correlationId);
   }
 
   call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
-    if (this.#driver === null) return Promise.reject(this.#init.notFormed());
+    if (this.#driver === null) return Promise.reject(this.#init.notFormedError());
     const { consensus, leaderContact } = this.#driver;
     return this.#calls?.call(request, caller) ??
       Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }
 
-  /** Cancels all watches of `sink` if `requestId` is null. */
+  /** Cancels all watches of `sink` if `correlationId` is null. */
   cancelWatch(sink: WatchSink, correlationId: number | null): void {
     this.#driver?.watches.cancel(sink, correlationId);
   }
@@ -689,7 +695,7 @@ export class RaftNode implements ServedNode {
     if (!request.force && driver.isLeader) {
       this.#replacement.checkSpare(driver, changes);
       this.#replacement.checkNewWitness(driver, changes);
-      await this.#addressUpdater.checkNew(changes);
+      await this.#addressUpdater.checkNewAddresses(changes);
     }
     checkJoiner(this.#basics, driver, { ...request, changes });
     const isAutomatic = request.isAutomatic === true || mayRemoveItself(this.#transport, changes);
@@ -701,7 +707,7 @@ export class RaftNode implements ServedNode {
 
   /** If the snapshot cannot be written, this throws a StorageError and the node keeps running. */
   async triggerSnapshot(): Promise<StoredSnapshot> {
-    return await this.#withState().snapshotTaker.trigger();
+    return await this.#serverDriver().snapshotTaker.trigger();
   }
 
   /**
@@ -710,7 +716,7 @@ export class RaftNode implements ServedNode {
    */
   async openSnapshot(consistency: Consistency = "linearizable"): Promise<SnapshotReader> {
     checkFreshness({ consistency });
-    const driver = this.#withState();
+    const driver = this.#serverDriver();
     const signal = this.#signal;
     if (consistency === "stale") await awaitCompleteState({ ...this.#basics, signal }, driver);
     else await awaitQuery(this, READ_POINT, LINEARIZABLE);
@@ -719,13 +725,13 @@ export class RaftNode implements ServedNode {
 
   /** Resolves when this node could serve a query with this freshness. */
   async awaitReadPoint(freshness: QueryFreshness): Promise<void> {
-    this.#withState();
+    this.#serverDriver();
     await awaitQuery(this, READ_POINT, freshness);
   }
 
   /** Opens the snapshot and log entries that this node retains for `raft rehearse`. */
   async openRecording(version: number): Promise<RecordingReader> {
-    const { commitIndex } = this.#withState();
+    const { commitIndex } = this.#serverDriver();
     return await openKeptRecording(this.#basics.storage, { version, commitIndex });
   }
 
@@ -791,7 +797,7 @@ export class RaftNode implements ServedNode {
     const { versioned } = this;
     this.#client = createEmbeddedClient(this.runtime, this, { versioned });
     // A client that is created after the shutdown would otherwise never be closed.
-    if (this.#ending !== null) this.#client.close(this.#endNote);
+    if (this.#ending !== null) this.#client.close(this.#stopReasonText);
     return this.#client;
   }
 
@@ -848,13 +854,13 @@ export class RaftNode implements ServedNode {
   }
 
   /** Throws on a witness or an uninitialized node. */
-  #withState(): DriverLoop {
+  #serverDriver(): DriverLoop {
     if (this.#basics.directory.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
     return this.#startedDriver();
   }
 
   #startedDriver(): DriverLoop {
-    if (this.#driver === null) throw this.#init.notFormed();
+    if (this.#driver === null) throw this.#init.notFormedError();
     return this.#driver;
   }
 
@@ -863,7 +869,9 @@ export class RaftNode implements ServedNode {
   }
 
   async #tearDown(error: Error | null): Promise<void> {
-    this.#endNote = error === null ? "its node was stopped" : `its node failed: ${error.message}`;
+    this.#stopReasonText = error === null
+      ? "its node was stopped"
+      : `its node failed: ${error.message}`;
     if (error !== null && !(error instanceof RemovedError && this.#basics.options.isLeaving?.())) {
       this.#basics.logger.error("Node is stopping because of an error", {
         event: "failed",
@@ -881,7 +889,7 @@ export class RaftNode implements ServedNode {
     this.#clients.close();
     // Release pending event subscriptions, because they would keep the process alive.
     this.#basics.logger.close();
-    this.#client?.close(this.#endNote);
+    this.#client?.close(this.#stopReasonText);
     this.#peerAddresses.close();
     await this.#identityWriter.settled();
     this.#transport.close();

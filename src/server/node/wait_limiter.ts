@@ -21,7 +21,7 @@ export interface WaitOptions {
 
 interface Operation<Result> {
   /** The accepted option names. Omitted if the caller has already checked them. */
-  readonly known?: KnownOptions;
+  readonly knownOptions?: KnownOptions;
   /** Not called if the signal is already aborted. */
   readonly begin: () => Promise<Result>;
   /** For the error of an aborted wait: "no" if the operation cannot have taken effect. */
@@ -43,10 +43,10 @@ export class WaitLimiter {
 
   within<Result>(
     options: WaitOptions,
-    { known, begin, applied, expired, commandId, end = () => {} }: Operation<Result>,
+    { knownOptions, begin, applied, expired, commandId, end = () => {} }: Operation<Result>,
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
-      checkOptions(options, known);
+      checkOptions(options, knownOptions);
       const timeoutMs = options.timeoutMs ?? null;
       const signal = options.signal ?? null;
       if (timeoutMs === null && signal === null) return resolve(begin());

@@ -16,10 +16,10 @@ export function chooseOrigin(
   { options, backups }: Pick<StartupFacts, "options" | "backups">,
 ): Origin | StartupReason {
   if (backups === null) return "empty";
-  const { wantsLatest, mayBeNew, listing } = backups;
+  const { restoreLatest, allowNew, listing } = backups;
   const { formation, clusterName } = options;
   if (listing.kind === "pending") return { code: "destination_pending" };
-  if (mayBeNew && !wantsLatest) {
+  if (allowNew && !restoreLatest) {
     // Only an id that is derived from a list of several peers can repeat an earlier one.
     if (formation.kind !== "peers" || formation.peers.length === 1) return "empty";
     if (listing.kind === "unreadable") return { code: "destination_unreadable" };
@@ -28,16 +28,16 @@ export function chooseOrigin(
   }
   if (listing.kind === "unreadable") return { code: "destination_unreadable" };
   const { latest } = listing;
-  if (!wantsLatest) return latest === "none" ? "empty" : { code: "backups_exist" };
+  if (!restoreLatest) return latest === "none" ? "empty" : { code: "backups_exist" };
   return originOfRestore(latest, backups);
 }
 
 /** The result of `--restore latest`. The health check of a running cluster also calls this. */
 export function originOfRestore(
   latest: (BackupListing & { readonly kind: "listed" })["latest"],
-  { mayBeNew }: Pick<BackupFacts, "mayBeNew">,
+  { allowNew }: Pick<BackupFacts, "allowNew">,
 ): Origin | StartupReason {
-  if (latest === "none") return mayBeNew ? "empty" : { code: "no_backup" };
+  if (latest === "none") return allowNew ? "empty" : { code: "no_backup" };
   if (latest === "backup") return "backup";
   return { code: latest === "unusable" ? "backups_unusable" : "backups_ambiguous" };
 }

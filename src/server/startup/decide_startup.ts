@@ -75,7 +75,7 @@ function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
     // crashed. If they have not, they reject the node and report how to rejoin.
     const wasCounted = facts.directory.formingClusterId === cluster.clusterId;
     const isListed = cluster.clusterId === deriveClusterId(clusterName, formation.peers);
-    if (wasCounted || (isListed && !backups?.wantsLatest)) return bootstrap("listed");
+    if (wasCounted || (isListed && !backups?.restoreLatest)) return bootstrap("listed");
   }
   const isRemembered = own.knownClusterId === cluster.clusterId;
   const join = { action: "join", clusterId: cluster.clusterId } as const;
@@ -90,7 +90,7 @@ function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
   if (membership === undefined) return wait({ code: "not_a_member", ...cluster });
   const isMember = membership.addresses.some((address) => address === facts.options.address);
   if (!isMember) return stop(facts, { code: "not_a_member", ...cluster });
-  const refusesToJoin = insistsOnEmpty(backups) && mayCreate(facts);
+  const refusesToJoin = requiresEmptyCluster(backups) && mayCreate(facts);
   return refusesToJoin ? stop(facts, { code: "cluster_alive", ...cluster }) : join;
 }
 
@@ -135,8 +135,8 @@ function decideOnNewCluster(facts: EmptyNodeFacts): StartupDecision {
 }
 
 /** True for `--new` without `--restore`. */
-function insistsOnEmpty(backups: StartupFacts["backups"]): boolean {
-  return backups !== null && backups.mayBeNew && !backups.wantsLatest;
+function requiresEmptyCluster(backups: StartupFacts["backups"]): boolean {
+  return backups !== null && backups.allowNew && !backups.restoreLatest;
 }
 
 function mayCreate({ options: { formation } }: EmptyNodeFacts): boolean {
@@ -175,7 +175,7 @@ function findForeignCluster(facts: EmptyNodeFacts): StartupReason | null {
  */
 function isWaived({ source }: Probe, { backups }: EmptyNodeFacts): boolean {
   if (source !== "recorded" || backups === null) return false;
-  return backups.restoreAfterMs === 0 || insistsOnEmpty(backups);
+  return backups.restoreAfterMs === 0 || requiresEmptyCluster(backups);
 }
 
 function findUntrusted(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
@@ -251,7 +251,7 @@ function formsFromList({ options, probes, backups }: EmptyNodeFacts, origin: Ori
   const { formation, clusterName } = options;
   if (formation.kind !== "peers" || origin !== "empty") return false;
   const listedId = deriveClusterId(clusterName, formation.peers);
-  return insistsOnEmpty(backups) ||
+  return requiresEmptyCluster(backups) ||
     probes.some(({ result }) => result.kind === "forming" && result.clusterId === listedId);
 }
 

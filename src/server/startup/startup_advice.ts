@@ -86,13 +86,13 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
     case "foreign_cluster":
       return advice(
         `cluster ${reason.clusterId} at ${reason.address} is also named "${clusterName}", but ` +
-          "this node's configured addresses do not lead to it",
+          "none of its nodes is at this node's configured addresses",
         "to join it, add its address to --find",
         "if it is an unrelated cluster, give this node's cluster another name with --cluster",
       );
     case "not_a_member":
       return advice(
-        `the backups at ${destination} lead to cluster ${reason.clusterId}, which is running at ` +
+        `the backups at ${destination} belong to cluster ${reason.clusterId}, which is running at ` +
           `${reason.address} and has not listed this node's address as a member`,
         drill,
         "to start an unrelated cluster, give it its own name and its own backup destination",
@@ -114,7 +114,7 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
       return advice(
         `no member of cluster ${reason.clusterId} that has data is reachable, but ` +
           `${reason.address} reports that the cluster existed`,
-        "start its nodes with their disks",
+        "start its nodes with their original data directories",
         "if all disks are lost, empty the data directories of the waiting nodes, and start them " +
           "with --restore latest or --new",
       );
@@ -195,7 +195,7 @@ export function adviseOn(reason: StartupReason, context: AdviceContext): Startup
     case "peer_not_ready":
       return advice(
         `${reason.address} is not ready to create a cluster with this node`,
-        "if this lasts, check that all nodes have the same flags",
+        "if this persists, check that all nodes have the same flags",
       );
     case "copied_directory":
       return advice(

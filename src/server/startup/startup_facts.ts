@@ -113,9 +113,9 @@ export type BackupListing =
 
 export interface BackupFacts {
   /** True if `--restore latest` was given. */
-  readonly wantsLatest: boolean;
+  readonly restoreLatest: boolean;
   /** True if `--new` was given. */
-  readonly mayBeNew: boolean;
+  readonly allowNew: boolean;
   readonly restoreAfterMs: number;
   /** In a drill, the name of the cluster whose backups are listed and restored. */
   readonly restoreFrom?: string | undefined;

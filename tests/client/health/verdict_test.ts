@@ -9,7 +9,7 @@ import {
 } from "../../../src/core/driver/driver_advice.ts";
 import { libraryText } from "../../../src/base/advice.ts";
 import { stuckAdvice } from "../../../src/core/state_machine/state_machine_advice.ts";
-import { keptHolderNote } from "../../../src/server/node/cluster/hold_advice.ts";
+import { blockedRemovalMessage } from "../../../src/server/node/cluster/hold_advice.ts";
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
 import { downNode, memberOf, statusOf } from "../../tools/cli/fake_status.ts";
 import { note, type StateOptions, survey, verdictOf } from "./sample_states.ts";
@@ -227,7 +227,7 @@ describe("the health verdict", () => {
 
   it("removes the steps that need a quorum from the notes of nodes", () => {
     const notes = [
-      keptHolderNote(4),
+      blockedRemovalMessage(4),
       stuckAdvice({ passed: [2], unknown: [2] }),
       divergenceMessage(2, 7),
       `States differ. To fix this, ${UNDECIDED_STATE_FIX}`,

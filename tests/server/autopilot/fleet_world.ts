@@ -1,7 +1,7 @@
 /** A simulated fleet without random faults, and helpers for operator actions. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import type { FindOptions } from "../../../src/server/autopilot/autopilot_options.ts";
+import type { DiscoverySettings } from "../../../src/server/autopilot/autopilot_options.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import type { Raft } from "../../../src/server/library/raft.ts";
 import {
@@ -22,7 +22,7 @@ export const REPLACE_AFTER_MS = 2_000;
 export const LONG_MS = 3 * REPLACE_AFTER_MS;
 
 /** The equivalent of `--find NAME --voters 3 --self-repair`, with overrides. */
-export function commandWith(findOptions: Partial<FindOptions> = {}): FleetCommand {
+export function commandWith(findOptions: Partial<DiscoverySettings> = {}): FleetCommand {
   const all = { expect: 3, voters: 3, replaceAfterMs: REPLACE_AFTER_MS, ...findOptions };
   return {
     findOptions: { joinsAs: "addSpare", ...all },
@@ -46,7 +46,10 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   /** Starts `count` machines, waits for a healthy cluster and writes to it. */
-  static async create(count: number, findOptions: Partial<FindOptions> = {}): Promise<FleetWorld> {
+  static async create(
+    count: number,
+    findOptions: Partial<DiscoverySettings> = {},
+  ): Promise<FleetWorld> {
     const world = new FleetWorld(commandWith(findOptions));
     for (let at = 0; at < count; at += 1) world.add().start();
     await world.healthy(findOptions.expect ?? 3);

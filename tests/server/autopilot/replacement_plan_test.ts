@@ -27,10 +27,10 @@ function planOf(
     configuration: { ...first, learners: membersOf(4), spares: [4], ...changed },
     voters: 3,
     replaceAfterMs: 1_000,
-    silentMs: (id) => silent[id] ?? null,
-    mayHold: () => false,
+    unreachableMs: (id) => silent[id] ?? null,
+    mayBlockUpgrade: () => false,
     newWitnessAddress: null,
-    isFit: () => true,
+    isPromotable: () => true,
     isStarting: () => false,
     ...facts,
   });
@@ -42,15 +42,15 @@ const TWO = { voters: membersOf(1, 2), learners: membersOf(3, 4) };
 
 describe("forecastReplacements", () => {
   /** For five voters and the spare 6. The keys of `dueInMs` are the unreachable members. */
-  const forecast = (dueInMs: Readonly<Record<number, number>>, isFit = true) =>
+  const forecast = (dueInMs: Readonly<Record<number, number>>, isPromotable = true) =>
     forecastReplacements({
       configuration: {
         ...configurationOf(membersOf(1, 2, 3, 4, 5), FORMAT_MAX),
         learners: membersOf(6),
         spares: [6],
       },
-      silentMs: (id) => id in dueInMs ? 0 : null,
-      isFit: () => isFit,
+      unreachableMs: (id) => id in dueInMs ? 0 : null,
+      isPromotable: () => isPromotable,
     }, (id) => dueInMs[id]!).map(({ id, hasSpare }) => [id, hasSpare]);
 
   it("gives the only spare to the voter that is replaced first", () => {
@@ -91,9 +91,15 @@ describe("planReplacement", () => {
   it("promotes only a spare that is reachable, caught up and healthy", () => {
     assert.match(planOf({ 2: 1_000, 4: 0 }), /^node 2 .*: no spare is available/);
     assert.match(planOf({ 2: 1_000 }, { spares: [] }), /^node 2 .*: no spare is available/);
-    assert.match(planOf({ 2: 1_000 }, {}, { isFit: () => false }), /until spare 4 can be promoted/);
+    assert.match(
+      planOf({ 2: 1_000 }, {}, { isPromotable: () => false }),
+      /until spare 4 can be promoted/,
+    );
     const both = { learners: membersOf(4, 5), spares: [4, 5] };
-    assert.equal(planOf({ 2: 1_000 }, both, { isFit: (id) => id === 5 }), "promote 5, remove 2");
+    assert.equal(
+      planOf({ 2: 1_000 }, both, { isPromotable: (id) => id === 5 }),
+      "promote 5, remove 2",
+    );
   });
 
   it("promotes a spare to fill a vacant voter slot only if all voters are up", () => {
@@ -120,14 +126,17 @@ describe("planReplacement", () => {
   });
 
   it("keeps a dead member as a spare instead of removing it if that member may be deliberately blocking an upgrade", () => {
-    const mayHold = () => true;
-    assert.equal(planOf({ 2: 1_000 }, {}, { mayHold }), "promote 4, demote 2, addSpare 2");
-    assert.equal(planOf({ 4: 9_000 }, {}, { mayHold }), "");
+    const mayBlockUpgrade = () => true;
+    assert.equal(planOf({ 2: 1_000 }, {}, { mayBlockUpgrade }), "promote 4, demote 2, addSpare 2");
+    assert.equal(planOf({ 4: 9_000 }, {}, { mayBlockUpgrade }), "");
     const coming = { ...TWO, promotions: [3] };
-    assert.equal(planOf({ 3: 1_000 }, coming, { mayHold }), "demote 3, addSpare 3");
-    assert.equal(planOf({ 3: 1_000 }, { ...coming, format: 4 }, { mayHold }), "");
+    assert.equal(planOf({ 3: 1_000 }, coming, { mayBlockUpgrade }), "demote 3, addSpare 3");
+    assert.equal(planOf({ 3: 1_000 }, { ...coming, format: 4 }, { mayBlockUpgrade }), "");
     const both = { learners: membersOf(4, 5), spares: [4, 5] };
-    assert.equal(planOf({ 4: 1_000, 5: 1_000 }, both, { mayHold: (id) => id === 4 }), "remove 5");
+    assert.equal(
+      planOf({ 4: 1_000, 5: 1_000 }, both, { mayBlockUpgrade: (id) => id === 4 }),
+      "remove 5",
+    );
   });
 
   it("removes an unreachable witness only if a new witness is waiting to join and there is a quorum", () => {
@@ -138,7 +147,10 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 3: 0 }, { witness: 3 }, same), "remove 3");
     assert.equal(planOf({}, { witness: 3 }, same), "");
     assert.equal(planOf({ 2: 0, 3: 1_000 }, { witness: 3 }, same), "");
-    assert.equal(planOf({ 3: 1_000 }, { witness: 3 }, { ...same, mayHold: () => true }), "");
+    assert.equal(
+      planOf({ 3: 1_000 }, { witness: 3 }, { ...same, mayBlockUpgrade: () => true }),
+      "",
+    );
   });
 
   it("plans no demotion if the cluster has more voters than the configured target", () => {

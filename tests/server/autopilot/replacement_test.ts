@@ -46,7 +46,8 @@ describe("Replacement", () => {
       assert.deepEqual(world.voterIds, [1, 2, 3]);
       await world.until(() => !world.rules.isMember(id), "it is replaced");
       await world.runFor(100);
-      const told = `Replaced node ${id} with spare 4, because node ${id} has been silent for more`;
+      const told =
+        `Replaced node ${id} with spare 4, because node ${id} has been unreachable for more`;
       assert.match(await world.eventsOf(world.leader), new RegExp(`voter_replaced[^}]*${told}`));
       dead.start();
       await world.healthy();

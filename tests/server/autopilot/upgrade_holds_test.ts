@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { leaveOnStop } from "../../../src/server/library/leave.ts";
-import { mayBeLastHolder } from "../../../src/server/node/cluster/upgrade_holds.ts";
+import { removalMayUnblockUpgrade } from "../../../src/server/node/cluster/upgrade_holds.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
 import type {
   FleetCommand,
@@ -105,7 +105,7 @@ describe("an upgrade that a node blocks with holdVersion or holdFormat", () => {
     const declared = { formatMax: 8, holdsFormat: false };
     const reachable = [{ isWitness: false, declared }];
     const isKept = (own: typeof declared | null) =>
-      mayBeLastHolder({ isWitness: true, declared: own }, reachable, configuration);
+      removalMayUnblockUpgrade({ isWitness: true, declared: own }, reachable, configuration);
     const kept = [{ ...declared, holdsFormat: true }, null, declared].map(isKept);
     assert.deepEqual(kept, [true, true, false]);
   });

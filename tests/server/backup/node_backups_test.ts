@@ -32,8 +32,8 @@ async function deposedWriter() {
       destination,
       everyMs: EVERY_MS,
       keep: [{ count: 1, unitMs: EVERY_MS }],
-      wantsLatest: true,
-      mayBeNew: true,
+      restoreLatest: true,
+      allowNew: true,
       refusesRestore: () => false,
     }).keep({
       cluster: { clusterName, clusterId },

@@ -264,7 +264,7 @@ describe("Raft.start with discovery", () => {
 });
 
 describe("the signal of Raft.start", () => {
-  it("leaves no disk call for after the stop, at any step of a bootstrap", async () => {
+  it("stops a bootstrap at any step without accessing the disk afterwards", async () => {
     let hasLeader = false;
     for (let step = 1; !hasLeader; step += 1) {
       const world = new AppWorld("abort");
@@ -313,7 +313,7 @@ describe("Raft.leave", () => {
     await world.result(new KeyValueClient(second).put("still", "running"));
   });
 
-  it("is not cut short by stop with leaveOnStop", async () => {
+  it("is not interrupted by a call to stop() with leaveOnStop", async () => {
     const world = new AppWorld("leave, then stop");
     const rafts = await world.three(() => ({ leaveOnStop: true }));
     const [leaving, staying] = rafts.filter(({ isLeader }) => !isLeader) as [Raft, Raft];
@@ -323,7 +323,7 @@ describe("Raft.leave", () => {
     assert.equal((await world.result(staying.client.members())).members.length, 2);
   });
 
-  it("is not done by a stop without handOver that interrupts a restart", async () => {
+  it("is skipped if stop() is called with handOver: false during a restart", async () => {
     const world = new AppWorld("stop during restart");
     let onCreate = (): void => {};
     const stateMachine = (): CounterMachine => (onCreate(), new CounterMachine());
@@ -337,7 +337,7 @@ describe("Raft.leave", () => {
     assert.ok((await world.result(first.client.members())).members.some(({ id }) => id === 5));
   });
 
-  it("is also done by stop with leaveOnStop", async () => {
+  it("runs as part of stop() if leaveOnStop is set", async () => {
     const world = new AppWorld("leave on stop");
     const [first, second] = await world.three(() => ({ leaveOnStop: true }));
     await world.result(Promise.all([first.stop(), first.stop()]));
@@ -347,7 +347,7 @@ describe("Raft.leave", () => {
 });
 
 describe("Raft.health and Raft.caughtUp", () => {
-  it("follow the state of the cluster", async () => {
+  it("reflect the current state of the cluster", async () => {
     const world = new AppWorld("health");
     const [first, second, third] = await world.three(() => ({ discovery: FIXED }));
     const health = async () => (await world.result(first.health())).status;

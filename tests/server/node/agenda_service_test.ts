@@ -24,7 +24,7 @@ async function start(definitions: unknown[]) {
   return { world, remote, client: withTimer().client(remote) };
 }
 
-describe("the agenda of a cluster", () => {
+describe("timers and effects in a cluster", () => {
   it("appends nothing while a timer waits, and fires it after the clock jumps", async () => {
     const { world, remote, client } = await start([withTimer()]);
     const { index } = await world.result(remote.propose(withTimer().encode.later(3_600_000)));
@@ -55,7 +55,7 @@ describe("the agenda of a cluster", () => {
     }
   });
 
-  it("refuses an outcome from a client", async () => {
+  it("rejects an effect's outcome that a client submits", async () => {
     const { world, remote, client } = await start([withTimer()]);
     const id = await world.result(client.request());
     const forged = new TextEncoder().encode(`{"then":{"id":"${id}","ok":true}}`);

@@ -67,7 +67,7 @@ describe("a stale snapshot", () => {
     });
   }
 
-  it("comes from a restarted node whose snapshot covers its whole log", async () => {
+  it("is served by a restarted node whose snapshot covers its whole log", async () => {
     const world = await RescueWorld.written("covered");
     world.crash(2, 3);
     await world.result(world.raftOf(1).triggerSnapshot());
@@ -82,7 +82,7 @@ describe("a stale snapshot", () => {
     assert.ok(reader.snapshot.meta.lastIncludedIndex >= world.acknowledged);
   });
 
-  it("comes from the survivor that did not restart", async () => {
+  it("is served by a surviving node that did not restart", async () => {
     const world = await RescueWorld.written("survivor");
     const survivor = world.cluster.leader!.id === 3 ? 2 : 3;
     world.crash(1, 5 - survivor);

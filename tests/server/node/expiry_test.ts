@@ -35,7 +35,7 @@ describe("expiry", () => {
     run.client.close();
   });
 
-  it("trap 52: is not affected by wall clock jumps of a day or more", async () => {
+  it("is not affected by wall clock jumps of a day or more", async () => {
     const { run, store } = await start(12);
     const lease = await run.settle(store.grantLease(10_000));
     const lifetime = { type: "lease", leaseId: lease.id } as const;

@@ -41,7 +41,7 @@ const ROWS = Object.entries(AXES).reduce<object[]>(
 
 const OLD = "ab";
 const serversOf = (row: Row) => row.witness ? [1, 2] : [1, 2, 3];
-const wantsLatest = ({ flags }: Row) => flags.startsWith("restore");
+const restoreLatest = ({ flags }: Row) => flags.startsWith("restore");
 const hasOwnFiles = ({ flags, backups }: Row) =>
   flags !== "no destination" && !["none", "another name", "unreadable"].includes(backups);
 /** Damage is found only when the backup is read, and then the restore fails. */
@@ -67,7 +67,7 @@ function expectedFor(row: Row): string {
     if (formation === "peers") return backups === "unreadable" ? stop : "form from list";
   } else if (flags !== "no destination") {
     if (backups === "unreadable") return stop;
-    if (hasOwnFiles(row) && !(wantsLatest(row) && isRestorable(row))) return stop;
+    if (hasOwnFiles(row) && !(restoreLatest(row) && isRestorable(row))) return stop;
     if (!hasOwnFiles(row) && flags === "restore") return stop;
     if (hasOwnFiles(row) && reach === "none") return "wait";
     // Discovery needs a majority of the expected nodes, and node 1 reaches no other.
@@ -100,7 +100,7 @@ function probesOf(row: Row): Probe[] {
     const isConfigured = formation === "find" || (formation !== "bootstrap" && !isWitness);
     if (!isConfigured && !hasOwnFiles(row)) return [];
     const nodeId = formation === "find" ? 0 : id;
-    const restores = wantsLatest(row) && isRestorable(row);
+    const restores = restoreLatest(row) && isRestorable(row);
     const onlyJoins = isWitness || formation === "bootstrap" || formation === "join";
     const result: ProbeResult = reach !== "all"
       ? UNREACHABLE
@@ -132,8 +132,8 @@ function actualFor(row: Row): string {
     probes: probesOf(row),
     discoveryFailure: null,
     backups: row.flags === "no destination" ? null : {
-      wantsLatest: wantsLatest(row),
-      mayBeNew: row.flags.endsWith("new"),
+      restoreLatest: restoreLatest(row),
+      allowNew: row.flags.endsWith("new"),
       restoreAfterMs: RESTORE_AFTER_MS,
       listing: listingOf(row),
     },

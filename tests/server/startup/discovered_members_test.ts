@@ -50,8 +50,8 @@ const initial = membersOf(1, 2, 3);
 const written = { founders: initial, isWritten: true };
 const two = [peer(1), peer(3)];
 const backups: BackupFacts = {
-  wantsLatest: true,
-  mayBeNew: true,
+  restoreLatest: true,
+  allowNew: true,
   restoreAfterMs: RESTORE_AFTER_MS,
   listing: {
     kind: "listed",
@@ -79,7 +79,7 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([inbound(member(4, "ab"))], { own: { knownClusterId: "ab" } }), "join");
   });
 
-  it("joins a cluster that only the backups lead to if its latest configuration has this node's address", () => {
+  it("joins a cluster that is known only from the backup destination if its latest configuration has this node's address", () => {
     for (const source of ["recorded", "inbound"] as const) {
       const [before, after] = [memberOf("ab", [2, 4, 5], 7), memberOf("ab", [4, 5], 9)];
       const seeing = (...results: Probe["result"][]) =>
@@ -91,7 +91,7 @@ describe("decideStartup with discovery", () => {
     }
   });
 
-  it("joins a recorded cluster together with a node at a configured address", () => {
+  it("joins a cluster from the backup destination together with a node at a configured address", () => {
     const recorded = probe(4, memberOf("ab", [3, 4]), { source: "recorded" });
     const joining = peer(3, { knownClusterId: "ab" });
     assert.equal(codeOf([joining, recorded], { backups }), "join");
@@ -104,7 +104,7 @@ describe("decideStartup with discovery", () => {
     // "cd" was recovered from "ab" after the backups were copied.
     for (const clusterId of ["ab", "cd"]) {
       const probes = [...two, probe(4, memberOf(clusterId, [4]), { source: "recorded" })];
-      for (const flags of [{}, { restoreAfterMs: 0 }, { wantsLatest: false }]) {
+      for (const flags of [{}, { restoreAfterMs: 0 }, { restoreLatest: false }]) {
         assert.equal(
           codeOf(probes, { backups: { ...backups, ...flags, listing } }),
           "not_a_member",
@@ -114,7 +114,7 @@ describe("decideStartup with discovery", () => {
   });
 
   it("lets a drill join or replace only another drill", () => {
-    const drill = { backups: { ...backups, mayBeNew: false, restoreFrom: "original" } };
+    const drill = { backups: { ...backups, allowNew: false, restoreFrom: "original" } };
     const drillId = toDrillId("0".repeat(32));
     assert.equal(codeOf([member(1, drillId)], drill), "join");
     assert.equal(codeOf([member(1, "cd")], drill), "not_a_drill");

@@ -35,8 +35,8 @@ const ORIGINAL = [101, 102];
 const FLAGS = {
   "--restore latest --new": {},
   "--restore-after 0s": { restoreAfterMs: 0 },
-  "--new": { wantsLatest: false },
-  "--restore-from": { mayBeNew: false, restoreFrom: "original" },
+  "--new": { restoreLatest: false },
+  "--restore-from": { allowNew: false, restoreFrom: "original" },
 } satisfies Record<string, Partial<BackupFacts>>;
 
 export interface Scenario {
@@ -232,8 +232,8 @@ function decide(world: World, round: Round): StartupDecision {
   const peers = ids.map((id) => ({ id, address: addressOf(id) }));
   const addresses = (secondWith === undefined ? ids : [1, ...ORIGINAL]).map(addressOf);
   const backups: BackupFacts = {
-    wantsLatest: true,
-    mayBeNew: true,
+    restoreLatest: true,
+    allowNew: true,
     restoreAfterMs: RESTORE_AFTER_MS,
     ...(scenario.keepsBackingUp && { newBackupAgeMs: RESTORE_AFTER_MS - 1 }),
     ...(secondWith && FLAGS[secondWith]),

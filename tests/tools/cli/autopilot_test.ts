@@ -205,7 +205,10 @@ describe("a cluster with spares", () => {
     await fleet.exec("wait healthy -t 20s");
     const events = await fleet.exec("events");
     assert.match(events, /node 4 at m4:7238 was added to the cluster, as a spare/);
-    assert.match(events, /Z +removed a learner, because node 4 has been silent for more than 10s/);
+    assert.match(
+      events,
+      /Z +removed a learner, because node 4 has been unreachable for more than 10s/,
+    );
   });
 
   slowIt("makes a drained spare available again after `raft undrain`", async () => {
@@ -220,7 +223,7 @@ describe("a cluster with spares", () => {
 
   slowIt("reports only once that no spare is available, even after a leader change", async () => {
     const fleet = await Fleet.of(3);
-    const waits = /node 3 has been silent for more than 10s: no spare is available/g;
+    const waits = /node 3 has been unreachable for more than 10s: no spare is available/g;
     fleet.kill(3);
     for (const leader of [1, 2]) {
       await fleet.exec(`transfer ${leader}`);
@@ -232,7 +235,7 @@ describe("a cluster with spares", () => {
     await fleet.exec("wait healthy -t 20s");
     const events = await fleet.exec("events");
     assert.equal(events.match(waits)?.length, 1, events);
-    assert.match(events, /Z +replaced node 3 with spare 4, because node 3 has been silent/);
+    assert.match(events, /Z +replaced node 3 with spare 4, because node 3 has been unreachable/);
   });
 
   slowIt("reports a dead voter as down even if a new node responds at its address", async () => {

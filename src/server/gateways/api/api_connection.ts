@@ -208,8 +208,8 @@ export class ApiConnection implements Holder, WatchConnection {
     if (this.#refusedTimer !== null) this.#context.clock.clearTimer(this.#refusedTimer);
     // The earlier requests have ended, because a connection handles one request at a time.
     if (this.#clients.size >= CLIENTS_MAX) this.#releaseClients();
-    const { host: { access, clock, driver, requests }, forwarders, commandIds } = this.#options
-      .served!;
+    const { host, forwarders, commandIds } = this.#options.served!;
+    const { access, clock, driver, requests } = host;
     const certificate = token === null ? this.stream.certificate : null;
     const caller = token === null
       ? access.callerOf(certificate, { forwarding: "none" })
@@ -224,7 +224,7 @@ export class ApiConnection implements Holder, WatchConnection {
       commandIds,
       authorizer: access.authorizerOf(origin, certificate),
       clientName: token?.name ?? this.clientName,
-      line: this,
+      connection: this,
       appliedIndex: () => driver()?.appliedIndex ?? 0,
     });
     this.#clients.set(keyOf(token), { cluster, release: forwarder.release });

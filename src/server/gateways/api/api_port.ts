@@ -58,7 +58,7 @@ export class ApiPort implements Gateway {
 
   serve(host: ServingNode): void {
     const { requests, store } = host;
-    this.#listener?.onExposed((address) => this.#port.warnOfNoTls(address));
+    this.#listener?.onExposed((address) => this.#port.warnAboutPlaintext(address));
     const sqlRoutes = sqlRoutesOf(host.options.stateMachine);
     this.#served = {
       host,

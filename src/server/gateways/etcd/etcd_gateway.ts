@@ -71,7 +71,7 @@ export class EtcdGateway {
       forwarder: audit.watch(forwarder.node),
       random: runtime.random,
       authorizer,
-      line,
+      connection,
       clientName: caller?.name || hostOf(remoteAddress),
     });
     const release = (): void => {

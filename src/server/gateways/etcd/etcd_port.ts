@@ -84,7 +84,7 @@ export class EtcdPort implements Gateway {
   }
 
   serve(node: ServingNode): void {
-    this.#listener?.onExposed((address) => this.#port.warnOfNoTls(address));
+    this.#listener?.onExposed((address) => this.#port.warnAboutPlaintext(address));
     const { store } = node;
     assert(store !== null, "the etcd API was started without the key-value store");
     this.#gateway = new EtcdGateway({ ...node, store });
@@ -95,8 +95,8 @@ export class EtcdPort implements Gateway {
    * If this port has the same host name as the node's main port, also listens on the interfaces
    * that face the other nodes, as the main port does.
    */
-  async follow(neighbours: NodeAddresses): Promise<void> {
-    await this.#listener?.follow(neighbours);
+  async follow(nodeAddresses: NodeAddresses): Promise<void> {
+    await this.#listener?.follow(nodeAddresses);
   }
 
   /** Stops listening and drains all connections while the node is still running. */

@@ -45,8 +45,8 @@ import {
   type RulesState,
 } from "./access_decision.ts";
 import { type AuditedClient, AuditLog, clientFields } from "./audit_log.ts";
-import { callerOf, isOfJoiner, isOfNode } from "./caller.ts";
-import type { RulesInForce } from "./rules_in_force.ts";
+import { callerOf, isNodeCertificate, isOwnJoinRequest } from "./caller.ts";
+import type { ActiveRules } from "./active_rules.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -71,7 +71,7 @@ interface AccessControlOptions {
   readonly logger: Logger;
   /** Null if the state machine does not support access rules. */
   readonly machine: MachineAccess | null;
-  readonly rules: Pick<RulesInForce, "state" | "access">;
+  readonly rules: Pick<ActiveRules, "state" | "access">;
   /** True if clients can present certificates. */
   readonly hasTls: boolean;
   /** Returns the hash of the owner's name, or null if the session does not exist. */
@@ -101,13 +101,13 @@ export class AccessControl {
     certificate: PeerCertificate | null | undefined,
     hello: Pick<Hello, "forwarding" | "caller">,
   ): Caller | null {
-    if (!isOfNode(certificate, this.#options.members())) return callerOf(certificate);
+    if (!isNodeCertificate(certificate, this.#options.members())) return callerOf(certificate);
     if (hello.forwarding === "done") return hello.caller ?? null;
     return { name: certificate.commonName, role: "operator" };
   }
 
-  isOfNode(certificate: PeerCertificate | null | undefined): boolean {
-    return isOfNode(certificate, this.#options.members());
+  isNodeCertificate(certificate: PeerCertificate | null | undefined): boolean {
+    return isNodeCertificate(certificate, this.#options.members());
   }
 
   /** Returns null for an operator, who may do everything. */
@@ -119,7 +119,7 @@ export class AccessControl {
     if (caller?.role === "operator") return null;
     return new ClientAuthorizer(caller, this.#options, {
       deny: (missing) => this.#deny(client, missing),
-      isJoining: (change) => isOfJoiner(certificate, change, this.#options.members()),
+      isJoining: (change) => isOwnJoinRequest(certificate, change, this.#options.members()),
     });
   }
 
@@ -137,9 +137,8 @@ export class AccessControl {
   rankMaxOf(certificate: PeerCertificate): Rank {
     const caller = this.callerOf(certificate, { forwarding: "none" });
     // A joining node is not a member yet, so its certificate cannot be matched to an address.
-    if (this.isOfNode(certificate) || (certificate.isForServers && caller?.role === null)) {
-      return "peer";
-    }
+    const mayBeJoining = certificate.isForServers && caller?.role === null;
+    if (this.isNodeCertificate(certificate) || mayBeJoining) return "peer";
     const facts = new CallerFacts(caller, this.#options);
     return decideAccess("transferLeadership", facts, NO_BYTES) === null ? "operator" : "client";
   }

@@ -53,7 +53,7 @@ export class BackupSession {
 
   /** Opens a snapshot, and closes the previous one. */
   async open({ correlationId, consistency }: OpenSnapshotRequest): Promise<OpenSnapshotResponse> {
-    if (this.#isOpening) throw new OverloadedError("A snapshot is being opened on this connection");
+    if (this.#isOpening) throw new OverloadedError("This connection is already opening a snapshot");
     this.#isOpening = true;
     try {
       const reader = await this.#node.openSnapshot(consistency);
@@ -80,7 +80,7 @@ export class BackupSession {
   async openRecording(
     { correlationId, version }: OpenRecordingRequest,
   ): Promise<OpenRecordingResponse> {
-    if (this.#isOpening) throw new OverloadedError("A snapshot is being opened on this connection");
+    if (this.#isOpening) throw new OverloadedError("This connection is already opening a snapshot");
     this.#isOpening = true;
     try {
       const recording = await this.#node.openRecording(version).catch(rethrow);

@@ -28,7 +28,7 @@ export function callerOf(certificate: PeerCertificate | null | undefined): Calle
  * A node's certificate is a server certificate with the common name `node-ID`. Another name also
  * qualifies if the certificate is valid for a member's address and has no role.
  */
-export function isOfNode(
+export function isNodeCertificate(
   certificate: PeerCertificate | null | undefined,
   members: readonly { readonly id: NodeId; readonly address: Address }[],
 ): certificate is PeerCertificate {
@@ -42,12 +42,12 @@ export function isOfNode(
  * True if the change adds, rejoins or suspends the certificate's own node, which need not be a
  * member yet.
  */
-export function isOfJoiner(
+export function isOwnJoinRequest(
   certificate: PeerCertificate | null | undefined,
   { action, id, address: requested }: MemberChange,
   members: readonly { readonly id: NodeId; readonly address: Address }[],
 ): boolean {
   const address = members.find((member) => member.id === id)?.address ?? requested;
   return (action.startsWith("add") || action === "rejoin" || action === "suspend") &&
-    isOfNode(certificate, [{ id, address }]);
+    isNodeCertificate(certificate, [{ id, address }]);
 }

@@ -79,7 +79,7 @@ export class ClientService {
   readonly #paused = new Set<ClientServiceConnection>();
   #isTimerSet = false;
   #isClosed = false;
-  #emptied: () => void = () => {};
+  #onEmpty: () => void = () => {};
 
   constructor(runtime: Runtime, options: ClientServiceOptions) {
     this.#clock = runtime.clock;
@@ -115,7 +115,8 @@ export class ClientService {
     const isForwarded = client.hello.forwarding === "wanted";
     const served = isForwarded ? this.#forwarders.take(caller) : { node, release: () => {} };
     const { certificate, remoteAddress: address } = client.stream;
-    const isFromNode = client.hello.forwarding === "done" && access?.isOfNode(certificate) === true;
+    const isFromNode = client.hello.forwarding === "done" &&
+      access?.isNodeCertificate(certificate) === true;
     const origin = { caller, address, isForwarded: isFromNode };
     let cancelExpiry = (): void => {};
     const connection = new ClientServiceConnection({
@@ -129,9 +130,9 @@ export class ClientService {
       audit: node.auditLogOf?.(origin),
       retire: this.#options.retire,
       port,
-      program: client.hello,
-      hasEveryWatch: reply.protocol >= EVERY_WATCH_PROTOCOL,
-      hasKeepalive: reply.protocol >= KEEPALIVE_PROTOCOL,
+      capabilities: client.hello,
+      supportsEveryWatch: reply.protocol >= EVERY_WATCH_PROTOCOL,
+      supportsKeepalive: reply.protocol >= KEEPALIVE_PROTOCOL,
       paused: (paused) => this.#onPaused(paused),
       closed: (closed, fault) => {
         served.release();
@@ -155,7 +156,7 @@ export class ClientService {
     this.#isClosed = true;
     const streams = [...this.#connections.values()];
     for (const connection of [...this.#connections.keys()]) connection.dismiss(STOPPING, null);
-    if (this.#connections.size > 0) await new Promise<void>((resolve) => this.#emptied = resolve);
+    if (this.#connections.size > 0) await new Promise<void>((resolve) => this.#onEmpty = resolve);
     return streams;
   }
 
@@ -164,13 +165,16 @@ export class ClientService {
     this.#isClosed = true;
     this.#forwarders.close();
     for (const connection of [...this.#connections.keys()]) connection.close();
-    assert(this.#connections.size === 0, () => `${this.#connections.size} connections are left`);
+    assert(
+      this.#connections.size === 0,
+      () => `${this.#connections.size} connections stayed open`,
+    );
   }
 
   #endAtExpiry(connection: ClientServiceConnection, { certificate }: ByteStream): () => void {
     if (!certificate) return () => {};
     const expired = (): void => {
-      if (this.#options.access?.isOfNode(certificate) === true) return;
+      if (this.#options.access?.isNodeCertificate(certificate) === true) return;
       connection.dismiss(expiryReason(certificate));
     };
     return afterExpiry(certificate, { clock: this.#clock, expired });
@@ -186,7 +190,7 @@ export class ClientService {
     this.#connections.delete(connection);
     this.#options.port?.memory?.delete(connection);
     this.#paused.delete(connection);
-    if (this.#connections.size === 0) this.#emptied();
+    if (this.#connections.size === 0) this.#onEmpty();
     if (fault === null) return;
     this.#options.warn(
       "connection_closed",

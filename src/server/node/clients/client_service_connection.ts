@@ -114,7 +114,7 @@ export const REFUSE_READS_BYTES: number = WRITE_BUFFER_BYTES_MAX / 2;
 const RESULT_BYTES_MAX: number = FRAME_BYTES_MAX - 1024;
 
 /** Smaller commands do not count as bytes in flight, because they total at most a few MiB. */
-const HEAVY_COMMAND_BYTES = 1024;
+const LARGE_COMMAND_BYTES = 1024;
 
 const FLUSH_BYTES = 1024 * 1024;
 /** Watch events are flushed earlier, to keep the output buffer from growing. */
@@ -153,11 +153,11 @@ export interface ClientServiceConnectionOptions {
   readonly retire?: ((request: RetireRequest) => Promise<RetireResponse>) | undefined;
   readonly port: Partial<Pick<Port, "memory" | "addressLimitOf">>;
   /** The formats and state machine versions that the client supports. */
-  readonly program: Pick<Hello, "formatMax" | "machineKind" | "machineVersions">;
+  readonly capabilities: Pick<Hello, "formatMax" | "machineKind" | "machineVersions">;
   /** True if the client supports keepalives and notices, which have correlation id 0. */
-  readonly hasKeepalive: boolean;
+  readonly supportsKeepalive: boolean;
   /** True if the client supports one response for all its watches. Default: false. */
-  readonly hasEveryWatch?: boolean;
+  readonly supportsEveryWatch?: boolean;
   /** Called when reading is paused. The owner must then call `resumeIfDrained` periodically. */
   readonly paused: (connection: ClientServiceConnection) => void;
   /** Called once when the connection has ended. `fault` describes the client's error, if any. */
@@ -174,7 +174,7 @@ export class ClientServiceConnection
   readonly #decoder = new FrameDecoder();
   readonly #builder = new ByteBuilder();
   readonly #backup: BackupSession;
-  readonly #proposeAnswer: Mutable<ProposeResponse> = {
+  readonly #proposeResponse: Mutable<ProposeResponse> = {
     type: "proposeAnswer",
     correlationId: 0,
     index: 0,
@@ -182,7 +182,7 @@ export class ClientServiceConnection
     duplicate: false,
     result: NO_BYTES,
   };
-  readonly #queryAnswer: Mutable<QueryResponse> = {
+  readonly #queryResponse: Mutable<QueryResponse> = {
     type: "queryAnswer",
     correlationId: 0,
     servedBy: 0,
@@ -198,8 +198,8 @@ export class ClientServiceConnection
   readonly clientName: string | undefined;
   #pendingCount = 0;
   /** The sizes of the pending large commands, by correlation id. */
-  readonly #heavy = new Map<number, number>();
-  #heavyBytes = 0;
+  readonly #largeRequests = new Map<number, number>();
+  #largeBytes = 0;
   /** True while requests are being processed, so that synchronous responses share one write. */
   #isHandling = false;
   #isFlushScheduled = false;
@@ -241,7 +241,7 @@ export class ClientServiceConnection
   get heldBytes(): number {
     // An incomplete frame counts twice, because its buffer grows by doubling.
     const { partialBytes } = this.#decoder;
-    return 2 * partialBytes + this.#heavyBytes + this.#stream.writeBufferedBytes;
+    return 2 * partialBytes + this.#largeBytes + this.#stream.writeBufferedBytes;
   }
 
   cut(): void {
@@ -286,7 +286,7 @@ export class ClientServiceConnection
   }
 
   #sendDismissal(applied: "unknown" | "no"): void {
-    if (!this.#options.hasKeepalive) return;
+    if (!this.#options.supportsKeepalive) return;
     writeClientMessage(this.#builder, { ...this.#errorResponse(0, this.#dismissal!), applied });
     this.#flushSoon();
   }
@@ -306,7 +306,7 @@ export class ClientServiceConnection
 
   proposalApplied(correlationId: number, outcome: ProposalOutcome): void {
     this.#pendingCount--;
-    if (this.#heavyBytes > 0) this.#forgetHeavy(correlationId);
+    if (this.#largeBytes > 0) this.#releaseLarge(correlationId);
     if (this.#isClosed) return;
     if (outcome.result.length > RESULT_BYTES_MAX) {
       this.#writeError(
@@ -315,7 +315,7 @@ export class ClientServiceConnection
       );
       return;
     }
-    const answer = this.#proposeAnswer;
+    const answer = this.#proposeResponse;
     answer.correlationId = correlationId;
     answer.index = outcome.index;
     answer.term = outcome.term;
@@ -328,7 +328,7 @@ export class ClientServiceConnection
 
   proposalFailed(correlationId: number, error: RaftError): void {
     this.#pendingCount--;
-    if (this.#heavyBytes > 0) this.#forgetHeavy(correlationId);
+    if (this.#largeBytes > 0) this.#releaseLarge(correlationId);
     this.#writeError(correlationId, error);
   }
 
@@ -338,7 +338,7 @@ export class ClientServiceConnection
    * connection is closed.
    */
   beforeBlockingQuery(): boolean {
-    if (this.#options.hasKeepalive && !this.#isNoticeLast && !this.#isClosed) {
+    if (this.#options.supportsKeepalive && !this.#isNoticeLast && !this.#isClosed) {
       writeClientMessage(this.#builder, queryNotice(this.#node.nodeId));
       this.#flush();
       this.#isNoticeLast = true;
@@ -365,7 +365,7 @@ export class ClientServiceConnection
       this.#writeError(correlationId, new OverloadedError(message));
       return;
     }
-    const answer = this.#queryAnswer;
+    const answer = this.#queryResponse;
     answer.correlationId = correlationId;
     answer.servedBy = outcome.servedBy;
     answer.index = outcome.index;
@@ -398,9 +398,9 @@ export class ClientServiceConnection
     if (this.#isClosed || first === undefined) return;
     writeClientMessage(this.#builder, {
       type: "watchAnswer",
-      correlationId: first.correlationId,
+      correlationId: first.requestId,
       servedBy: this.#node.nodeId,
-      others: others.map(({ correlationId }) => correlationId),
+      others: others.map(({ requestId }) => requestId),
       result,
     });
     if (this.#builder.length >= FLUSH_WATCH_BYTES) this.#flush();
@@ -409,8 +409,8 @@ export class ClientServiceConnection
 
   /** Returns false if the client does not support one progress update for all watches. */
   allProgress(result: Uint8Array): boolean {
-    if (this.#options.hasEveryWatch !== true) return false;
-    this.watchEvent([{ correlationId: EVERY_WATCH }], result);
+    if (this.#options.supportsEveryWatch !== true) return false;
+    this.watchEvent([{ requestId: EVERY_WATCH }], result);
     return true;
   }
 
@@ -423,8 +423,8 @@ export class ClientServiceConnection
    * keepalives the client would consider this node unreachable.
    */
   #sendKeepalive(): void {
-    const { clock, hasKeepalive } = this.#options;
-    if (!hasKeepalive || this.#isClosed) return;
+    const { clock, supportsKeepalive } = this.#options;
+    if (!supportsKeepalive || this.#isClosed) return;
     const nowMs = clock.nowMs();
     if (nowMs - this.#keepaliveAtMs < KEEPALIVE_MS) return;
     this.#keepaliveAtMs = nowMs;
@@ -515,7 +515,7 @@ export class ClientServiceConnection
   #propose(request: ProposeRequest): void {
     const { correlationId, commandId, command } = request;
     if (!this.#admit(correlationId)) return;
-    if (command.length >= HEAVY_COMMAND_BYTES && !this.#admitHeavy(correlationId, command)) return;
+    if (command.length >= LARGE_COMMAND_BYTES && !this.#admitLarge(correlationId, command)) return;
     this.#leader.proposeTo(
       this.authorizer?.commandIdToLog(commandId) ?? commandId,
       command,
@@ -526,7 +526,7 @@ export class ClientServiceConnection
 
   #call({ correlationId, request }: CallRequest): void {
     if (!this.#admit(correlationId)) return;
-    if (request.length >= HEAVY_COMMAND_BYTES && !this.#admitHeavy(correlationId, request)) return;
+    if (request.length >= LARGE_COMMAND_BYTES && !this.#admitLarge(correlationId, request)) return;
     this.#leader.call(request, this.#options.caller).then(
       (reply) => this.#sendReply(correlationId, reply),
       (error) =>
@@ -539,10 +539,10 @@ export class ClientServiceConnection
 
   /** A call cannot be repeated like a query, so its reply waits for space in the write buffer. */
   #sendReply(correlationId: number, result: Uint8Array): void {
-    this.#forgetHeavy(correlationId);
+    this.#releaseLarge(correlationId);
     if (this.unreadBytes > PAUSE_BYTES) {
-      this.#heavy.set(correlationId, result.length);
-      this.#heavyBytes += result.length;
+      this.#largeRequests.set(correlationId, result.length);
+      this.#largeBytes += result.length;
       this.#options.clock.setTimer(() => this.#sendReply(correlationId, result), REPLY_CHECK_MS);
       return;
     }
@@ -551,9 +551,9 @@ export class ClientServiceConnection
     this.#send({ type: "queryAnswer", correlationId, servedBy: 0, index: 0, ageMs: 0, result });
   }
 
-  #admitHeavy(correlationId: number, { length }: Uint8Array): boolean {
-    if (this.#heavyBytes > CLIENT_REQUEST_BYTES_MAX) {
-      const reason = `${this.#heavyBytes} bytes of commands are in flight on this connection, ` +
+  #admitLarge(correlationId: number, { length }: Uint8Array): boolean {
+    if (this.#largeBytes > CLIENT_REQUEST_BYTES_MAX) {
+      const reason = `${this.#largeBytes} bytes of commands are in flight on this connection, ` +
         `and the limit is ${CLIENT_REQUEST_BYTES_MAX}`;
       const fix = "wait for responses before sending more";
       const client = this.clientName ?? "";
@@ -561,17 +561,17 @@ export class ClientServiceConnection
       this.proposalFailed(correlationId, new OverloadedError(`${reason}: ${fix}`));
       return false;
     }
-    this.#forgetHeavy(correlationId);
-    this.#heavy.set(correlationId, length);
-    this.#heavyBytes += length;
+    this.#releaseLarge(correlationId);
+    this.#largeRequests.set(correlationId, length);
+    this.#largeBytes += length;
     return true;
   }
 
-  #forgetHeavy(correlationId: number): void {
-    const bytes = this.#heavy.get(correlationId);
+  #releaseLarge(correlationId: number): void {
+    const bytes = this.#largeRequests.get(correlationId);
     if (bytes === undefined) return;
-    this.#heavy.delete(correlationId);
-    this.#heavyBytes -= bytes;
+    this.#largeRequests.delete(correlationId);
+    this.#largeBytes -= bytes;
   }
 
   #query(request: QueryRequest): void {
@@ -656,7 +656,7 @@ export class ClientServiceConnection
       case "changeMembership": {
         // Only a joining node sets `instanceId`. The leader needs that node's formats and versions.
         const isJoining = request.changes.some(({ instanceId }) => instanceId !== "");
-        const { formatMax, machineKind, machineVersions } = this.#options.program;
+        const { formatMax, machineKind, machineVersions } = this.#options.capabilities;
         const outcome = await this.#leader.changeMembership(
           isJoining ? { ...request, formatMax, machineKind, machineVersions } : request,
         );
@@ -721,7 +721,11 @@ export class ClientServiceConnection
   }
 
   #scheduleFlush(): void {
-    assert(this.#pendingCount >= 0, "{} requests are unanswered", this.#pendingCount);
+    assert(
+      this.#pendingCount >= 0,
+      "the pending count is negative: {}",
+      this.#pendingCount,
+    );
     // If no other response is pending, nothing more can be batched.
     const isLast = this.#pendingCount === 0 && !this.#isHandling;
     if (isLast || this.#builder.length >= FLUSH_BYTES) this.#flush();

@@ -39,15 +39,15 @@ export interface VersionedNode extends Dependencies<"clock" | "driver"> {
 
 export class VersionedClient extends RaftClient {
   /** Returns another node after a restart. */
-  readonly #own: () => VersionedNode;
+  readonly #currentNode: () => VersionedNode;
 
   constructor(options: RaftClientOptions, own: () => VersionedNode) {
     super(options);
-    this.#own = own;
+    this.#currentNode = own;
   }
 
   override propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
-    const { gate, limiter } = this.#own();
+    const { gate, limiter } = this.#currentNode();
     // Let the base class report the error for an invalid command or a closed client.
     if (!isBytes(command) || this.isClosed) return super.propose(command, options);
     const commandId = options?.commandId;
@@ -64,7 +64,7 @@ export class VersionedClient extends RaftClient {
     const wait = { isOver: false };
     return limiter.within({ timeoutMs, signal }, {
       // The leader rejects a command that needs a version beyond the newest.
-      begin: () => this.#reach(Math.min(needed, versions.newest), wait),
+      begin: () => this.#awaitVersion(Math.min(needed, versions.newest), wait),
       applied: "no",
       expired: () =>
         new NoQuorumError(
@@ -86,13 +86,15 @@ export class VersionedClient extends RaftClient {
    *
    * @throws {RefusedError} If a member prevents the upgrade.
    */
-  async #reach(needed: MachineVersion, wait: { readonly isOver: boolean }): Promise<void> {
-    while (this.#own().gate.activeVersion.version < needed && !this.isClosed && !wait.isOver) {
-      const driver = this.#own().driver();
+  async #awaitVersion(needed: MachineVersion, wait: { readonly isOver: boolean }): Promise<void> {
+    while (
+      this.#currentNode().gate.activeVersion.version < needed && !this.isClosed && !wait.isOver
+    ) {
+      const driver = this.#currentNode().driver();
       // Just after startup, without a leader, this node does not know its peers' versions.
       const error = driver?.leaderContact.leader ? versionError(driver.consensus, needed) : null;
       if (error !== null) throw error;
-      await sleep(this.#own().clock, POLL_MS);
+      await sleep(this.#currentNode().clock, POLL_MS);
     }
   }
 }

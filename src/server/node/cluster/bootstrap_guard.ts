@@ -50,7 +50,7 @@ export class BootstrapGuard {
     this.#evaluate(hello).then((member) => {
       this.#isChecking = false;
       if (member === null || !this.#isNew) return;
-      this.#deps.members.belongsTo({ clusterId: hello.clusterId, member });
+      this.#deps.members.stopWrongBootstrap({ clusterId: hello.clusterId, member });
     }, () => this.#isChecking = false);
   }
 

@@ -53,15 +53,15 @@ type Deps = Dependencies<"logger" | "options" | "storage" | "transport">;
 export class CodeWarnings {
   readonly #deps: Deps;
   /** This node's fingerprint. Undefined disables the warnings. */
-  readonly #own: Code | undefined;
+  readonly #code: Code | undefined;
   /** The log ranges whose commands were first applied by different state machine code. */
-  readonly #earlier: { readonly code: Code; readonly lastIndex: Index }[] = [];
+  readonly #earlierCode: { readonly code: Code; readonly lastIndex: Index }[] = [];
   /** The peers that run different code. */
   readonly #peers = new Map<NodeId, Code>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
-    this.#own = versionsOf(deps.options.stateMachine) === null ? codeOf(deps.options) : undefined;
+    this.#code = versionsOf(deps.options.stateMachine) === null ? codeOf(deps.options) : undefined;
   }
 
   get notes(): string[] {
@@ -69,8 +69,8 @@ export class CodeWarnings {
     const codes = [...new Set(peers.map(([, code]) => code))];
     const idsOf = (code: Code): NodeId[] => peers.flatMap(([id, one]) => one === code ? id : []);
     const warnings = [
-      ...this.#ofLog(),
-      ...codes.map((code) => this.#ofPeers(idsOf(code).sort((a, b) => a - b), code)),
+      ...this.#logWarnings(),
+      ...codes.map((code) => this.#peerWarning(idsOf(code).sort((a, b) => a - b), code)),
     ];
     return warnings.length === 0 ? [] : [`${warnings.join("; ")}; ${OTHER_CODE_FIX}`];
   }
@@ -80,7 +80,7 @@ export class CodeWarnings {
    * file. Call this before any entry is applied.
    */
   async begin(): Promise<void> {
-    const own = this.#own;
+    const own = this.#code;
     if (own === undefined) return;
     const { directory, log } = this.#deps.storage;
     const { identity } = directory;
@@ -92,9 +92,9 @@ export class CodeWarnings {
       // Skip code that wrote no commands, such as a release that was rolled back immediately.
       if (await firstForMachine(log, { firstIndex, lastIndex }) === null) continue;
       kept.push(run);
-      if (isOther(run.code, own)) this.#earlier.push({ code: run.code, lastIndex });
+      if (isOther(run.code, own)) this.#earlierCode.push({ code: run.code, lastIndex });
     }
-    for (const reason of this.#ofLog()) this.#warn(reason);
+    for (const reason of this.#logWarnings()) this.#warn(reason);
     const last = runs.at(-1);
     if (last?.code === own && last.firstIndex <= log.lastIndex + 1) return;
     const codes = [...kept, { firstIndex: log.lastIndex + 1, code: own }].slice(-CODE_RUNS_KEPT);
@@ -108,40 +108,42 @@ export class CodeWarnings {
     peer: NodeId,
     peerInfo: MachineFields & Partial<Pick<HelloReply, "protocol" | "version">>,
   ): void {
-    if (this.#own === undefined) return;
+    if (this.#code === undefined) return;
     // An older peer sends no fingerprint, only its `version`. An older binary derives that from the
     // text of the state machine file.
     const isOlder = (peerInfo.protocol ?? Infinity) < STUCK_PROTOCOL;
     const code = isOlder ? codeOfVersion(peerInfo.version) : peerInfo.code;
     // A peer that declares versions is admitted only if it supports this node's version.
-    if (code === undefined || peerInfo.machineVersions !== undefined || !isOther(code, this.#own)) {
+    if (
+      code === undefined || peerInfo.machineVersions !== undefined || !isOther(code, this.#code)
+    ) {
       // An older peer's hello has no code, and must not erase the code from its hello reply.
       if (peerInfo.protocol !== undefined) this.#peers.delete(peer);
       return;
     }
     const isLogged = [...this.#peers.values()].includes(code);
     this.#peers.set(peer, code);
-    if (!isLogged) this.#warn(this.#ofPeers([peer], code));
+    if (!isLogged) this.#warn(this.#peerWarning([peer], code));
   }
 
   get #snapshotIndex(): Index {
     return this.#deps.storage.snapshots.latest?.meta.lastIncludedIndex ?? 0;
   }
 
-  #ofLog(): string[] {
-    const runs = this.#earlier.filter(({ lastIndex }) => lastIndex > this.#snapshotIndex);
+  #logWarnings(): string[] {
+    const runs = this.#earlierCode.filter(({ lastIndex }) => lastIndex > this.#snapshotIndex);
     if (runs.length === 0) return [];
     const names = [...new Set(runs.map(({ code }) => nameOf(code)))].join(" and ");
     return [
       `state machine code ${names} wrote this node's log up to entry ${runs.at(-1)!.lastIndex}, ` +
-      `and code ${nameOf(this.#own!)} replays it: if their logic differs, the state will not ` +
+      `and code ${nameOf(this.#code!)} replays it: if their logic differs, the state will not ` +
       "match the results that clients received",
     ];
   }
 
-  #ofPeers(ids: readonly NodeId[], code: Code): string {
+  #peerWarning(ids: readonly NodeId[], code: Code): string {
     return `state machine code ${nameOf(code)} runs on ${namedNodes(ids)}, and code ` +
-      `${nameOf(this.#own!)} on this node: if their logic differs, the replicas will diverge`;
+      `${nameOf(this.#code!)} on this node: if their logic differs, the replicas will diverge`;
   }
 
   #warn(reason: string): void {

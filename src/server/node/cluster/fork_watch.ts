@@ -34,20 +34,20 @@ const LINK_TTL_MS = 10_000;
 type Deps =
   & Dependencies<"runtime" | "clock" | "logger" | "directory" | "signal" | "driver" | "ownAddress">
   & {
-    readonly atDestination: () => readonly ClusterAtDestination[];
+    readonly clustersAtDestination: () => readonly ClusterAtDestination[];
     /** Null if the state machine is not the key-value store. */
     readonly floor: RevisionFloor | null;
     /** Called with the id of a cluster that an operator has recovered or restored from this one. */
-    readonly succeededBy: (clusterId: ClusterId) => void;
+    readonly onSuccessor: (clusterId: ClusterId) => void;
   };
 
 export class ForkWatch {
   readonly #deps: Deps;
   /** The addresses for the next round of probes. */
-  readonly #suspects = new Set<Address>();
+  readonly #probeQueue = new Set<Address>();
   #forks = new Map<ClusterId, ForkSide>();
   /** The clusters in `#forks` that the last round of probes did not reach. */
-  #missed = new Set<ClusterId>();
+  #missedForks = new Set<ClusterId>();
   /** The time of the last contact with each cluster. `directMs` excludes its introductions. */
   readonly #links = new Map<ClusterId, { readonly lastMs: number; readonly directMs: number }>();
   #isWatching = false;
@@ -82,8 +82,8 @@ export class ForkWatch {
 
   /** The addresses at which other clusters with this name may be running. */
   get otherAddresses(): Address[] {
-    const sides = [...this.#forks.values(), ...this.#deps.atDestination()];
-    return [...this.#suspects, ...sides.flatMap(({ addresses }) => addresses)];
+    const sides = [...this.#forks.values(), ...this.#deps.clustersAtDestination()];
+    return [...this.#probeQueue, ...sides.flatMap(({ addresses }) => addresses)];
   }
 
   /** Schedules a probe if the remote side belongs to another cluster with the same name. */
@@ -91,7 +91,7 @@ export class ForkWatch {
     if (!this.#isFork(other)) return;
     const isIntroduction = "role" in other && other.dialedAddress === undefined;
     this.#link(other.clusterId, { isDirect: !isIntroduction });
-    this.#suspect(other.address);
+    this.#queueProbe(other.address);
     void this.watch();
   }
 
@@ -123,14 +123,17 @@ export class ForkWatch {
   async #probeAll(): Promise<void> {
     const { directory: { identity }, logger, driver } = this.#deps;
     if (driver() === null || !identity.born || identity.isWitness === true) return;
-    const recorded = this.#deps.atDestination();
+    const recorded = this.#deps.clustersAtDestination();
     for (const [clusterId, { lastMs }] of this.#links) {
       if (this.#deps.clock.nowMs() - lastMs > LINK_TTL_MS) this.#links.delete(clusterId);
     }
     for (const { clusterId } of recorded) this.#link(clusterId, { isDirect: true });
-    const addresses = new Set([...this.#suspects, ...recorded.flatMap((one) => one.addresses)]);
+    const addresses = new Set([
+      ...this.#probeQueue,
+      ...recorded.flatMap((one) => one.addresses),
+    ]);
     addresses.delete(this.#deps.ownAddress());
-    this.#suspects.clear();
+    this.#probeQueue.clear();
     const forks = new Map<ClusterId, ForkSide>();
     await Promise.all([...addresses].map((address) => this.#probe(address, forks)));
     if (this.#deps.signal.aborted) return;
@@ -143,12 +146,12 @@ export class ForkWatch {
     const before = this.#forks;
     // The alarm survives one round of failed probes.
     const missed = [...before.values()].filter(({ clusterId, seen }) =>
-      seen === "node" && !forks.has(clusterId) && !this.#missed.has(clusterId)
+      seen === "node" && !forks.has(clusterId) && !this.#missedForks.has(clusterId)
     );
-    this.#missed = new Set(missed.map(({ clusterId }) => clusterId));
+    this.#missedForks = new Set(missed.map(({ clusterId }) => clusterId));
     for (const side of missed) {
       forks.set(side.clusterId, side);
-      for (const address of addresses) this.#suspect(address);
+      for (const address of addresses) this.#queueProbe(address);
     }
     this.#forks = forks;
     for (const id of forks.keys()) {
@@ -180,19 +183,19 @@ export class ForkWatch {
       forks.set(clusterId, { clusterId, addresses: [address], seen: "node", last });
     }
     // Probe the other members too, so that the alarm stays raised if this one fails.
-    this.#suspect(address);
-    for (const member of status.members) this.#suspect(member.address);
+    this.#queueProbe(address);
+    for (const member of status.members) this.#queueProbe(member.address);
     if (clock.nowMs() - link.directMs > LINK_TTL_MS) return;
     // The other node rejects the introduction, and then probes the address in it.
     const hello = { ...helloOfClient(directory.identity), address: ownAddress() };
     const timeoutMs = HANDSHAKE_TIMEOUT_MS;
     const reply = await tryHandshake(runtime, { address, signal, hello, timeoutMs });
-    if (reply?.refusal === "formerCluster") this.#deps.succeededBy(reply.clusterId);
+    if (reply?.refusal === "formerCluster") this.#deps.onSuccessor(reply.clusterId);
   }
 
-  #suspect(address: Address): void {
-    if (splitAddress(address) === null || this.#suspects.size >= MEMBERS_MAX) return;
-    this.#suspects.add(address);
+  #queueProbe(address: Address): void {
+    if (splitAddress(address) === null || this.#probeQueue.size >= MEMBERS_MAX) return;
+    this.#probeQueue.add(address);
   }
 
   #describe(otherId: ClusterId): string {

@@ -105,9 +105,8 @@ export class Formation {
   }
 
   get others(): NodeId[] {
-    return this.#listed.map(({ id }) => id).filter((id) =>
-      id !== this.#deps.directory.identity.nodeId
-    );
+    const { nodeId } = this.#deps.directory.identity;
+    return this.#listed.map(({ id }) => id).filter((id) => id !== nodeId);
   }
 
   addressOf(id: NodeId): Address | "" {
@@ -126,7 +125,10 @@ export class Formation {
   record(id: NodeId, instanceId: InstanceId): Promise<void> | null {
     if (!this.lists(id)) return null;
     const known = this.#instances.get(id);
-    assert(known === undefined || known === instanceId, () => `node ${id} was accepted twice`);
+    assert(
+      known === undefined || known === instanceId,
+      () => `node ${id} has two instance ids`,
+    );
     if (known === undefined) {
       this.#instances.set(id, instanceId);
       this.#saving = this.#saving.then(() => this.#save());
@@ -149,8 +151,11 @@ export class Formation {
   async bootstrap(): Promise<void> {
     await this.#saving;
     const { directory, log, hardState } = this.#deps.storage;
-    assert(this.missing.length === 0, () => `nodes ${this.missing.join(", ")} are not known`);
-    assert(log.lastIndex === 0, () => `the log of an unborn node ends at ${log.lastIndex}`);
+    assert(this.missing.length === 0, () => `bootstrap began without nodes ${this.missing}`);
+    assert(
+      log.lastIndex === 0,
+      () => `the log has ${log.lastIndex} entries before bootstrap`,
+    );
     const first = this.#first();
     log.append(
       encodeEntry(EntryKind.configuration, encodeConfiguration(first, this.#stampOf(first)), {

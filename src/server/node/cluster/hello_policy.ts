@@ -70,7 +70,7 @@ export interface HelloPolicy {
   readonly instanceOf: (id: NodeId) => InstanceId | "" | null;
   /** Returns true if `id` is a member or, during bootstrap, an initial member. */
   readonly isMember: (id: NodeId) => boolean;
-  readonly standing: ViewState;
+  readonly viewState: ViewState;
   readonly format: Format;
   /** Omitted on a witness. */
   readonly machineKind?: MachineKind | undefined;
@@ -148,7 +148,7 @@ function checkPeer(hello: Hello, policy: HelloPolicy): HelloVerdict {
       "same state machine or store";
     return { ...refuse("noCommonVersion", reason), reasonCode: "machine_kind_differs" };
   }
-  const older = olderProgramMessage(hello, policy);
+  const older = outdatedReleaseMessage(hello, policy);
   return older === null ? verdict : refuse("noCommonVersion", older);
 }
 
@@ -159,7 +159,7 @@ function checkMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
       `Both nodes have the id ${policy.nodeId}: give every node a unique id`,
     );
   }
-  const { phase, latestIndex } = policy.standing;
+  const { phase, latestIndex } = policy.viewState;
   if (phase === "joining") {
     // A peer without the configuration that added this node could mistake it for the previous owner
     // of its id, and rely on that node's promises.
@@ -188,7 +188,7 @@ function checkMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
  * Returns null unless the node's release is too old for the cluster's format or state machine
  * version.
  */
-export function olderProgramMessage(
+export function outdatedReleaseMessage(
   program: Pick<Hello, "nodeId" | "formatMax" | "machineVersions">,
   { format, machineVersion = MACHINE_VERSION_MIN }: Pick<HelloPolicy, "format" | "machineVersion">,
 ): string | null {
@@ -207,7 +207,7 @@ export function olderProgramMessage(
 /** Checks a connecting peer that is in neither the latest nor the committed configuration. */
 function checkNonMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
   const { nodeId, configurationIndex } = hello;
-  const { phase, committedIndex } = policy.standing;
+  const { phase, committedIndex } = policy.viewState;
   if (phase === "forming" || configurationIndex === 0) {
     return refuse(
       "unknownMember",

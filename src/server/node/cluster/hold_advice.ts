@@ -11,7 +11,7 @@ interface Advice {
   readonly fix: string;
 }
 
-export function idleFormatHold(format: Format): Advice {
+export function ignoredFormatHoldAdvice(format: Format): Advice {
   return {
     reason: `--hold-format has no effect: the cluster already uses format ${format}, the newest ` +
       "that this program supports, and cannot return to an older one; with --find, the flag " +
@@ -21,7 +21,7 @@ export function idleFormatHold(format: Format): Advice {
 }
 
 /** `newest` is null if the state machine declares no versions. */
-export function idleVersionHold(newest: MachineVersion | null): Advice {
+export function ignoredVersionHoldAdvice(newest: MachineVersion | null): Advice {
   const why = newest === null
     ? "the state machine declares no versions; for an upgrade of raft itself, use --hold-format"
     : `the cluster already uses version ${newest}, the newest of this state machine, and cannot ` +
@@ -32,14 +32,14 @@ export function idleVersionHold(newest: MachineVersion | null): Advice {
   };
 }
 
-export function keptHolderNote(id: NodeId): string {
+export function blockedRemovalMessage(id: NodeId): string {
   return `node ${id} is unreachable and remains a member, because it may have been started ` +
     "with --hold-version or --hold-format to block an upgrade: start it, or allow the upgrade " +
     `with raft member remove ${id}`;
 }
 
 /** The warning for a node with --leave-on-stop that remains a member. */
-export function stoppedHolderAdvice(id: NodeId): Advice {
+export function blockedLeaveAdvice(id: NodeId): Advice {
   return {
     reason: "it stays a member because --hold-version or --hold-format must keep blocking the " +
       "upgrade while it is stopped",

@@ -60,7 +60,7 @@ export class IdentityWriter {
         if (!(error instanceof NoSpaceError) || signal.aborted) throw error;
         const { message: reason } = error;
         if (reason !== logged) {
-          logger.warn("Cannot save the member list to disk, retrying", {
+          logger.warn("Cannot save the identity file because the disk is full, retrying", {
             event: "member_list_not_saved",
             reason,
           });
@@ -73,5 +73,5 @@ export class IdentityWriter {
 }
 
 function stopping(): never {
-  throw new ShutdownError("Cannot save the member list because the node is stopping");
+  throw new ShutdownError("Cannot save the identity file because the node is stopping");
 }

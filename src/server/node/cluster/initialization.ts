@@ -12,13 +12,15 @@ import type { InstanceId, NodeId } from "../../../base/types.ts";
 import { Formation } from "./formation.ts";
 import { Joiner, type JoinFormation } from "./join.ts";
 import type { Members } from "./members.ts";
-import { namedNodes } from "./named_nodes.ts";
+import { configuredPeers } from "./configured_peers.ts";
 import { startupAction } from "./startup_action.ts";
 import type { Dependencies } from "../dependencies.ts";
 
 type Deps =
   & Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage">
-  & Dependencies<"port" | "transport" | "timers" | "signal" | "driver" | "ownAddress" | "fail">
+  & Dependencies<
+    "discovery" | "port" | "transport" | "timers" | "signal" | "driver" | "ownAddress" | "fail"
+  >
   & {
     readonly members: Members;
     /** Called when the node can start its Raft core, immediately if it is already a member. */
@@ -45,7 +47,7 @@ export class Initialization {
     else if (born) this.#deps.done();
     else {
       // This directory replaces a member's earlier one, so it resumes by rejoining.
-      const named = namedNodes(this.#deps.options).filter(({ id }) => id !== nodeId)
+      const named = configuredPeers(this.#deps.options).filter(({ id }) => id !== nodeId)
         .map(({ address }) => address);
       const known = members.filter(({ id }) => id !== nodeId).map(({ address }) => address);
       this.#join({ kind: "join", endpoints: [...new Set([...named, ...known])], learner: false });
@@ -61,7 +63,7 @@ export class Initialization {
    * True if this process bootstraps the cluster, so no earlier process has made a promise to a
    * leader.
    */
-  get hasFormed(): boolean {
+  get isInitialMember(): boolean {
     return this.#formation !== null;
   }
 
@@ -92,7 +94,7 @@ export class Initialization {
     this.#formation?.accepted(peer, instanceId);
   }
 
-  notFormed(): NoQuorumError {
+  notFormedError(): NoQuorumError {
     if (this.#joiner !== null) {
       return new NoQuorumError(`This node has not joined its cluster yet: ${this.#joiner.reason}`);
     }

@@ -18,8 +18,8 @@ import { olderClusterError } from "../../../core/state_machine/state_machine_adv
 import { oldestFormatOf } from "../../startup/decide_kind.ts";
 import {
   findMembersFix,
-  keepingRole,
   rejoinFix,
+  withRoleFlags,
   WRONG_JOIN_FIX,
   wrongRoleFix,
 } from "../membership_advice.ts";
@@ -82,7 +82,7 @@ type Attempt =
   | { readonly reason: string; readonly hint: Address | "" };
 
 type Deps =
-  & Dependencies<"runtime" | "clock" | "logger" | "options" | "directory">
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "discovery" | "directory">
   & Dependencies<"port" | "timers" | "signal" | "ownAddress">;
 
 export class Joiner {
@@ -116,8 +116,8 @@ export class Joiner {
     const backoff = new Backoff(runtime.random, { firstMs: RETRY_FIRST_MS, maxMs: RETRY_MAX_MS });
     let hint: Address | "" = "";
     for (let round = 0;; round += 1) {
-      const found = this.#deps.options.found?.members().values() ?? [];
-      const endpoints = [...new Set([...this.#formation.endpoints, ...found])];
+      const discovered = this.#deps.discovery?.members().values() ?? [];
+      const endpoints = [...new Set([...this.#formation.endpoints, ...discovered])];
       const endpoint: Address = hint === "" ? endpoints[round % endpoints.length]! : hint;
       const conflict = hint === "" ? await this.#findConflict() : null;
       const attempt: Attempt = conflict ?? await this.#attempt(endpoint);
@@ -173,7 +173,7 @@ export class Joiner {
   /** Throws on a permanent rejection. */
   async #attempt(endpoint: Address): Promise<Attempt> {
     // With discovery, the node's own address is a placeholder until a member is discovered.
-    if (this.#deps.options.found !== undefined && endpoint === this.#deps.ownAddress()) {
+    if (this.#deps.discovery !== undefined && endpoint === this.#deps.ownAddress()) {
       return { reason: "discovery has not found a reachable member", hint: "" };
     }
     let problem = "";
@@ -215,7 +215,7 @@ export class Joiner {
   #checkReply(endpoint: Address, reply: HelloReply): string {
     const foreign = this.#foreign.responded(endpoint, reply, this.#deps.clock.nowMs());
     if (foreign !== null) return foreign;
-    if (reply.refusal !== "none") return reply.reason;
+    if (reply.refusal !== "none") return fromRemoteNode(reply.reason);
     const { machineKind } = declarationOf(this.#deps.options);
     if (reply.formatMax < oldestFormatOf(machineKind)) throw olderClusterError(endpoint);
     // The leader address in a redirect may since have been reused by another cluster.
@@ -271,7 +271,7 @@ export class Joiner {
       throw new DeniedError(`${what}: ${message}`, { fix });
     }
     if (code === "notFound" && this.#identity.replaces.length > 0) {
-      const fix = keepingRole(this.#identity, rejoinFix(this.#identity.nodeId, endpoint));
+      const fix = withRoleFlags(this.#identity, rejoinFix(this.#identity.nodeId, endpoint));
       throw new RemovedError(`${what}: ${message}`, { fix });
     }
     throw new DeniedError(`${what}: ${message}`, { fix: answer.fix, reasonCode });
@@ -370,7 +370,7 @@ export class ForeignReplies {
     if (this.#successor !== null) {
       const { address, reason } = this.#successor;
       return new DeniedError(reason, {
-        fix: keepingRole(this.#identity, rejoinFix(nodeId, address)),
+        fix: withRoleFlags(this.#identity, rejoinFix(nodeId, address)),
       });
     }
     const whose = clusterId === "" ? "the intended cluster" : "its own cluster";

@@ -36,7 +36,7 @@ import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
 import { declarationOf } from "../options/derived_options.ts";
-import { olderProgramMessage, type ViewState } from "./hello_policy.ts";
+import { outdatedReleaseMessage, type ViewState } from "./hello_policy.ts";
 import type { Formation } from "./formation.ts";
 import type { IdentityWriter } from "./identity_writer.ts";
 import type { JoinOutcome } from "./join.ts";
@@ -69,12 +69,12 @@ export class Members {
   /** Disconnected provisional peers that have a member's id but a different data directory. */
   readonly #lostProvisional = new Map<NodeId, Provisional>();
   /** The peers that reject this node because they have another data directory registered for it. */
-  readonly #refusing = new Set<NodeId>();
+  readonly #rejectingPeers = new Set<NodeId>();
   readonly #untrusted: UntrustedPeers;
   #formation: Formation | null = null;
   #isJoining = false;
   /** True while a join request is in progress. */
-  #isRequesting = false;
+  #isRequestingJoin = false;
   #isLeaving = false;
   /** The outdated registered address of this node that was last logged, or "". */
   #wrongAddress: Address = "";
@@ -91,7 +91,7 @@ export class Members {
   /** The node accepts no peers from this call until its join request succeeds. */
   joining(): void {
     this.#isJoining = true;
-    this.#isRequesting = true;
+    this.#isRequestingJoin = true;
   }
 
   /** Durably stores the result of an accepted join request. */
@@ -99,7 +99,7 @@ export class Members {
     const { clusterId, clusterName, configurationIndex: joinIndex } = outcome;
     const { machineKind = this.#deps.directory.identity.machineKind } = outcome;
     await this.#deps.identityWriter.save({ clusterId, clusterName, joinIndex, machineKind });
-    this.#isRequesting = false;
+    this.#isRequestingJoin = false;
   }
 
   /** True if this node is joining and its log has no configuration that includes it yet. */
@@ -150,7 +150,7 @@ export class Members {
   }
 
   /** How up to date this node's view of the membership is. */
-  get standing(): ViewState {
+  get viewState(): ViewState {
     const view = this.membership;
     const { isJoinPending } = this;
     // The log may not have reached the configuration that added this node yet.
@@ -158,7 +158,7 @@ export class Members {
     const phase = isJoinPending ? "joining" : view === null ? "forming" : "running";
     // Report no configuration during a join request, because the response may contain a later
     // `joinIndex` than the stored one.
-    const hidesIndex = isJoinPending && this.#isRequesting;
+    const hidesIndex = isJoinPending && this.#isRequestingJoin;
     return {
       phase,
       latestIndex: hidesIndex ? 0 : Math.max(view?.latest.index ?? 0, joinIndex),
@@ -184,7 +184,7 @@ export class Members {
     const isFull = this.#provisional.size >= MEMBERS_MAX && !this.#provisional.has(id);
     if (!isProvisional || isFull || splitAddress(address) === null) return null;
     this.#provisional.set(id, { id, address, instanceId, configurationIndex });
-    this.follow();
+    this.applyConfiguration();
     return null;
   }
 
@@ -193,7 +193,7 @@ export class Members {
     // Restore a provisional peer after a reconnect. Its own connection to this node may still be
     // open, in which case it sends no new hello.
     const lost = this.#provisional.has(peer) ? undefined : this.#lostProvisional.get(peer);
-    if (lost?.instanceId === instanceId && lost.configurationIndex > this.standing.latestIndex) {
+    if (lost?.instanceId === instanceId && lost.configurationIndex > this.viewState.latestIndex) {
       this.#provisional.set(peer, lost);
     }
     const known = this.#provisional.get(peer)?.instanceId ?? this.instanceOf(peer);
@@ -206,7 +206,7 @@ export class Members {
   }
 
   /** The format and the state machine version in this node's latest configuration. */
-  get inForce(): { readonly format: Format; readonly machineVersion: MachineVersion } {
+  get activeVersions(): { readonly format: Format; readonly machineVersion: MachineVersion } {
     const configuration = this.membership?.latest.configuration ??
       configurationOf([], oldestFormatOf(declarationOf(this.#deps.options).machineKind));
     return { format: configuration.format, machineVersion: machineVersionOf(configuration) };
@@ -214,7 +214,7 @@ export class Members {
 
   /** Throws a DeniedError if a peer's release is too old to read or apply the log. */
   checkRelease(peer: NodeId, reply: HelloReply): void {
-    const older = olderProgramMessage({ ...reply, nodeId: peer }, this.inForce);
+    const older = outdatedReleaseMessage({ ...reply, nodeId: peer }, this.activeVersions);
     if (older !== null) throw new DeniedError(older);
   }
 
@@ -223,7 +223,7 @@ export class Members {
     this.#deps.peerAddresses.reached(peer);
     this.#deps.onChanged();
     this.#deps.superseded.accepted(peer);
-    this.#refusing.delete(peer);
+    this.#rejectingPeers.delete(peer);
     this.#untrusted.reached(peer);
   }
 
@@ -247,7 +247,7 @@ export class Members {
     this.#provisional.delete(peer);
     const isReplacing = ![null, provisional.instanceId].includes(this.instanceOf(peer));
     if (isReplacing) this.#lostProvisional.set(peer, provisional);
-    this.follow();
+    this.applyConfiguration();
   }
 
   /** Stops the node if a peer's rejection shows that continuing could harm the cluster. */
@@ -263,9 +263,9 @@ export class Members {
     const isWrongCluster = reply.refusal === "wrongCluster" || reply.refusal === "formerCluster";
     if (reply.refusal !== "wrongInstance" && !isWrongCluster && !isUncertified) return;
     // Ignore rejections from an old or alternative address, which another node may be using.
-    if (!this.#deps.peerAddresses.isAtKnown(peer)) return;
+    if (!this.#deps.peerAddresses.isAtKnownAddress(peer)) return;
     const mayBeOtherNode = isUncertified || reply.refusal === "wrongCluster";
-    if (mayBeOtherNode && this.#deps.peerAddresses.hasOthers(peer)) return;
+    if (mayBeOtherNode && this.#deps.peerAddresses.hasAlternatives(peer)) return;
     if (this.membership !== null) {
       if (reply.refusal === "wrongInstance") this.#warnRejected(peer, reply);
       const { configuration } = this.membership.latest;
@@ -290,7 +290,7 @@ export class Members {
   }
 
   get notes(): Note[] {
-    const refusing = [...this.#refusing].filter((id) => this.isKnown(id)).map((id) =>
+    const refusing = [...this.#rejectingPeers].filter((id) => this.isKnown(id)).map((id) =>
       `node ${id} refuses this node, because it has this node registered with another data ` +
       `directory: check that node ${id} was started with its own data directory`
     );
@@ -304,7 +304,7 @@ export class Members {
    * Applies the membership from the log to the transport and the identity file. Stops the node if
    * it was removed.
    */
-  follow(): void {
+  applyConfiguration(): void {
     const view = this.membership;
     if (view === null || this.#isLeaving) return;
     const { options: { nodeId }, transport, onChanged } = this.#deps;
@@ -366,8 +366,8 @@ export class Members {
    * Advises checking the peer first, because one peer is more likely to be wrong than all others.
    */
   #warnRejected(peer: NodeId, { reason }: HelloReply): void {
-    if (this.#refusing.has(peer)) return;
-    this.#refusing.add(peer);
+    if (this.#rejectingPeers.has(peer)) return;
+    this.#rejectingPeers.add(peer);
     this.#deps.logger.warn("A peer has this node registered with another data directory", {
       event: "instance_mismatch",
       peer,
@@ -396,13 +396,13 @@ export class Members {
     const level = this.#deps.options.isLeaving?.() ? "info" : "error";
     this.#deps.logger[level]("This node was removed from the cluster", { event: "removed", how });
     const cause = removal === "operator" ? { isRemovedByOperator: true } as const : {};
-    this.#end({ removed: true, ...cause }, removal);
+    this.#stopAsRemoved({ removed: true, ...cause }, removal);
   }
 
   /** Stops a node that bootstrapped by mistake while it was a member of `earlierCluster`. */
-  belongsTo(earlierCluster: EarlierCluster): void {
+  stopWrongBootstrap(earlierCluster: EarlierCluster): void {
     // Also set `removed`, so that an older build refuses to start on this directory too.
-    if (!this.#isLeaving) this.#end({ removed: true, earlierCluster });
+    if (!this.#isLeaving) this.#stopAsRemoved({ removed: true, earlierCluster });
   }
 
   /** Records durably that an operator has retired the cluster. The caller stops the node. */
@@ -411,7 +411,7 @@ export class Members {
     await this.#deps.identityWriter.save({ removed: true, isRetired: true });
   }
 
-  #end(why: Partial<Identity>, removal?: Removal): void {
+  #stopAsRemoved(why: Partial<Identity>, removal?: Removal): void {
     this.#isLeaving = true;
     const { directory, identityWriter, fail } = this.#deps;
     identityWriter.save(why).then(() => fail(removedError(directory, removal)), () => {});

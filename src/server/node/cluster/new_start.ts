@@ -14,9 +14,9 @@ import {
   suggestNodeId,
 } from "../../../base/advice.ts";
 import {
-  keepingRole,
   lostDirectoryFix,
   noQuorumToReplaceFix,
+  withRoleFlags,
   WRONG_CLUSTER_FIX,
 } from "../membership_advice.ts";
 import { majority } from "../../../core/consensus/quorum.ts";
@@ -31,7 +31,7 @@ import type { Dependencies } from "../dependencies.ts";
 type Deps = Dependencies<"runtime" | "options" | "directory" | "port" | "ownAddress">;
 
 /** The member counts as down if this node itself now responds at the member's address. */
-export async function holderOf(
+export async function conflictingMemberOf(
   deps: Deps,
   { id, address, reachable }: StatusMember,
 ): Promise<ConflictingMember> {
@@ -40,7 +40,7 @@ export async function holderOf(
   return { id, address, isUp: reply?.instanceId !== deps.directory.identity.instanceId };
 }
 
-export async function newStart(
+export async function emptyStartSettings(
   deps: Deps,
   { id, clusterName }: Pick<EmptyStartSettings, "id" | "clusterName">,
 ): Promise<EmptyStartSettings> {
@@ -71,25 +71,22 @@ export async function idInUseError(
   deps: Deps,
   { what, reason, member, isOtherCluster = false }: Refusal,
 ): Promise<DeniedError> {
-  const { nodeId } = deps.options;
-  const status = await tryStatus(
-    deps.runtime,
-    anyCluster(deps.directory.identity, { address: member }),
-  );
+  const { directory, options: { nodeId }, runtime } = deps;
+  const status = await tryStatus(runtime, anyCluster(directory.identity, { address: member }));
   const known = status?.members.find(({ id }) => id === nodeId);
   if (status === null || known === undefined || status.configurationIndex === 0) {
     const fix = isOtherCluster
       ? [WRONG_CLUSTER_FIX]
-      : keepingRole(deps.directory.identity, lostDirectoryFix(nodeId, member));
+      : withRoleFlags(deps.directory.identity, lostDirectoryFix(nodeId, member));
     return new DeniedError(`${what}: ${reason}`, { fix });
   }
   const id = suggestNodeId(status.members.map(({ id }) => id));
-  const start = await newStart(deps, { id, clusterName: status.clusterName });
-  const holder = await holderOf(deps, known);
+  const start = await emptyStartSettings(deps, { id, clusterName: status.clusterName });
+  const holder = await conflictingMemberOf(deps, known);
   const voters = status.members.filter(({ voter }) => voter);
   const others = voters.filter(({ id, reachable }) => reachable && id !== nodeId);
   const fix = holder.isUp || others.length >= majority(voters.length)
-    ? keepingRole(deps.directory.identity, idInUseFix(holder, { member, start }))
+    ? withRoleFlags(deps.directory.identity, idInUseFix(holder, { member, start }))
     : noQuorumToReplaceFix(nodeId, member);
   if (!isOtherCluster) return new DeniedError(`${what}: ${idInUse(holder)}`, { fix });
   const message = `${what}: ${conflictStatus(holder)}, in that peer's cluster. ${reason}`;

@@ -17,8 +17,8 @@ import type { Address, NodeId } from "../../../base/types.ts";
 import type { Dependencies } from "../dependencies.ts";
 
 /** The bounds of the time for which one address is tried. The time doubles after each round. */
-const TURN_MS_MIN = 500;
-const TURN_MS_MAX = 5_000;
+const DIAL_MS_MIN = 500;
+const DIAL_MS_MAX = 5_000;
 
 interface Route {
   configured: Address;
@@ -27,11 +27,11 @@ interface Route {
   address: Address;
   /** The address of the last successful connection, or "". */
   reached: Address | "";
-  turnMs: number;
+  dialMs: number;
   timer: TimerHandle | null;
 }
 
-interface Deps extends Dependencies<"clock" | "options" | "transport"> {
+interface Deps extends Dependencies<"clock" | "options" | "discovery" | "transport"> {
   /** Called whenever the address to dial changes for a member. */
   readonly changed: () => void;
 }
@@ -51,10 +51,10 @@ export class PeerAddresses {
       this.#clear(route);
       const reached = route?.address === configured ? route.reached : "";
       const known = { configured, advertised: route?.advertised ?? "", reached };
-      route = { ...known, address: configured, turnMs: TURN_MS_MIN, timer: null };
+      route = { ...known, address: configured, dialMs: DIAL_MS_MIN, timer: null };
       this.#routes.set(id, route);
     }
-    this.#arm(id, route);
+    this.#scheduleNextAddress(id, route);
     return route.address;
   }
 
@@ -73,32 +73,32 @@ export class PeerAddresses {
     const route = this.#routes.get(id);
     if (route === undefined) return;
     route.reached = route.address;
-    route.turnMs = TURN_MS_MIN;
+    route.dialMs = DIAL_MS_MIN;
   }
 
   /** Resumes the address rotation after a connection has closed or failed. */
   lost(id: NodeId): void {
     const route = this.#routes.get(id);
-    if (route !== undefined) this.#arm(id, route);
+    if (route !== undefined) this.#scheduleNextAddress(id, route);
   }
 
   /**
    * Returns true if a member is being dialed at its last working address, or at its configured
    * address if it was never reached.
    */
-  isAtKnown(id: NodeId): boolean {
+  isAtKnownAddress(id: NodeId): boolean {
     const route = this.#routes.get(id);
     return route === undefined || route.address === (route.reached || route.configured);
   }
 
   /** The members that are connected at a different address than the configured one. */
-  get elsewhere(): NodeId[] {
+  get movedIds(): NodeId[] {
     return [...this.#routes].flatMap(([id, { configured, reached }]) =>
       reached !== "" && reached !== configured && this.#deps.transport.isConnected(id) ? [id] : []
     );
   }
 
-  hasOthers(id: NodeId): boolean {
+  hasAlternatives(id: NodeId): boolean {
     const route = this.#routes.get(id);
     return route !== undefined && this.#candidates(id, route).length > 1;
   }
@@ -118,7 +118,7 @@ export class PeerAddresses {
   }
 
   #candidates(id: NodeId, { configured, reached, advertised }: Route): Address[] {
-    const { otherAddresses = [], found } = this.#deps.options;
+    const { discovery, options: { otherAddresses = [] } } = this.#deps;
     const named = otherAddresses.filter((one) => one.id === undefined || one.id === id);
     const all = [
       configured,
@@ -126,27 +126,27 @@ export class PeerAddresses {
       // could be the only candidate, and no rotation would lead back to it.
       reached,
       advertised,
-      found?.members().get(id) ?? "",
+      discovery?.members().get(id) ?? "",
       ...named.map(({ address }) => address),
     ];
     return [...new Set(all)].filter((address) => address !== "");
   }
 
   /** Schedules the switch to the next candidate address. */
-  #arm(id: NodeId, route: Route): void {
+  #scheduleNextAddress(id: NodeId, route: Route): void {
     const { clock, transport } = this.#deps;
     if (this.#isClosed || route.timer !== null) return;
-    if (transport.isConnected(id) || !this.hasOthers(id)) return;
+    if (transport.isConnected(id) || !this.hasAlternatives(id)) return;
     route.timer = clock.setTimer(() => {
       route.timer = null;
       if (transport.isConnected(id)) return;
       const candidates = this.#candidates(id, route);
       route.address = candidates[(candidates.indexOf(route.address) + 1) % candidates.length]!;
       // Allow more time in the next round, because the network may be slow.
-      if (route.address === candidates[0]) route.turnMs = Math.min(TURN_MS_MAX, 2 * route.turnMs);
-      this.#arm(id, route);
+      if (route.address === candidates[0]) route.dialMs = Math.min(DIAL_MS_MAX, 2 * route.dialMs);
+      this.#scheduleNextAddress(id, route);
       this.#deps.changed();
-    }, route.turnMs);
+    }, route.dialMs);
   }
 
   #clear(route: Route | undefined): void {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { keepingRole, removedFix, wrongBootstrapFix } from "../membership_advice.ts";
+import { removedFix, withRoleFlags, wrongBootstrapFix } from "../membership_advice.ts";
 import { DeniedError, type RaftErrorOptions } from "../../../base/errors.ts";
 import type { Removal } from "../../../base/types.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
@@ -45,7 +45,7 @@ export function removedError(
   const own = members.find(({ id }) => id === nodeId)?.address || "HOST:PORT";
   return new RemovalRecordedError(
     `Node ${nodeId} was removed from ${name}`,
-    { fix: keepingRole(identity, [removedFix(nodeId, other, own)]) },
+    { fix: withRoleFlags(identity, [removedFix(nodeId, other, own)]) },
     removal,
   );
 }

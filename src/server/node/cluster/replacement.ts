@@ -22,13 +22,13 @@ import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import { waitingWitnessMessage } from "./replacement_advice.ts";
 import {
+  blockedRemovalNotes,
   forecastReplacements,
-  keptHolderNotes,
   planReplacement,
   type ReplacementFacts,
   type ReplacementStep,
 } from "./replacement_plan.ts";
-import { type HoldFacts, mayBeLastHolder } from "./upgrade_holds.ts";
+import { type HoldFacts, removalMayUnblockUpgrade } from "./upgrade_holds.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
@@ -47,7 +47,7 @@ interface Outage {
 }
 
 type Deps = Dependencies<
-  "clock" | "logger" | "options" | "timing" | "transport" | "timers" | "driver"
+  "clock" | "logger" | "options" | "discovery" | "timing" | "transport" | "timers" | "driver"
 >;
 
 export class Replacement {
@@ -60,7 +60,7 @@ export class Replacement {
   #checkedMs = -Infinity;
   #nextCheckMs = 0;
   #waitReason: string | null = null;
-  #holderNotes: Note[] = [];
+  #blockedRemovalNotes: Note[] = [];
   /** The last join request of a witness that is waiting to replace an unreachable one. */
   #newWitness:
     | { readonly address: Address; readonly replaces: NodeId; readonly atMs: number }
@@ -71,43 +71,43 @@ export class Replacement {
   }
 
   get notes(): Note[] {
-    const { options: { found } } = this.#deps;
+    const { discovery } = this.#deps;
     const driver = this.#deps.driver();
-    if (found === undefined || !driver?.consensus.isLeader) return [];
+    if (discovery === undefined || !driver?.consensus.isLeader) return [];
     if (this.#waitReason !== null) {
-      return [{ code: "voters_missing", message: this.#waitReason }, ...this.#holderNotes];
+      return [{ code: "voters_missing", message: this.#waitReason }, ...this.#blockedRemovalNotes];
     }
     // Also report missing voters before the first check, and while a promotion is in progress.
     const { configuration } = driver.consensus;
     const drained = configuration.drained.filter((id) => !configuration.spares?.includes(id));
     const count = votingServers(configuration).length + drained.length;
-    if (count >= found.voters) return this.#holderNotes;
-    const message = `only ${count} of ${found.voters} servers have a vote`;
-    return [{ code: "voters_missing", message }, ...this.#holderNotes];
+    if (count >= discovery.voters) return this.#blockedRemovalNotes;
+    const message = `only ${count} of ${discovery.voters} servers have a vote`;
+    return [{ code: "voters_missing", message }, ...this.#blockedRemovalNotes];
   }
 
   get statusFields(): Partial<RaftStatus> {
     const replacements = this.#pending;
-    const { found } = this.#deps.options;
+    const { discovery } = this.#deps;
     return {
       ...(replacements.length > 0 && { replacements }),
-      ...(found && found.replaceAfterMs !== null && { targetVoters: found.voters }),
+      ...(discovery && discovery.replaceAfterMs !== null && { targetVoters: discovery.voters }),
     };
   }
 
   /** The voters that this leader will replace, including those that failed after the last check. */
   get #pending(): PendingReplacement[] {
-    const { clock, options: { found }, timing: { electionTimeoutMs } } = this.#deps;
+    const { clock, discovery, timing: { electionTimeoutMs } } = this.#deps;
     const driver = this.#deps.driver();
-    const replaceAfterMs = found?.replaceAfterMs ?? null;
+    const replaceAfterMs = discovery?.replaceAfterMs ?? null;
     if (replaceAfterMs === null || !driver?.consensus.isLeader) return [];
     const nowMs = clock.nowMs();
     const checkMs = Math.max(nowMs, this.#nextCheckMs);
     const outages = this.#outagesAt(driver, checkMs);
     return forecastReplacements({
       configuration: driver.consensus.configuration,
-      silentMs: (id) => outages.has(id) ? checkMs - outages.get(id)!.sinceMs : null,
-      isFit: (id) => isFit(driver, id),
+      unreachableMs: (id) => outages.has(id) ? checkMs - outages.get(id)!.sinceMs : null,
+      isPromotable: (id) => isPromotable(driver, id),
     }, (id) => {
       const dueMs = outages.get(id)!.sinceMs + replaceAfterMs;
       if (dueMs <= this.#checkedMs) return 0;
@@ -118,7 +118,7 @@ export class Replacement {
   }
 
   start(driver: DriverLoop): void {
-    if (this.#deps.options.found !== undefined) this.#scheduleCheck(driver);
+    if (this.#deps.discovery !== undefined) this.#scheduleCheck(driver);
   }
 
   #scheduleCheck(driver: DriverLoop): void {
@@ -145,13 +145,14 @@ export class Replacement {
 
   /** Throws a ChangeInProgressError to make a new witness wait until the old one is removed. */
   checkNewWitness({ consensus }: DriverLoop, changes: readonly MemberChange[]): void {
-    const { clock, options: { found }, transport } = this.#deps;
+    const { clock, discovery, transport } = this.#deps;
     const { configuration } = consensus;
     const joiner = changes.find(({ action, id }) => action === "addWitness" && id === ANY_ID);
     const old = configuration.witness === undefined
       ? null
       : memberOf(configuration, configuration.witness);
-    if (joiner === undefined || old === null || (found?.replaceAfterMs ?? null) === null) return;
+    const replaceAfterMs = discovery?.replaceAfterMs ?? null;
+    if (joiner === undefined || old === null || replaceAfterMs === null) return;
     // Do not wait if the current witness repeats its own request, or if the witness slot is
     // reserved. Only an operator can release a reserved slot.
     if (old.instanceId === joiner.instanceId || old.instanceId === "") return;
@@ -184,7 +185,7 @@ export class Replacement {
   }
 
   #check(driver: DriverLoop): void {
-    const { clock, logger, options } = this.#deps;
+    const { clock, discovery, logger } = this.#deps;
     const { consensus } = driver;
     const { term, configuration, followers } = consensus.status();
     const nowMs = clock.nowMs();
@@ -197,7 +198,7 @@ export class Replacement {
     this.#term = term;
     if (!isContinuous) {
       this.#waitReason = null;
-      this.#holderNotes = [];
+      this.#blockedRemovalNotes = [];
     }
     const { latest, committed } = consensus.membership;
     if (latest.index !== committed?.index || configuration.votersOld.length > 0) return;
@@ -210,16 +211,16 @@ export class Replacement {
     const isWitnessWaiting = newWitness !== null && newWitness.replaces === configuration.witness &&
       nowMs - newWitness.atMs < NEW_WITNESS_MEMORY_MS;
     const facts: ReplacementFacts = {
-      voters: options.found!.voters,
-      replaceAfterMs: options.found!.replaceAfterMs,
+      voters: discovery!.voters,
+      replaceAfterMs: discovery!.replaceAfterMs,
       configuration,
-      silentMs: (id) => this.#outages.has(id) ? nowMs - this.#outages.get(id)!.sinceMs : null,
+      unreachableMs: (id) => this.#outages.has(id) ? nowMs - this.#outages.get(id)!.sinceMs : null,
       isStarting: (id) =>
         id > this.#lastId && followers.some((one) => one.id === id && one.matchIndex === 0),
-      isFit: (id) => isFit(driver, id),
+      isPromotable: (id) => isPromotable(driver, id),
       applyBehind: consensus.applyBehind,
-      mayHold: (id) =>
-        mayBeLastHolder(
+      mayBlockUpgrade: (id) =>
+        removalMayUnblockUpgrade(
           holdFacts(memberOf(configuration, id)!),
           reachable.map(holdFacts),
           configuration,
@@ -227,7 +228,7 @@ export class Replacement {
       newWitnessAddress: isWitnessWaiting ? newWitness.address : null,
     };
     const { step, waits } = planReplacement(facts);
-    this.#holderNotes = keptHolderNotes(facts);
+    this.#blockedRemovalNotes = blockedRemovalNotes(facts);
     if (waits !== null && waits !== this.#waitReason) {
       logger.warn("The cluster is missing voters", { event: "voters_wait", reason: waits });
     }
@@ -249,7 +250,7 @@ export class Replacement {
     driver.changeMembership({ changes, force: false, isAutomatic: true }).then(
       () => logger.info(message, { event, nodes: changes.map(({ id }) => id) }),
       (error: Error) =>
-        logger.debug("Cannot change the voters now", {
+        logger.debug("An automatic membership change was rejected, retrying", {
           event: "replacement_rejected",
           reason: error.message,
         }),
@@ -272,7 +273,7 @@ export function mayRemoveItself(
   );
 }
 
-function isFit(driver: DriverLoop, id: NodeId): boolean {
+function isPromotable(driver: DriverLoop, id: NodeId): boolean {
   return driver.consensus.isCaughtUp(id) && faultOf(driver, id) === null;
 }
 

@@ -24,7 +24,7 @@ import {
 } from "../../../base/types.ts";
 import type { PendingReplacement } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import { keptHolderNote } from "./hold_advice.ts";
+import { blockedRemovalMessage } from "./hold_advice.ts";
 
 export interface ReplacementFacts {
   /** Must be committed, and must not be a joint configuration. */
@@ -34,15 +34,15 @@ export interface ReplacementFacts {
   /** How long a member must be unreachable before it is replaced. Null disables replacement. */
   readonly replaceAfterMs: number | null;
   /** Returns how long a member has been unreachable, or null if it is up. */
-  readonly silentMs: (id: NodeId) => number | null;
+  readonly unreachableMs: (id: NodeId) => number | null;
   /** Returns true if this leader added the member and has no acknowledgement from it yet. */
   readonly isStarting: (id: NodeId) => boolean;
   /** Returns true if a spare has caught up and is healthy. */
-  readonly isFit: (id: NodeId) => boolean;
+  readonly isPromotable: (id: NodeId) => boolean;
   /** The members that lag in applying entries. Default: none. */
   readonly applyBehind?: readonly NodeId[];
   /** Returns true if removing the member could unblock an upgrade that it postpones. */
-  readonly mayHold: (id: NodeId) => boolean;
+  readonly mayBlockUpgrade: (id: NodeId) => boolean;
   /** The address of a new witness that is waiting to join. */
   readonly newWitnessAddress: Address | null;
 }
@@ -73,12 +73,12 @@ export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
   return { ...plan, step: plan.step ?? removeWitness(facts) ?? removeLearner(facts) };
 }
 
-export function keptHolderNotes(facts: ReplacementFacts): Note[] {
-  return deadLearners(facts).filter((id) => facts.mayHold(id))
-    .map((id) => ({ code: "removal_blocked", message: keptHolderNote(id) }));
+export function blockedRemovalNotes(facts: ReplacementFacts): Note[] {
+  return deadLearners(facts).filter((id) => facts.mayBlockUpgrade(id))
+    .map((id) => ({ code: "removal_blocked", message: blockedRemovalMessage(id) }));
 }
 
-type SpareFacts = Pick<ReplacementFacts, "configuration" | "silentMs" | "isFit">;
+type SpareFacts = Pick<ReplacementFacts, "configuration" | "unreachableMs" | "isPromotable">;
 
 /**
  * Returns the replacements that the plan will make if no further member fails or returns, earliest
@@ -90,18 +90,20 @@ export function forecastReplacements(
 ): PendingReplacement[] {
   const unreachable = unreachableServers(facts);
   if (unreachable.length === 0 || !isQuorumUp(facts)) return [];
-  const spareCount = fitSpares(facts).length;
+  const spareCount = promotableSpares(facts).length;
   return unreachable.map((id) => ({ id, dueInMs: dueInMs(id) }))
     .sort((a, b) => a.dueInMs - b.dueInMs)
     .map((pending, at) => ({ ...pending, hasSpare: at < spareCount }));
 }
 
-function unreachableServers({ configuration, silentMs }: SpareFacts): NodeId[] {
-  return votingServers(configuration).map(({ id }) => id).filter((id) => silentMs(id) !== null);
+function unreachableServers({ configuration, unreachableMs }: SpareFacts): NodeId[] {
+  return votingServers(configuration).map(({ id }) => id).filter((id) =>
+    unreachableMs(id) !== null
+  );
 }
 
-function isQuorumUp({ configuration, silentMs }: SpareFacts): boolean {
-  return hasQuorum(configuration, (id) => silentMs(id) === null);
+function isQuorumUp({ configuration, unreachableMs }: SpareFacts): boolean {
+  return hasQuorum(configuration, (id) => unreachableMs(id) === null);
 }
 
 /** Promotes a spare if there are too few voters. Called only if all voting servers are up. */
@@ -113,8 +115,8 @@ function fill(facts: ReplacementFacts): ReplacementPlan {
   const seats = voters.length + drainedVoters.length + pendingVoters(facts.configuration).length;
   if (seats >= facts.voters) return NOTHING;
   const had = `the cluster has ${counted(seats, "voter")} of ${facts.voters}`;
-  const spare = fitSpare(facts);
-  if (spare === undefined) return { step: null, waits: `${had}: ${noSpare(facts)}` };
+  const spare = chooseSpare(facts);
+  if (spare === undefined) return { step: null, waits: `${had}: ${noSpareReason(facts)}` };
   const message = `Promoted spare ${spare} to voter, because ${had}`;
   return {
     step: { event: "spare_promoted", changes: [change("promote", spare)], message },
@@ -128,18 +130,19 @@ function replace(facts: ReplacementFacts, unreachable: readonly NodeId[]): Repla
   const why = outageText(facts, dead);
   if (!isQuorumUp(facts)) {
     const others = facts.configuration.voters.map(({ id }) => id)
-      .filter((id) => id !== dead && facts.silentMs(id) !== null);
+      .filter((id) => id !== dead && facts.unreachableMs(id) !== null);
     const waits = `${why}, and cannot be replaced while ${namedNodes(others)} ` +
       `${isOrAre(others.length)} also unreachable: start one of the unreachable nodes`;
     return { step: null, waits };
   }
-  const spare = fitSpare(facts);
+  const spare = chooseSpare(facts);
   if (spare === undefined) {
     // If enough voters are up, no spare is needed. The health report advises the removal.
     const upCount = votingServers(facts.configuration).length - unreachable.length;
-    return upCount >= facts.voters ? NOTHING : { step: null, waits: `${why}: ${noSpare(facts)}` };
+    if (upCount >= facts.voters) return NOTHING;
+    return { step: null, waits: `${why}: ${noSpareReason(facts)}` };
   }
-  const leaves = facts.mayHold(dead) ? demotionToSpare(dead) : [change("remove", dead)];
+  const leaves = facts.mayBlockUpgrade(dead) ? demotionToSpare(dead) : [change("remove", dead)];
   const changes = [change("promote", spare), ...leaves];
   const message = `Replaced node ${dead} with spare ${spare}, because ${why}`;
   return { step: { event: "voter_replaced", changes, message }, waits: null };
@@ -150,15 +153,15 @@ function replace(facts: ReplacementFacts, unreachable: readonly NodeId[]): Repla
  * the old witness, so a majority of them has every entry that the old witness may have stored.
  */
 function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
-  const { configuration, newWitnessAddress, silentMs } = facts;
+  const { configuration, newWitnessAddress, unreachableMs } = facts;
   const { witness } = configuration;
-  if (witness === undefined || newWitnessAddress === null || silentMs(witness) === null) {
+  if (witness === undefined || newWitnessAddress === null || unreachableMs(witness) === null) {
     return null;
   }
   // A new witness at the same address proves that the old one no longer runs there.
   const isGone = memberOf(configuration, witness)?.address === newWitnessAddress ||
     isDue(facts, witness);
-  if (!isGone || facts.mayHold(witness)) return null;
+  if (!isGone || facts.mayBlockUpgrade(witness)) return null;
   if (!isQuorumUp(facts)) return null;
   const message = `Removed unreachable witness ${witness} for a new one at ${newWitnessAddress}`;
   return { event: "witness_removed", changes: [change("remove", witness)], message };
@@ -168,7 +171,7 @@ function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
 function removeLearner(facts: ReplacementFacts): ReplacementStep | null {
   const { format, promotions } = facts.configuration;
   const learners = deadLearners(facts);
-  const dead = learners.find((id) => !facts.mayHold(id));
+  const dead = learners.find((id) => !facts.mayBlockUpgrade(id));
   if (dead !== undefined) {
     const message = `Removed a learner, because ${outageText(facts, dead)}`;
     return { event: "learner_removed", changes: [change("remove", dead)], message };
@@ -187,7 +190,7 @@ function deadLearners(facts: ReplacementFacts): NodeId[] {
   // Give a new member extra time for its first response. If a slow starter were removed, it would
   // join with a new id and be too slow again.
   const mayBeStarting = (id: NodeId) =>
-    facts.isStarting(id) && facts.silentMs(id)! < FIRST_RESPONSE_MS;
+    facts.isStarting(id) && facts.unreachableMs(id)! < FIRST_RESPONSE_MS;
   return learners.filter((id) => isDue(facts, id) && !mayBeStarting(id));
 }
 
@@ -206,30 +209,30 @@ function freeSpares({ spares = [], drained }: Configuration): NodeId[] {
 }
 
 /** Prefers a spare that does not lag in applying entries, because it could lead immediately. */
-function fitSpare(facts: ReplacementFacts): NodeId | undefined {
+function chooseSpare(facts: ReplacementFacts): NodeId | undefined {
   const { applyBehind = [] } = facts;
-  const fit = fitSpares(facts);
+  const fit = promotableSpares(facts);
   return fit.find((id) => !applyBehind.includes(id)) ?? fit[0];
 }
 
-function fitSpares({ configuration, isFit, silentMs }: SpareFacts): NodeId[] {
-  return freeSpares(configuration).filter((id) => silentMs(id) === null && isFit(id));
+function promotableSpares({ configuration, isPromotable, unreachableMs }: SpareFacts): NodeId[] {
+  return freeSpares(configuration).filter((id) => unreachableMs(id) === null && isPromotable(id));
 }
 
-function noSpare({ configuration, silentMs }: ReplacementFacts): string {
-  const up = freeSpares(configuration).filter((id) => silentMs(id) === null);
+function noSpareReason({ configuration, unreachableMs }: ReplacementFacts): string {
+  const up = freeSpares(configuration).filter((id) => unreachableMs(id) === null);
   return up.length === 0
     ? "no spare is available; to add a spare (a standby node), start another node with the " +
       "same command"
     : `waiting until ${namedNodes(up, "spare")} can be promoted to voter`;
 }
 
-function isDue({ silentMs, replaceAfterMs }: ReplacementFacts, id: NodeId): boolean {
-  return replaceAfterMs !== null && (silentMs(id) ?? -1) >= replaceAfterMs;
+function isDue({ unreachableMs, replaceAfterMs }: ReplacementFacts, id: NodeId): boolean {
+  return replaceAfterMs !== null && (unreachableMs(id) ?? -1) >= replaceAfterMs;
 }
 
 function outageText({ replaceAfterMs }: ReplacementFacts, id: NodeId): string {
-  return `node ${id} has been silent for more than ${formatDuration(replaceAfterMs ?? 0)}`;
+  return `node ${id} has been unreachable for more than ${formatDuration(replaceAfterMs ?? 0)}`;
 }
 
 function change(action: MemberChange["action"], id: NodeId): MemberChange {

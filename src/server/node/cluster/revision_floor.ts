@@ -76,7 +76,7 @@ export class RevisionFloor {
         encodeKvCommand({ type: "raiseRevision", above, despiteKeys: true }),
       );
       this.#failure = "";
-      this.#deps.logger.info("Raised the revision above that of the other side of the fork", {
+      this.#deps.logger.info("Raised the revision above the other cluster's fencing tokens", {
         event: "revision_raised",
         above,
       });

@@ -26,8 +26,8 @@
 import { certificateFix } from "../../../base/security_advice.ts";
 import {
   joinSuccessorFix,
-  keepingRole,
   lostDirectoryFix,
+  withRoleFlags,
   WRONG_CLUSTER_FIX,
 } from "../membership_advice.ts";
 import { hasQuorum } from "../../../core/consensus/quorum.ts";
@@ -50,7 +50,7 @@ interface Rejection {
   readonly lastMs: number;
 }
 
-type Deps = Dependencies<"clock" | "options" | "timing" | "directory" | "driver">;
+type Deps = Dependencies<"clock" | "discovery" | "timing" | "directory" | "driver">;
 
 export class SupersededCluster {
   readonly #deps: Deps;
@@ -66,7 +66,7 @@ export class SupersededCluster {
 
   /** Records a peer's rejection. Returns the error with which the node must stop, or null. */
   rejected(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
-    const { clock, directory: { identity }, options, timing } = this.#deps;
+    const { clock, directory: { identity }, discovery, timing } = this.#deps;
     const leaderContact = this.#deps.driver()?.leaderContact;
     const timeoutMs = 3 * timing.electionTimeoutMs;
     // A learner never campaigns, so it keeps its leader id however old the last contact is.
@@ -85,33 +85,35 @@ export class SupersededCluster {
     const before = this.#rejections.get(peer);
     const firstMs = before !== undefined && isSame(before) ? before.firstMs : nowMs;
     this.#rejections.set(peer, { refusal, clusterId, firstMs, lastMs: nowMs });
-    const lasting = [...this.#rejections].filter(([, rejected]) =>
+    const peers = [...this.#rejections].filter(([, rejected]) =>
       isSame(rejected) && nowMs - rejected.firstMs >= timeoutMs
     ).map(([id]) => id).sort((a, b) => a - b);
-    if (refusal === "formerCluster") return lasting.includes(peer) ? this.#recovered(reply) : null;
+    if (refusal === "formerCluster") {
+      return peers.includes(peer) ? this.#recoveredError(reply) : null;
+    }
     // A node that has joined but has no log yet knows no voters. It repeats its join request.
     const isQuorumLeft = configuration.voters.length === 0 ||
-      hasQuorum(configuration, (id) => !lasting.includes(id));
+      hasQuorum(configuration, (id) => !peers.includes(id));
     if (isQuorumLeft) return null;
     if (refusal === "wrongInstance" || refusal === "wrongCertificate") {
-      return this.#denied(reply, lasting);
+      return this.#deniedError(reply, peers);
     }
     if (clusterName !== "" && clusterName === identity.clusterName) {
       const isAlone = configuration.voters.every(({ id }) =>
-        id === identity.nodeId || lasting.includes(id)
+        id === identity.nodeId || peers.includes(id)
       );
-      const isFixedWitness = identity.isWitness === true && options.found === undefined;
-      if (isFixedWitness && isAlone) return this.#abandoned(reply);
+      const isFixedWitness = identity.isWitness === true && discovery === undefined;
+      if (isFixedWitness && isAlone) return this.#abandonedWitnessError(reply);
       if (clusterId !== this.successorId) return null;
     }
-    return lasting.length > 1 ? this.#foreign(reply, lasting) : null;
+    return peers.length > 1 ? this.#otherClusterError(reply, peers) : null;
   }
 
   accepted(peer: NodeId): void {
     this.#rejections.delete(peer);
   }
 
-  #recovered({ reason, address }: HelloReply): DeniedError {
+  #recoveredError({ reason, address }: HelloReply): DeniedError {
     const { nodeId } = this.#deps.directory.identity;
     return new DeniedError(
       `Node ${nodeId} belongs to a former cluster that has been replaced: ${reason}`,
@@ -119,7 +121,7 @@ export class SupersededCluster {
     );
   }
 
-  #abandoned({ clusterId, address }: HelloReply): RemovedError {
+  #abandonedWitnessError({ clusterId, address }: HelloReply): RemovedError {
     const { identity } = this.#deps.directory;
     return new RemovedError(abandonedWitnessText(identity, clusterId), {
       fix: this.#joinFix(address, "it may hold the last writes of the old cluster"),
@@ -127,24 +129,27 @@ export class SupersededCluster {
   }
 
   /** The peers reject this node's data directory or its certificate. */
-  #denied({ refusal, reason, address }: HelloReply, lasting: readonly NodeId[]): DeniedError {
+  #deniedError(
+    { refusal, reason, address }: HelloReply,
+    peers: readonly NodeId[],
+  ): DeniedError {
     const { identity } = this.#deps.directory;
-    const ids = lasting.join(", ");
+    const ids = peers.join(", ");
     const message = `Nodes ${ids} rejected this node, and there is no quorum without them`;
     const fix = refusal === "wrongCertificate"
       ? [certificateFix(identity.nodeId), WRONG_CLUSTER_FIX]
       : [
-        ...keepingRole(identity, lostDirectoryFix(identity.nodeId, address || "HOST:PORT")),
+        ...withRoleFlags(identity, lostDirectoryFix(identity.nodeId, address || "HOST:PORT")),
         `or, if the data directories of nodes ${ids} were mixed up, restart those nodes ` +
         "with their own",
       ];
     return new DeniedError(`${message}: ${reason}`, { fix });
   }
 
-  #foreign(reply: HelloReply, lasting: readonly NodeId[]): DeniedError {
+  #otherClusterError(reply: HelloReply, peers: readonly NodeId[]): DeniedError {
     const { clusterId: otherId, clusterName: otherName, address } = reply;
     const { nodeId, clusterId, clusterName } = this.#deps.directory.identity;
-    const ids = lasting.join(", ");
+    const ids = peers.join(", ");
     return new DeniedError(
       `Node ${nodeId} belongs to cluster "${clusterName}" (${clusterId}), but nodes ${ids} ` +
         `now belong to another cluster, "${otherName}" (${otherId}): there is no quorum ` +
@@ -159,8 +164,8 @@ export class SupersededCluster {
     );
   }
 
-  #joinFix(address: HelloReply["address"], why: string): ReturnType<typeof keepingRole> {
+  #joinFix(address: HelloReply["address"], why: string): ReturnType<typeof withRoleFlags> {
     const { identity } = this.#deps.directory;
-    return keepingRole(identity, joinSuccessorFix(identity.nodeId, address, why));
+    return withRoleFlags(identity, joinSuccessorFix(identity.nodeId, address, why));
   }
 }

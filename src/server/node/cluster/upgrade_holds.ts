@@ -9,7 +9,7 @@
 import type { Capabilities } from "../../../core/consensus/input.ts";
 import { type Configuration, MACHINE_VERSION_MIN, machineVersionOf } from "../../../base/types.ts";
 import { declarationOf } from "../options/derived_options.ts";
-import { idleFormatHold, idleVersionHold } from "./hold_advice.ts";
+import { ignoredFormatHoldAdvice, ignoredVersionHoldAdvice } from "./hold_advice.ts";
 import type { LogFields } from "../../../core/observability/logger.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
@@ -54,7 +54,7 @@ export function isHoldingUpgrade(options: NodeOptions, configuration: Configurat
  * declaration is unknown is assumed to have a hold if a reachable member supports an upgrade. The
  * removal is safe if a reachable member holds back the same upgrade.
  */
-export function mayBeLastHolder(
+export function removalMayUnblockUpgrade(
   member: HoldFacts,
   reachable: readonly HoldFacts[],
   configuration: Configuration,
@@ -85,8 +85,8 @@ export function warnIgnoredHolds(deps: Deps, { consensus }: DriverLoop): void {
       if (upgrade.isNewer(declared, configuration)) continue;
       pending.delete(upgrade);
       const advice = upgrade === FORMAT
-        ? idleFormatHold(configuration.format)
-        : idleVersionHold(declared.machineVersions?.newest ?? null);
+        ? ignoredFormatHoldAdvice(configuration.format)
+        : ignoredVersionHoldAdvice(declared.machineVersions?.newest ?? null);
       warn({ ...advice });
     }
     if (pending.size === 0) afterApplied.delete(check);

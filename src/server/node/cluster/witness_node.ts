@@ -57,7 +57,7 @@ export function optionsFor({ path, identity }: DataDirectory, options: NodeOptio
   if (options.witness !== true) return options;
   throw new InvalidRequestError(
     `Cannot use "${path}" for a witness: it is a server's data directory`,
-    { fix: ["a witness joins with its own id, with an empty data directory"] },
+    { fix: ["start the witness with its own id and an empty data directory"] },
   );
 }
 
@@ -68,6 +68,6 @@ export function witnessHasNoState(id: NodeId): RefusedError {
 }
 
 function noMachine(): StateMachine {
-  const never = (): never => unreachable("a witness has no state machine" as never);
+  const never = (): never => unreachable("the state machine of a witness was called" as never);
   return { apply: never, query: never, takeSnapshot: never, restoreSnapshot: never };
 }

@@ -197,8 +197,8 @@ export function checkNodeOptions(options: NodeOptions): void {
     checkObject("otherAddresses", other, 'objects such as { address: "10.0.0.1:7238" }');
     checkNames(other, PEER);
     const { id = 1, address } = other;
-    checkNumber("an id of otherAddresses", id, { min: 1, isInteger: true });
-    checkAddress("an address of otherAddresses", address);
+    checkNumber("an id in otherAddresses", id, { min: 1, isInteger: true });
+    checkAddress("an address in otherAddresses", address);
   }
   const { stateMachine, logger } = options;
   if (stateMachine !== undefined) checkMethods("stateMachine", stateMachine, MACHINE_METHODS);
@@ -218,12 +218,12 @@ function checkApi(api: ApiOptions, { tls }: NodeOptions): void {
   const { allowedHosts = [], tokens = false } = api;
   if (typeof tokens !== "boolean") throw invalid("api.tokens", tokens, "true or false");
   if (tokens && tls === undefined) {
-    throw invalid("api.tokens", tokens, "false without the option tls");
+    throw invalid("api.tokens", tokens, "false, because tokens require the tls option");
   }
   if (!Array.isArray(allowedHosts)) throw invalid("api.allowedHosts", allowedHosts, "an array");
   for (const host of allowedHosts) {
     if (typeof host === "string" && isHostName(host)) continue;
-    throw invalid("a host of api.allowedHosts", host, "a host name without a scheme or a port");
+    throw invalid("a host in api.allowedHosts", host, "a host name without a scheme or a port");
   }
 }
 

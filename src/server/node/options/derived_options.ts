@@ -59,7 +59,7 @@ export function timingOf(options: NodeOptions): RaftTiming {
  * An idle follower acknowledges only every second heartbeat if the leader then still gets three
  * responses per election timeout.
  */
-export function heartbeatsPerAnswerOf({ heartbeatMs, electionTimeoutMs }: RaftTiming): number {
+export function heartbeatsPerAckOf({ heartbeatMs, electionTimeoutMs }: RaftTiming): number {
   return electionTimeoutMs >= 6 * heartbeatMs ? 2 : 1;
 }
 

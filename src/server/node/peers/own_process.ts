@@ -33,11 +33,11 @@ export class OwnProcess {
   readonly #deps: Deps;
   readonly #id: string;
   /** The first pair that was proposed for each other process, keyed by its id. */
-  readonly #orders = new Map<string, ClonePair>();
+  readonly #firstProposals = new Map<string, ClonePair>();
   /** The acknowledgement of the last clone notice from each peer. */
   readonly #acks = new Map<NodeId, ClonePair>();
   /** On a clone, resolves with the exit error after the data directory is marked. */
-  #exit: Promise<Error> | null = null;
+  #exitError: Promise<Error> | null = null;
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -61,9 +61,9 @@ export class OwnProcess {
   acknowledge(notice: ClonePair | undefined): ClonePair | undefined {
     const otherId = notice === undefined ? null : otherInPair(notice, this.#id);
     if (notice === undefined || otherId === null) return undefined;
-    const order = this.#orders.get(otherId) ?? { ...notice, isConfirmed: false };
-    remember(this.#orders, otherId, order);
-    return order;
+    const proposal = this.#firstProposals.get(otherId) ?? { ...notice, isConfirmed: false };
+    remember(this.#firstProposals, otherId, proposal);
+    return proposal;
   }
 
   /** Never pass the hello of a client, because only nodes may make this process exit. */
@@ -95,7 +95,7 @@ export class OwnProcess {
     // Wait only if the address has just responded. An unreachable one must not delay a restart.
     if (!hasResponded) return;
     await compared;
-    if (this.#exit !== null) throw await this.#exit;
+    if (this.#exitError !== null) throw await this.#exitError;
   }
 
   /** `mayBeAhead` returns true if a leader may yet confirm that the other process is outdated. */
@@ -117,14 +117,14 @@ export class OwnProcess {
     }
     const nowMs = clock.nowMs();
     const ownAddress = this.#deps.options.advertise ?? port.address;
-    const order = this.acknowledge(proposePair(
+    const proposal = this.acknowledge(proposePair(
       { id: otherId, address, startedAtMs: nowMs - uptimeMs, log },
       { ...this.current, address: ownAddress, startedAtMs: nowMs - this.#deps.uptimeMs() },
       { nodeId, consensus: this.#deps.driver()?.consensus },
     ))!;
-    const second = await send({ ...asClient, cloneNotice: order });
+    const second = await send({ ...asClient, cloneNotice: proposal });
     if (second?.process?.id !== otherId || second.cloneAck === undefined) return;
-    const pair = confirmPair(new Map([[this.#id, order], [otherId, second.cloneAck]]))!;
+    const pair = confirmPair(new Map([[this.#id, proposal], [otherId, second.cloneAck]]))!;
     // The other copy acts only on notices from peers, which must present a node certificate.
     await send({ ...asClient, role: "peer", nodeId, instanceId, address, cloneNotice: pair });
     this.#resolve(pair);
@@ -136,10 +136,10 @@ export class OwnProcess {
   }
 
   #stop(survivor: Survivor): void {
-    if (this.#exit !== null || this.#deps.signal.aborted) return;
+    if (this.#exitError !== null || this.#deps.signal.aborted) return;
     const { directory, logger, fail, runtime } = this.#deps;
     const error = new ClonedNodeError(directory, survivor);
-    this.#exit = markAsClone(runtime.files, directory).catch((failure: Error) => {
+    this.#exitError = markAsClone(runtime.files, directory).catch((failure: Error) => {
       logger.warn("Cannot mark the data directory as a clone", {
         event: "clone_not_marked",
         reason: failure.message,

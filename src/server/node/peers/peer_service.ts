@@ -87,15 +87,15 @@ export class PeerService implements Service, TransportHandler {
   }
 
   hello(peer: NodeId): Hello {
-    assert(this.#deps.directory.identity.clusterId !== "", "a node without a cluster dials nobody");
+    assert(this.#deps.directory.identity.clusterId !== "", "dialed a peer without a cluster id");
     return {
-      ...this.#self,
+      ...this.#handshakeFields,
       protocolMin: PROTOCOL_VERSION_MIN,
       protocolMax: PROTOCOL_VERSION_MAX,
       role: "peer",
       targetNodeId: peer,
       forwarding: "none",
-      configurationIndex: this.#deps.members.standing.latestIndex,
+      configurationIndex: this.#deps.members.viewState.latestIndex,
       cloneNotice: this.#deps.processes.confirmedPair(peer),
       cloneAck: this.#deps.ownProcess.ackFor(peer),
       recoveries: this.#deps.history.records,
@@ -110,11 +110,11 @@ export class PeerService implements Service, TransportHandler {
       machineKind: declarationOf(options).machineKind,
       instanceOf: (id) => members.instanceOf(id),
       isMember: (id) => members.isKnown(id),
-      standing: members.standing,
-      ...members.inForce,
+      viewState: members.viewState,
+      ...members.activeVersions,
     });
     return {
-      ...this.#self,
+      ...this.#handshakeFields,
       ...verdict,
       protocol: verdict.refusal === "none" ? commonProtocol(hello) : 0,
       logTimeMs: driver()?.logTimeMs ?? 1,
@@ -149,13 +149,13 @@ export class PeerService implements Service, TransportHandler {
   /** Takes the connections of peers, and any connection whose certificate must be rejected. */
   take(connection: InboundConnection): boolean {
     const { hello } = connection;
-    const objection = this.#certificateObjection(connection);
-    if (objection === null && hello.role === "client") {
+    const problem = this.#certificateProblem(connection);
+    if (problem === null && hello.role === "client") {
       this.#deps.history.receiveRetirement(connection);
       return false;
     }
-    const reply = objection === null ? this.reply(hello) : this.#deny(hello, objection);
-    if (objection === null) this.#deps.ownProcess.receive(hello);
+    const reply = problem === null ? this.reply(hello) : this.#deny(hello, problem);
+    if (problem === null) this.#deps.ownProcess.receive(hello);
     if (reply.refusal !== "none") {
       this.#deps.port.refuse(connection, reply);
       if (hello.role === "peer" && reply.refusal === "wrongCluster") {
@@ -185,7 +185,7 @@ export class PeerService implements Service, TransportHandler {
   }
 
   /** The certificate must belong to this cluster and, for a peer, match the node in the hello. */
-  #certificateObjection({ hello, stream }: InboundConnection): string | null {
+  #certificateProblem({ hello, stream }: InboundConnection): string | null {
     const { port: { certificate }, options } = this.#deps;
     if (certificate === null) return null;
     const { nodeId: id, role } = hello;
@@ -197,9 +197,9 @@ export class PeerService implements Service, TransportHandler {
     return dialerProblem(shown, { id, address: this.#deps.members.addressOf(id) || hello.address });
   }
 
-  #deny(hello: Hello, objection: string): HelloReply {
+  #deny(hello: Hello, problem: string): HelloReply {
     const reason =
-      `Node ${this.#deps.directory.identity.nodeId} rejected the connection: ${objection}`;
+      `Node ${this.#deps.directory.identity.nodeId} rejected the connection: ${problem}`;
     return { ...this.reply(hello), refusal: "wrongCertificate", reason, protocol: 0 };
   }
 
@@ -262,14 +262,13 @@ export class PeerService implements Service, TransportHandler {
   /** Called if no process listens at the address at which a peer is dialed. */
   gone(peer: NodeId): void {
     // A failure at an alternative address does not prove that the peer is down.
-    if (this.#deps.peerAddresses.isAtKnown(peer)) {
-      this.#deps.driver()?.push({ type: "peerGone", peer });
-    }
+    if (!this.#deps.peerAddresses.isAtKnownAddress(peer)) return;
+    this.#deps.driver()?.push({ type: "peerGone", peer });
   }
 
   refused(peer: NodeId, reply: HelloReply): void {
     this.#deps.ownProcess.receive(reply);
-    this.#noteEmpty(peer, reply);
+    this.#recordEmptyPeer(peer, reply);
     this.#deps.onReply(peer, reply);
     this.#deps.members.refused(peer, reply);
     // The reply comes from a shared port that serves only other clusters, so the peer is down.
@@ -306,9 +305,9 @@ export class PeerService implements Service, TransportHandler {
     return emptyMembers.length === 0 ? {} : { emptyMembers };
   }
 
-  #noteEmpty(peer: NodeId, { refusal, clusterId, reasonCode }: HelloReply): void {
+  #recordEmptyPeer(peer: NodeId, { refusal, clusterId, reasonCode }: HelloReply): void {
     // Another node may be using an old or alternative address.
-    if (!this.#deps.peerAddresses.isAtKnown(peer)) return;
+    if (!this.#deps.peerAddresses.isAtKnownAddress(peer)) return;
     const isEmpty = refusal === "notReady" && clusterId === "" &&
       reasonCode !== "cluster_not_on_port";
     if (isEmpty && this.#deps.driver() !== null) {
@@ -317,7 +316,7 @@ export class PeerService implements Service, TransportHandler {
   }
 
   /** The fields that a hello and a hello reply have in common. */
-  get #self() {
+  get #handshakeFields() {
     const { directory: { identity }, options } = this.#deps;
     const address = this.#deps.ownAddress();
     const { clusterId, clusterName, nodeId, instanceId } = identity;

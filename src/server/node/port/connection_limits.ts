@@ -101,7 +101,7 @@ export class ConnectionLimits {
   /** The connections that have not completed their handshake, by host. */
   readonly #handshakes = new Map<string, Set<ByteStream>>();
   /** The client counts of each node, if several nodes share the port. */
-  readonly #sharers = new Set<ServedClients>();
+  readonly #sharingNodes = new Set<ServedClients>();
   /** The connections that this node has opened to forward requests. */
   #outboundCount = 0;
   #openFilesMax: number | null = null;
@@ -126,7 +126,7 @@ export class ConnectionLimits {
     return this.#slots.has(stream);
   }
 
-  allowFiles(openFilesMax: number | null): void {
+  setOpenFileLimit(openFilesMax: number | null): void {
     this.#openFilesMax = openFilesMax;
     this.#countOutbound(0);
     const { connectionsMax } = this.#limit;
@@ -140,11 +140,11 @@ export class ConnectionLimits {
 
   /** Reserves client slots for another node that shares the port. */
   share(clients: ServedClients): void {
-    this.#sharers.add(clients);
+    this.#sharingNodes.add(clients);
   }
 
   unshare(clients: ServedClients): void {
-    this.#sharers.delete(clients);
+    this.#sharingNodes.delete(clients);
   }
 
   /**
@@ -163,7 +163,7 @@ export class ConnectionLimits {
     let surplus: ByteStream;
     if (this.#slots.size > this.#limit.connectionsMax) {
       if (this.refusalOf(stream) === null) this.#overloaded();
-      surplus = this.#leastNeeded(stream);
+      surplus = this.#evictionCandidate(stream);
     } else if (handshakes.size > this.#perAddressMax + MEMBERS_MAX) {
       this.#refuseHost(host);
       surplus = idlest(handshakes, stream) ?? stream;
@@ -179,7 +179,7 @@ export class ConnectionLimits {
     // An evicted connection can still deliver data that it had received.
     if (slot === undefined) return limitReason(this.#limit.connectionsMax);
     const host = hostOf(stream.remoteAddress);
-    slot.refusal = rank === "client" ? this.#clientRefusal(host, clients) : this.#makeRoom(rank);
+    slot.refusal = rank === "client" ? this.#clientRefusal(host, clients) : this.#freeSlot(rank);
     this.#move(stream, slot.refusal === null ? this.#admitted[rank] : this.#rejected);
     if (slot.refusal === null && rank === "client") {
       slot.clients = clients;
@@ -268,7 +268,7 @@ export class ConnectionLimits {
   }
 
   /** Returns a reason if there is no room. The newest connection of the lowest rank is closed. */
-  #makeRoom(rank: Rank): string | null {
+  #freeSlot(rank: Rank): string | null {
     const { admittedMax } = this.#limit;
     if (this.#admittedCount < admittedMax) return null;
     this.#overloaded();
@@ -279,7 +279,7 @@ export class ConnectionLimits {
   }
 
   /** Prefers a rejected connection, and then a handshake from the host that has the most. */
-  #leastNeeded(newest: ByteStream): ByteStream {
+  #evictionCandidate(newest: ByteStream): ByteStream {
     for (const stream of this.#rejected) return stream;
     let most = new Set<ByteStream>();
     for (const one of this.#handshakes.values()) if (one.size > most.size) most = one;
@@ -317,9 +317,9 @@ export class ConnectionLimits {
 
   /** Returns the number of unused slots that are reserved for other nodes on the port. */
   #reservedForOthers(clients: ServedClients): number {
-    const share = Math.floor(this.#limit.clientsMax / (2 * this.#sharers.size));
+    const share = Math.floor(this.#limit.clientsMax / (2 * this.#sharingNodes.size));
     let reserved = 0;
-    for (const other of this.#sharers) {
+    for (const other of this.#sharingNodes) {
       if (other !== clients) reserved += Math.max(0, share - other.count);
     }
     return reserved;
@@ -389,7 +389,7 @@ function limitOf(bounds: ConnectionBounds, files: number): Limit {
   const connectionsMax = Math.max(1, Math.min(bounds.connectionsMax ?? CONNECTIONS_MAX, files));
   const reserved = Math.min(MEMBERS_MAX, Math.floor(connectionsMax * PEER_CONNECTIONS_SHARE));
   const clientsMax = connectionsMax - reserved;
-  assert(clientsMax >= 1, () => `${clientsMax} of ${connectionsMax} connections are for clients`);
+  assert(clientsMax >= 1, () => `the limit of ${connectionsMax} leaves no client connection`);
   const admittedMax = connectionsMax - Math.ceil(reserved * HANDSHAKE_CONNECTIONS_SHARE);
   return { connectionsMax, admittedMax, clientsMax };
 }

@@ -22,7 +22,7 @@ import {
   isNameOfLoopback,
   joinAddress,
 } from "../../../base/address.ts";
-import { ownNameFix } from "../membership_advice.ts";
+import { hostNameFix } from "../membership_advice.ts";
 import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import {
@@ -193,7 +193,7 @@ export class NamedListener<One extends Opened> {
         event: "name_is_loopback",
         address: this.address,
         listens: [...this.#named.keys()].join(", "),
-        ...unknown.length === 0 ? { fix: ownNameFix(this.#host) } : {
+        ...unknown.length === 0 ? { fix: hostNameFix(this.#host) } : {
           next: "the node will listen on a network interface when there is a route to " +
             `${unknown.map(([host]) => host).join(", ")}`,
         },

@@ -67,7 +67,7 @@ export class NodeCertificate {
       network,
       files,
       check: (facts) => {
-        this.#checkHolder(facts);
+        this.#checkSubject(facts);
         this.#checkDates(facts);
       },
       isReloadedByOwner: true,
@@ -112,11 +112,11 @@ export class NodeCertificate {
 
   async #open(): Promise<void> {
     await this.#credentials.read();
-    this.#noteList();
+    this.#updateRevocations();
     let { facts } = this;
     // A callback, because an outgoing connection may load new files before the periodic reload.
     this.subscribe(() => {
-      if (!this.#noteList() || facts !== this.facts) this.#logCertificate();
+      if (!this.#updateRevocations() || facts !== this.facts) this.#logCertificate();
       facts = this.facts;
     });
     this.#scheduleReload();
@@ -125,7 +125,7 @@ export class NodeCertificate {
   /** Sets the advertised address. Throws a DeniedError if the certificate does not match it. */
   reachedAt(address: Address): void {
     this.#address = address;
-    if (this.facts !== null) this.#checkHolder(this.facts);
+    if (this.facts !== null) this.#checkSubject(this.facts);
   }
 
   /**
@@ -212,7 +212,7 @@ export class NodeCertificate {
   }
 
   /** Returns true if the revocation list has changed. */
-  #noteList(): boolean {
+  #updateRevocations(): boolean {
     const count = this.revoked.size;
     const digest = count === 0 ? "" : revocationDigest(this.revoked);
     if (digest === this.revocations.digest) return false;
@@ -251,24 +251,24 @@ export class NodeCertificate {
     return !isNamed && !["", "0.0.0.0", "::"].includes(host);
   }
 
-  #checkHolder({ own, isTrusted }: TlsFacts): void {
+  #checkSubject({ own, isTrusted }: TlsFacts): void {
     const { nodeId } = this.#options;
-    const objection = nameProblem(own, nodeId) ??
+    const problem = nameProblem(own, nodeId) ??
       (this.#isHostChecked ? hostProblem(own, this.#address) : null) ??
       // The peers probably trust the same CA certificates as this node.
       (this.facts?.isTrusted && !isTrusted
         ? "its issuer is not among the new trusted CA certificates"
         : null);
-    if (objection !== null) throw this.#denial(objection, [certificateFix(nodeId)]);
+    if (problem !== null) throw this.#denial(problem, [certificateFix(nodeId)]);
   }
 
   #checkDates(facts: TlsFacts): void {
     const { nodeId, logger } = this.#options;
     const nowMs = this.#clock.wallMs();
-    const objection = dateProblem(facts, nowMs);
-    if (objection === null) return;
-    const { reason } = objection;
-    const fix = certificateDatesFix(hostNamedBy(facts.own) ?? nodeId, { ...objection, nowMs });
+    const problem = dateProblem(facts, nowMs);
+    if (problem === null) return;
+    const { reason } = problem;
+    const fix = certificateDatesFix(hostNamedBy(facts.own) ?? nodeId, { ...problem, nowMs });
     // An invalid CA date causes only a warning at startup, but must not replace a valid chain.
     const isFormerValid = this.facts !== null && dateProblem(this.facts, nowMs) === null;
     // The expiry of the certificate in use must not prevent the removal of a CA.
@@ -285,9 +285,9 @@ export class NodeCertificate {
     });
   }
 
-  #denial(objection: string, fix: readonly Words[]): DeniedError {
+  #denial(problem: string, fix: readonly Words[]): DeniedError {
     const { nodeId } = this.#options;
     const node = nodeId === ANY_ID ? "a node without an id" : `node ${nodeId}`;
-    return new DeniedError(`Cannot use this certificate for ${node}: ${objection}`, { fix });
+    return new DeniedError(`Cannot use this certificate for ${node}: ${problem}`, { fix });
   }
 }

@@ -140,8 +140,8 @@ export class Port {
       onConnection: (stream) => this.#accept(stream),
     };
     this.#listener = await this.openListener(this.#options.listen, options);
-    this.#listener.onExposed((address) => this.warnOfNoTls(address));
-    this.connections.allowFiles(this.#listener.first.openFilesMax);
+    this.#listener.onExposed((address) => this.warnAboutPlaintext(address));
+    this.connections.setOpenFileLimit(this.#listener.first.openFilesMax);
     const { network, clock } = this.runtime;
     if (this.#options.listen.host !== "0.0.0.0" || network.routes === undefined) return;
     this.#ipv6 = new Ipv6Listener({
@@ -150,7 +150,7 @@ export class Port {
       clock,
       logger: this.#logger,
       port: this.#listener.first.port,
-      onListening: (address) => this.warnOfNoTls(address),
+      onListening: (address) => this.warnAboutPlaintext(address),
     });
   }
 
@@ -169,12 +169,12 @@ export class Port {
   }
 
   /** Adds the listeners that other nodes need. See {@linkcode NamedListener}. */
-  async follow(neighbours: NodeAddresses): Promise<void> {
-    this.advertise(neighbours.own);
-    await this.#listener?.follow(neighbours);
+  async follow(nodeAddresses: NodeAddresses): Promise<void> {
+    this.advertise(nodeAddresses.own);
+    await this.#listener?.follow(nodeAddresses);
   }
 
-  warnOfNoTls(address: Address): void {
+  warnAboutPlaintext(address: Address): void {
     const { insecure = false } = this.#options;
     if (this.certificate !== null || insecure) return;
     this.#logger.warn(

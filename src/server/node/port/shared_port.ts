@@ -58,7 +58,7 @@ export class SharedPort extends Port {
   async open(): Promise<void> {
     try {
       await this.certificate?.open();
-      await this.listen((hello) => this.#absent(hello));
+      await this.listen((hello) => this.#unknownClusterReply(hello));
       this.certificate?.reachedAt(this.reachedAt);
     } catch (error) {
       await this.close();
@@ -77,7 +77,7 @@ export class SharedPort extends Port {
     options: GroupPortOptions,
     begin: (port: Port) => Promise<Node>,
   ): Promise<Node> {
-    const clusterName = options.clusterName ?? await this.#nameIn(options.dataPath);
+    const clusterName = options.clusterName ?? await this.#storedClusterName(options.dataPath);
     if (this.#stopping !== null) {
       throw new InvalidRequestError("Cannot start a node: its port was stopped");
     }
@@ -110,7 +110,7 @@ export class SharedPort extends Port {
 
   override dispatch(connection: InboundConnection): void {
     const group = this.#groupOf(connection.hello);
-    if (group === null) this.refuse(connection, this.#absent(connection.hello));
+    if (group === null) this.refuse(connection, this.#unknownClusterReply(connection.hello));
     else group.dispatch(connection);
   }
 
@@ -125,7 +125,7 @@ export class SharedPort extends Port {
   }
 
   /** Ignores read errors, because the start of the node reports them. */
-  async #nameIn(dataPath: string): Promise<string> {
+  async #storedClusterName(dataPath: string): Promise<string> {
     const identity = await readIdentity(this.runtime, dataPath).catch(() => null);
     return identity?.clusterName ?? "";
   }
@@ -144,7 +144,7 @@ export class SharedPort extends Port {
   /**
    * Uses `notReady`, because the group may start soon and other codes could make a peer give up.
    */
-  #absent({ clusterName, role }: Hello): HelloReply {
+  #unknownClusterReply({ clusterName, role }: Hello): HelloReply {
     const { nodeId } = this.options;
     const nameOf = (name: string): string => name === "" ? "an unnamed cluster" : `"${name}"`;
     const others = [...this.groups].map((group) => nameOf(group.identity.clusterName));

@@ -47,7 +47,7 @@ export class AcceptanceWatch {
   }
 
   get notes(): Note[] {
-    const message = this.#writeObstacle;
+    const message = this.#writesBlockedReason;
     return [
       ...this.#deps.port.acceptance === "full" ? [FULL_NOTE] : [],
       ...message === null ? [] : [{ code: "clients_blocked", message } as const],
@@ -81,11 +81,11 @@ export class AcceptanceWatch {
   preferredTarget(driver: DriverLoop): NodeId | null {
     const needsChoice = driver.consensus.configuration.voters
       .some(({ id }) => this.#acceptanceOf(id) === "invalidCertificate");
-    return needsChoice ? this.#successors(driver)[0] ?? null : null;
+    return needsChoice ? this.#transferTargets(driver)[0] ?? null : null;
   }
 
   /** Returns why a new client cannot write, or null. */
-  get #writeObstacle(): string | null {
+  get #writesBlockedReason(): string | null {
     const driver = this.#deps.driver();
     const leader = driver?.leaderContact.leader;
     if (!leader) return null;
@@ -117,7 +117,7 @@ export class AcceptanceWatch {
 
   async #transfer(driver: DriverLoop): Promise<void> {
     const { clock, directory: { identity }, logger, timing } = this.#deps;
-    const successors = this.#successors(driver);
+    const successors = this.#transferTargets(driver);
     const isBusy = driver.consensus.status().transferTarget !== null;
     if (successors.length === 0 || isBusy || identity.isWitness === true) return;
     const target = successors[this.#failedCount % successors.length]!;
@@ -135,7 +135,7 @@ export class AcceptanceWatch {
    * Returns the caught-up servers that accept connections. Excludes those that would not campaign,
    * or would transfer leadership back.
    */
-  #successors(driver: DriverLoop): NodeId[] {
+  #transferTargets(driver: DriverLoop): NodeId[] {
     const { consensus } = driver;
     const unfit = [
       consensus.nodeId,

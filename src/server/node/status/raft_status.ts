@@ -65,7 +65,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     ...deps.port.certificate?.notes ?? [],
   ];
   const status: RaftStatus = {
-    ...common(deps),
+    ...commonFields(deps),
     ...noteFields(allNotes),
     role: hasJoined ? roleName(core) : "learner",
     term: core.term,
@@ -104,7 +104,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
       address: member.address,
       voter: isVoter(core.configuration, member.id) &&
         (hasJoined || member.id !== core.nodeId),
-      ...reach(deps, member.id, core),
+      ...reachabilityOf(deps, member.id, core),
     })),
   };
   // Report witness alarms as notes, because older clients interpret every alarm as divergence.
@@ -118,9 +118,9 @@ export function nodeStatus(deps: Deps): RaftStatus {
 /** Returns the status of a node that has not bootstrapped or joined its cluster yet. */
 function formingStatus(deps: Deps): RaftStatus {
   const { isJoining, members } = deps.init;
-  const note: Note = { code: "not_formed", message: deps.init.notFormed().message };
+  const note: Note = { code: "not_formed", message: deps.init.notFormedError().message };
   return {
-    ...common(deps),
+    ...commonFields(deps),
     ...noteFields([note, ...deps.port.certificate?.notes ?? []]),
     role: isJoining ? "learner" : "follower",
     term: 0,
@@ -147,7 +147,7 @@ function formingStatus(deps: Deps): RaftStatus {
       id,
       address,
       voter: !isJoining,
-      ...reach(deps, id, null),
+      ...reachabilityOf(deps, id, null),
     })),
   };
 }
@@ -163,7 +163,7 @@ function applyLagNotes(driver: DriverLoop): readonly Note[] {
   return [{ code: "apply_behind", message }];
 }
 
-function common(deps: Deps) {
+function commonFields(deps: Deps) {
   const { directory: { identity }, options, clock, port } = deps;
   const uptimeMs = deps.uptimeMs();
   const { nodeId, clusterId, clusterName } = identity;
@@ -181,7 +181,7 @@ function roleName(core: ConsensusStatus): RaftStatus["role"] {
   return isVoter(core.configuration, core.nodeId) ? "follower" : "learner";
 }
 
-function reach(
+function reachabilityOf(
   { options, transport }: Deps,
   id: NodeId,
   core: ConsensusStatus | null,

@@ -47,32 +47,34 @@ type Deps = Dependencies<"clock" | "logger" | "timing" | "transport" | "timers" 
 export class WitnessWatch {
   readonly #deps: Deps;
   #isScheduled = false;
-  #last: Sample;
+  #lastSample: Sample;
   /** A server that lacks this entry has been behind for at least one election timeout. */
   #dueIndex: Index = 0;
   /** The last wall-clock time at which another server had all committed entries, if known. */
-  #copiedMs: number | null = null;
+  #lastReplicatedAtMs: number | null = null;
   readonly #startedMs: number;
   /** The conditions that have begun and not yet ended, so that each transition is logged once. */
-  readonly #active = new Set<string>();
+  readonly #conditions = new Set<string>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
     this.#startedMs = Math.floor(deps.clock.wallMs());
-    this.#last = { index: 0, wallMs: this.#startedMs };
+    this.#lastSample = { index: 0, wallMs: this.#startedMs };
   }
 
   /** Starts the periodic check if there is a witness. Call this after each membership change. */
-  follow(): void {
+  scheduleCheck(): void {
     const { timers, timing } = this.#deps;
     const driver = this.#deps.driver();
     if (this.#isScheduled) return;
-    if (driver?.consensus.configuration.witness === undefined) return this.#active.clear();
+    if (driver?.consensus.configuration.witness === undefined) {
+      return this.#conditions.clear();
+    }
     this.#isScheduled = true;
     timers.setTimer(() => {
       this.#isScheduled = false;
       this.#check(driver.consensus.status());
-      this.follow();
+      this.scheduleCheck();
     }, timing.electionTimeoutMs);
   }
 
@@ -94,29 +96,31 @@ export class WitnessWatch {
       roundTripMs: trips?.count ? Math.round(1000 * trips.totalSeconds / trips.count) : 0,
       electionTimeoutMs: Math.round(this.#deps.timing.electionTimeoutMs),
       standsInFor: core.witness?.isCalled === true
-        ? servers.filter((id) => id !== core.nodeId && !this.#has(core, id, this.#dueIndex))
+        ? servers.filter((id) => id !== core.nodeId && !this.#hasEntry(core, id, this.#dueIndex))
         : [],
       ...(isAlone && {
-        oneCopySinceMs: this.#copiedMs ?? this.#startedMs,
-        isOneCopyOlder: this.#copiedMs === null,
+        oneCopySinceMs: this.#lastReplicatedAtMs ?? this.#startedMs,
+        isOneCopyOlder: this.#lastReplicatedAtMs === null,
       }),
     };
   }
 
   /** True if the server is connected and is known to have the log up to `index`. */
-  #has({ followers }: ConsensusStatus, id: NodeId, index: Index): boolean {
+  #hasEntry({ followers }: ConsensusStatus, id: NodeId, index: Index): boolean {
     return this.#deps.transport.isConnected(id) &&
       followers.some((follower) => follower.id === id && follower.matchIndex >= index);
   }
 
   #check(core: ConsensusStatus): void {
     const { nodeId, leaderId, configuration, commitIndex } = core;
-    const { index, wallMs } = this.#last;
+    const { index, wallMs } = this.#lastSample;
     const others = allMembers(configuration).map(({ id }) => id)
       .filter((id) => id !== nodeId && id !== configuration.witness);
-    if (others.some((id) => id === leaderId || this.#has(core, id, index))) this.#copiedMs = wallMs;
+    if (others.some((id) => id === leaderId || this.#hasEntry(core, id, index))) {
+      this.#lastReplicatedAtMs = wallMs;
+    }
     this.#dueIndex = index;
-    this.#last = { index: commitIndex, wallMs: Math.floor(this.#deps.clock.wallMs()) };
+    this.#lastSample = { index: commitIndex, wallMs: Math.floor(this.#deps.clock.wallMs()) };
     this.#report(core, this.#deps.status());
   }
 
@@ -125,8 +129,9 @@ export class WitnessWatch {
     const view = viewWitness([status]);
     if (view === null) return;
     const begins = (name: string, isTrue: boolean): boolean =>
-      isTrue && !this.#active.has(name) && !!this.#active.add(name);
-    const ends = (name: string, isOver: boolean): boolean => isOver && this.#active.delete(name);
+      isTrue && !this.#conditions.has(name) && !!this.#conditions.add(name);
+    const ends = (name: string, isOver: boolean): boolean =>
+      isOver && this.#conditions.delete(name);
     const [filling, oneCopy] = ["witness_filling", "one_copy"].map((name) =>
       view.alarms.find((alarm) => alarm.name === name)
     );
@@ -152,7 +157,7 @@ export class WitnessWatch {
     for (const { id: node, voter: isListed } of status.members) {
       // A server that is being demoted is still listed as a voter of the old configuration.
       const voter = isListed && !status.promotions.includes(node);
-      const wasMissed = this.#active.has(`missed ${node}`);
+      const wasMissed = this.#conditions.has(`missed ${node}`);
       if (begins(`vote ${node}`, wasMissed && status.promotions.includes(node))) {
         logger.warn(
           "A server that missed writes loses its vote until it catches up, so the witness no " +
@@ -179,7 +184,7 @@ export class WitnessWatch {
     // The alarm also ends if the other server is removed, which creates no second copy.
     const hasCopy = !hasOneCopy(status) && !status.joint &&
       status.members.some(({ id, voter }) =>
-        voter && id !== status.nodeId && id !== witness && this.#has(core, id, this.#dueIndex)
+        voter && id !== status.nodeId && id !== witness && this.#hasEntry(core, id, this.#dueIndex)
       );
     if (ends("one copy", hasCopy)) {
       const isRedundant = state === "at_rest" && assessFromNode(status).failuresTolerated !== 0;

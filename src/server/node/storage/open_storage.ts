@@ -42,7 +42,7 @@ import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
 import { checkNotClone } from "../peers/clone_mark.ts";
 import { formatMaxOf, timingOf, tlsFlagsOf } from "../options/derived_options.ts";
 import type { NodeOptions } from "../options/node_options.ts";
-import { allowPromises } from "./remembered_promises.ts";
+import { savePromiseDuration } from "./remembered_promises.ts";
 import { checkDataKind, checkRecordedKind } from "./kind_guard.ts";
 
 export async function openStorage(runtime: Runtime, options: NodeOptions): Promise<RaftStorage> {
@@ -95,7 +95,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     checkTerm(hardState.state, log, meta);
     if (!isKindChecked) await checkDataKind({ directory, log, hardState, snapshots }, options);
     if (!witness) await checkMachine(options, { log, meta });
-    await allowPromises(directory, timingOf(options), options.logger);
+    await savePromiseDuration(directory, timingOf(options), options.logger);
     await lowerFormat(directory, configurations);
     await saveTlsFlags(runtime.files, directory.path, tlsFlags);
     return { directory, log, hardState, snapshots };

@@ -58,19 +58,13 @@ async function deleteOne(
   driver: DriverLoop,
   folders: readonly Quarantined[],
 ): Promise<boolean> {
-  const {
-    directory: { identity },
-    logger,
-    options,
-    runtime: { files },
-    storage: { log, snapshots },
-  } = deps;
+  const { directory, logger, options, runtime: { files }, storage: { log, snapshots } } = deps;
   const { segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   const isRedundant = ({ clusterId, hasDiverged }: Quarantined): boolean =>
-    !hasDiverged && (clusterId === null || clusterId === identity.clusterId);
+    !hasDiverged && (clusterId === null || clusterId === directory.identity.clusterId);
   const redundant = folders.find(isRedundant);
   const { path, bytes, clusterId } = redundant ?? folders[0]!;
-  const freeBytes = await files.freeBytes(deps.directory.path) ?? Infinity;
+  const freeBytes = await files.freeBytes(directory.path) ?? Infinity;
   if (deps.signal.aborted || driver.logWriter.isDirectoryGone) return false;
   const snapshotBytes = snapshots.latest?.totalBytes ?? 0;
   const isCatchUpFailing = driver.snapshotFaults.readings.notReceived;

@@ -30,7 +30,7 @@ export function promiseMsOf({ leaseReads, electionTimeoutMs }: RaftTiming): numb
 }
 
 /** Must complete before the node responds to a leader. */
-export async function allowPromises(
+export async function savePromiseDuration(
   directory: Pick<DataDirectory, "identity" | "saveIdentity">,
   timing: RaftTiming,
   logger?: Pick<Logger, "warn">,
@@ -51,7 +51,7 @@ export async function allowPromises(
  * Returns how long a node must not vote after it starts. If no duration is stored, one election
  * timeout is assumed.
  */
-export function owedMsOf(
+export function startupPromiseMsOf(
   { promiseMs }: Pick<DataDirectory["identity"], "promiseMs">,
   { electionTimeoutMs }: Pick<RaftTiming, "electionTimeoutMs">,
 ): number {
@@ -69,7 +69,7 @@ export function savePromiseLater(
 ): void {
   const promiseMs = promiseMsOf(timing);
   if (identity.promiseMs === promiseMs) return;
-  const startupPromiseMs = owedMsOf(identity, timing);
+  const startupPromiseMs = startupPromiseMsOf(identity, timing);
   const timer = clock.setTimer(
     () => identityWriter.saveUnlessClosed({ promiseMs }),
     startupPromiseMs,

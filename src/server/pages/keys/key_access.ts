@@ -10,7 +10,7 @@
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
 import { rulesFor } from "../../../core/state_machine/key_value/key_value_rules.ts";
-import { callerOf, isOfNode } from "../../node/clients/caller.ts";
+import { callerOf, isNodeCertificate } from "../../node/clients/caller.ts";
 import { credentialsRequiredMessage, CROSS_ORIGIN, TOKEN_NAME } from "../page_advice.ts";
 import type { PageGuard } from "../page_guard.ts";
 import type { PageRequest } from "../page_server.ts";
@@ -34,7 +34,7 @@ export async function viewerOf(request: PageRequest, guard: PageGuard): Promise<
   const problem = certificate && "reason" in certificate ? certificate.reason : hostProblem;
   if (certificate && !("reason" in certificate) && problem === undefined) {
     const caller = callerOf(certificate)!;
-    callers.push(isOfNode(certificate, []) ? { ...caller, role: "operator" } : caller);
+    callers.push(isNodeCertificate(certificate, []) ? { ...caller, role: "operator" } : caller);
   }
   const refusal = callers.length > 0 ? null : credentialsRequiredMessage(guard.takesToken, problem);
   return { callers, hasToken, refusal };

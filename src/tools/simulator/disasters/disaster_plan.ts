@@ -85,8 +85,8 @@ export function commandOf(
   const backups = {
     everyMs: BACKUP_EVERY_MS,
     keep: plan.hasRetention ? [{ count: 15, unitMs: 1_000 }] : null,
-    wantsLatest: mayCreate && restore !== "neither flag",
-    mayBeNew: mayCreate && restore === "--restore latest --new",
+    restoreLatest: mayCreate && restore !== "neither flag",
+    allowNew: mayCreate && restore === "--restore latest --new",
     restoreAfterMs: RESTORE_AFTER_MS,
   };
   return {

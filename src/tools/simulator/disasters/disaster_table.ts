@@ -33,7 +33,7 @@ export interface Disaster {
 }
 
 const restores = ({ restore }: DisasterPlan): boolean => restore?.startsWith("--restore") === true;
-const mayBeNew = ({ restore }: DisasterPlan): boolean => restore === "--restore latest --new";
+const allowNew = ({ restore }: DisasterPlan): boolean => restore === "--restore latest --new";
 
 export const disasters: readonly Disaster[] = [
   {
@@ -43,7 +43,7 @@ export const disasters: readonly Disaster[] = [
   },
   { name: "majority_lost", fits: () => true, inject: loseMajority },
   { name: "all_disks_lost", fits: () => true, inject: loseAll },
-  { name: "store_unmounted", fits: mayBeNew, inject: unmountStore },
+  { name: "store_unmounted", fits: allowNew, inject: unmountStore },
   { name: "snapshots_unmarked", fits: restores, inject: unmarkSnapshots },
   { name: "site_cut_off", fits: (plan) => usesFind(plan) && restores(plan), inject: cutSiteOff },
   {
@@ -156,7 +156,7 @@ async function loseAllButWitness(site: Site): Promise<History> {
   const keepsAddresses = prng.chance(0.5);
   if (!keepsAddresses) { for (const one of lost) fleet.retire(one); }
   const servers = keepsAddresses ? site.wipe(lost) : provision(site);
-  if (mayBeNew(plan) && !keepsAddresses) {
+  if (allowNew(plan) && !keepsAddresses) {
     const other = new Site(site.context);
     const strangers = provision(other);
     await other.start(strangers);

@@ -20,7 +20,7 @@ export async function startOnCopy(site: Site, history: History): Promise<History
   const { fleet, prng } = site.context;
   const second = await siteWithCopy(site, history);
   const machines = second.provision();
-  const flags = prng.pick([{}, { restoreAfterMs: 0 }, { wantsLatest: false, mayBeNew: true }]);
+  const flags = prng.pick([{}, { restoreAfterMs: 0 }, { restoreLatest: false, allowNew: true }]);
   setBackupFlags(machines, flags);
   await second.start(machines);
   await fleet.runFor(RESTORE_AFTER_MS + 4_000);
@@ -54,7 +54,7 @@ export async function runDrill(site: Site, history: History): Promise<History> {
     one.command = { ...one.command, node: { ...one.command.node, clusterName: "drill" } };
   }
   const restoreFrom = fleet.leaderOf(history)!.identity!.clusterName;
-  setBackupFlags(machines, { restoreFrom, wantsLatest: true, mayBeNew: false });
+  setBackupFlags(machines, { restoreFrom, restoreLatest: true, allowNew: false });
   faults.isCalm = !plan.hasFaults;
   await drill.start(machines);
   const restored = await drill.settle();

@@ -81,8 +81,8 @@ export class Site {
     const usual = machines.map(({ command }) => command);
     for (const one of machines) {
       const { backups } = one.command;
-      if (!backups?.wantsLatest) continue;
-      one.command = { ...one.command, backups: { ...backups, mayBeNew: true } };
+      if (!backups?.restoreLatest) continue;
+      one.command = { ...one.command, backups: { ...backups, allowNew: true } };
     }
     await this.start(machines);
     const history = await this.settle();

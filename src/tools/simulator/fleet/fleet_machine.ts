@@ -7,7 +7,7 @@
  */
 import { runAutopilot } from "../../../server/autopilot/autopilot.ts";
 import type {
-  FindOptions,
+  DiscoverySettings,
   NodeOverrides,
   PilotedNode,
 } from "../../../server/autopilot/autopilot_options.ts";
@@ -56,7 +56,7 @@ export function addressOn(host: string): Address {
 /** The flags of `raft start`. */
 export interface FleetCommand {
   /** The discovery options (`--find`). Null for a node that has a fixed id. */
-  readonly findOptions: Omit<FindOptions, "discovery"> | null;
+  readonly findOptions: Omit<DiscoverySettings, "resolver"> | null;
   readonly canSelfRepair: boolean;
   readonly node: Partial<NodeOptions> & { readonly electionTimeoutMs: number };
   /** For a node with a fixed id: `--id`, and one of `--peers`, `--bootstrap` and `--join`. */
@@ -65,8 +65,8 @@ export interface FleetCommand {
   readonly backups?: {
     readonly everyMs: number;
     readonly keep: RetentionPolicy | null;
-    readonly wantsLatest: boolean;
-    readonly mayBeNew: boolean;
+    readonly restoreLatest: boolean;
+    readonly allowNew: boolean;
     readonly restoreAfterMs: number;
     readonly restoreFrom?: string | undefined;
   };
@@ -221,7 +221,7 @@ export class FleetMachine {
       canSelfRepair,
       signal,
       program: declarationOf(node),
-      find: findOptions && { ...findOptions, discovery: this.resolver.discovery(this.address) },
+      discovery: findOptions && { ...findOptions, resolver: this.resolver.discovery(this.address) },
       ...(named && { named: { ...named, address: this.address } }),
       ...(backups && { backups: { ...backups, destination: this.mount!.destinationFor(runtime) } }),
       onWaiting: (reason) => void (runtime.process.alive && (this.waitReason = reason)),

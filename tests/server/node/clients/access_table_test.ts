@@ -25,7 +25,7 @@ import {
   decideAccess,
   type RulesState,
 } from "../../../../src/server/node/clients/access_decision.ts";
-import { RulesInForce } from "../../../../src/server/node/clients/rules_in_force.ts";
+import { ActiveRules } from "../../../../src/server/node/clients/active_rules.ts";
 import {
   COMMANDS,
   etcdMethods,
@@ -243,7 +243,7 @@ function withJsonPaths(body: () => Promise<void>): Promise<void> {
   return overriding([lacking[1], "json", { value: [lacking[0]] }], () => withJsonPaths(body));
 }
 
-describe("the access table", () => {
+describe("the table of expected permissions", () => {
   it("lists every request of the protocol, every route and every etcd method", () => {
     const leases = { kept: 1, revocable: 2 };
     const sorted = (names: readonly string[]) => [...names].sort((a, b) => a.localeCompare(b));
@@ -257,7 +257,7 @@ describe("the access table", () => {
   });
 
   // Only a command id from an older release can return the cached result of another command.
-  it("holds for a cached result", () => {
+  it("is enforced for a cached result", () => {
     const store = new KeyValueStore();
     const apply = (command: KvCommand, index: number) =>
       store.apply(encodeKvCommand(command), { index, term: 1, logTimeMs: 1 } as ApplyContext);
@@ -279,7 +279,7 @@ describe("the access table", () => {
     );
   });
 
-  it("holds for a state machine that has no rules", () => {
+  it("is enforced for a state machine that has no rules", () => {
     const kinds = ["propose", "session", "query", "openSnapshot", "retire"] as const;
     const allowed = (role: Role | null) =>
       kinds.filter((kind) =>
@@ -294,14 +294,14 @@ describe("the access table", () => {
     const where = hasQuorum ? "in a running cluster" : "without a quorum";
     const check = (rules: Rules) => withJsonPaths(() => checkTable(rules, hasQuorum));
 
-    it(`holds with rules ${where}`, () => check("rules"));
+    it(`is enforced with rules ${where}`, () => check("rules"));
 
-    it(`holds without rules ${where}`, () => check("no rules"));
+    it(`is enforced without rules ${where}`, () => check("no rules"));
 
-    // rules_in_force_test.ts has the situations in which a node cannot tell.
-    it(`holds with unknown rules ${where}`, () =>
+    // active_rules_test.ts has the situations in which a node cannot tell.
+    it(`is enforced with unknown rules ${where}`, () =>
       overriding(
-        [RulesInForce.prototype, "state", { get: () => "unknown" }],
+        [ActiveRules.prototype, "state", { get: () => "unknown" }],
         () => check("rules unknown"),
       ));
   }

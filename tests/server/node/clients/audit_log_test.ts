@@ -46,7 +46,7 @@ describe("the audit log", () => {
     assert.deepEqual(takeLines(world), both("transfer_leadership"));
   });
 
-  it("has the actions of every port", async () => {
+  it("records administrative actions from every port", async () => {
     const world = await TlsWorld.open();
     const { leader, follower } = world;
     const bob = world.client("bob");
@@ -87,7 +87,7 @@ describe("the audit log", () => {
     ]);
   });
 
-  it("has a change of the rules whose outcome is unknown", async () => {
+  it("records a change of the access rules whose outcome is unknown", async () => {
     const world = await TlsWorld.open();
     const { leader, follower } = world;
     const store = new KeyValueClient(world.clientAt(leader, "alice", "operator"));

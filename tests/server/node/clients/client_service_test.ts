@@ -129,7 +129,7 @@ describe("ClientService", () => {
     assert.deepEqual(answers, wanted);
   });
 
-  it("tells the client once that a query that may block is starting, and tells it again only after a response has been sent", async () => {
+  it("announces a blocking query once, and again only after it has sent a response", async () => {
     const world = await ServiceWorld.start();
     world.backend.protocol = KEEPALIVE_PROTOCOL;
     const client = await world.connect();
@@ -185,7 +185,7 @@ describe("ClientService", () => {
     }
   });
 
-  it("discards the responses for a client that has disconnected, without logging a warning (trap A10)", async () => {
+  it("discards the responses for a client that has disconnected, without logging a warning", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.propose(1);
     await world.run(10);
@@ -214,7 +214,7 @@ describe("ClientService", () => {
 });
 
 describe("ClientService: limits", () => {
-  it("closes only the connection that sends garbage (trap 55, trap A9)", async () => {
+  it("closes only the connection that sends garbage", async () => {
     const world = await ServiceWorld.start();
     const good = await world.connect();
     const oversize = new Uint8Array(8);

@@ -161,7 +161,7 @@ describe("cluster formation", () => {
 });
 
 describe("a wiped node", () => {
-  it("trap 14: is rejected by a formed cluster, and stops", async () => {
+  it("is rejected by a formed cluster, and stops", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("wiped");
     world.kill(two.id, "power_loss");
     world.start(2, { ...three, dataPath: "/empty" });
@@ -176,7 +176,7 @@ describe("a wiped node", () => {
     assert.ok(one.raft!.leader !== null);
   });
 
-  it("trap 14: is rejected by nodes that have restarted in the meantime", async () => {
+  it("is rejected by nodes that have restarted in the meantime", async () => {
     const { world, nodes } = await formedWorld("wiped, all restarted");
     for (const node of nodes) world.kill(node.id, "power_loss");
     const two = world.start(2, { ...three, dataPath: "/empty" });
@@ -185,7 +185,7 @@ describe("a wiped node", () => {
     assert.ok(two.ended!.error instanceof DeniedError);
   });
 
-  it("trap 14: is rejected even before the cluster has formed, by a node that saw its previous data directory", async () => {
+  it("is rejected even before the cluster has formed, by a node that saw its previous data directory", async () => {
     const world = new FormationWorld("wiped early");
     const one = world.start(1, three);
     const two = world.start(2, three);
@@ -200,7 +200,7 @@ describe("a wiped node", () => {
     assert.equal(one.ended, null);
   });
 
-  it("trap 14: stays uninitialized if it can accept connections from its former peers but cannot dial them", async () => {
+  it("stays uninitialized if it can accept connections from its former peers but cannot dial them", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("one way");
     world.kill(two.id);
     world.firstEntries.delete(two.id);
@@ -222,7 +222,7 @@ describe("a wiped node", () => {
     assert.ok(lines.length < 5, `the log is flooded: ${lines.length} lines`);
   });
 
-  it("trap 14: two wiped nodes of three do not bootstrap the cluster again", async () => {
+  it("two wiped nodes of three do not bootstrap the cluster again", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("two wiped");
     for (const node of [two, other]) {
       world.kill(node.id, "power_loss");

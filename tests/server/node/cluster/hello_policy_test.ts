@@ -23,13 +23,13 @@ const policy: HelloPolicy = {
   formerClusterIds: [FORMER_CLUSTER],
   instanceOf: (id) => id === 2 ? INSTANCE : null,
   isMember: (id) => id >= 1 && id <= 3,
-  standing: { phase: "running", latestIndex: 20, committedIndex: 10 },
+  viewState: { phase: "running", latestIndex: 20, committedIndex: 10 },
   format: 1,
 };
 
 const forming: HelloPolicy = {
   ...policy,
-  standing: { phase: "forming", latestIndex: 0, committedIndex: null },
+  viewState: { phase: "forming", latestIndex: 0, committedIndex: null },
 };
 
 /** Node 1 was added by configuration 25. */
@@ -37,7 +37,7 @@ const joining: HelloPolicy = {
   ...policy,
   isMember: () => false,
   instanceOf: () => null,
-  standing: { phase: "joining", latestIndex: 25, committedIndex: null },
+  viewState: { phase: "joining", latestIndex: 25, committedIndex: null },
 };
 
 const peer: Hello = {
@@ -83,7 +83,7 @@ const refused: readonly {
     reason: /Node 4 is not a member of this cluster: check its id, and that every node was started/,
   },
   {
-    name: "trap 28: a peer of another cluster",
+    name: "a peer of another cluster",
     hello: { ...peer, clusterId: OTHER_CLUSTER, clusterName: "green" },
     refusal: "wrongCluster",
     reason:
@@ -96,13 +96,13 @@ const refused: readonly {
     reason: /e{32} was replaced by cluster 0123.* from the data on node 1/,
   },
   {
-    name: "trap 28: a peer without a cluster id",
+    name: "a peer without a cluster id",
     hello: { ...peer, clusterId: "" },
     refusal: "wrongCluster",
     reason: /check the addresses/,
   },
   {
-    name: "trap 28: a client of another cluster",
+    name: "a client of another cluster",
     hello: { ...client, clusterId: OTHER_CLUSTER },
     refusal: "wrongCluster",
     reason: /check the addresses/,
@@ -126,13 +126,13 @@ const refused: readonly {
     reason: /have the id 1: give every node a unique id/,
   },
   {
-    name: "trap 14: a known id with another data directory",
+    name: "a known id with another data directory",
     hello: { ...peer, instanceId: OTHER_INSTANCE },
     refusal: "wrongInstance",
     reason: /Node 2 is registered with another data directory \(1111.*no record of its votes/,
   },
   {
-    name: "trap 14: a known id without a data directory",
+    name: "a known id without a data directory",
     hello: { ...peer, instanceId: "" },
     refusal: "wrongInstance",
     reason: /Node 2 is registered with another data directory/,
@@ -155,7 +155,7 @@ describe("checkHello", () => {
     });
   }
 
-  it("trap 38: notifies a removed member, with the committed configuration index", () => {
+  it("notifies a removed member, with the committed configuration index", () => {
     const unknown = { ...peer, nodeId: 4 };
     for (const configurationIndex of [1, 9, 10]) {
       const verdict = checkHello({ ...unknown, configurationIndex }, policy);
@@ -171,18 +171,18 @@ describe("checkHello", () => {
     assert.deepEqual([check(2), check(4)], ["noCommonVersion", "removedMember"]);
   });
 
-  it("trap 38: a lagging node accepts a peer that a newer configuration may have added", () => {
+  it("a lagging node accepts a peer that a newer configuration may have added", () => {
     const unknown = { ...peer, nodeId: 4 };
     const check = (configurationIndex: number, by = policy) =>
       checkHello({ ...unknown, configurationIndex }, by).refusal;
     assert.equal(check(11), "none", "uncommitted entries may be overwritten");
     assert.equal(check(30), "none");
-    const restarted = { ...policy, standing: { ...policy.standing, committedIndex: null } };
+    const restarted = { ...policy, viewState: { ...policy.viewState, committedIndex: null } };
     assert.equal(check(1, restarted), "none", "nothing is known to be committed");
     assert.equal(check(30, forming), "unknownMember", "only the list counts");
   });
 
-  it("trap 14: accepts a known node id with a new data directory only if the peer has a newer configuration", () => {
+  it("accepts a known node id with a new data directory only if the peer has a newer configuration", () => {
     const other = { ...peer, instanceId: OTHER_INSTANCE };
     const check = (configurationIndex: number, by = policy) =>
       checkHello({ ...other, configurationIndex }, by).refusal;
@@ -190,7 +190,7 @@ describe("checkHello", () => {
     assert.equal(check(21, forming), "wrongInstance");
   });
 
-  it("trap 14: rejects a handshake for a member id that has no data directory recorded yet, even from the node that had that id", () => {
+  it("rejects a handshake for a member id that has no data directory recorded yet, even from the node that had that id", () => {
     const free: HelloPolicy = { ...policy, instanceOf: () => "" };
     const check = (configurationIndex: number) =>
       checkHello({ ...peer, configurationIndex }, free).refusal;
@@ -198,11 +198,11 @@ describe("checkHello", () => {
     assert.equal(check(21), "none", "a newer configuration may have given it the slot");
   });
 
-  it("trap 14: a joining node rejects peers whose configuration predates its join, as they may mistake it for an earlier node with its id", () => {
+  it("a joining node rejects peers whose configuration predates its join, as they may mistake it for an earlier node with its id", () => {
     const check = (configurationIndex: number, by = joining) =>
       checkHello({ ...peer, configurationIndex }, by).refusal;
     assert.deepEqual([check(0), check(24), check(25)], ["notReady", "notReady", "none"]);
-    const asking = { ...joining, standing: { ...joining.standing, latestIndex: 0 } };
+    const asking = { ...joining, viewState: { ...joining.viewState, latestIndex: 0 } };
     assert.equal(check(0, asking), "notReady", "it was not added yet");
     assert.equal(check(9, asking), "notReady");
   });

@@ -38,7 +38,7 @@ function membersOf(changes: object): { readonly members: Members; readonly node:
     driver: () => state.driver,
     transport: { setPeers: () => {}, isConnected: () => false },
     onChanged: () => {},
-    changed: () => members.follow(),
+    changed: () => members.applyConfiguration(),
     fail: (error: Error) => assert.fail(error),
     ...changes,
   };
@@ -77,7 +77,7 @@ describe("members", () => {
     };
     members.joining();
     run(node, membership);
-    members.follow();
+    members.applyConfiguration();
     for (let hop = 0; hop < 50; hop += 1) await undefined;
     assert.deepEqual(saved, [], "the membership entry is not durable yet");
     isDurable();
@@ -120,7 +120,7 @@ describe("members", () => {
     members.refused(1, { refusal: "notReady" } as HelloReply);
     const membership = { latest: told, committed: told, peers: [], isRemoved: false };
     run(node, { ...membership, hasJoined: false });
-    members.follow();
+    members.applyConfiguration();
     lines.length = 0;
     const reply = { refusal: "wrongInstance", reason: "another directory" } as HelloReply;
     for (let round = 0; round < 5; round += 1) {

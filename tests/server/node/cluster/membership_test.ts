@@ -88,7 +88,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.works([1, 4, 5]);
   });
 
-  it("trap 37: a removed leader stops and another node takes over", async () => {
+  it("a removed leader stops and another node takes over", async () => {
     const world = await MembershipWorld.grown("remove-leader", 3);
     assert.equal(world.leader?.id, 1);
     await world.change(change("remove", 1));
@@ -98,7 +98,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.settledAndWorking([2, 3]);
   });
 
-  it("trap 27: a removed id rejoins with an empty directory in the same term", async () => {
+  it("a removed id rejoins with an empty directory in the same term", async () => {
     const world = await MembershipWorld.grown("come-back", 3);
     await world.works([1, 2, 3]);
     const { term } = world.leader!.raft!.status();
@@ -110,7 +110,7 @@ describe("membership changes in a simulated cluster", () => {
     assert.equal(again.raft!.status().lastIndex, world.node(1).raft!.status().lastIndex);
   });
 
-  it("trap 27: a removed id rejoins a cluster that was formed from a peer list", async () => {
+  it("a removed id rejoins a cluster that was formed from a peer list", async () => {
     const world = new MembershipWorld("formed");
     const peers = [1, 2, 3].map((id) => ({ id, address: addressOf(id) }));
     for (const { id } of peers) world.start(id, { formation: { kind: "peers", peers } });
@@ -148,7 +148,7 @@ describe("membership changes in a simulated cluster", () => {
     assert.match(error.fix.join(), /nodeId 3 and formation .*endpoints: \["node-1:7238"\]/);
   });
 
-  it("trap 38: a member removed while it was down is notified when it returns", async () => {
+  it("a member removed while it was down is notified when it returns", async () => {
     const world = await MembershipWorld.grown("told", 3);
     world.kill(3);
     await world.pass(3_000);
@@ -161,7 +161,7 @@ describe("membership changes in a simulated cluster", () => {
     assert.equal(world.leader!.raft!.status().term, term, "it caused no election");
   });
 
-  it("trap 14: if a removed id is added again, a node with an empty data directory can join under it, but the removed node cannot", async () => {
+  it("if a removed id is added again, a node with an empty data directory can join under it, but the removed node cannot", async () => {
     const world = await MembershipWorld.grown("place", 3);
     world.kill(3);
     await world.change(change("remove", 3));
@@ -182,7 +182,7 @@ describe("membership changes in a simulated cluster", () => {
     assert.doesNotMatch(wiped.lines.slice(linesBefore).join("\n"), /Join request accepted/);
   });
 
-  it("trap 38: a lagging node follows a leader that its configuration does not know", async () => {
+  it("a lagging node follows a leader that its configuration does not know", async () => {
     const world = await MembershipWorld.grown("lagging", 3);
     world.kill(3);
     for (const id of [4, 5]) world.start(id);
@@ -210,7 +210,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.settledAndWorking([1, 2, 3, 4]);
   });
 
-  it("trap 23: entries acknowledged by a joining node survive a crash", async () => {
+  it("entries acknowledged by a joining node survive a crash", async () => {
     const world = await startSlowLeader("half-joined");
     await writeSlowEntries(world, 40);
     const node = world.start(2);
@@ -296,7 +296,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.works([1, 2, 3, 4]);
   });
 
-  it("trap 14: a node that reuses an id does not mistake the previous node's membership entries for its own", async () => {
+  it("a node that reuses an id does not mistake the previous node's membership entries for its own", async () => {
     const world = await startSlowLeader("slot-again");
     await world.change(change("addLearner", 2));
     await writeSlowEntries(world, 10);
@@ -328,7 +328,7 @@ describe("membership changes in a simulated cluster", () => {
     assert.equal(membersSeen(world.leader!), "[[1,2,3],[]]");
   });
 
-  it("trap 14: a wiped member cannot join under its old id", async () => {
+  it("a wiped member cannot join under its old id", async () => {
     const world = await MembershipWorld.grown("wiped", 3);
     world.kill(3);
     const node = await world.startUntilEnded(3, { dataPath: "/data-2" });
@@ -342,7 +342,7 @@ describe("membership changes in a simulated cluster", () => {
     assert.equal(membersSeen(world.leader!), "[[1,2,3],[]]");
   });
 
-  it("trap 14: a node stops if another data directory has taken over its id", async () => {
+  it("a node stops if another data directory has taken over its id", async () => {
     const world = await MembershipWorld.grown("replaced", 3);
     world.kill(3);
     await world.change(change("remove", 3));
@@ -364,7 +364,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.settledAndWorking([1, 2, 3]);
   });
 
-  it("trap 28: a node configured for another cluster does not join", async () => {
+  it("a node configured for another cluster does not join", async () => {
     const world = await MembershipWorld.grown("wrong-cluster", 1, { clusterName: "blue" });
     const node = await world.startUntilEnded(2, { clusterName: "green" });
     assert.match(node.failure, /Cannot join cluster "blue" .* for cluster "green"; no member/);
@@ -372,7 +372,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.settled([1, 3]);
   });
 
-  it("trap 28: a joining node that finds a different cluster at one join endpoint tries the next endpoint", async () => {
+  it("a joining node that finds a different cluster at one join endpoint tries the next endpoint", async () => {
     const world = await MembershipWorld.grown("stranger", 1, { clusterName: "blue" });
     world.start(9, { formation: { kind: "bootstrap" }, clusterName: "red", isForeign: true });
     await world.until(() => (world.node(9).raft?.leader ?? null) !== null);

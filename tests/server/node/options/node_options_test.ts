@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { withListen } from "../../../../src/server/node/options/check_options.ts";
-import { heartbeatsPerAnswerOf } from "../../../../src/server/node/options/derived_options.ts";
+import { heartbeatsPerAckOf } from "../../../../src/server/node/options/derived_options.ts";
 import type { StartOptions } from "../../../../src/server/node/options/node_options.ts";
 
 it("followers acknowledge every second heartbeat instead of every heartbeat if three such acknowledgements fit in an election timeout", () => {
   const perAnswer = (heartbeatMs: number, electionTimeoutMs: number): number =>
-    heartbeatsPerAnswerOf({ heartbeatMs, electionTimeoutMs, leaseReads: false });
+    heartbeatsPerAckOf({ heartbeatMs, electionTimeoutMs, leaseReads: false });
   assert.deepEqual([perAnswer(100, 600), perAnswer(100, 599)], [2, 1]);
 });
 

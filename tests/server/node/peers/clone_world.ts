@@ -102,7 +102,7 @@ export class CloneWorld extends WaitingWorld {
       ...common,
       runtime,
       canSelfRepair: true,
-      find: null,
+      discovery: null,
       signal: new AbortController().signal,
       program: declarationOf({}),
       run: async () => {

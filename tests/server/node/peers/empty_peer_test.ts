@@ -3,7 +3,7 @@ import { it } from "node:test";
 import { assessFromNode } from "../../../../src/client/health/verdict.ts";
 import { addressOf, MembershipWorld } from "../cluster/membership_world.ts";
 
-it("a node's own health does not call a peer that responds without data unreachable", async () => {
+it("a node's health report distinguishes a peer without data from an unreachable peer", async () => {
   const world = new MembershipWorld("empty");
   const ids = [1, 2, 3];
   const formation = {

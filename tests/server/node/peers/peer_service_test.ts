@@ -74,7 +74,7 @@ class PortWorld extends TransportWorld {
       instanceOf: (id: number) => id === 2 ? instanceOf(2) : null,
       isKnown: () => true,
       removalOf: () => undefined,
-      standing: { phase: "running", latestIndex: 1, committedIndex: 1 },
+      viewState: { phase: "running", latestIndex: 1, committedIndex: 1 },
       format: 1,
       accepted: () => null,
       lost: () => {},

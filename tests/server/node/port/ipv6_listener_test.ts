@@ -119,7 +119,13 @@ describe("a node that listens on 0.0.0.0", () => {
       signal: stopping.signal,
       canSelfRepair: false,
       program: declarationOf({}),
-      find: { discovery, expect: 3, voters: 3, replaceAfterMs: null, joinsAs: "addSpare" },
+      discovery: {
+        resolver: discovery,
+        expect: 3,
+        voters: 3,
+        replaceAfterMs: null,
+        joinsAs: "addSpare",
+      },
       onWaiting: () => {},
       run: () => Promise.reject(new Error("no cluster can form")),
     });

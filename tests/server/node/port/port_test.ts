@@ -174,7 +174,7 @@ describe("Port", () => {
   });
 
   for (const { name, bytes, reason } of foreign) {
-    it(`trap 55: rejects ${name} and keeps other connections`, async () => {
+    it(`rejects ${name} and keeps other connections`, async () => {
       const world = await start(name);
       const good = await world.dial();
       good.write(HELLO);

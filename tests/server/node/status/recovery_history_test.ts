@@ -33,7 +33,7 @@ async function incidentOf(world: MembershipWorld, id: number, path: string): Pro
 }
 
 describe("RecoveryHistory", () => {
-  it("reports a recovery on a node that joined later and restarted alone, and leads its report with it", async () => {
+  it("reports a recovery on a node that joined later and restarted alone, and lists it first in the incident report", async () => {
     const world = await MembershipWorld.grown("recovered", 2, SHOP);
     for (const id of [1, 2]) world.kill(id);
     const options = { path: "/data", nodeId: 1, confirm: "shop" };

@@ -32,7 +32,8 @@ function watching(): (seen: Seen) => string[] {
     peers: { readings: [] },
     transport: { isConnected: (id: NodeId) => !unreachable.includes(id) },
   };
-  new WitnessWatch(node as unknown as ConstructorParameters<typeof WitnessWatch>[0]).follow();
+  new WitnessWatch(node as unknown as ConstructorParameters<typeof WitnessWatch>[0])
+    .scheduleCheck();
   return ({ promotions = [], standsInFor, members = [1, 2, 3], voters = members, down = [] }) => {
     unreachable = down;
     status = statusOf({
@@ -70,7 +71,7 @@ describe("WitnessWatch", () => {
     "the other server was removed": [{ members: [1, 3], voters: [1], down: [3] }, /^$/],
   };
   for (const [title, [seen, expected]] of Object.entries(afterOneCopy)) {
-    it(`reports only what is true if the one-copy alarm ends and ${title}`, () => {
+    it(`logs the actual redundancy if the one-copy alarm ends and ${title}`, () => {
       const check = watching();
       assert.match(check({ promotions: [2], voters: [1], down: [2] }).join(), /^Only one copy/);
       assert.match(check(seen).join(), expected);

@@ -151,7 +151,7 @@ describe("a data directory of the key-value store", () => {
     await world.assertRefused(1, STARTS.keyValue);
   });
 
-  it("starts without a record although its log begins with a stray command", async () => {
+  it("starts without a recorded state machine kind although its log begins with a stray command", async () => {
     const world = new KindWorld("stray");
     await world.startAlone(STARTS.keyValue);
     await world.write("custom");

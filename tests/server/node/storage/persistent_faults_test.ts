@@ -36,7 +36,7 @@ describe("A node with a persistent state machine", () => {
   }
 
   for (const seed of seedsOf({ whole: 12, slice: 2 })) {
-    it(`has the state of the model under random faults, seed ${seed}`, async () => {
+    it(`matches a reference model under random faults, seed ${seed}`, async () => {
       const machines = seed % 2 === 0
         ? { createMachine: () => new ShortLedger() }
         : { earlierReleases: [release(1, 1)], createMachine: release(1, 2) };

@@ -77,7 +77,7 @@ describe("A node with a persistent state machine", () => {
     assert.deepEqual(work(world.ledger()), { restored: 0, applied: 0 });
   });
 
-  it("resumes with the same object", async () => {
+  it("resumes if it restarts with the same state machine instance", async () => {
     const ledger = new FileLedger();
     const world = await savedWorld(() => ledger);
     await world.result(world.node(1).running!.raft.stop());
@@ -135,7 +135,7 @@ describe("A node with a persistent state machine", () => {
     await world.check();
   });
 
-  it("takes no mark after apply has thrown", async () => {
+  it("does not save its state after apply has thrown", async () => {
     const world = await savedWorld();
     const ledger = world.ledger();
     const { saved } = ledger.counts;
@@ -185,7 +185,7 @@ describe("A node with a persistent state machine", () => {
     }
   }
 
-  it("finds damage in files that nothing reads", async () => {
+  it("detects damage in files that no command or query reads", async () => {
     const world = await savedWorld();
     for (const opened of [2, 3]) {
       world.corrupt(`${FILES}/entries`);

@@ -4,15 +4,15 @@ import { describe, it } from "node:test";
 import { RaftError } from "../../../../src/base/errors.ts";
 import type { RaftTiming } from "../../../../src/server/node/options/derived_options.ts";
 import {
-  allowPromises,
-  owedMsOf,
+  savePromiseDuration,
   savePromiseLater,
+  startupPromiseMsOf,
 } from "../../../../src/server/node/storage/remembered_promises.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { decodeSum } from "../../../core/state_machine/counter_machine.ts";
 import { type MemberNode, MembershipWorld } from "../cluster/membership_world.ts";
 
-type Directory = Parameters<typeof allowPromises>[0];
+type Directory = Parameters<typeof savePromiseDuration>[0];
 type Note = number | null;
 
 /** An in-memory data directory that records each saved promise duration. */
@@ -61,14 +61,14 @@ describe("a node's promise not to vote during a leader lease", () => {
     ) {
       const directory = directoryWith(before);
       const warned: string[] = [];
-      await allowPromises(directory, timed, { warn: (message) => void warned.push(message) });
+      await savePromiseDuration(directory, timed, { warn: (message) => void warned.push(message) });
       assert.deepEqual([directory.saves, warned.length], [saves, warnings]);
     }
   });
 
   it("binds a restarted node for the saved promise duration, at least one election timeout, unless the saved duration is zero", () => {
     const waits = [0, null, 1_000, 300, 20_000].map((promiseMs) =>
-      owedMsOf({ promiseMs }, { electionTimeoutMs: 1_000 })
+      startupPromiseMsOf({ promiseMs }, { electionTimeoutMs: 1_000 })
     );
     assert.deepEqual(waits, [0, 1_000, 1_000, 1_000, 20_000]);
   });

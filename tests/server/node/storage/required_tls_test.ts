@@ -48,7 +48,7 @@ describe("a data directory that last ran with required TLS", () => {
       assert.equal(existsSync(join(path, "tls_settings")), false);
     }));
 
-  it("refuses if its record is damaged, and starts after the named file is deleted", () =>
+  it("refuses to start if its TLS settings file is damaged, and starts after the named file is deleted", () =>
     afterTls(async (path) => {
       const file = join(path, "tls_settings");
       writeFileSync(file, "[");
@@ -57,7 +57,7 @@ describe("a data directory that last ran with required TLS", () => {
       await (await start(path)).stop();
     }));
 
-  it("refuses after a rejoin and after a quarantine, and so do the quarantined files", () =>
+  it("still requires TLS after a rejoin or a quarantine, also for the quarantined files", () =>
     afterTls(async (path) => {
       const options = { path, isNeeded: true, segmentBytes: 65_536 };
       const { asidePath } = await rejoinDirectory(runtime, options);

@@ -14,7 +14,7 @@ import {
   LOOPBACKS,
   splitAddress,
 } from "../../../../base/address.ts";
-import { ownNameFix } from "../../../../server/node/membership_advice.ts";
+import { hostNameFix } from "../../../../server/node/membership_advice.ts";
 import { sourcesFor } from "../../../../server/node/port/named_listener.ts";
 import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
@@ -108,7 +108,7 @@ async function checkOwnName(
       ])];
     }
     if (others.length > 0) return [ok(name, `${text}, as do the host names of the other nodes`)];
-    return [warning(name, `${text}: no other machine can join this node`, [ownNameFix(host)])];
+    return [warning(name, `${text}: no other machine can join this node`, [hostNameFix(host)])];
   }
   const open = await accepting(network, { hosts: [...own, ...sources], port });
   const closed = sources.filter((source) => !open.includes(source));
@@ -127,7 +127,7 @@ async function checkOwnName(
     message: `${text}, and nothing listens on ${where(closed)}, where other nodes connect`,
     fix: [
       `start the node with this version of raft and --listen ${joinAddress({ host, port })}`,
-      `or ${ownNameFix(host)}`,
+      `or ${hostNameFix(host)}`,
     ],
   })];
 }

@@ -27,7 +27,7 @@ interface Deps extends Dependencies<"directory" | "storage" | "port" | "transpor
   readonly identityWriter: IdentityWriter;
 }
 
-export class RulesInForce {
+export class ActiveRules {
   readonly #deps: Deps;
   readonly #machine: MachineAccess | null;
   /** Null unless this node is a server with TLS, and its state machine supports rules. */

@@ -22,7 +22,7 @@ import {
   strayMemberFix,
   switchClusterFix,
   twoClusters,
-  untrustedNamed,
+  untrustedPeerMessage,
 } from "../membership_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { SEED_CACHE_MS, SEED_PROBE_MS } from "../../../base/limits.ts";
@@ -33,7 +33,7 @@ import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { prefixedNote } from "../../../core/wire/messages/status_notes.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import type { Members } from "./members.ts";
-import { holderOf, newStart } from "./new_start.ts";
+import { conflictingMemberOf, emptyStartSettings } from "./new_start.ts";
 import type { Dependencies } from "../dependencies.ts";
 import { anyCluster, probeNode, tryStatus } from "../probe_node.ts";
 import type { PeerAddresses } from "./peer_addresses.ts";
@@ -45,10 +45,10 @@ interface ProbeResult {
   readonly clusterName: string;
   readonly atMs: number;
   /** How to join the other cluster. Null if the address belongs to a member of this cluster. */
-  readonly way: JoinAdvice | null;
+  readonly advice: JoinAdvice | null;
 }
 
-export function namedNodes(
+export function configuredPeers(
   { formation, commandLine }: NodeOptions,
 ): NonNullable<NodeOptions["otherAddresses"]> {
   if (commandLine !== undefined) return commandLine.named;
@@ -63,10 +63,10 @@ type Deps =
     readonly members: Members;
     readonly peerAddresses: PeerAddresses;
     /** Returns true if the applied state has never contained a key. */
-    readonly isBlank: () => boolean;
+    readonly hasNeverHadData: () => boolean;
   };
 
-export class NamedNodes {
+export class ConfiguredPeers {
   readonly #deps: Deps;
   /** Empty on an uninitialized node, which uses these addresses to bootstrap or join. */
   readonly #addresses: readonly Address[];
@@ -74,7 +74,7 @@ export class NamedNodes {
    * This node's own address in the peer list. Another cluster there never stops the node, because
    * the node may have moved.
    */
-  readonly #ownEntry: Address | null;
+  readonly #listedAddress: Address | null;
   readonly #results = new Map<Address, ProbeResult>();
   /**
    * The addresses with a TLS error. Such an error suggests another cluster, because two clusters
@@ -87,9 +87,9 @@ export class NamedNodes {
   constructor(deps: Deps) {
     this.#deps = deps;
     const { born, replaces } = deps.directory.identity;
-    const named = born || replaces.length > 0 ? namedNodes(deps.options) : [];
+    const named = born || replaces.length > 0 ? configuredPeers(deps.options) : [];
     this.#addresses = [...new Set(named.map(({ address }) => address))];
-    this.#ownEntry = named.find(({ id }) => id === deps.options.nodeId)?.address ?? null;
+    this.#listedAddress = named.find(({ id }) => id === deps.options.nodeId)?.address ?? null;
   }
 
   /** Call this after the node listens and knows its address. */
@@ -105,15 +105,17 @@ export class NamedNodes {
 
   memberReplied(peer: NodeId, reply: HelloReply): void {
     const address = this.#deps.members.addressOf(peer);
-    if (!this.#addresses.includes(address) || !this.#deps.peerAddresses.isAtKnown(peer)) return;
-    this.#record(address, { reply, way: null });
+    if (!this.#addresses.includes(address) || !this.#deps.peerAddresses.isAtKnownAddress(peer)) {
+      return;
+    }
+    this.#record(address, { reply, advice: null });
   }
 
   get notes(): Note[] {
     const sinceMs = this.#deps.clock.nowMs() - SEED_CACHE_MS;
     const untrusted = [...this.#untrusted.values()].filter(({ atMs }) => atMs > sinceMs);
     return [
-      ...this.#others.flatMap((results) => [
+      ...this.#otherClusters.flatMap((results) => [
         prefixedNote("other_cluster", this.#format(this.#message(results))),
         ...this.#fix(results, true).map((step) =>
           prefixedNote("other_cluster_fix", this.#format(step))
@@ -124,7 +126,7 @@ export class NamedNodes {
   }
 
   /** The probe results that have not expired, grouped by cluster. */
-  get #others(): ProbeResult[][] {
+  get #otherClusters(): ProbeResult[][] {
     const sinceMs = this.#deps.clock.nowMs() - SEED_CACHE_MS;
     const fresh = [...this.#results.values()].filter(({ atMs }) => atMs > sinceMs);
     const ids = new Set(fresh.map(({ clusterId }) => clusterId));
@@ -134,11 +136,11 @@ export class NamedNodes {
   async #probe(address: Address): Promise<void> {
     const { directory: { identity }, timers } = this.#deps;
     const reply = await this.#handshake(address);
-    const advice = reply !== null && this.#isOther(reply)
+    const advice = reply !== null && this.#isOtherCluster(reply)
       ? await this.#joinAdvice(address, reply)
       : null;
     if (this.#deps.signal.aborted) return;
-    if (reply !== null) this.#record(address, { reply, way: advice });
+    if (reply !== null) this.#record(address, { reply, advice });
     if (reply?.clusterId === identity.clusterId) return;
     timers.setTimer(() => void this.#probe(address), SEED_PROBE_MS);
   }
@@ -152,7 +154,9 @@ export class NamedNodes {
       return reply;
     } catch (error) {
       if (!(error instanceof NetworkError) || !error.code.startsWith("ETLS")) return null;
-      const reason = this.#format(untrustedNamed(this.#deps.directory.identity, error.message));
+      const reason = this.#format(
+        untrustedPeerMessage(identity, error.message),
+      );
       if (!this.#untrusted.has(address)) {
         logger.warn("There may be two clusters: cannot check the cluster of a configured peer", {
           event: "peer_cluster_unknown",
@@ -164,7 +168,7 @@ export class NamedNodes {
     }
   }
 
-  #isOther({ clusterId }: HelloReply): boolean {
+  #isOtherCluster({ clusterId }: HelloReply): boolean {
     return clusterId !== "" && clusterId !== this.#deps.directory.identity.clusterId;
   }
 
@@ -178,28 +182,30 @@ export class NamedNodes {
     const here = members.find((member) => member.address === deps.ownAddress());
     if (status?.configurationIndex === 0 && here !== undefined) {
       const list = members.map(({ id, address }) => `${id}=${address}`).join(",");
-      const start = await newStart(deps, { id: here.id, clusterName });
+      const start = await emptyStartSettings(deps, { id: here.id, clusterName });
       return { start, how: ["peers", list], holder: null };
     }
     // The status shows a reserved member slot as a learner that has acknowledged no entry.
     const isReserved = here !== undefined && !here.voter && here.matchIndex === 0;
     const free = ids.includes(nodeId) ? suggestNodeId(ids) : nodeId;
     const id = status === null ? "NEW" : isReserved ? here.id : free;
-    const holder = here === undefined || isReserved ? null : await holderOf(deps, here);
-    return { start: await newStart(deps, { id, clusterName }), how: ["join", address], holder };
+    const holder = here === undefined || isReserved ? null : await conflictingMemberOf(deps, here);
+    const start = await emptyStartSettings(deps, { id, clusterName });
+    return { start, how: ["join", address], holder };
   }
 
   #record(
     address: Address,
-    { reply, way }: { readonly reply: HelloReply; readonly way: JoinAdvice | null },
+    { reply, advice }: { readonly reply: HelloReply; readonly advice: JoinAdvice | null },
   ): void {
-    if (!this.#isOther(reply)) return void this.#results.delete(address);
+    if (!this.#isOtherCluster(reply)) return void this.#results.delete(address);
     const { clusterId, clusterName } = reply;
-    const isNew = !this.#others.flat().some((one) =>
-      one.clusterId === clusterId && (one.address === address || one.address !== this.#ownEntry)
+    const isNew = !this.#otherClusters.flat().some((one) =>
+      one.clusterId === clusterId &&
+      (one.address === address || one.address !== this.#listedAddress)
     );
     const atMs = this.#deps.clock.nowMs();
-    this.#results.set(address, { address, clusterId, clusterName, atMs, way });
+    this.#results.set(address, { address, clusterId, clusterName, atMs, advice });
     if (isNew) this.#report();
   }
 
@@ -208,15 +214,15 @@ export class NamedNodes {
     const driver = this.#deps.driver();
     if (this.#deps.signal.aborted) return;
     const isEmpty = this.#isAlone && this.#deps.members.all.length === 1 &&
-      identity.formerClusterIds.length === 0 && this.#deps.isBlank();
+      identity.formerClusterIds.length === 0 && this.#deps.hasNeverHadData();
     // Wait until the whole log is applied, because an unapplied entry may write the first key.
     if (isEmpty && driver!.appliedIndex < driver!.consensus.status().lastIndex) {
       return void afterApplied.add(this.#report);
     }
     afterApplied.delete(this.#report);
-    for (const results of this.#others) {
+    for (const results of this.#otherClusters) {
       const message = this.#format(this.#message(results));
-      const ends = isEmpty && results.some(({ address }) => address !== this.#ownEntry);
+      const ends = isEmpty && results.some(({ address }) => address !== this.#listedAddress);
       const fix = this.#fix(results, !ends);
       if (ends) return fail(new DeniedError(message, { fix }));
       logger.warn(
@@ -240,15 +246,16 @@ export class NamedNodes {
   /** Returns the steps that fix the problem, with the harmless option first. */
   #fix(results: readonly ProbeResult[], keepsRunning: boolean): Words[] {
     const { clusterId, formerClusterIds } = this.#deps.directory.identity;
-    const { clusterId: otherId, way } = results.find(({ way }) => way !== null) ?? results[0]!;
+    const { clusterId: otherId, advice } = results.find(({ advice }) => advice !== null) ??
+      results[0]!;
     if (formerClusterIds.includes(otherId)) return [OWN_CLUSTER_FIX, FORMER_CLUSTER_FIX];
     const members = this.#deps.members.all;
     const strays = members
       .filter((member) => results.some(({ address }) => address === member.address))
       .map(({ id, address }) => strayMemberFix(id, address));
-    if (way === null) return strays;
+    if (advice === null) return strays;
     const served = keepsRunning ? { clusterId, isAlone: members.length === 1 } : null;
-    return [...strays, OWN_CLUSTER_FIX, ...switchClusterFix(way, served)];
+    return [...strays, OWN_CLUSTER_FIX, ...switchClusterFix(advice, served)];
   }
 
   /** Chooses the wording for the CLI or for the library. */

@@ -5,7 +5,7 @@ import { KeyValueClient } from "../../../../src/client/key_value/key_value_clien
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
-import { RulesInForce } from "../../../../src/server/node/clients/rules_in_force.ts";
+import { ActiveRules } from "../../../../src/server/node/clients/active_rules.ts";
 import { CounterMachine } from "../../../core/state_machine/counter_machine.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
 import { TLS, TlsWorld, WITNESS } from "./tls_world.ts";
@@ -32,7 +32,7 @@ async function restartAll(world: TlsWorld): Promise<void> {
   await world.pass(10_000);
 }
 
-describe("the rules of a server", () => {
+describe("the access rules that a server enforces", () => {
   it("include a rule that a follower has stored when the quorum is lost", async () => {
     const world = await TlsWorld.open();
     const { leader, follower } = world;
@@ -44,7 +44,7 @@ describe("the rules of a server", () => {
     assert.equal(world.node(follower).status().appliedIndex, lastIndex);
   });
 
-  it("follow a removal in the log, unless its expected revision is outdated", async () => {
+  it("reflect an unapplied removal of a rule, unless its expected revision is outdated", async () => {
     const world = await TlsWorld.open();
     await world.setRules(RULE);
     await assert.rejects(world.result(world.store.setAccess({ rules: [], revision: 0 })));
@@ -66,7 +66,7 @@ describe("the rules of a server", () => {
     assert.equal(await isOpen(world, 1), false);
   });
 
-  it("drop a removal that a new leader has overwritten", async () => {
+  it("include a rule again if a new leader overwrites the entry that removed it", async () => {
     const world = await TlsWorld.open();
     await world.setRules(RULE);
     const { leader, follower } = world;
@@ -114,7 +114,7 @@ describe("the rules of a server", () => {
     await assert.rejects(world.result(old!.next()), { code: "denied" });
   });
 
-  it("are only the applied ones without TLS", async () => {
+  it("ignore unapplied changes if the server has no TLS", async () => {
     const world = await TlsWorld.open(() => ({ tls: undefined }));
     await world.setRules(RULE);
     assert.equal(await isOpen(world, world.leader, world.host("plain")), false);
@@ -124,7 +124,7 @@ describe("the rules of a server", () => {
   });
 });
 
-describe("the rules of a witness", () => {
+describe("the access rules that a witness enforces", () => {
   it("follow the leader's report, also after a restart without a leader", async () => {
     const world = await TlsWorld.open();
     await restartAlone(world, WITNESS);
@@ -150,8 +150,8 @@ describe("the rules of a witness", () => {
 
   it("are unknown under a leader that sends no report, as an older release does", async () => {
     const world = await TlsWorld.open();
-    const { notifyWitness } = RulesInForce.prototype;
-    RulesInForce.prototype.notifyWitness = () => {};
+    const { notifyWitness } = ActiveRules.prototype;
+    ActiveRules.prototype.notifyWitness = () => {};
     try {
       await world.result(world.node(world.leader).transferLeadership(world.follower));
       await world.pass(1_000);
@@ -163,7 +163,7 @@ describe("the rules of a witness", () => {
       await restartAlone(world, WITNESS);
       assert.equal(await isOpen(world, WITNESS), false);
     } finally {
-      RulesInForce.prototype.notifyWitness = notifyWitness;
+      ActiveRules.prototype.notifyWitness = notifyWitness;
     }
   });
 

@@ -9,7 +9,7 @@ import { describe, it } from "node:test";
 import { Raft } from "../../../../mod.ts";
 import type { Consensus } from "../../../../src/core/consensus/consensus.ts";
 import { ChangeInProgressError, NotLeaderError } from "../../../../src/base/errors.ts";
-import { OwnAddress } from "../../../../src/server/node/cluster/own_address.ts";
+import { AddressUpdater } from "../../../../src/server/node/cluster/address_updater.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { NetworkError } from "../../../../src/base/runtime/runtime.ts";
 import type { Configuration, Member } from "../../../../src/base/types.ts";
@@ -34,7 +34,7 @@ class Fixture {
   readonly outcomes: Error[] = [];
   readonly asked: unknown[] = [];
   readonly lines: string[] = [];
-  readonly own: OwnAddress;
+  readonly own: AddressUpdater;
   configuration: Configuration;
 
   constructor(configuration: Configuration) {
@@ -59,11 +59,13 @@ class Fixture {
       driver: () => ({ ...driver, consensus }),
       ownAddress: () => "n1:1",
       members: {},
-      peerAddresses: { elsewhere: [] },
+      peerAddresses: { movedIds: [] },
       timing: { heartbeatMs: RETRY_MS },
       logger: { info: (text: string) => void this.lines.push(text) },
     };
-    this.own = new OwnAddress(node as unknown as ConstructorParameters<typeof OwnAddress>[0]);
+    this.own = new AddressUpdater(
+      node as unknown as ConstructorParameters<typeof AddressUpdater>[0],
+    );
   }
 
   async #change(request: unknown): Promise<void> {
@@ -74,9 +76,9 @@ class Fixture {
   }
 }
 
-describe("OwnAddress", () => {
+describe("AddressUpdater", () => {
   it("updates the node's address in the configuration if it is the only member and that address is empty (after a restore) or outdated", async () => {
-    for (const before of ["", "elsewhere:9"]) {
+    for (const before of ["", "movedIds:9"]) {
       const world = new Fixture(configurationOf(memberAt(1, before)));
       world.own.check();
       await world.clock.pass(0);
@@ -93,7 +95,7 @@ describe("OwnAddress", () => {
     const other = new Fixture(configurationOf(memberAt(2, "")));
     const follower = new Fixture(configurationOf(memberAt(1, "")));
     follower.isLeader = false;
-    const moved = new Fixture(configurationOf(memberAt(1, "elsewhere:9"), memberAt(2, "n2:1")));
+    const moved = new Fixture(configurationOf(memberAt(1, "movedIds:9"), memberAt(2, "n2:1")));
     for (const world of [right, other, follower, moved]) {
       world.own.check();
       assert.deepEqual(world.asked, []);
@@ -148,7 +150,7 @@ describe("checkAdvertised", () => {
         port: { address: listens },
         logger: { warn: (text: string) => void warnings.push(text) },
       };
-      await new OwnAddress(node as never).checkAdvertised();
+      await new AddressUpdater(node as never).checkAdvertised();
     };
     // The ports are equal, so the node does not probe.
     await check("0.0.0.0:1");

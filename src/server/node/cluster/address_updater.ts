@@ -27,18 +27,18 @@ import type { PeerAddresses } from "./peer_addresses.ts";
 const MOVE_RETRY_MS = 5_000;
 
 type Deps =
-  & Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory">
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "discovery" | "timing" | "directory">
   & Dependencies<"port" | "transport" | "signal" | "driver" | "ownAddress">
   & {
     readonly members: Members;
     readonly peerAddresses: PeerAddresses;
   };
 
-export class OwnAddress {
+export class AddressUpdater {
   readonly #deps: Deps;
   #isUpdating = false;
   /** The failed address updates that are waiting for a retry. */
-  readonly #refused = new Map<NodeId, Address>();
+  readonly #failed = new Map<NodeId, Address>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -102,7 +102,7 @@ export class OwnAddress {
   }
 
   /** Throws a RefusedError unless the right member responds at each new address in `changes`. */
-  async checkNew(changes: readonly MemberChange[]): Promise<void> {
+  async checkNewAddresses(changes: readonly MemberChange[]): Promise<void> {
     for (const { action, id, address } of changes) {
       const current = this.#deps.members.membership?.latest.configuration;
       const known = current === undefined ? null : memberOf(current, id);
@@ -112,7 +112,7 @@ export class OwnAddress {
       try {
         const hello = helloOfClient(this.#deps.directory.identity, id);
         const { reply } = await probeNode(this.#deps.runtime, { address, hello });
-        if (reply.refusal !== "none") throw new ProtocolError(reply.reason);
+        if (reply.refusal !== "none") throw new ProtocolError(fromRemoteNode(reply.reason));
         this.#deps.members.checkInstance(id, reply.instanceId);
       } catch (error) {
         const cause = error instanceof Error ? error : new Error(String(error));
@@ -130,7 +130,7 @@ export class OwnAddress {
 
   #checkOthers(driver: DriverLoop): void {
     const { clock, logger, timing } = this.#deps;
-    const next = this.#moved(driver).find(({ id, address }) => this.#refused.get(id) !== address);
+    const next = this.#moved(driver).find(({ id, address }) => this.#failed.get(id) !== address);
     if (next === undefined) return;
     const { id, address } = next;
     this.#isUpdating = true;
@@ -141,9 +141,9 @@ export class OwnAddress {
     }, (error) => {
       this.#isUpdating = false;
       const isBusy = error instanceof ChangeInProgressError;
-      if (!isBusy) this.#refused.set(id, address);
+      if (!isBusy) this.#failed.set(id, address);
       clock.setTimer(() => {
-        this.#refused.delete(id);
+        this.#failed.delete(id);
         this.check();
       }, isBusy ? timing.heartbeatMs : MOVE_RETRY_MS);
     });
@@ -152,9 +152,9 @@ export class OwnAddress {
   /** Returns the members that advertise another address than the registered one. */
   #moved({ consensus: { nodeId, configuration } }: DriverLoop): { id: NodeId; address: Address }[] {
     const { ownAddress, transport } = this.#deps;
-    const { elsewhere } = this.#deps.peerAddresses;
+    const { movedIds } = this.#deps.peerAddresses;
     return allMembers(configuration).flatMap(({ id, address: known }) => {
-      const advertised = elsewhere.includes(id) ? transport.peerReply(id)?.address ?? "" : "";
+      const advertised = movedIds.includes(id) ? transport.peerReply(id)?.address ?? "" : "";
       const address = id === nodeId ? ownAddress() : advertised;
       return address === "" || address === known ? [] : [{ id, address }];
     });
@@ -169,8 +169,8 @@ export class OwnAddress {
         fix: ["restart the node at its new address first, with the same data directory and id"],
       });
     }
-    if (consensus.isLeader) await this.checkNew([change]);
-    const isFound = this.#deps.options.found !== undefined;
+    if (consensus.isLeader) await this.checkNewAddresses([change]);
+    const isFound = this.#deps.discovery !== undefined;
     const reached = [change.id];
     await driver.changeMembership({ changes: [change], force: false, reached, isFound });
   }
