@@ -76,7 +76,7 @@ describeInBrowser("the overview", (test) => {
       await page.getByRole("heading", { name: "Degraded: node 3 is unreachable" }).waitFor();
       await screenshot(page, "overview_degraded");
       const first = page.locator(".members tbody tr").first();
-      assert.match(await first.innerText(), /Node 3[^]*DOWN/);
+      assert.match(await first.innerText(), /Node 3[^]*UNREACHABLE/);
       await assertOnScreen(page, first);
       const red = await styleOf(page, ".members tbody tr", "backgroundColor");
       assert.equal(await styleOf(page, ".node.unreachable .body", "fill"), red);
