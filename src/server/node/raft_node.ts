@@ -1,6 +1,6 @@
 /**
- * One run of a node: it opens the storage, creates and connects the parts, serves requests and shuts
- * down. Applications use the node through {@linkcode Raft}.
+ * One run of a node: it opens the storage, creates and connects the parts, serves requests and
+ * shuts down. Applications use the node through {@linkcode Raft}.
  *
  * @module
  */
@@ -223,7 +223,7 @@ export class RaftNode implements ServedNode {
   #client: RaftClient | null = null;
   #resolveStopped: (reason: StopReason) => void = () => {};
 
-  /** Each part receives the earlier parts that it uses, and reaches later ones through callbacks. */
+  /** Each part receives the earlier parts that it uses, and reaches later ones by callbacks. */
   private constructor(port: Port, options: NodeOptions, { storage, etcd, api }: Resources) {
     const runtime = this.runtime = port.runtime;
     const { clock } = runtime;

@@ -75,7 +75,7 @@ export type LeaderRequests = Pick<
   "proposeTo" | "call" | "changeMembership" | "transferLeadership"
 >;
 
-export type OutboundLimit = Pick<ConnectionLimits, "beganOutbound" | "endedOutbound">;
+type OutboundLimit = Pick<ConnectionLimits, "beganOutbound" | "endedOutbound">;
 
 interface ForwarderOptions {
   readonly runtime: Runtime;

@@ -58,7 +58,7 @@ export class AddressUpdater {
   }
 
   /**
-   * Warns if the node cannot reach itself at an advertised port that differs from the listening port.
+   * Warns if the node cannot reach itself at an advertised port other than the listening port.
    * This is no error, because the address may belong to a proxy that only other hosts can reach.
    */
   async checkAdvertised(): Promise<void> {

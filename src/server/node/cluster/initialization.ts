@@ -54,7 +54,7 @@ export class Initialization {
     }
   }
 
-  /** Waits for the writes of a bootstrap. Call it during the shutdown, before closing the storage. */
+  /** Waits for the writes of a bootstrap. Call it at shutdown, before closing the storage. */
   async settled(): Promise<void> {
     await Promise.allSettled([this.#formation?.saved, this.#writing]);
   }
