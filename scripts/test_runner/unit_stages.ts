@@ -56,20 +56,38 @@ export const unitStage: Stage = {
       name: "unit",
       files: findUnitTests(context.root).filter((file) => !SLOW_TESTS.includes(file)),
       // In a round, half of the files would come close to the time limit of one process.
-      count: context.coverage.kind === "round" ? 6 : 2,
+      count: context.coverage.kind === "round" ? 12 : 2,
     }),
 };
+
+/** In a round, this many processes share the seeds of a file. */
+const SHARDS: Readonly<Record<string, number>> = {
+  "tests/tools/simulator/disasters/run_disasters_test.ts": 2,
+  "tests/tools/simulator/fleet/deployment_test.ts": 4,
+};
+
+/** Each slow file gets its own processes, so that none comes close to the time limit. */
+function slowPartsOfRound(context: StageContext): Part[] {
+  return SLOW_TESTS.flatMap((file, at) => {
+    const shards = SHARDS[file] ?? 1;
+    return Array.from({ length: shards }, (_, shard) => () =>
+      runTests(context, {
+        runtime: "bun",
+        name: `unit_slow_${at}_${shard}`,
+        files: [file],
+        env: { ...BUN_SETTINGS, TEST_SHARD: `${shard}/${shards}` },
+      }));
+  });
+}
 
 export const slowUnitStage: Stage = {
   name: "unit_slow",
   summary: "The slow unit tests on Bun",
   tier: "extended",
   parts: (context) =>
-    partsOnBun(context, {
-      name: "unit_slow",
-      files: SLOW_TESTS,
-      count: context.coverage.kind === "round" ? 16 : 1,
-    }),
+    context.coverage.kind === "round"
+      ? slowPartsOfRound(context)
+      : partsOnBun(context, { name: "unit_slow", files: SLOW_TESTS, count: 1 }),
 };
 
 export function contractStage(runtime: RuntimeName): Stage {
