@@ -39,7 +39,7 @@ describe("the SQL store's routes", () => {
 
   async function tls(words: string): Promise<Json> {
     const files = new SystemUserFiles();
-    const host = Object.assign(new FakeHost(), { files, machine: systemMachine });
+    const host = Object.assign(new FakeHost(), { files, resources: systemMachine });
     const line = ["tls", ...words.split(" "), join(folder, "tls"), "-o", "json"];
     const { exit, output, errors } = await runLine(line, { host });
     assert.equal(exit, 0, errors);

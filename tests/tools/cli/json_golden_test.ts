@@ -75,7 +75,7 @@ class Script {
       case "slow":
         return this.#shape(await this.#finishSlowly(this.#start(words.slice(1))));
       case "local": {
-        const system = { files: new SystemUserFiles(), machine: systemMachine };
+        const system = { files: new SystemUserFiles(), resources: systemMachine };
         const host = Object.assign(new FakeHost(), system);
         host.standardInput.bytes = encoder.encode(input);
         return this.#shape(

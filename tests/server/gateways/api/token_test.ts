@@ -28,7 +28,7 @@ describe("bearer tokens", () => {
   /** Runs `raft tls …`. An `@` expands to the test's folder. */
   async function tls(words: string) {
     const files = new SystemUserFiles();
-    const host = Object.assign(new FakeHost(), { files, machine: systemMachine });
+    const host = Object.assign(new FakeHost(), { files, resources: systemMachine });
     const line = ["tls", ...words.replaceAll("@", `${folder}/`).split(" "), "-o", "json"];
     const { exit, output, errors } = await runLine(line, { host });
     assert.equal(exit, 0, errors);

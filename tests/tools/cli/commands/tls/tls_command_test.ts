@@ -40,7 +40,7 @@ class TlsDir {
   run(words: string, input = ""): Promise<Ran> {
     const host = Object.assign(new FakeHost(), {
       files: new SystemUserFiles(),
-      machine: systemMachine,
+      resources: systemMachine,
     });
     host.standardInput.bytes = new TextEncoder().encode(input);
     return runLine(["tls", ...words.replaceAll("@", `${this.folder}/`).split(" ")], { host });
