@@ -22,7 +22,7 @@ async function isLeftAlone(world: FleetWorld, learner: FleetMachine): Promise<vo
   dead.crash("kill");
   await world.runFor(LONG_MS);
   assert.deepEqual(world.configuration, before);
-  assert.match(world.leader.node!.status().notes.join(), /silent .* no spare is available/);
+  assert.match(world.leader.node!.status().notes.join(), /unreachable .* no spare is available/);
   dead.start();
   learner.crash("kill");
   await world.runFor(LONG_MS);
