@@ -69,7 +69,8 @@ const seen = new Set<string>();
 const failed = new Set<string>();
 /** The highest position that any finished transaction has written or read. */
 let newest = 0;
-let nextLargeMs = 0;
+/** The position of the next large transfer. A timer would starve the others on a slow machine. */
+let nextLargeAt = 0;
 let isRunning = true;
 
 const log = (line: string): void => console.log(new Date().toISOString(), line);
@@ -114,8 +115,8 @@ async function transfer(stream: HranaStream): Promise<void> {
     `INSERT INTO transfers VALUES (${position}, '${id}', ${source}, ${target}, ${amount})`,
   );
   // Receipts cause checkpoints and snapshots. A large one needs several log entries.
-  const isLarge = performance.now() > nextLargeMs;
-  if (isLarge) nextLargeMs = performance.now() + randomInt(10_000);
+  const isLarge = position > nextLargeAt;
+  if (isLarge) nextLargeAt = position + randomInt(300);
   const [slot, bytes] = isLarge ? [0, 12_000_000] : [randomInt(1, 200), randomInt(60_000)];
   await stream.execute(
     `REPLACE INTO receipts SELECT ${slot}, id, bytes, ${CONTENT}
