@@ -323,7 +323,7 @@ function headerFault(
 /** Buffers frame bodies and parses records from them. */
 export class SnapshotRecordReader {
   readonly #format: SnapshotFormat;
-  readonly #integers: number[] = [];
+  #integers: number[] = [];
   #bytes: Uint8Array = new Uint8Array(0);
   #start = 0;
   #end = 0;
@@ -336,6 +336,11 @@ export class SnapshotRecordReader {
 
   get isEmpty(): boolean {
     return this.#start === this.#end;
+  }
+
+  /** The buffer, which `push` may replace. */
+  get bytes(): Uint8Array {
+    return this.#bytes;
   }
 
   push(body: Uint8Array): void {
@@ -360,11 +365,11 @@ export class SnapshotRecordReader {
    */
   peekIntegers(count: number): readonly number[] | null {
     this.#integersEnd = this.#start;
-    this.#integers.length = 0;
-    while (this.#integers.length < count) {
+    if (this.#integers.length !== count) this.#integers = Array.from({ length: count }, () => 0);
+    for (let at = 0; at < count; at += 1) {
       const value = this.#peekInteger();
       if (value < 0) return null;
-      this.#integers.push(value);
+      this.#integers[at] = value;
     }
     return this.#integers;
   }
@@ -374,11 +379,17 @@ export class SnapshotRecordReader {
    * Returns null and consumes nothing if they are not fully buffered.
    */
   takeBytes(length: number): Uint8Array | null {
+    const start = this.takeOffset(length);
+    return start < 0 ? null : this.#bytes.subarray(start, start + length);
+  }
+
+  /** Like `takeBytes`, but allocates nothing. Returns an offset in `bytes`, or -1. */
+  takeOffset(length: number): number {
     const start = this.#integersEnd;
     assert(start >= this.#start, "the bytes of a record were read before its integers");
-    if (this.#end - start < length) return null;
+    if (this.#end - start < length) return -1;
     this.#start = start + length;
-    return this.#bytes.subarray(start, start + length);
+    return start;
   }
 
   /** The returned bytes are valid until the next `push`. */

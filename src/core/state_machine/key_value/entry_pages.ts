@@ -468,7 +468,14 @@ export class EntryPages {
     const length = Math.min(firstBytes, secondBytes);
     const start = 4 * wordOf(one) + HEADER_BYTES;
     const otherStart = 4 * wordOf(other) + HEADER_BYTES;
-    for (let i = 0; i < length; i += 1) {
+    // Keys often share a long prefix, which is skipped four bytes at a time.
+    let i = 0;
+    while (
+      i + 4 <= length && first.words[(start + i) >> 2] === second.words[(otherStart + i) >> 2]
+    ) {
+      i += 4;
+    }
+    for (; i < length; i += 1) {
       const difference = first.bytes[start + i]! - second.bytes[otherStart + i]!;
       if (difference !== 0) return difference;
     }

@@ -111,12 +111,12 @@ class Batch implements KeyValueRecordSink {
   }
 
   entry(record: KeyValueRecord): void {
-    const { key, value, revision, createRevision, version, leaseId } = record;
+    const { bytes, revision, createRevision, version, leaseId } = record;
     const lease = leaseId === 0 ? null : this.#leases.get(leaseId)!;
     const { deadlineMs } = lease ?? record;
     this.#items.push({
-      key: key.slice(),
-      value: value.slice(),
+      key: bytes.slice(record.keyStart, record.keyEnd),
+      value: bytes.slice(record.valueStart, record.valueEnd),
       revision,
       createRevision,
       version,

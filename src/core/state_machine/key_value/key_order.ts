@@ -42,6 +42,8 @@ export class KeyOrder {
   #count = 0;
   #deadCount = 0;
   #recentRemovals = 0;
+  /** The run that `addSorted` is filling. */
+  #reserved: KeyRun = EMPTY_RUN;
 
   constructor(pages: EntryPages) {
     this.#pages = pages;
@@ -58,6 +60,22 @@ export class KeyOrder {
       this.#presorted = EMPTY_RUN;
     }
     this.#advanceMerges();
+  }
+
+  /** The order must be empty. Its next `count` operations must be calls of `addSorted`. */
+  reserveSorted(count: number): void {
+    if (count >= UNSORTED_MAX) this.#reserved = createRun(count);
+  }
+
+  /** Adds a key that is greater than all others. The reserved keys need no sorting or merging. */
+  addSorted(id: EntryId): void {
+    const run = this.#reserved;
+    if (run === EMPTY_RUN) return this.add(id);
+    setAt(this.#pages, run, this.#count, id);
+    this.#count += 1;
+    if (this.#count < run.count) return;
+    this.#addRun(Math.ceil(Math.log2(run.count / UNSORTED_MAX)), run);
+    this.#reserved = EMPTY_RUN;
   }
 
   /** The entry's memory is freed after a merge has dropped it. */
@@ -209,10 +227,7 @@ function sortedRun(pages: EntryPages, ids: readonly EntryId[]): KeyRun {
   const unsorted = createRun(count);
   let isSorted = true;
   for (let at = 0; at < count; at += 1) {
-    const id = ids[at]!;
-    unsorted.ids[at] = id;
-    unsorted.high[at] = pages.keyWord(id, 0);
-    unsorted.low[at] = pages.keyWord(id, 4);
+    setAt(pages, unsorted, at, ids[at]!);
     if (at > 0 && isSorted) isSorted = compareAt(pages, unsorted, at - 1, unsorted, at) < 0;
   }
   if (isSorted) return unsorted;
@@ -338,6 +353,12 @@ function createRun(count: number): KeyRun {
     low: new Uint32Array(count),
     count,
   };
+}
+
+function setAt(pages: EntryPages, run: KeyRun, at: number, id: EntryId): void {
+  run.ids[at] = id;
+  run.high[at] = pages.keyWord(id, 0);
+  run.low[at] = pages.keyWord(id, 4);
 }
 
 function copyAt(from: KeyRun, at: number, to: KeyRun, toAt: number): void {

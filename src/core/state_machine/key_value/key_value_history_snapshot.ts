@@ -109,7 +109,7 @@ export class HistoryRestorer {
     const table = this.#table;
     for (const [key, number] of this.#lastChangeByKey) {
       const id = table.find(fromByteString(key));
-      if (id === NO_ENTRY || table.entryOf(id).revision !== table.history.revisionOf(number)) {
+      if (id === NO_ENTRY || table.revisionOf(id) !== table.history.revisionOf(number)) {
         throw this.#corruptError(`change ${number} is not the latest change of its key`);
       }
       table.history.setWrittenEntry(number, id);
@@ -151,7 +151,7 @@ export class HistoryRestorer {
     const integers = this.#reader.peekIntegers(9);
     if (integers === null) return false;
     const [step = 0, op = 0, keyBytes = 0, valueBytes = 0, createRevision = 0] = integers;
-    const [age = 0, version = 0, leaseId = 0, deadlineMs = 0] = integers.slice(5);
+    const [, , , , , age = 0, version = 0, leaseId = 0, deadlineMs = 0] = integers;
     if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueBytes > VALUE_BYTES_MAX) {
       throw this.#corruptError(
         `a change has invalid sizes: the key has ${keyBytes} bytes, the value ${valueBytes}`,

@@ -21,8 +21,9 @@ import { CUSTOM_MACHINE_FIX } from "../state_machine_advice.ts";
 import { counted } from "../../../base/counted.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../base/limits.ts";
 import { type Index, INTEGER_MAX, type LogTimeMs } from "../../../base/types.ts";
+import type { PlainPut } from "../../wire/messages/kv_codec.ts";
 import { ByteSource } from "../byte_source.ts";
-import { comesBefore, toByteString } from "../byte_string.ts";
+import { toByteString } from "../byte_string.ts";
 import {
   badSnapshot,
   readSnapshotFrames,
@@ -42,8 +43,6 @@ export const KEY_VALUE_FORMAT: SnapshotFormat = {
   version: 2,
   firstFrameFix: CUSTOM_MACHINE_FIX,
 };
-
-const NO_KEY = new Uint8Array(0);
 
 export interface KeyValueState {
   readonly table: KeyValueTable;
@@ -94,10 +93,9 @@ function putEntry(writer: SnapshotFrameWriter, entries: KeyValueView, id: EntryI
   pages.writeTo(writer, id, true);
 }
 
-export interface KeyValueRecord {
-  /** `key` and `value` are only valid until the next record. */
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
+export interface KeyValueRecord extends Readonly<PlainPut> {
+  /** Contains the key and the value, until the next record is read. */
+  readonly bytes: Uint8Array;
   readonly createRevision: Index;
   readonly revision: Index;
   readonly version: number;
@@ -109,7 +107,7 @@ export interface KeyValueRecord {
 
 /** Receives the header, then the leases by id, then the keys in ascending order. */
 export interface KeyValueRecordSink {
-  begin(nowMs: LogTimeMs): void;
+  begin(nowMs: LogTimeMs, keyCount: number): void;
   lease(view: KeyLeaseView): void;
   entry(record: KeyValueRecord): void;
 }
@@ -126,7 +124,8 @@ export class KeyValueRecords {
   /** The expected number of keys, or -1 before the header. */
   #count = -1;
   #countRead = 0;
-  #lastKey = NO_KEY;
+  readonly #lastKey = new Uint8Array(KEY_BYTES_MAX);
+  #lastKeyBytes = 0;
 
   constructor(sink: KeyValueRecordSink) {
     this.#sink = sink;
@@ -155,7 +154,7 @@ export class KeyValueRecords {
     const [revision = 0, nowMs = 0, leaseCount = 0, count = 0] = integers;
     this.#reader.takeBytes(0);
     this.revision = revision;
-    this.#sink.begin(nowMs);
+    this.#sink.begin(nowMs, count);
     this.#leasesLeft = leaseCount;
     this.#count = count;
     return true;
@@ -183,27 +182,51 @@ export class KeyValueRecords {
   #readEntry(): boolean {
     const integers = this.#reader.peekIntegers(7);
     if (integers === null) return false;
-    const [keyBytes = 0, valueBytes = 0, createRevision = 0, age = 0, version = 0] = integers;
+    const keyBytes = integers[0]!;
+    const valueBytes = integers[1]!;
+    const createRevision = integers[2]!;
+    const revision = createRevision + integers[3]!;
+    const version = integers[4]!;
     const leaseId = integers[5]!;
     const deadlineMs = integers[6]!;
     if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueBytes > VALUE_BYTES_MAX) {
       throw this.#badEntry(`invalid sizes: the key has ${keyBytes} bytes, the value ${valueBytes}`);
     }
-    const bytes = this.#reader.takeBytes(keyBytes + valueBytes);
-    if (bytes === null) return false;
-    const revision = createRevision + age;
+    const keyStart = this.#reader.takeOffset(keyBytes + valueBytes);
+    if (keyStart < 0) return false;
     if (createRevision < 1 || revision > Math.min(this.revision, INTEGER_MAX) || version < 1) {
       throw this.#badEntry(`invalid revisions ${createRevision} and ${revision}`);
     }
-    const key = bytes.subarray(0, keyBytes);
-    if (!comesBefore(this.#lastKey, key)) throw this.#badEntry("its key is out of order");
+    if (!this.#advanceKey(keyStart, keyBytes)) throw this.#badEntry("its key is out of order");
     if (leaseId !== 0 && (deadlineMs !== 0 || !this.#leaseIds.has(leaseId))) {
       throw this.#badEntry(`invalid lease ${leaseId} or deadline ${deadlineMs}`);
     }
-    const value = bytes.subarray(keyBytes);
-    this.#sink.entry({ key, value, createRevision, revision, version, leaseId, deadlineMs });
-    this.#lastKey = key.slice();
+    this.#sink.entry({
+      bytes: this.#reader.bytes,
+      keyStart,
+      keyEnd: keyStart + keyBytes,
+      valueStart: keyStart + keyBytes,
+      valueEnd: keyStart + keyBytes + valueBytes,
+      createRevision,
+      revision,
+      version,
+      leaseId,
+      deadlineMs,
+    });
     this.#countRead += 1;
+    return true;
+  }
+
+  /** Replaces the last key. Returns false unless the new key is greater. */
+  #advanceKey(start: number, length: number): boolean {
+    const { bytes } = this.#reader;
+    const last = this.#lastKey;
+    const common = Math.min(length, this.#lastKeyBytes);
+    let at = 0;
+    while (at < common && last[at] === bytes[start + at]) at += 1;
+    if (at === length || (at < common && last[at]! > bytes[start + at]!)) return false;
+    for (; at < length; at += 1) last[at] = bytes[start + at]!;
+    this.#lastKeyBytes = length;
     return true;
   }
 
@@ -220,19 +243,24 @@ export async function restoreKeyValueStore(
   const table = new KeyValueTable();
   const leases = new KeyValueLeases();
   const records = new KeyValueRecords({
-    begin: (nowMs) => leases.restoreLogTime(nowMs),
+    begin: (nowMs, keyCount) => {
+      leases.restoreLogTime(nowMs);
+      table.beginRestore(keyCount);
+    },
     lease: (view) => leases.restore(view),
-    entry: ({ key, value, createRevision, revision, version, leaseId, deadlineMs }) => {
+    entry: (record) => {
+      const { bytes, keyStart, keyEnd, leaseId, deadlineMs } = record;
+      if (leaseId === 0 && deadlineMs === 0) return table.restore(bytes, record, null);
       const until = leaseId === 0 ? { deadlineMs } : { leaseId };
-      const isAttached = leaseId !== 0 || deadlineMs !== 0;
-      const attachment = isAttached ? createAttachment(toByteString(key), until) : null;
-      table.restore(key, value, { createRevision, revision, version, attachment });
+      const attachment = createAttachment(toByteString(bytes.subarray(keyStart, keyEnd)), until);
+      table.restore(bytes, record, attachment);
       leases.replace(null, attachment);
     },
   });
   try {
     for await (const body of readSnapshotFrames(source, KEY_VALUE_FORMAT)) records.push(body);
     records.finish();
+    table.endRestore();
     const state = { table, leases, settings: new KeyValueSettings(), revision: records.revision };
     if (await source.isAtEnd()) return state;
     const settings = await restoreSettings(source, leases);

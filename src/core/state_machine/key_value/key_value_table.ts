@@ -26,6 +26,12 @@ const PART_BITS = 8;
 const PARTS = 1 << PART_BITS;
 const SLOTS_INITIAL = 8;
 
+/** Restored keys enter the index in groups, so that their CPU cache misses overlap. */
+const RESTORE_GROUP_KEYS = 128;
+
+/** Limits what a restore allocates in advance, because the key count in a file may be wrong. */
+const RESERVED_KEYS_MAX = 2 ** 24;
+
 interface KeyValueWrite {
   /** The result of {@linkcode KeyValueTable.find}, which must still be current. */
   readonly found: EntryId;
@@ -69,6 +75,8 @@ export class KeyValueTable {
   #emptyValuesHash = 0;
   #contentBytes = 0;
   #lastPutHash = 0;
+  /** The restored entries that are not in the index yet. */
+  #restored: EntryId[] = [];
   /** Reused for every write, to avoid allocations. */
   readonly #fields: WrittenFields = {
     createRevision: 0,
@@ -112,6 +120,10 @@ export class KeyValueTable {
 
   entryOf(id: EntryId): KeyValueEntry {
     return this.#pages.entry(id);
+  }
+
+  revisionOf(id: EntryId): Index {
+    return this.#pages.revision(id);
   }
 
   contentBytesOf(id: EntryId): number {
@@ -172,8 +184,41 @@ export class KeyValueTable {
     return this.#pages.prefetch(hashes, count);
   }
 
-  restore(key: Uint8Array, value: Uint8Array, fields: EntryFields): void {
-    this.#insert(key, value, fields);
+  /** The table must be empty. It cannot be read until `endRestore` has been called. */
+  beginRestore(keyCount: number): void {
+    const count = Math.min(keyCount, RESERVED_KEYS_MAX);
+    this.#index.reserve(count);
+    this.#order.reserveSorted(count);
+  }
+
+  /** The keys must arrive in ascending order. */
+  restore(
+    bytes: Uint8Array,
+    record: PlainPut & Omit<EntryFields, "attachment">,
+    attachment: KeyAttachment | null,
+  ): void {
+    const { keyStart, keyEnd, valueStart, valueEnd, createRevision, revision, version } = record;
+    const pages = this.#pages;
+    const id = pages.allocate(keyEnd - keyStart, valueEnd - valueStart);
+    this.#contentBytes += keyEnd - keyStart + valueEnd - valueStart;
+    pages.writeKey(id, hashKey(HASH_SEED, bytes, keyStart, keyEnd), bytes, keyStart);
+    const sum = pages.writeValue(id, bytes, valueStart, valueEnd);
+    this.#write(id, sum, this.#newFields(createRevision, revision, version, attachment));
+    this.#order.addSorted(id);
+    if (this.#restored.push(id) === RESTORE_GROUP_KEYS) this.#indexRestored();
+  }
+
+  endRestore(): void {
+    this.#indexRestored();
+  }
+
+  #indexRestored(): void {
+    const ids = this.#restored;
+    this.#restored = [];
+    const hashes = new Int32Array(ids.length);
+    for (let at = 0; at < ids.length; at += 1) hashes[at] = this.#pages.keyHash(ids[at]!);
+    this.#index.prefetch(hashes, ids.length);
+    for (const id of ids) this.#index.add(this.#pages.keyHash(id), id);
   }
 
   /** Allocates an older version of a key for the history, without indexing it. */
@@ -182,7 +227,8 @@ export class KeyValueTable {
     const id = pages.allocate(key.length, value.length);
     pages.writeKey(id, hashKey(HASH_SEED, key), key);
     const hash = hashOfEntry(pages.writeValue(id, value), fields);
-    pages.writeFields(id, { ...fields, generation: 0, change: 0 });
+    const { createRevision, revision, version, attachment } = fields;
+    pages.writeFields(id, this.#newFields(createRevision, revision, version, attachment));
     pages.setHash(id, hash);
     return id;
   }
@@ -533,6 +579,14 @@ class KeyIndex {
         ? NO_ENTRY
         : pairs[2 * ((hash >>> PART_BITS) & ((pairs.length >>> 1) - 1)) + 1]!;
     }
+  }
+
+  /** Sizes the empty index for `count` keys, so that adding them needs little rehashing. */
+  reserve(count: number): void {
+    let slots = SLOTS_INITIAL;
+    while (3 * slots * PARTS < 4 * count) slots *= 2;
+    if (slots === SLOTS_INITIAL) return;
+    for (let part = 0; part < PARTS; part += 1) this.#parts[part] = new Int32Array(2 * slots);
   }
 
   /** The key must not be in the index yet. */

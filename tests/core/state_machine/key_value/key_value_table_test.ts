@@ -1,6 +1,7 @@
 /** Compares the key table with a plain `Map`. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { joinBytes } from "../../../../src/base/bytes.ts";
 import { prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
 import {
   countKeys,
@@ -44,7 +45,7 @@ function valueOf(prng: Prng, revision: number): Uint8Array {
 
 /** A table and a model of its expected content. */
 class Pair {
-  readonly table = new KeyValueTable();
+  table = new KeyValueTable();
   held = new Map<string, Expected>();
   revision = 0;
 
@@ -97,15 +98,21 @@ class Pair {
     return items;
   }
 
-  /** Asserts that a table rebuilt from a view has the same hash. */
+  /** Asserts that a table rebuilt from a view has the same hash, and continues with that table. */
   check(): void {
     assert.equal(this.table.count, this.held.size);
     const other = new KeyValueTable();
     const view = this.table.view();
+    other.beginRestore(view.count);
     for (let entry = nextOf(view); entry !== null; entry = nextOf(view)) {
-      other.restore(entry.key, entry.value, entry);
+      const bytes = joinBytes([entry.key, entry.value]);
+      const keyEnd = entry.key.length;
+      const offsets = { keyStart: 0, keyEnd, valueStart: keyEnd, valueEnd: bytes.length };
+      other.restore(bytes, { ...entry, ...offsets }, entry.attachment);
     }
+    other.endRestore();
     assert.equal(other.hash, this.table.hash);
+    this.table = other;
   }
 }
 
@@ -219,6 +226,21 @@ describe("the table of keys", () => {
     for (let i = 0; i < 9_000; i += 1) pair.put(`k${300_000 + i}`, NO_BYTES);
     assert.ok(new ViewReader(pair).read(Infinity));
     pair.check();
+  });
+
+  it("matches a sorted map after a restore of any size", () => {
+    for (const count of [0, 129, 4_095, 4_096, 9_000]) {
+      const prng = new Prng(count);
+      const pair = new Pair();
+      while (pair.held.size < count) pair.put(keyOf(prng, 1_000_000), NO_BYTES);
+      pair.check();
+      assert.ok(new ViewReader(pair).read(Infinity));
+      for (const key of [...pair.held.keys()]) {
+        if (prng.chance(0.7)) pair.remove(key);
+        pair.put(keyOf(prng, 1_000_000), NO_BYTES);
+      }
+      assert.ok(new ViewReader(pair).read(Infinity));
+    }
   });
 
   it("a snapshot view returns the expiry deadlines that entries had when the view was created", () => {
