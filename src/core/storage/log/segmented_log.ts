@@ -277,9 +277,7 @@ export class SegmentedLog implements Log {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     assert(!this.#isClosed, "the log is closed");
     assert(firstIndexKept >= 1, () => `the first index to keep, ${firstIndexKept}, is below 1`);
-    if (firstIndexKept <= this.#lastIndex + 1) {
-      return this.#enqueue(() => this.#cutPrefix(firstIndexKept), true);
-    }
+    if (firstIndexKept <= this.#lastIndex + 1) return this.#compact(firstIndexKept);
     const lastIndex = firstIndexKept - 1;
     this.#pending.truncateSuffix(0);
     this.#pendingFirstIndex = firstIndexKept;
@@ -528,26 +526,52 @@ export class SegmentedLog implements Log {
     this.#prepareSpare();
   }
 
+  /**
+   * Removes one segment per operation, so that appends continue in between. Closing a removed file
+   * frees its blocks, which can take tens of milliseconds, so no append waits for that.
+   */
+  async #compact(firstIndexKept: Index): Promise<void> {
+    do {
+      let removed = null as Segment | null;
+      await this.#enqueue(async () => void (removed = await this.#cutFirst(firstIndexKept)), true);
+      if (removed === null) return;
+      await removed.retire().catch((error) => {
+        throw storageError("Cannot compact the log", error);
+      });
+      if (this.#failure !== null) throw this.#failure;
+    } while (!this.#isClosed && this.#isFirstBefore(firstIndexKept));
+  }
+
   async #cutPrefix(firstIndexKept: Index): Promise<void> {
-    while (this.#segments.length > 1) {
-      const first = this.#segments[0]!;
-      if (this.#segments[1]!.firstIndex > firstIndexKept) return;
-      assert(
-        first.lastIndex < firstIndexKept,
-        () =>
-          `tried to remove "${first.name}", but entries ` +
-          `from index ${firstIndexKept} are still needed`,
-      );
-      try {
-        await this.#store.remove([first.name]);
-      } catch (error) {
-        // The data directory has disappeared. Keeping extra entries is harmless.
-        if (error instanceof LostDirectoryError) return;
-        throw error;
-      }
-      this.#segments.shift();
-      await first.retire();
+    for (;;) {
+      const removed = await this.#cutFirst(firstIndexKept);
+      if (removed === null) return;
+      await removed.retire();
     }
+  }
+
+  #isFirstBefore(firstIndexKept: Index): boolean {
+    return this.#segments.length > 1 && this.#segments[1]!.firstIndex <= firstIndexKept;
+  }
+
+  /** Removes the first segment unless it is needed. The caller must retire the result. */
+  async #cutFirst(firstIndexKept: Index): Promise<Segment | null> {
+    if (!this.#isFirstBefore(firstIndexKept)) return null;
+    const first = this.#segments[0]!;
+    assert(
+      first.lastIndex < firstIndexKept,
+      () =>
+        `tried to remove "${first.name}", but entries ` +
+        `from index ${firstIndexKept} are still needed`,
+    );
+    try {
+      await this.#store.remove([first.name]);
+    } catch (error) {
+      // The data directory has disappeared. Keeping extra entries is harmless.
+      if (error instanceof LostDirectoryError) return null;
+      throw error;
+    }
+    return this.#segments.shift()!;
   }
 
   async #restart(firstIndex: Index): Promise<void> {
