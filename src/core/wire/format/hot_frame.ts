@@ -32,6 +32,9 @@ export const MEMBER_OFFSET = 40;
 /** Offset of the root struct's union tag (16 bits, little endian). */
 export const TAG_OFFSET = 20;
 
+/** Offset of the term or correlation id. */
+export const ID_OFFSET = 24;
+
 const ROOT_POINTER_HIGH = 2 | (1 << 16);
 
 /** Returns the upper 32 bits of a Cap'n Proto struct pointer, which encode the section sizes. */
@@ -74,7 +77,7 @@ export function putEnvelope(
   putUint32(bytes, offset + 4, (frameBytes - FRAME_HEADER_BYTES) >>> 3);
   putUint32(bytes, offset + 12, ROOT_POINTER_HIGH);
   putUint32(bytes, offset + TAG_OFFSET, member.tag);
-  putInteger(bytes, offset + 24, id);
+  putInteger(bytes, offset + ID_OFFSET, id);
   putUint32(bytes, offset + 36, member.size);
 }
 
@@ -103,7 +106,7 @@ export function holdsMember(frame: Uint8Array, member: Member): boolean {
 
 /** Reads the term or correlation id. The caller must reject a value above `INTEGER_MAX`. */
 export function envelopeId(frame: Uint8Array): number {
-  return getUint64(frame, 24);
+  return getUint64(frame, ID_OFFSET);
 }
 
 /**

@@ -25,13 +25,14 @@ import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64, putUint32 } from "../../../base/bytes.ts";
 import { INTEGER_MAX } from "../../../base/types.ts";
 import type { ByteBuilder } from "../format/byte_builder.ts";
-import { sealFrame, sealFrameAt, verifyFrame } from "../format/frame.ts";
+import { CHECKSUM_OFFSET, sealFrame, sealFrameAt, verifyFrame } from "../format/frame.ts";
 import { clientClientMessageLayout } from "../format/generated/layouts.ts";
 import { ClientMessage_Which as Which } from "../format/generated/tags.ts";
 import {
   byteListSize,
   envelopeId,
   holdsMember,
+  ID_OFFSET,
   lastBytesCount,
   type Member,
   paddedBytes,
@@ -92,6 +93,20 @@ export function writeClientMessage(target: ByteBuilder, message: ClientMessage):
       target.append(frame);
     }
   }
+}
+
+/** Appends a copy of a frame from {@linkcode writeClientMessage}, with another correlation id. */
+export function copyClientMessage(
+  target: ByteBuilder,
+  frame: Uint8Array,
+  correlationId: number,
+): void {
+  const offset = target.reserve(frame.length);
+  const { bytes } = target;
+  bytes.set(frame, offset);
+  putUint32(bytes, offset + CHECKSUM_OFFSET, 0);
+  putInteger(bytes, offset + ID_OFFSET, correlationId);
+  sealFrameAt(bytes, offset, frame.length);
 }
 
 /**

@@ -35,6 +35,7 @@ import {
 } from "./client_service_connection.ts";
 import { Forwarders } from "./forwarder.ts";
 import type { Port } from "../port/port.ts";
+import { STATUS_BATCH_CONNECTIONS_MIN, StatusBatch } from "./status_batch.ts";
 
 const SLOW_READER_CHECK_MS = 5;
 
@@ -73,6 +74,7 @@ export class ClientService {
   readonly #clock: Clock;
   readonly #options: ClientServiceOptions;
   readonly #limitReports: LimitReports;
+  readonly #statusBatch: StatusBatch;
   readonly #forwarders: Forwarders;
   readonly #connections = new Map<ClientServiceConnection, ByteStream>();
   /** Connections that are paused until their client has read its responses. */
@@ -84,6 +86,7 @@ export class ClientService {
   constructor(runtime: Runtime, options: ClientServiceOptions) {
     this.#clock = runtime.clock;
     this.#options = options;
+    this.#statusBatch = new StatusBatch(runtime.clock, options.node);
     this.#limitReports = options.port?.limitReports ??
       new LimitReports(runtime.clock, silentLogger);
     this.#forwarders = new Forwarders(runtime, options.node, options.port?.connections);
@@ -130,6 +133,8 @@ export class ClientService {
       audit: node.auditLogOf?.(origin),
       retire: this.#options.retire,
       port,
+      statusBatch: () =>
+        this.#connections.size < STATUS_BATCH_CONNECTIONS_MIN ? null : this.#statusBatch,
       capabilities: client.hello,
       supportsEveryWatch: reply.protocol >= EVERY_WATCH_PROTOCOL,
       supportsKeepalive: reply.protocol >= KEEPALIVE_PROTOCOL,
@@ -188,6 +193,7 @@ export class ClientService {
 
   #onClosed(connection: ClientServiceConnection, fault: string | null): void {
     this.#connections.delete(connection);
+    this.#statusBatch.remove(connection);
     this.#options.port?.memory?.delete(connection);
     this.#paused.delete(connection);
     if (this.#connections.size === 0) this.#onEmpty();

@@ -69,6 +69,7 @@ import type { Caller, Hello } from "../../../core/wire/messages/hello.ts";
 import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
 import { FrameDecoder } from "../../../core/wire/format/frame.ts";
 import {
+  copyClientMessage,
   decodeClientMessage,
   writeClientMessage,
 } from "../../../core/wire/messages/client_codec.ts";
@@ -103,6 +104,7 @@ import { BackupSession } from "./backup_session.ts";
 import { errorCodeOf, snapshotError } from "./error_code.ts";
 import { ForwardedError, type LeaderRequests } from "./forwarder.ts";
 import type { Port } from "../port/port.ts";
+import type { StatusBatch } from "./status_batch.ts";
 
 export const PAUSE_BYTES: number = WRITE_BUFFER_BYTES_MAX / 4;
 
@@ -158,6 +160,8 @@ export interface ClientServiceConnectionOptions {
   readonly supportsKeepalive: boolean;
   /** True if the client supports one response for all its watches. Default: false. */
   readonly supportsEveryWatch?: boolean;
+  /** Returns null if a status request should be served at once. */
+  readonly statusBatch: () => StatusBatch | null;
   /** Called when reading is paused. The owner must then call `resumeIfDrained` periodically. */
   readonly paused: (connection: ClientServiceConnection) => void;
   /** Called once when the connection has ended. `fault` describes the client's error, if any. */
@@ -204,6 +208,7 @@ export class ClientServiceConnection
   #isHandling = false;
   #isFlushScheduled = false;
   #isPaused = false;
+  #hasSentStatus = false;
   #isClosed = false;
   #keepaliveAtMs = -Infinity;
   /** True if the last message written to the stream is a query notice. */
@@ -482,6 +487,8 @@ export class ClientServiceConnection
         return this.#sendBlackBox(message);
       case "status":
       case "activity":
+        if (message.type === "status" && this.#batchStatus(correlationId)) return;
+        this.#hasSentStatus = true;
         return this.#send({
           ...this.#status(),
           activity: message.type === "activity" ? this.#activity() : null,
@@ -605,6 +612,19 @@ export class ClientServiceConnection
   #activity(): NodeActivity {
     const usage = this.authorizer?.usesAccessRules ? undefined : this.#node.usage?.();
     return { ...this.#node.activity(), ...(usage && { usage }) };
+  }
+
+  /** The first status never waits, because a new client needs it to find the leader. */
+  #batchStatus(correlationId: number): boolean {
+    const batch = this.#hasSentStatus ? this.#options.statusBatch() : null;
+    if (batch === null || this.#options.port.addressLimitOf?.(this.#stream)) return false;
+    const isAdded = batch.add(this, (frame) => {
+      this.#pendingCount--;
+      copyClientMessage(this.#builder, frame, correlationId);
+      this.#scheduleFlush();
+    });
+    if (isAdded) this.#pendingCount++;
+    return isAdded;
   }
 
   /** Adds a note that concerns only this client's host. */

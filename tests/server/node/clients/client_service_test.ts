@@ -18,6 +18,7 @@ import {
   PAUSE_BYTES,
   REFUSE_READS_BYTES,
 } from "../../../../src/server/node/clients/client_service_connection.ts";
+import { STATUS_BATCH_CONNECTIONS_MIN } from "../../../../src/server/node/clients/status_batch.ts";
 import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../../../src/core/wire/messages/client_codec.ts";
 import { KEEPALIVE_PROTOCOL } from "../../../../src/core/wire/messages/hello.ts";
@@ -36,6 +37,33 @@ describe("ClientService", () => {
     await world.run(10);
     assert.deepEqual(client.responses, ["statusAnswer 8"]);
     assert.equal(world.service.connectionCount, 1);
+  });
+
+  it("shares one current status between many clients", async () => {
+    const world = await ServiceWorld.start();
+    const clients: RawClient[] = [];
+    while (clients.length < STATUS_BATCH_CONNECTIONS_MIN) clients.push(await world.connect());
+    const status = world.backend.status();
+    let term = 0;
+    world.backend.status = () => ({ ...status, term: ++term });
+    // The first request of each connection is served on its own.
+    for (const expected of [clients.length, clients.length + 1, clients.length + 2]) {
+      clients.forEach((client, at) =>
+        client.send({ type: "status", correlationId: term + at + 1 })
+      );
+      await world.run(50);
+      assert.equal(term, expected);
+    }
+    for (const [at, { received }] of clients.entries()) {
+      assert.deepEqual(received.at(-1), { ...received[1], term, correlationId: term + at });
+    }
+    const [client] = clients;
+    client!.send({ type: "status", correlationId: 1 }, { type: "status", correlationId: 2 });
+    await world.run(5);
+    const left = world.service.leave();
+    await world.run(100);
+    await left;
+    assert.deepEqual(client!.responses.slice(3), ["statusAnswer 2", "statusAnswer 1"]);
   });
 
   it("rejects a handshake with the backend's reason, and closes", async () => {
