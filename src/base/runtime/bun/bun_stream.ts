@@ -77,10 +77,11 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   write(bytes: Uint8Array): boolean {
     if (this.#isClosing || this.#closeResult !== null || bytes.length === 0) return true;
-    this.#queue.push(bytes);
-    this.#queuedBytes += bytes.length;
-    if (this.#queue.length === 1) this.drained();
-    return this.#queue.length === 0;
+    const taken = this.#queue.length === 0 ? Math.max(0, this.#socket.write(bytes)) : 0;
+    if (taken === bytes.length) return true;
+    this.#queue.push(taken === 0 ? bytes : bytes.subarray(taken));
+    this.#queuedBytes += bytes.length - taken;
+    return false;
   }
 
   unref(): void {

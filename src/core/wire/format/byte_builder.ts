@@ -35,6 +35,8 @@ export class ByteBuilder {
   #start = 0;
   /** Offset after the last written byte. All bytes from this offset on are zero. */
   #end = 0;
+  /** A view from `#start` that `sendTo` can use again, because replies often have the same size. */
+  #sent: Uint8Array = EMPTY;
 
   constructor(slabBytes: number = SLAB_BYTES_DEFAULT) {
     assert(slabBytes > 0, () => `slab size ${slabBytes} is not positive`);
@@ -67,7 +69,9 @@ export class ByteBuilder {
   }
 
   take(): Uint8Array {
-    const taken = this.#bytes.subarray(this.#start, this.#end);
+    const isSameView = this.#sent !== EMPTY && this.#sent.length === this.length;
+    const taken = isSameView ? this.#sent : this.#bytes.subarray(this.#start, this.#end);
+    this.#sent = EMPTY;
     this.#start = this.#end;
     // Release an oversized buffer, so that later small messages do not keep it in memory.
     if (this.#bytes.length > this.#slabBytes) {
@@ -83,14 +87,16 @@ export class ByteBuilder {
    * memory is reused, because new memory costs a page fault for every 4 KiB.
    */
   sendTo(stream: Pick<ByteStream, "write">): void {
+    const bytes = this.#bytes;
     const start = this.#start;
     const taken = this.take();
     const end = start + taken.length;
     const isDone = stream.write(taken);
     // Do not reuse the memory if `take` released the buffer, or if a callback of the write appended
     // more bytes.
-    if (!isDone || this.#bytes.buffer !== taken.buffer || this.#end !== end) return;
+    if (!isDone || this.#bytes !== bytes || this.#end !== end) return;
     taken.fill(0);
+    this.#sent = taken;
     this.#start = start;
     this.#end = start;
   }
@@ -104,6 +110,7 @@ export class ByteBuilder {
     const grown = new Uint8Array(capacity);
     grown.set(this.#bytes.subarray(this.#start, this.#end));
     this.#bytes = grown;
+    this.#sent = EMPTY;
     this.#start = 0;
     this.#end = length;
     assert(

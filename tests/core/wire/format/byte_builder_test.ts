@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
+import { Prng } from "../../../../src/tools/simulator/prng.ts";
 
 /** A stream that records writes. `isDone` means that it releases the bytes immediately. */
 function sink(isDone: boolean, onWrite: () => void = () => {}) {
@@ -20,6 +21,22 @@ function send(builder: ByteBuilder, stream: ReturnType<typeof sink>, value: numb
 }
 
 describe("A byte builder that sends to a stream", () => {
+  it("sends the right bytes if sizes repeat, also after it has moved to new memory", () => {
+    const builder = new ByteBuilder(64);
+    const prng = new Prng("sizes");
+    for (let value = 1; value < 256; value += 1) {
+      const bytes = new Uint8Array(prng.pick([10, 10, 10, 30, 100])).fill(value);
+      builder.append(bytes);
+      builder.sendTo({
+        write(sent) {
+          assert.deepEqual(sent, bytes);
+          return prng.chance(0.7);
+        },
+      });
+      assert.equal(builder.length, 0);
+    }
+  });
+
   it("zeroes and reuses the memory if the stream has released it", () => {
     const builder = new ByteBuilder();
     const stream = sink(true);

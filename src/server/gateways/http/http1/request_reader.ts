@@ -16,7 +16,7 @@ import { splitTarget } from "../exchange.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const LINE_FEED = 10;
-const LINE_END = "\r";
+const CARRIAGE_RETURN = 13;
 
 /** Includes chunk extensions. */
 const CHUNK_LINE_BYTES_MAX = 256;
@@ -27,6 +27,17 @@ const HEADER = /^([!#$%&'*+.^_`|~\w-]+):([^\x00-\x08\x0a-\x1f\x7f]*)$/;
 /** Matches the scheme and host of a request target in the form that clients send to a proxy. */
 const ABSOLUTE_TARGET = /^https?:\/\/[^/?#]+/i;
 const CHUNK_LINE = /^([\da-f]{1,8})(?:;.*)?$/i;
+
+/** How many header lines of the previous request are remembered, and their maximum length. */
+const KNOWN_HEADERS_MAX = 16;
+const KNOWN_HEADER_BYTES_MAX = 512;
+
+interface HeaderLine {
+  readonly line: string;
+  /** In lower case. */
+  readonly name: string;
+  readonly value: string;
+}
 
 const decoder = new TextDecoder();
 
@@ -67,6 +78,9 @@ export class RequestReader {
   #state: State = "line";
   #requestLine = { method: "", path: "", query: "", isHttp10: false };
   #headers = new Map<string, string>();
+  /** A client repeats most headers in the same order. Comparing them is faster than parsing them. */
+  readonly #knownHeaders: (HeaderLine | undefined)[] = [];
+  #headerCount = 0;
   /** Total size of the lines parsed since the start of the request or of the current body chunk. */
   #lineBytes = 0;
   /** Bytes remaining in the body, or in the current chunk of a chunked body. */
@@ -140,6 +154,7 @@ export class RequestReader {
   }
 
   #line(): string | null {
+    if (this.waitingBytes === 0) return null;
     const isOfBody = this.#state === "chunkLine" || this.#state === "chunkEnd";
     const bytesMax = isOfBody ? CHUNK_LINE_BYTES_MAX : this.#headBytesMax;
     const end = this.#bytes.indexOf(LINE_FEED, this.#at);
@@ -152,33 +167,53 @@ export class RequestReader {
       throw new Http1Error(431, `The headers have more than ${bytesMax} bytes`);
     }
     if (end < 0) return null;
-    const line = decoder.decode(this.#bytes.subarray(this.#at, end));
-    if (!line.endsWith(LINE_END)) {
+    if (length < 2 || this.#bytes[end - 1] !== CARRIAGE_RETURN) {
       throw new Http1Error(400, "A line ends without a carriage return");
     }
+    const line = this.#decode(this.#at, end - 1);
     this.#at = end + 1;
     this.#lineBytes += length;
-    return line.slice(0, -1);
+    return line;
+  }
+
+  #decode(start: number, end: number): string {
+    if (start === end) return "";
+    const bytes = this.#bytes;
+    const known = this.#knownHeaders[this.#headerCount]?.line;
+    if (known?.length === end - start) {
+      let at = start;
+      while (at < end && bytes[at]! < 128 && bytes[at] === known.charCodeAt(at - start)) at += 1;
+      if (at === end) return known;
+    }
+    return decoder.decode(bytes.subarray(start, end));
   }
 
   #readRequestLine(line: string): void {
     const [, method, target, version] = REQUEST_LINE.exec(line) ?? [];
     if (method === undefined) throw new Http1Error(400, "Malformed HTTP/1.1 request line");
-    const [path, query] = splitTarget(target!.replace(ABSOLUTE_TARGET, "").replace(/#.*/, ""));
+    const isPlain = target!.startsWith("/") && !target!.includes("#");
+    const [path, query] = splitTarget(
+      isPlain ? target! : target!.replace(ABSOLUTE_TARGET, "").replace(/#.*/, ""),
+    );
     if (!path.startsWith("/")) {
       throw new Http1Error(400, `The request target "${target}" is not a path`);
     }
     this.#requestLine = { method, path, query, isHttp10: version === "0" };
     this.#headers = new Map();
+    this.#headerCount = 0;
     this.#state = "headers";
   }
 
   #readHeader(line: string): void {
-    const [, name, value] = HEADER.exec(line) ?? [];
-    if (name === undefined) throw new Http1Error(400, "Malformed header line");
-    const key = name.toLowerCase();
-    const earlier = this.#headers.get(key);
-    this.#headers.set(key, earlier === undefined ? value!.trim() : `${earlier}, ${value!.trim()}`);
+    const position = this.#headerCount++;
+    const known = this.#knownHeaders[position];
+    const header = known?.line === line ? known : parseHeader(line);
+    if (position < KNOWN_HEADERS_MAX && line.length <= KNOWN_HEADER_BYTES_MAX) {
+      this.#knownHeaders[position] = header;
+    }
+    const { name, value } = header;
+    const earlier = this.#headers.get(name);
+    this.#headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
   }
 
   #endHead(): RequestHead {
@@ -242,4 +277,10 @@ export class RequestReader {
     if (this.#leftBytes === 0) this.#state = this.#state === "chunk" ? "chunkEnd" : "end";
     return bytes;
   }
+}
+
+function parseHeader(line: string): HeaderLine {
+  const [, name, value] = HEADER.exec(line) ?? [];
+  if (name === undefined) throw new Http1Error(400, "Malformed header line");
+  return { line, name: name.toLowerCase(), value: value!.trim() };
 }
