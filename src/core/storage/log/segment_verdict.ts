@@ -146,7 +146,7 @@ export async function scanRest(
     if (!scanner.holds(at, WINDOW_BYTES)) await scanner.load(at, WINDOW_BYTES);
     const chunk = scanner.view(at, WINDOW_BYTES);
     if (chunk.length === 0) break;
-    for (let offset = 0; offset < chunk.length; offset += UNIT_HEADER_BYTES) {
+    for (let offset = leadingZeros(chunk); offset < chunk.length; offset += UNIT_HEADER_BYTES) {
       const blockEnd = Math.min(offset + UNIT_HEADER_BYTES, chunk.length);
       if (isZero(chunk, offset, blockEnd)) continue;
       end = at + blockEnd;
@@ -158,6 +158,15 @@ export async function scanRest(
     at += chunk.length;
   }
   return { end, laterUnit: null };
+}
+
+/** Returns how many bytes can be skipped as blank. Most of the last segment usually is. */
+function leadingZeros({ buffer, byteOffset, length }: Uint8Array): number {
+  if (byteOffset % 4 !== 0) return 0;
+  const words = new Int32Array(buffer, byteOffset, length >>> 2);
+  let count = 0;
+  while (count < words.length && words[count] === 0) count += 1;
+  return 4 * count - 4 * count % UNIT_HEADER_BYTES;
 }
 
 export function isSameLog(one: DecodedSegmentHeader, other: DecodedSegmentHeader): boolean {
