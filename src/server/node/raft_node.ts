@@ -534,7 +534,8 @@ export class RaftNode implements ServedNode {
           if (!directory.identity.deviatesSince) void identityWriter.save({ deviatesSince });
         },
         alarmRaised: () => {
-          if (driver.stateComparison.isInDoubt) this.#machine.persistent?.distrust();
+          // The driver's constructor raises a stored alarm again.
+          if (this.#driver?.stateComparison.isInDoubt) this.#machine.persistent?.distrust();
           // A node that has diverged starts to refuse requests only after this callback.
           for (const service of this.#leaderServices) clock.defer(() => service.update());
           this.emitter?.changed("alarm");

@@ -111,10 +111,10 @@ describe("a node whose disk is full", () => {
       listen: { host: "a", port: 2 },
     });
     const writer = { isFull: false };
-    const running = { driver: { writer, isLeader: false } };
-    const node = { runtime, port, clock, running, logger: silentLogger, options: {} };
+    const driver = () => ({ logWriter: writer, isLeader: false });
+    const node = { runtime, port, clock, driver, logger: silentLogger, options: {} };
     const etcd = await EtcdPort.open(port, { host: "a", port: 1 });
-    etcd.serve({ node, requests: {} } as unknown as ServingNode);
+    etcd.serve({ ...node, requests: {} } as unknown as ServingNode);
     const protocols = async (isFull: boolean): Promise<readonly string[] | undefined> => {
       writer.isFull = isFull;
       await clock.pass(1_000);
