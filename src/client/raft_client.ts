@@ -537,7 +537,7 @@ export class RaftClient {
       readonly after?: number;
       readonly waitMs?: number;
     },
-  ): Promise<EventsResponse> {
+  ): Promise<Omit<EventsResponse, "correlationId"> & { readonly requestId: number }> {
     const { after = 0, waitMs = 0, ...request } = options;
     checkIndex("after", after);
     checkNumber("waitMs", waitMs, { min: 0 });
@@ -549,10 +549,11 @@ export class RaftClient {
         `The node at ${options.endpoint} runs a version that cannot report events`,
       );
     }
-    return await perform<EventsResponse>(
+    const { correlationId: requestId, ...response } = await perform<EventsResponse>(
       this.#callContext(options),
       (within) => new EventsOperation({ ...within, route, after, waitMs }),
     );
+    return { ...response, requestId };
   }
 
   /**
