@@ -208,7 +208,8 @@ export class ClientServiceConnection
   #isHandling = false;
   #isFlushScheduled = false;
   #isPaused = false;
-  #hasSentStatus = false;
+  /** True if a command or query has arrived since the last status request. */
+  #isBusyClient = false;
   #isClosed = false;
   #keepaliveAtMs = -Infinity;
   /** True if the last message written to the stream is a query notice. */
@@ -460,6 +461,7 @@ export class ClientServiceConnection
       const isDownload = message.type === "readSnapshot" && this.#backup.isActive;
       if (!isDownload) return this.#writeError(message.correlationId, this.#dismissal);
     }
+    this.#isBusyClient ||= message.type === "propose" || message.type === "query";
     // The driver checks these three requests, because their permissions depend on the state.
     if (message.type === "propose") return this.#propose(message);
     if (message.type === "query") return this.#query(message);
@@ -488,7 +490,6 @@ export class ClientServiceConnection
       case "status":
       case "activity":
         if (message.type === "status" && this.#batchStatus(correlationId)) return;
-        this.#hasSentStatus = true;
         return this.#send({
           ...this.#status(),
           activity: message.type === "activity" ? this.#activity() : null,
@@ -614,9 +615,10 @@ export class ClientServiceConnection
     return { ...this.#node.activity(), ...(usage && { usage }) };
   }
 
-  /** The first status never waits, because a new client needs it to find the leader. */
+  /** Only busy clients wait. The others look for the leader or measure the round trip. */
   #batchStatus(correlationId: number): boolean {
-    const batch = this.#hasSentStatus ? this.#options.statusBatch() : null;
+    const batch = this.#isBusyClient ? this.#options.statusBatch() : null;
+    this.#isBusyClient = false;
     if (batch === null || this.#options.port.addressLimitOf?.(this.#stream)) return false;
     const isAdded = batch.add(this, (frame) => {
       this.#pendingCount--;

@@ -46,8 +46,9 @@ describe("ClientService", () => {
     const status = world.backend.status();
     let term = 0;
     world.backend.status = () => ({ ...status, term: ++term });
-    // The first request of each connection is served on its own.
+    // In the first round the clients are not busy, so each request is served on its own.
     for (const expected of [clients.length, clients.length + 1, clients.length + 2]) {
+      if (term > 0) { for (const client of clients) client.query(999); }
       clients.forEach((client, at) =>
         client.send({ type: "status", correlationId: term + at + 1 })
       );
@@ -58,12 +59,17 @@ describe("ClientService", () => {
       assert.deepEqual(received.at(-1), { ...received[1], term, correlationId: term + at });
     }
     const [client] = clients;
+    client!.query(999);
     client!.send({ type: "status", correlationId: 1 }, { type: "status", correlationId: 2 });
     await world.run(5);
+    world.respondAll(NOTHING);
     const left = world.service.leave();
     await world.run(100);
     await left;
-    assert.deepEqual(client!.responses.slice(3), ["statusAnswer 2", "statusAnswer 1"]);
+    assert.deepEqual(client!.responses.filter((one) => one.startsWith("status")).slice(3), [
+      "statusAnswer 2",
+      "statusAnswer 1",
+    ]);
   });
 
   it("rejects a handshake with the backend's reason, and closes", async () => {
