@@ -104,6 +104,8 @@ export class SegmentedLog implements Log {
   #isNotifying = false;
   /** True while a write unit or an operation is in progress. Nothing else may modify the files. */
   #isBusy = false;
+  /** Resolves after the files of all compacted segments are closed. */
+  #retiring: Promise<void> = Promise.resolve();
   readonly #spaceWatch: SpaceWatch;
   #needsSpace = false;
   #shortageChanged: (() => void) | null = null;
@@ -341,6 +343,7 @@ export class SegmentedLog implements Log {
       new StorageError("Cannot complete the operation because the log is closed");
     this.#queue.fail(closed);
     await this.#store.spares.close();
+    await this.#retiring;
     for (const segment of this.#segments) await segment.retire();
   }
 
@@ -532,10 +535,14 @@ export class SegmentedLog implements Log {
    */
   async #compact(firstIndexKept: Index): Promise<void> {
     do {
-      let removed = null as Segment | null;
-      await this.#enqueue(async () => void (removed = await this.#cutFirst(firstIndexKept)), true);
-      if (removed === null) return;
-      await removed.retire().catch((error) => {
+      let retired = null as Promise<void> | null;
+      await this.#enqueue(async () => {
+        retired = (await this.#cutFirst(firstIndexKept))?.retire() ?? null;
+        const earlier = this.#retiring;
+        this.#retiring = retired?.catch(() => {}).then(() => earlier) ?? earlier;
+      }, true);
+      if (retired === null) return;
+      await retired.catch((error) => {
         throw storageError("Cannot compact the log", error);
       });
       if (this.#failure !== null) throw this.#failure;
