@@ -7,7 +7,7 @@ import { imageInstructions, readComposeFile } from "./kit/compose_file.ts";
 import type { Json } from "./kit/run_raft.ts";
 
 describe("the container files", () => {
-  it("define the same image as the Containerfile of a release", () => {
+  it("for a source build and for a release define the same final image", () => {
     const [fromSource, fromRelease] = ["Containerfile", "scripts/release/Containerfile"].map(
       (path) => imageInstructions(path).map((line) => line.replace(/^COPY --from=\S+ \S+/, "")),
     );

@@ -109,7 +109,7 @@ class Leave {
       }
       await pause(ROUND_PAUSE_MS, this.#options);
       if (this.#remainingMs > ROUND_PAUSE_MS) continue;
-      throw new RefusedError(`Node ${id} could not transfer its vote before the stop timeout`, []);
+      throw new RefusedError(`Node ${id} could not leave the cluster before the stop timeout`, []);
     }
   }
 

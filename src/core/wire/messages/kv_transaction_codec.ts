@@ -276,7 +276,7 @@ export const transactionResult: Encoding<Omit<KvTransactionResult, "type">> = co
     };
     const { type, ...root } = next(0) as KvTransactionResult;
     if (type !== "transaction") {
-      throw new ProtocolError(`Expected a transaction, but found "${type}"`);
+      throw new ProtocolError(`Expected a transaction result, but found "${type}"`);
     }
     steps.end();
     return root;

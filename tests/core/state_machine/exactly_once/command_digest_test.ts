@@ -322,7 +322,7 @@ describe("state hashes", () => {
     });
   }
 
-  it("cover the command of an empty result in format 9", () => {
+  it("differ in format 9 for two commands that both return an empty result", () => {
     for (const kind of [0, 1, 2]) {
       const [one, other] = ["a", "b"].map((command) => {
         const world = new World(CUSTOM, FULL_HASH_FORMAT);
