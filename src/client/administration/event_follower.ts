@@ -26,7 +26,7 @@ interface EventSource {
       readonly after: number;
       readonly waitMs: number;
     },
-  ): Promise<EventsResponse>;
+  ): Promise<Omit<EventsResponse, "correlationId">>;
 }
 
 export interface EventFollowerOptions {

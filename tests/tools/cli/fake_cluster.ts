@@ -10,7 +10,6 @@ import { InvalidRequestError, UnreachableError } from "../../../src/base/errors.
 import { keyRange, prefixRange } from "../../../src/core/state_machine/key_value/key_range.ts";
 import type { Bytes } from "../../../src/base/types.ts";
 import type {
-  EventsResponse,
   MemberChange,
   QueryOutcome,
   WireEvent,
@@ -180,12 +179,12 @@ export class FakeCluster implements Cluster {
 
   events(
     { after = 0, waitMs }: { readonly after?: number; readonly waitMs: number },
-  ): Promise<EventsResponse> {
+  ): ReturnType<Cluster["events"]> {
     this.#record("events", { after });
     const events = this.told.filter(({ number }) => number > after);
     // No further events occur, so the long poll never returns.
     if (events.length === 0 && waitMs > 0) return new Promise(() => {});
-    return Promise.resolve({ type: "eventsAnswer", correlationId: 0, nodeId: 1, events });
+    return Promise.resolve({ type: "eventsAnswer", requestId: 0, nodeId: 1, events });
   }
 
   statusOfAll(): Promise<MemberStatus[]> {
