@@ -19,9 +19,9 @@ const mutations: readonly Mutation[] = [
     name: "id_of_crashed_joiner_given_again",
     fault: "the id of a node that crashed while joining is reused for the next node at its address",
     file: CHANGE,
-    find: "known?.id ?? lastIdOf(current) + 1",
-    replace: "known?.id ?? lastIdOf(current) + (current.learners.some(({ id, address }) => " +
-      "id === lastIdOf(current) && address === change.address) ? 0 : 1)",
+    find: "known?.id ?? highestUsedId(current) + 1",
+    replace: "known?.id ?? highestUsedId(current) + (current.learners.some(({ id, address }) => " +
+      "id === highestUsedId(current) && address === change.address) ? 0 : 1)",
     also: [{
       file: CHANGE,
       find: "  const seen = new Set<NodeId>();\n",
@@ -58,7 +58,7 @@ const mutations: readonly Mutation[] = [
       "an uninitialized node does not record the cluster that it found, and bootstraps another",
     file: "src/server/autopilot/startup_loop.ts",
     simulator: "hastyDeployments",
-    find: 'if (this.#own.knownClusterId === "") {',
+    find: 'if (this.#bootstrapState.knownClusterId === "") {',
     replace: "if (false) {",
   },
   {

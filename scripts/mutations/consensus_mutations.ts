@@ -189,7 +189,7 @@ const reads: readonly Mutation[] = [
     fault: "a leader serves reads without confirming its leadership",
     trap: 40,
     file: "src/core/consensus/confirmation.ts",
-    find: "  if (!isConfirmed(state, round.readSequence)) return;\n",
+    find: "  if (!isRoundConfirmed(state, round.readSequence)) return;\n",
     replace: "",
   },
   {
@@ -199,8 +199,8 @@ const reads: readonly Mutation[] = [
     kinds: ["deposed_leader", "leader_isolation", "leader_swap"],
     file: "src/core/consensus/confirmation.ts",
     seedFactor: 10,
-    find: "isConfirmed(state, round.readSequence)",
-    replace: "isConfirmed(state, round.readSequence - 1)",
+    find: "isRoundConfirmed(state, round.readSequence)",
+    replace: "isRoundConfirmed(state, round.readSequence - 1)",
   },
 ];
 
@@ -273,7 +273,7 @@ const configurations: readonly Mutation[] = [
     fault: "the cluster's format is upgraded while a member runs an older binary",
     file: "src/core/consensus/format_upgrade.ts",
     find: "    if (capabilities === null) return null;\n" +
-      "    format = Math.min(format, readyFormat(capabilities));\n",
+      "    format = Math.min(format, highestAllowedFormat(capabilities));\n",
     replace: "    void capabilities;\n",
   },
   {

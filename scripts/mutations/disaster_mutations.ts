@@ -37,7 +37,7 @@ const mutations: readonly Mutation[] = [
     name: "blocked_restore_not_reported",
     fault: "a cluster reports healthy although competing backups block the automatic restore",
     file: "src/server/backup/restore_check.ts",
-    find: "return this.#conflict(latest.clusterIds);",
+    find: "return this.#conflictNote(latest.clusterIds);",
     replace: "return null;",
   },
   {

@@ -40,8 +40,8 @@ const storage: readonly Mutation[] = [
     fault: "the log file is not truncated, so replaced entries reappear after a crash",
     trap: 49,
     file: "src/core/storage/log/segmented_log.ts",
-    find: "  async #cutSuffix(requested: Index): Promise<void> {\n",
-    replace: "  async #cutSuffix(requested: Index): Promise<void> {\n" +
+    find: "  async #removeSuffix(requested: Index): Promise<void> {\n",
+    replace: "  async #removeSuffix(requested: Index): Promise<void> {\n" +
       "    if (requested > 0) return;\n",
   },
   {
@@ -73,7 +73,7 @@ const driver: readonly Mutation[] = [
     fault: "a deposed leader sends entries in its old term after a slow log read",
     kinds: ["late_entries"],
     file: "src/core/driver/entry_sender.ts",
-    find: "if (this.#isLeaderIn(message.term)) {",
+    find: "if (this.#isLeaderInTerm(message.term)) {",
     replace: "if (message.term > 0) {",
   },
   {
@@ -107,7 +107,7 @@ const driver: readonly Mutation[] = [
     name: "age_without_round",
     fault: "a leader confirms a follower's freshness without a response from a quorum",
     file: "src/core/consensus/confirmation.ts",
-    find: "  if (!isConfirmed(state, round)) return;\n",
+    find: "  if (!isRoundConfirmed(state, round)) return;\n",
     replace: "",
   },
   {
@@ -115,7 +115,7 @@ const driver: readonly Mutation[] = [
     fault: "a confirmed read is served before its read index is applied",
     trap: 41,
     file: "src/core/driver/requests/reads.ts",
-    find: "if (this.#confirmed[0]!.readIndex > this.#driver.readableIndex) return;",
+    find: "if (this.#confirmedBatches[0]!.readIndex > this.#driver.readableIndex) return;",
     replace: "void this.#driver.readableIndex;",
   },
 ];
@@ -187,8 +187,8 @@ const transactions: readonly Mutation[] = [
     name: "one_compare_is_enough",
     fault: "a transaction succeeds if its last comparison is true, regardless of the others",
     file: "src/core/state_machine/key_value/key_value_transaction.ts",
-    find: "if (succeeded) succeeded = yield* holds(",
-    replace: "succeeded = yield* holds(",
+    find: "if (succeeded) succeeded = yield* evaluateCompare(",
+    replace: "succeeded = yield* evaluateCompare(",
   },
   {
     name: "transaction_in_part",

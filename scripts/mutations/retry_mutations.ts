@@ -15,7 +15,7 @@ export const retryMutations: readonly Mutation[] = [
     fault: "a command of unknown outcome is retried with a new request id",
     trap: 53,
     file: RULE,
-    find: "return this.#id === null;",
+    find: "return this.#commandId === null;",
     replace: "return !this.isIdGiven;",
   },
   {
@@ -40,15 +40,15 @@ export const retryMutations: readonly Mutation[] = [
     fault: "an expired request id is replaced, although an attempt with it may be applied",
     trap: 53,
     file: RULE,
-    find: "if (!this.mayReplaceId || this.#renewals",
-    replace: "if (this.isIdGiven || this.#renewals",
+    find: "if (!this.mayReplaceId || this.#idRenewalCount",
+    replace: "if (this.isIdGiven || this.#idRenewalCount",
   },
   {
     name: "doubt_reported_not_applied",
     fault: "a command is reported as not applied, although an attempt is in doubt",
     trap: 53,
     file: RULE,
-    find: 'if (this.#isInDoubt) return "unknown";',
+    find: 'if (this.#isOutcomeUnknown) return "unknown";',
     replace: "",
   },
   {

@@ -19,8 +19,8 @@ export const sqlMutations: readonly Mutation[] = [
     fault: "The SQL service replies before the cluster has committed the change.",
     simulator: "sql",
     file: "src/server/sql/leader/committer.ts",
-    find: "this.#held.push(reply);",
-    replace: 'this.#held.push({ ...reply, settle: () => {} });\n reply.settle("committed");',
+    find: "this.#heldReplies.push(reply);",
+    replace: 'this.#heldReplies.push({ ...reply, settle: () => {} });\n reply.settle("committed");',
   },
   {
     name: "sql_unknown_as_rolled_back",
@@ -35,7 +35,7 @@ export const sqlMutations: readonly Mutation[] = [
     fault: "A transaction loses the write lock between its requests.",
     simulator: "sql",
     file: "src/server/sql/leader/scheduler.ts",
-    find: "if (!call.pipeline.closes) this.#lockHolder = stream;",
+    find: "if (!call.pipeline.closes) this.#writeLockHolder = stream;",
     replace: "",
   },
 ];

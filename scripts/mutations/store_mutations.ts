@@ -17,8 +17,8 @@ export const storeMutations: readonly Mutation[] = [
     name: "etcd_watch_repeats",
     fault: "an etcd watch delivers a revision twice after its node had no leader",
     file: "src/server/gateways/etcd/watches/resuming_watch.ts",
-    find: "this.#deliveredTo + 1",
-    replace: "this.#deliveredTo",
+    find: "this.#deliveredRevision + 1",
+    replace: "this.#deliveredRevision",
   },
   {
     name: "etcd_revision_split",

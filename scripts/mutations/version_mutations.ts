@@ -75,7 +75,7 @@ const mutations: readonly Mutation[] = [
     fault: "a node serves reads from a partial state after its state machine has thrown",
     file: "src/core/driver/apply/apply_loop.ts",
     find: "    this.#listener.stuck(",
-    replace: "    this.#isPartial = false;\n    if (index === 0) this.#listener.stuck(",
+    replace: "    this.#isPartiallyApplied = false;\n    if (index === 0) this.#listener.stuck(",
   },
 ];
 

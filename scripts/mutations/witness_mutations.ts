@@ -36,8 +36,8 @@ const storing: readonly Mutation[] = [
     name: "witness_stores_held_base",
     fault: "a witness stores a base for an entry that it already has, and restarts from that base",
     file: "src/core/consensus/install_snapshot.ts",
-    find: "if (!logCovers(state, request)) {",
-    replace: "if (state.isWitness || !logCovers(state, request)) {",
+    find: "if (!logCoversSnapshot(state, request)) {",
+    replace: "if (state.isWitness || !logCoversSnapshot(state, request)) {",
   },
   {
     name: "witness_compacts",

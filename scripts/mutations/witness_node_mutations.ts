@@ -18,10 +18,10 @@ const mutations: readonly Mutation[] = [
     fault: "a witness stores a base for an entry that it already has, and restarts from that base",
     file: "src/core/consensus/install_snapshot.ts",
     kinds: ["witness_rest"],
-    find: "  if (!logCovers(state, request)) {",
+    find: "  if (!logCoversSnapshot(state, request)) {",
     replace:
       "  const isNew = state.isWitness && request.lastIncludedIndex > state.log.baseIndex;\n" +
-      "  if (isNew || !logCovers(state, request)) {",
+      "  if (isNew || !logCoversSnapshot(state, request)) {",
   },
   {
     name: "witness_left_at_rest",

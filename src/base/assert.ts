@@ -34,10 +34,10 @@ export function assert(
   second?: unknown,
   third?: unknown,
 ): asserts condition {
-  if (!condition) throw failure(message, [first, second, third]);
+  if (!condition) throw createAssertionError(message, [first, second, third]);
 }
 
-function failure(message: string | (() => string), values: unknown[]): AssertionError {
+function createAssertionError(message: string | (() => string), values: unknown[]): AssertionError {
   const text = typeof message === "string"
     ? message.replaceAll("{}", () => String(values.shift()))
     : message();

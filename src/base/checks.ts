@@ -119,7 +119,7 @@ export function checkBytes(name: string, value: unknown): void {
 }
 
 export function toBytes(value: BytesOrText): Uint8Array {
-  if (typeof value === "string") return shortAscii(value) ?? encoder.encode(value);
+  if (typeof value === "string") return encodeShortAscii(value) ?? encoder.encode(value);
   if (isBytes(value)) return value;
   throw invalid("a key or a value", value, "a string or a Uint8Array");
 }
@@ -127,7 +127,7 @@ export function toBytes(value: BytesOrText): Uint8Array {
 /** Up to this length, a loop is about ten times faster than TextEncoder on V8. */
 const SHORT_TEXT_BYTES_MAX = 64;
 
-function shortAscii(text: string): Uint8Array | null {
+function encodeShortAscii(text: string): Uint8Array | null {
   if (text.length > SHORT_TEXT_BYTES_MAX) return null;
   const bytes = new Uint8Array(text.length);
   for (let at = 0; at < text.length; at += 1) {

@@ -44,7 +44,7 @@ export function tokenAt(text: string, position: number): string {
   }
 }
 
-function reasonFor(token: string, expected: Expected, previous: string): string {
+function explainUnexpectedToken(token: string, expected: Expected, previous: string): string {
   if (/^(?:\/\/|\/\*|#)/.test(token)) return "JSON does not allow comments";
   if (token.startsWith("'")) return 'strings must use double quotes: "…"';
   if (token === '"') return "the string has no closing quote on its line";
@@ -68,7 +68,7 @@ function reasonFor(token: string, expected: Expected, previous: string): string 
 /**
  * Returns the next parser state, or null if `token` is invalid. Updates the bracket stack `open`.
  */
-function step(token: string, expected: Expected, open: string[]): Expected | null {
+function nextParserState(token: string, expected: Expected, open: string[]): Expected | null {
   const after = (): Expected => open.length === 0 ? "end" : "comma";
   const isText = token.startsWith('"') && token.length > 1;
   const wantsValue = expected === "value" || expected === "first value";
@@ -101,14 +101,14 @@ function findJsonFault(text: string): JsonFault | null {
     position += SPACE.exec(text)![0].length;
     if (position === text.length) break;
     const token = tokenAt(text, position);
-    const next = step(token, expected, open);
+    const next = nextParserState(token, expected, open);
     if (next === null) {
       const isLong = token.length > SHOWN_CHARS_MAX;
       const shown = isLong ? `${token.slice(0, SHOWN_CHARS_MAX)}…` : token;
       const isBare = previous === "" && /^[\w}\]:,-]/.test(token);
       const reason = isBare
         ? `expected { at the start, found ${shown}`
-        : reasonFor(shown, expected, previous);
+        : explainUnexpectedToken(shown, expected, previous);
       return { line: lineAt(position), reason };
     }
     expected = next;

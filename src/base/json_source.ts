@@ -21,7 +21,7 @@ export interface DuplicateKey {
   readonly line: number;
 }
 
-function* tokensOf(json: string): Generator<JsonToken, void> {
+function* tokenizeJson(json: string): Generator<JsonToken, void> {
   let line = 1;
   for (let at = 0; at < json.length;) {
     const code = json.charCodeAt(at);
@@ -43,7 +43,7 @@ export function findDuplicateKeys(json: string): DuplicateKey[] {
   // Each open object has a map from its keys to their line numbers.
   const open: Map<string, number>[] = [];
   let previous: JsonToken | undefined;
-  for (const token of tokensOf(json)) {
+  for (const token of tokenizeJson(json)) {
     if (token.text === "{") open.push(new Map());
     else if (token.text === "}") open.pop();
     else if (token.text === ":") {
@@ -70,7 +70,7 @@ export function sourceOfMember(json: string, path: readonly string[]): string | 
   let previous = "";
   let isInValue = false;
   let source: string | undefined;
-  for (const { text } of tokensOf(json)) {
+  for (const { text } of tokenizeJson(json)) {
     if (text === "}" || text === "]") depth -= 1;
     if (depth === 0 || (depth === 1 && text === ",")) isInValue = false;
     if (isInValue) source += text;
@@ -89,7 +89,7 @@ export function sourceOfMember(json: string, path: readonly string[]): string | 
  * valid JSON.
  */
 export function findRoundedNumber(json: string): JsonToken | undefined {
-  for (const token of tokensOf(json)) {
+  for (const token of tokenizeJson(json)) {
     if (!/^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(token.text)) continue;
     const parsed = String(Number(token.text));
     if (significantDigits(parsed) !== significantDigits(token.text)) return token;

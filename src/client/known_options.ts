@@ -118,11 +118,11 @@ function isMisspelt(name: string, names: readonly string[]): boolean {
   return name.length > 4 && nearestMatch(name, names) !== undefined;
 }
 
-function callOptions(call: string, ...groups: readonly (readonly string[])[]): KnownOptions {
+function defineCallOptions(call: string, ...groups: readonly (readonly string[])[]): KnownOptions {
   return knownOptions(call, { names: groups.flat() });
 }
 
-function writeCallOptions(
+function defineWriteOptions(
   call: string,
   names: readonly string[],
   ...more: readonly Feature[]
@@ -145,51 +145,51 @@ const CLIENT = ["endpoints", "nearest", "timeoutMs", "clusterName", "clusterId",
 /** Options that `KeyValueClient` has already checked and forwards to `propose` or `query`. */
 const FORWARDED = [...PUT, ...LIST, ...WATCH, "dryRun", "amount", "isAwaited"];
 
-function forwarded(known: KnownOptions): KnownOptions {
+function withForwardedOptions(known: KnownOptions): KnownOptions {
   return { ...known, names: new Set([...known.names, ...FORWARDED]) };
 }
 
 export const OPTIONS = {
-  client: callOptions("RaftClient", CLIENT, ["isNameRequired", "isAdministrative"]),
-  tlsTexts: callOptions("tls", ["ca", "certificate", "key", "revoked", "serverName"]),
-  tlsFiles: callOptions("tls", [
+  client: defineCallOptions("RaftClient", CLIENT, ["isNameRequired", "isAdministrative"]),
+  tlsTexts: defineCallOptions("tls", ["ca", "certificate", "key", "revoked", "serverName"]),
+  tlsFiles: defineCallOptions("tls", [
     "directory",
     "caFile",
     "certificateFile",
     "keyFile",
     "revokedFile",
   ]),
-  propose: forwarded(callOptions("propose", PROPOSE)),
-  query: forwarded(callOptions("query", QUERY)),
-  subscribe: callOptions("subscribe", QUERY),
-  request: callOptions("this call", REQUEST),
-  openSession: callOptions("openSession", REQUEST, ["sessionTimeoutMs"]),
-  status: callOptions("status", REQUEST, ["endpoint", "activity"]),
-  statusOfAll: callOptions("statusOfAll", REQUEST, ["patienceMs"]),
+  propose: withForwardedOptions(defineCallOptions("propose", PROPOSE)),
+  query: withForwardedOptions(defineCallOptions("query", QUERY)),
+  subscribe: defineCallOptions("subscribe", QUERY),
+  request: defineCallOptions("this call", REQUEST),
+  openSession: defineCallOptions("openSession", REQUEST, ["sessionTimeoutMs"]),
+  status: defineCallOptions("status", REQUEST, ["endpoint", "activity"]),
+  statusOfAll: defineCallOptions("statusOfAll", REQUEST, ["patienceMs"]),
   changeMembership: knownOptions("changeMembership", {
     names: [...REQUEST, "force", "isDrain", "isAutomatic"],
     features: [DRY_RUN],
   }),
-  transferLeadership: callOptions("transferLeadership", REQUEST, ["target"]),
-  triggerSnapshot: callOptions("triggerSnapshot", REQUEST, ["endpoint"]),
-  openSnapshot: callOptions("openSnapshot", REQUEST, ["endpoint", "consistency"]),
-  stop: callOptions("stop", ["handOver", "timeoutMs"]),
+  transferLeadership: defineCallOptions("transferLeadership", REQUEST, ["target"]),
+  triggerSnapshot: defineCallOptions("triggerSnapshot", REQUEST, ["endpoint"]),
+  openSnapshot: defineCallOptions("openSnapshot", REQUEST, ["endpoint", "consistency"]),
+  stop: defineCallOptions("stop", ["handOver", "timeoutMs"]),
 
-  get: callOptions("a key read", QUERY, ["revision"]),
-  list: callOptions("list", LIST),
-  lease: callOptions("lease", QUERY, ["after", "limit"]),
-  watch: callOptions("watch", WATCH),
-  put: writeCallOptions("put", PUT, LIFETIME),
-  delete: writeCallOptions("delete", DELETE),
-  deletePrefix: writeCallOptions("deletePrefix", [...PROPOSE, "dryRun"]),
-  increment: writeCallOptions("increment", [...PROPOSE, "amount"], LIFETIME, AMOUNT),
-  transaction: writeCallOptions(
+  get: defineCallOptions("a key read", QUERY, ["revision"]),
+  list: defineCallOptions("list", LIST),
+  lease: defineCallOptions("lease", QUERY, ["after", "limit"]),
+  watch: defineCallOptions("watch", WATCH),
+  put: defineWriteOptions("put", PUT, LIFETIME),
+  delete: defineWriteOptions("delete", DELETE),
+  deletePrefix: defineWriteOptions("deletePrefix", [...PROPOSE, "dryRun"]),
+  increment: defineWriteOptions("increment", [...PROPOSE, "amount"], LIFETIME, AMOUNT),
+  transaction: defineWriteOptions(
     "the options of a transaction",
     [...QUERY, ...COMMAND_ID],
     LIFETIME,
   ),
 
-  steps: writeCallOptions("a transaction", ["compare", "then", "else"]),
+  steps: defineWriteOptions("a transaction", ["compare", "then", "else"]),
   compare: knownOptions("a compare", {
     names: [
       ...["key", "prefix", "is", "exists", "value"],
@@ -197,21 +197,21 @@ export const OPTIONS = {
     ],
     features: [RELATION],
   }),
-  putStep: writeCallOptions(
+  putStep: defineWriteOptions(
     "a put step",
     ["put", "value", "keepValue", "lifetime", "keepLifetime", "returnPrevious"],
     LIFETIME,
   ),
-  deleteStep: writeCallOptions("a delete step", ["delete", "returnPrevious"]),
-  deletePrefixStep: writeCallOptions("a deletePrefix step", ["deletePrefix", "returnPrevious"]),
-  getStep: callOptions("a get step", ["get", "revision"]),
-  listStep: callOptions(
+  deleteStep: defineWriteOptions("a delete step", ["delete", "returnPrevious"]),
+  deletePrefixStep: defineWriteOptions("a deletePrefix step", ["deletePrefix", "returnPrevious"]),
+  getStep: defineCallOptions("a get step", ["get", "revision"]),
+  listStep: defineCallOptions(
     "a list step",
     ["list", "limit", "withValues", "order", "createRevisionMax", "revision"],
   ),
-  order: callOptions("a sort order", ["by", "descending"]),
+  order: defineCallOptions("a sort order", ["by", "descending"]),
 
-  keepLease: callOptions("keepLease", LEASE, ["leaseId"]),
-  lock: callOptions("a lock", LEASE, ["value"]),
-  runOnce: callOptions("runOnce", LEASE, ["value", "withinMs", "retries"]),
+  keepLease: defineCallOptions("keepLease", LEASE, ["leaseId"]),
+  lock: defineCallOptions("a lock", LEASE, ["value"]),
+  runOnce: defineCallOptions("runOnce", LEASE, ["value", "withinMs", "retries"]),
 } as const satisfies Record<string, KnownOptions>;

@@ -361,7 +361,9 @@ export class RaftClient {
   propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
     return new Promise((resolve, reject) => {
       checkBytes("the command", command);
-      if (command.length > ENTRY_BYTES_MAX - COMMAND_ID_BYTES) throw tooLarge("command", command);
+      if (command.length > ENTRY_BYTES_MAX - COMMAND_ID_BYTES) {
+        throw tooLargeError("command", command);
+      }
       checkOptions(options, OPTIONS.propose);
       const { isAwaited = true } = options as SessionCommandOptions;
       const commandId = givenIdOf(options);
@@ -444,7 +446,7 @@ export class RaftClient {
   query(query: Uint8Array, options: QueryOptions = {}): Promise<QueryOutcome> {
     return new Promise((resolve, reject) => {
       checkBytes("the query", query);
-      if (query.length > ENTRY_BYTES_MAX) throw tooLarge("query", query);
+      if (query.length > ENTRY_BYTES_MAX) throw tooLargeError("query", query);
       checkOptions(options, OPTIONS.query);
       checkFreshness(options);
       const operation = new QueryOperation({
@@ -452,7 +454,7 @@ export class RaftClient {
         timeoutMs: options.timeoutMs ?? this.#timeoutMs,
         signal: options.signal,
         bytes: query.length,
-        route: this.#route(options),
+        route: this.#chooseReadRoute(options),
         query,
         consistency: options.consistency ?? "linearizable",
         maxAgeMs: options.maxAgeMs ?? 0,
@@ -480,8 +482,8 @@ export class RaftClient {
     checkOptions(options);
     checkFreshness(options);
     const query = reader.isSubscription ? reader.request() : null;
-    if (query !== null && query.length > ENTRY_BYTES_MAX) throw tooLarge("query", query);
-    const route = this.#watchRoute(options);
+    if (query !== null && query.length > ENTRY_BYTES_MAX) throw tooLargeError("query", query);
+    const route = this.#chooseWatchRoute(options);
     const kind = `${options.endpoint} ${options.consistency === "stale"} ${!options.maxAgeMs}`;
     const limiter = this.#watchLimiters.get(kind) ?? new WatchLimiter(this.#runtime.clock);
     this.#watchLimiters.set(kind, limiter);
@@ -519,7 +521,7 @@ export class RaftClient {
   async status(options: StatusOptions = {}): Promise<NodeStatus> {
     const call = this.#callContext(options, OPTIONS.status);
     const { activity = false } = options;
-    const route = this.#route(options);
+    const route = this.#chooseReadRoute(options);
     return nodeStatusOf(
       await perform(call, (within) => new StatusOperation({ ...within, route, activity })),
     );
@@ -541,7 +543,7 @@ export class RaftClient {
     const { after = 0, waitMs = 0, ...request } = options;
     checkIndex("after", after);
     checkNumber("waitMs", waitMs, { min: 0 });
-    const route = this.#route(options);
+    const route = this.#chooseReadRoute(options);
     // Learn the protocol version first, because an older node would close the connection.
     if (route.pinned?.protocol === 0) await this.status(request);
     if (route.pinned === null || route.pinned.protocol < EVENTS_PROTOCOL) {
@@ -660,7 +662,8 @@ export class RaftClient {
   ): Promise<{ readonly index: Index }> {
     const { index } = await perform<SnapshotResponse>(
       this.#callContext(options, OPTIONS.triggerSnapshot),
-      (within) => new TriggerSnapshotOperation({ ...within, route: this.#route(options) }),
+      (within) =>
+        new TriggerSnapshotOperation({ ...within, route: this.#chooseReadRoute(options) }),
     );
     return { index };
   }
@@ -727,14 +730,14 @@ export class RaftClient {
   }
 
   /** Spreads watches round-robin over the nodes, because they are long-lived. */
-  #watchRoute(options: QueryOptions): ReadRoute {
+  #chooseWatchRoute(options: QueryOptions): ReadRoute {
     const { nearest } = this.#scheduler.directory;
-    if (options.endpoint !== undefined || nearest !== null) return this.#route(options);
+    if (options.endpoint !== undefined || nearest !== null) return this.#chooseReadRoute(options);
     this.#watchRoundRobin = (this.#watchRoundRobin ?? this.#runtime.random.uint32()) + 1;
     return { pinned: null, roundRobinIndex: this.#watchRoundRobin };
   }
 
-  #route(options: { readonly endpoint?: Address; readonly spread?: boolean }): ReadRoute {
+  #chooseReadRoute(options: { readonly endpoint?: Address; readonly spread?: boolean }): ReadRoute {
     if (options.endpoint !== undefined) {
       checkAddress("the endpoint", options.endpoint);
       return {
@@ -750,7 +753,7 @@ export class RaftClient {
 
 const ANY_NODE: ReadRoute = { pinned: null, roundRobinIndex: null };
 
-function tooLarge(what: string, bytes: Uint8Array): TooLargeError {
+function tooLargeError(what: string, bytes: Uint8Array): TooLargeError {
   return new TooLargeError(
     `The ${what} is too large: it has ${bytes.length} bytes, expected at most ${ENTRY_BYTES_MAX}`,
     { fix: [`split the ${what} into smaller requests, or store large data elsewhere`] },

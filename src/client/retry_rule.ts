@@ -46,44 +46,44 @@ export type Rejection = Pick<ErrorResponse, "code" | "applied" | "logTimeMs">;
 /** The attempts of one command. */
 export class CommandAttempts {
   readonly isIdGiven: boolean;
-  #id: Uint8Array | null;
+  #commandId: Uint8Array | null;
   /** True if an earlier call with the same id may have been applied. */
   #isRetry: boolean;
-  #isInDoubt = false;
-  #renewals = 0;
+  #isOutcomeUnknown = false;
+  #idRenewalCount = 0;
 
   /** `isRetry` is false for a given id only if the caller knows that the id is new. */
   constructor(givenId: Uint8Array | null, isRetry: boolean = givenId !== null) {
     this.isIdGiven = givenId !== null;
-    this.#id = givenId;
+    this.#commandId = givenId;
     this.#isRetry = isRetry;
   }
 
   /** Null while the command waits for a generated id. */
   get id(): Uint8Array | null {
-    return this.#id;
+    return this.#commandId;
   }
 
   /** True if the sender must generate an id and call `useId` before the next attempt. */
   get needsId(): boolean {
-    return this.#id === null;
+    return this.#commandId === null;
   }
 
   get mayReplaceId(): boolean {
-    return !this.isIdGiven && !this.#isInDoubt;
+    return !this.isIdGiven && !this.#isOutcomeUnknown;
   }
 
   get isInDoubt(): boolean {
-    return this.#isInDoubt;
+    return this.#isOutcomeUnknown;
   }
 
   useId(id: Uint8Array): void {
-    this.#id = id;
+    this.#commandId = id;
   }
 
   /** Records an attempt that was sent, and whose response was lost or is no longer awaited. */
   lost(): void {
-    this.#isInDoubt = true;
+    this.#isOutcomeUnknown = true;
   }
 
   /**
@@ -91,30 +91,30 @@ export class CommandAttempts {
    * the new id from the log time of the rejection.
    */
   rejected({ code, applied, logTimeMs }: Rejection): "retry" | "renew" | "fail" {
-    const id = this.#id!;
+    const id = this.#commandId!;
     // The command ids of a session contain no timestamp.
     const isFromFuture = code === "invalidRequest" && !isSessionCommand(id) &&
       logTimeMs + REQUEST_WINDOW_MS < requestIssueTimeMs(id);
     // An id that is in the future now was also in the future for every earlier call.
     if (isFromFuture) this.#isRetry = false;
     if (isFromFuture || code === "requestExpired") {
-      if (!this.mayReplaceId || this.#renewals >= RENEWALS_MAX) return "fail";
-      this.#renewals += 1;
-      this.#id = null;
+      if (!this.mayReplaceId || this.#idRenewalCount >= RENEWALS_MAX) return "fail";
+      this.#idRenewalCount += 1;
+      this.#commandId = null;
       return "renew";
     }
     // For an expired session, `applied` describes earlier attempts and not this one.
-    if (applied === "unknown" && code !== "sessionExpired") this.#isInDoubt = true;
+    if (applied === "unknown" && code !== "sessionExpired") this.#isOutcomeUnknown = true;
     return isTemporary(code) && applied !== "yes" ? "retry" : "fail";
   }
 
   /** Returns the outcome to report if the command ends with this error. */
   outcomeOf({ applied, reasonCode }: CodedReason & { readonly applied: Applied }): Applied {
     if (applied !== "no") return applied;
-    if (this.#isInDoubt) return "unknown";
+    if (this.#isOutcomeUnknown) return "unknown";
     if (!this.#isRetry) return "no";
     // If the id is malformed or belongs to another command, the earlier calls were rejected too.
-    const id = this.#id;
+    const id = this.#commandId;
     const isMalformed = id !== null && isSessionCommand(id) && readSessionCommandId(id) === null;
     return isMalformed || reasonCode === "request_id_reused" ? "no" : "unknown";
   }

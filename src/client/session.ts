@@ -82,18 +82,18 @@ export class Session implements Proposer {
   /** The session id, which is the index of the log entry that opened the session. */
   readonly number: Index;
   readonly #host: SessionHost;
-  readonly #intervalMs: number;
+  readonly #keepAliveIntervalMs: number;
   /** The sequence numbers of the pending commands, in ascending order. */
-  readonly #pending = new Fifo<number>();
+  readonly #pendingSequences = new Fifo<number>();
   /**
    * Commands wait here because the cluster caches only `SESSION_RESULTS_MAX` results per session.
    */
-  readonly #queue = new Fifo<Waiter>();
+  readonly #waitingCommands = new Fifo<Waiter>();
   #lastSequence = 0;
   /** True if a command has succeeded since the keep-alive timer last fired. */
-  #wasUsed = true;
-  #timer: TimerHandle | null = null;
-  #end: "expired" | "closed" | null = null;
+  #wasUsedThisInterval = true;
+  #keepAliveTimer: TimerHandle | null = null;
+  #endReason: "expired" | "closed" | null = null;
   #endMessage = "";
 
   /**
@@ -107,13 +107,13 @@ export class Session implements Proposer {
   ) {
     this.#host = host;
     this.number = options.number;
-    this.#intervalMs = options.sessionTimeoutMs / KEEP_ALIVES_PER_TIMEOUT;
-    this.#arm();
+    this.#keepAliveIntervalMs = options.sessionTimeoutMs / KEEP_ALIVES_PER_TIMEOUT;
+    this.#scheduleKeepAlive();
   }
 
   /** True if the cluster has reported that the session expired. Open a new session to continue. */
   get isExpired(): boolean {
-    return this.#end === "expired";
+    return this.#endReason === "expired";
   }
 
   /**
@@ -135,29 +135,31 @@ export class Session implements Proposer {
     }
     if (options.commandId !== undefined) {
       // Rejecting a retry with `applied: "no"` would make the caller send the command twice.
-      if (this.#hasIssued(options.commandId)) return await this.#send(command, options);
+      if (this.#hasIssuedCommandId(options.commandId)) return await this.#send(command, options);
       throw new InvalidRequestError(
         "Cannot use commandId in a session: the session assigns command ids itself",
       );
     }
     this.#checkOpen();
     try {
-      if (this.#queue.size === 0 && !this.#isFull) return await this.#sendNext(command, options);
+      if (this.#waitingCommands.size === 0 && !this.#isWindowFull) {
+        return await this.#sendWithNextSequence(command, options);
+      }
       const taken = copyBytes("the command", command);
-      return await this.#sendNext(taken, await this.#waitInQueue(options));
+      return await this.#sendWithNextSequence(taken, await this.#waitInQueue(options));
     } finally {
-      this.#wakeNext();
+      this.#wakeNextCommand();
     }
   }
 
-  #hasIssued(commandId: Uint8Array): boolean {
+  #hasIssuedCommandId(commandId: Uint8Array): boolean {
     if (!isBytes(commandId) || commandId.length !== COMMAND_ID_BYTES) return false;
     const id = isSessionCommand(commandId) ? readSessionCommandId(commandId) : null;
     return id?.session === this.number && id.sequence >= 1 && id.sequence <= this.#lastSequence;
   }
 
-  get #isFull(): boolean {
-    const lowestUnanswered = this.#pending.first ?? Infinity;
+  get #isWindowFull(): boolean {
+    const lowestUnanswered = this.#pendingSequences.first ?? Infinity;
     return this.#lastSequence + 1 - lowestUnanswered >= SESSION_RESULTS_MAX;
   }
 
@@ -167,9 +169,9 @@ export class Session implements Proposer {
     const timeoutMs = options.timeoutMs ?? this.#host.timeoutMs;
     const { signal } = options;
     const endMs = clock.nowMs() + timeoutMs;
-    if (this.#queue.size >= REQUESTS_QUEUED_MAX) {
+    if (this.#waitingCommands.size >= REQUESTS_QUEUED_MAX) {
       throw new OverloadedError(
-        `The session's queue is full with ${this.#queue.size} commands: await responses before ` +
+        `The session's queue is full with ${this.#waitingCommands.size} commands: await responses before ` +
           "you send more",
       );
     }
@@ -177,14 +179,14 @@ export class Session implements Proposer {
       let wake = (): void => {};
       const turn = new Promise<void>((resolve) => wake = resolve);
       const waiter: Waiter = { wake, aborted: wake };
-      this.#queue.add(waiter);
+      this.#waitingCommands.add(waiter);
       if (signal) aborts.add(signal, waiter);
       // Each waiter needs its own timer, because the commands ahead may have longer timeouts.
       const timer = clock.setTimer(wake, timeoutMs);
       await turn;
       clock.clearTimer(timer);
       // Leave the queue only now, so that a new command cannot overtake this one while it wakes up.
-      this.#queue.delete(waiter);
+      this.#waitingCommands.delete(waiter);
       if (signal) aborts.remove(signal, waiter);
     }
     this.#checkOpen();
@@ -199,23 +201,26 @@ export class Session implements Proposer {
   }
 
   /** Wakes the first queued command if there is capacity. That command then wakes the next one. */
-  #wakeNext(): void {
-    if (!this.#isFull) this.#queue.first?.wake();
+  #wakeNextCommand(): void {
+    if (!this.#isWindowFull) this.#waitingCommands.first?.wake();
   }
 
-  async #sendNext(command: Uint8Array, options: ProposeOptions): Promise<ProposeOutcome> {
+  async #sendWithNextSequence(
+    command: Uint8Array,
+    options: ProposeOptions,
+  ): Promise<ProposeOutcome> {
     const session = this.number;
     const sequence = this.#lastSequence += 1;
-    this.#pending.add(sequence);
-    const lowestUnanswered = this.#pending.first ?? sequence;
+    this.#pendingSequences.add(sequence);
+    const lowestUnanswered = this.#pendingSequences.first ?? sequence;
     const commandId = makeSessionCommandId({ session, sequence, lowestUnanswered });
     const sent = this.#send(command, { ...options, commandId, [reportsAttemptOnly]: true });
-    this.#wakeNext();
+    this.#wakeNextCommand();
     try {
       return await sent;
     } finally {
       // Whatever the outcome, the cluster may now drop the cached result.
-      this.#pending.delete(sequence);
+      this.#pendingSequences.delete(sequence);
     }
   }
 
@@ -239,9 +244,9 @@ export class Session implements Proposer {
    */
   async close(options: RequestOptions = {}): Promise<void> {
     warnAboutOptions(options, OPTIONS.request);
-    if (this.#end !== null) return;
+    if (this.#endReason !== null) return;
     this.stop();
-    await this.#control(SessionControl.close, options).catch(() => {});
+    await this.#sendControlCommand(SessionControl.close, options).catch(() => {});
   }
 
   /** Closes the session at the end of an `await using` block. */
@@ -257,52 +262,55 @@ export class Session implements Proposer {
    * @ignore
    */
   stop(why: string = "The session was closed"): void {
-    if (this.#end === null) this.#endMessage = why;
-    this.#finish("closed");
+    if (this.#endReason === null) this.#endMessage = why;
+    this.#endSession("closed");
   }
 
   #checkOpen(): void {
-    if (this.#end === "closed") throw new ShutdownError(this.#endMessage);
-    if (this.#end !== "expired") return;
+    if (this.#endReason === "closed") throw new ShutdownError(this.#endMessage);
+    if (this.#endReason !== "expired") return;
     throw new SessionExpiredError("The session has expired: the command was not sent", "no");
   }
 
   async #send(command: Uint8Array, options: SessionCommandOptions): Promise<ProposeOutcome> {
     try {
       const outcome = await this.#host.propose(command, options);
-      this.#wasUsed = true;
+      this.#wasUsedThisInterval = true;
       return outcome;
     } catch (error) {
-      if (error instanceof SessionExpiredError) this.#finish("expired");
+      if (error instanceof SessionExpiredError) this.#endSession("expired");
       throw error;
     }
   }
 
-  #control(control: SessionControl, options: SessionCommandOptions): Promise<ProposeOutcome> {
+  #sendControlCommand(
+    control: SessionControl,
+    options: SessionCommandOptions,
+  ): Promise<ProposeOutcome> {
     const id = { session: this.number, sequence: 0, lowestUnanswered: 0 };
     const commandId = makeSessionCommandId(id);
     return this.#send(Uint8Array.of(control), { ...options, commandId });
   }
 
-  #finish(end: "expired" | "closed"): void {
-    if (this.#end !== null) return;
-    this.#end = end;
-    if (this.#timer !== null) this.#host.clock.clearTimer(this.#timer);
-    this.#timer = null;
+  #endSession(end: "expired" | "closed"): void {
+    if (this.#endReason !== null) return;
+    this.#endReason = end;
+    if (this.#keepAliveTimer !== null) this.#host.clock.clearTimer(this.#keepAliveTimer);
+    this.#keepAliveTimer = null;
     this.#host.ended(this);
-    for (const waiter of this.#queue.toArray()) waiter.wake();
+    for (const waiter of this.#waitingCommands.toArray()) waiter.wake();
   }
 
-  #arm(): void {
-    this.#timer = this.#host.clock.setTimer(() => {
-      this.#arm();
-      const wasUsed = this.#wasUsed;
-      this.#wasUsed = false;
+  #scheduleKeepAlive(): void {
+    this.#keepAliveTimer = this.#host.clock.setTimer(() => {
+      this.#scheduleKeepAlive();
+      const wasUsed = this.#wasUsedThisInterval;
+      this.#wasUsedThisInterval = false;
       if (wasUsed) return;
       // The next keep-alive acts as the retry, and `#send` handles an expired session.
-      const options = { timeoutMs: this.#intervalMs, isAwaited: false };
-      this.#control(SessionControl.keepAlive, options).catch(() => {});
-    }, this.#intervalMs);
-    this.#host.clock.unref?.(this.#timer);
+      const options = { timeoutMs: this.#keepAliveIntervalMs, isAwaited: false };
+      this.#sendControlCommand(SessionControl.keepAlive, options).catch(() => {});
+    }, this.#keepAliveIntervalMs);
+    this.#host.clock.unref?.(this.#keepAliveTimer);
   }
 }

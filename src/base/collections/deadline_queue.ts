@@ -25,11 +25,11 @@ export interface QueuedDeadline {
 
 export class DeadlineQueue<Item extends QueuedDeadline> {
   readonly #heap: Item[] = [];
-  readonly #precedes: (a: Item, b: Item) => boolean;
+  readonly #tieBreaker: (a: Item, b: Item) => boolean;
 
   /** `precedes` breaks ties between items with the same deadline. */
   constructor(precedes: (a: Item, b: Item) => boolean) {
-    this.#precedes = precedes;
+    this.#tieBreaker = precedes;
   }
 
   get count(): number {
@@ -95,7 +95,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
 
   #isBefore(a: Item, b: Item): boolean {
     if (a.queuedDeadlineMs !== b.queuedDeadlineMs) return a.queuedDeadlineMs < b.queuedDeadlineMs;
-    return this.#precedes(a, b);
+    return this.#tieBreaker(a, b);
   }
 
   #siftUp(item: Item, index: number): void {

@@ -24,11 +24,11 @@ interface Lane<Item> {
 }
 
 export class FairQueue<Item extends Request> {
-  readonly #lanes = new Map<object, Lane<Item>>();
+  readonly #lanesByClient = new Map<object, Lane<Item>>();
   /** The lanes in round-robin order. */
-  #order: Lane<Item>[] = [];
-  /** The index in `#order` of the client to serve next. */
-  #next = 0;
+  #roundRobinLanes: Lane<Item>[] = [];
+  /** The index in `#roundRobinLanes` of the client to serve next. */
+  #nextLaneIndex = 0;
   #size = 0;
 
   get size(): number {
@@ -38,11 +38,11 @@ export class FairQueue<Item extends Request> {
   addAll(items: readonly Item[]): void {
     for (const item of items) {
       const client = item.sink.client ?? item.sink;
-      const lane = this.#lanes.get(client);
+      const lane = this.#lanesByClient.get(client);
       if (lane === undefined) {
         const added = { client, items: [item], head: 0 };
-        this.#lanes.set(client, added);
-        this.#order.push(added);
+        this.#lanesByClient.set(client, added);
+        this.#roundRobinLanes.push(added);
       } else lane.items.push(item);
     }
     this.#size += items.length;
@@ -50,26 +50,28 @@ export class FairQueue<Item extends Request> {
 
   /** The queue must not be empty. */
   peek(): Item {
-    const lane = this.#order[this.#next];
+    const lane = this.#roundRobinLanes[this.#nextLaneIndex];
     assert(lane !== undefined, "the queue is empty");
     return lane.items[lane.head]!;
   }
 
   take(): Item {
     const item = this.peek();
-    const lane = this.#order[this.#next]!;
+    const lane = this.#roundRobinLanes[this.#nextLaneIndex]!;
     this.#size -= 1;
     lane.head += 1;
-    this.#next += 1;
-    if (lane.head === lane.items.length) this.#lanes.delete(lane.client);
+    this.#nextLaneIndex += 1;
+    if (lane.head === lane.items.length) this.#lanesByClient.delete(lane.client);
     else if (lane.head >= TAKEN_KEPT_MAX) {
       lane.items = lane.items.slice(lane.head);
       lane.head = 0;
     }
-    if (this.#next === this.#order.length) {
+    if (this.#nextLaneIndex === this.#roundRobinLanes.length) {
       // Start the next round with the clients that still have requests.
-      this.#order = this.#order.filter(({ items, head }) => head < items.length);
-      this.#next = 0;
+      this.#roundRobinLanes = this.#roundRobinLanes.filter(({ items, head }) =>
+        head < items.length
+      );
+      this.#nextLaneIndex = 0;
     }
     return item;
   }

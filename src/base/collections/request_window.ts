@@ -16,13 +16,13 @@ const FIRST_CAPACITY = 64;
  * therefore depends on the number of pending requests, not on their age.
  */
 export class RequestWindow<Request extends object> {
-  /** The requests with ids from `#first` upwards, each at the index `id % length`. */
+  /** The requests with ids from `#firstRingId` upwards, each at the index `id % length`. */
   #ring: (Request | null)[] = new Array(FIRST_CAPACITY).fill(null);
-  /** The pending requests with ids below `#first`, in ascending order. */
-  readonly #overflow = new Map<number, Request>();
-  /** The lowest correlation id in the ring, or `#next` if the ring is empty. */
-  #first = 1;
-  #next = 1;
+  /** The pending requests with ids below `#firstRingId`, in ascending order. */
+  readonly #spilledRequests = new Map<number, Request>();
+  /** The lowest correlation id in the ring, or `#nextCorrelationId` if the ring is empty. */
+  #firstRingId = 1;
+  #nextCorrelationId = 1;
   #size = 0;
 
   get size(): number {
@@ -30,31 +30,31 @@ export class RequestWindow<Request extends object> {
   }
 
   get next(): number {
-    return this.#next;
+    return this.#nextCorrelationId;
   }
 
   add(request: Request): void {
-    while (this.#next - this.#first === this.#ring.length) this.#growOrSpill();
-    this.#ring[this.#next & (this.#ring.length - 1)] = request;
-    this.#next += 1;
+    while (this.#nextCorrelationId - this.#firstRingId === this.#ring.length) this.#growOrSpill();
+    this.#ring[this.#nextCorrelationId & (this.#ring.length - 1)] = request;
+    this.#nextCorrelationId += 1;
     this.#size += 1;
   }
 
   /** Skips ids so that the next request gets `correlationId`. */
   skipTo(correlationId: number): void {
-    if (correlationId === this.#next) return;
+    if (correlationId === this.#nextCorrelationId) return;
     assert(
-      correlationId > this.#next,
-      () => `skipping to id ${correlationId} leaves no gap after id ${this.#next - 1}`,
+      correlationId > this.#nextCorrelationId,
+      () => `skipping to id ${correlationId} leaves no gap after id ${this.#nextCorrelationId - 1}`,
     );
-    while (this.#first < this.#next) this.#spillOldest();
-    this.#first = correlationId;
-    this.#next = correlationId;
+    while (this.#firstRingId < this.#nextCorrelationId) this.#spillOldest();
+    this.#firstRingId = correlationId;
+    this.#nextCorrelationId = correlationId;
   }
 
   get(correlationId: number): Request | null {
-    if (correlationId < this.#first) return this.#overflow.get(correlationId) ?? null;
-    if (correlationId >= this.#next) return null;
+    if (correlationId < this.#firstRingId) return this.#spilledRequests.get(correlationId) ?? null;
+    if (correlationId >= this.#nextCorrelationId) return null;
     return this.#ring[correlationId & (this.#ring.length - 1)]!;
   }
 
@@ -62,19 +62,23 @@ export class RequestWindow<Request extends object> {
     const request = this.get(correlationId);
     if (request === null) return null;
     this.#size -= 1;
-    if (correlationId < this.#first) {
-      this.#overflow.delete(correlationId);
+    if (correlationId < this.#firstRingId) {
+      this.#spilledRequests.delete(correlationId);
     } else {
       this.#ring[correlationId & (this.#ring.length - 1)] = null;
-      if (correlationId === this.#first) this.#advance();
+      if (correlationId === this.#firstRingId) this.#skipEmptySlots();
     }
     return request;
   }
 
   /** Returns the ids in ascending order. */
   correlationIds(): number[] {
-    const correlationIds = [...this.#overflow.keys()];
-    for (let correlationId = this.#first; correlationId < this.#next; correlationId += 1) {
+    const correlationIds = [...this.#spilledRequests.keys()];
+    for (
+      let correlationId = this.#firstRingId;
+      correlationId < this.#nextCorrelationId;
+      correlationId += 1
+    ) {
       if (this.#ring[correlationId & (this.#ring.length - 1)] !== null) {
         correlationIds.push(correlationId);
       }
@@ -86,24 +90,30 @@ export class RequestWindow<Request extends object> {
     return correlationIds;
   }
 
-  #advance(): void {
+  #skipEmptySlots(): void {
     const mask = this.#ring.length - 1;
-    while (this.#first < this.#next && this.#ring[this.#first & mask] === null) this.#first += 1;
+    while (
+      this.#firstRingId < this.#nextCorrelationId && this.#ring[this.#firstRingId & mask] === null
+    ) this.#firstRingId += 1;
   }
 
   #spillOldest(): void {
-    const at = this.#first & (this.#ring.length - 1);
-    this.#overflow.set(this.#first, this.#ring[at]!);
+    const at = this.#firstRingId & (this.#ring.length - 1);
+    this.#spilledRequests.set(this.#firstRingId, this.#ring[at]!);
     this.#ring[at] = null;
-    this.#advance();
+    this.#skipEmptySlots();
   }
 
   #growOrSpill(): void {
     const ring = this.#ring;
     const mask = ring.length - 1;
-    if (2 * (this.#size - this.#overflow.size) < ring.length) return this.#spillOldest();
+    if (2 * (this.#size - this.#spilledRequests.size) < ring.length) return this.#spillOldest();
     const grown: (Request | null)[] = new Array(2 * ring.length).fill(null);
-    for (let correlationId = this.#first; correlationId < this.#next; correlationId += 1) {
+    for (
+      let correlationId = this.#firstRingId;
+      correlationId < this.#nextCorrelationId;
+      correlationId += 1
+    ) {
       grown[correlationId & (grown.length - 1)] = ring[correlationId & mask]!;
     }
     this.#ring = grown;

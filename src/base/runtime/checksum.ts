@@ -30,7 +30,7 @@ let table: Int32Array | null = null;
 /** The length of the range must be a multiple of 8 bytes. */
 export function crc32OfWords(bytes: Uint8Array, start: number, end: number, seed = 0): number {
   if (end - start > SHORT_BYTES_MAX) return crc32(bytes.subarray(start, end), seed);
-  const rows = table ??= makeTable();
+  const rows = table ??= makeCrc32Table();
   let sum = ~seed;
   for (let at = start; at < end; at += 8) {
     sum = rows[1792 + ((sum ^ bytes[at]!) & 255)]! ^
@@ -43,7 +43,7 @@ export function crc32OfWords(bytes: Uint8Array, start: number, end: number, seed
   return ~sum >>> 0;
 }
 
-function makeTable(): Int32Array {
+function makeCrc32Table(): Int32Array {
   const rows = new Int32Array(8 * 256);
   for (let byte = 0; byte < 256; byte += 1) {
     let sum = byte;

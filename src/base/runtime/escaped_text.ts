@@ -26,7 +26,7 @@ export function toText(bytes: Uint8Array): string | null {
 }
 
 /** Returns the length of the UTF-8 sequence that starts with the lead byte `byte`. */
-function characterBytes(byte: number): number {
+function utf8SequenceLength(byte: number): number {
   return byte < 0x80 ? 1 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : 4;
 }
 
@@ -35,7 +35,7 @@ export function escapeBytes(bytes: Uint8Array): string {
   if (text !== null) return text;
   const characters: string[] = [];
   for (let at = 0; at < bytes.length;) {
-    const length = characterBytes(bytes[at]!);
+    const length = utf8SequenceLength(bytes[at]!);
     const character = length === 1
       ? String.fromCharCode(bytes[at]!)
       : toText(bytes.subarray(at, at + length));

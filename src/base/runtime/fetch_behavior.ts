@@ -40,14 +40,14 @@ export function proxyFor(
     (runtime.name === "node" ? undefined : variableOf("all_proxy"));
   if (variable === undefined) return null;
   const exceptions = environment[variableOf("no_proxy") ?? ""]?.toLowerCase().split(/[\s,]+/);
-  if (exceptions?.some((exception) => matches(url, exception))) return null;
+  if (exceptions?.some((exception) => matchesNoProxyEntry(url, exception))) return null;
   // The value may lack a scheme, and its password may contain any character.
   const host = environment[variable]!.replace(/^.*@|^\w+:\/\//s, "").split("/")[0]!;
   return { variable, host };
 }
 
 /** True if an entry of NO_PROXY covers the URL. */
-function matches({ host, hostname }: URL, entry: string): boolean {
+function matchesNoProxyEntry({ host, hostname }: URL, entry: string): boolean {
   const [, network, bits] = /^([\d.]+)\/(\d+)$/.exec(entry) ?? [];
   if (network !== undefined) {
     const prefixOf = (address: string): number => {

@@ -10,26 +10,28 @@
 // In a bundle, a named import would conflict with the usual banner that imports `createRequire`.
 import nodeModule from "node:module";
 
-function lazy<Module extends object>(name: string): Module {
+function lazyModuleProxy<Module extends object>(name: string): Module {
   let loaded: Module | undefined;
   return new Proxy({} as Module, {
-    get: (_, key) => (loaded ??= load(name) as Module)[key as keyof Module],
+    get: (_, key) => (loaded ??= loadBuiltinModule(name) as Module)[key as keyof Module],
   });
 }
 
-function load(name: string): unknown {
+function loadBuiltinModule(name: string): unknown {
   // The library loads this file, and importing node:process would initialize lazy globals on Node.
   const { process } = globalThis;
   // `getBuiltinModule` does not exist before Node 20.16.
   return process.getBuiltinModule?.(name) ?? nodeModule.createRequire(process.execPath)(name);
 }
 
-export const childProcess = lazy<typeof import("node:child_process")>("node:child_process");
-export const dns = lazy<typeof import("node:dns")>("node:dns");
-export const fs = lazy<typeof import("node:fs")>("node:fs");
-export const net = lazy<typeof import("node:net")>("node:net");
-export const nodeCrypto = lazy<typeof import("node:crypto")>("node:crypto");
-export const os = lazy<typeof import("node:os")>("node:os");
-export const paths = lazy<typeof import("node:path")>("node:path");
-export const util = lazy<typeof import("node:util")>("node:util");
-export const zlib = lazy<typeof import("node:zlib")>("node:zlib");
+export const childProcess = lazyModuleProxy<typeof import("node:child_process")>(
+  "node:child_process",
+);
+export const dns = lazyModuleProxy<typeof import("node:dns")>("node:dns");
+export const fs = lazyModuleProxy<typeof import("node:fs")>("node:fs");
+export const net = lazyModuleProxy<typeof import("node:net")>("node:net");
+export const nodeCrypto = lazyModuleProxy<typeof import("node:crypto")>("node:crypto");
+export const os = lazyModuleProxy<typeof import("node:os")>("node:os");
+export const paths = lazyModuleProxy<typeof import("node:path")>("node:path");
+export const util = lazyModuleProxy<typeof import("node:util")>("node:util");
+export const zlib = lazyModuleProxy<typeof import("node:zlib")>("node:zlib");

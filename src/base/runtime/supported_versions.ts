@@ -47,7 +47,7 @@ interface VersionGlobals {
   readonly process?: { readonly versions?: { readonly node?: string } };
 }
 
-function isBefore(version: readonly number[], limit: Version): boolean {
+function isOlderVersion(version: readonly number[], limit: Version): boolean {
   const differing = limit.findIndex((part, index) => version[index] !== part);
   return differing >= 0 && version[differing]! < limit[differing]!;
 }
@@ -60,7 +60,9 @@ export function supportedRange(name: RuntimeName): string {
 }
 
 /** Returns null for a version in an unknown format, which is then accepted. */
-function runtimeOf(globals: object): { name: RuntimeName; text: string; version: number[] } | null {
+function detectRuntimeVersion(
+  globals: object,
+): { name: RuntimeName; text: string; version: number[] } | null {
   const { Deno: deno, Bun: bun, process } = globals as VersionGlobals;
   // Check Deno and Bun first, because they also report a Node version.
   const [name, text = ""]: [RuntimeName, string | undefined] = deno !== undefined
@@ -79,27 +81,27 @@ function upgradeError(message: string, name: RuntimeName, to: Version): InvalidR
 
 /** Throws an `InvalidRequestError` if the runtime is too old. */
 export function checkRuntimeVersion(globals: object = globalThis): void {
-  const runtime = runtimeOf(globals);
+  const runtime = detectRuntimeVersion(globals);
   if (runtime === null) return;
   const { name, text, version } = runtime;
   const ranges = SUPPORTED[name];
   const contains = ({ from, before }: VersionRange): boolean =>
-    !isBefore(version, from) && (before === undefined || isBefore(version, before));
+    !isOlderVersion(version, from) && (before === undefined || isOlderVersion(version, before));
   if (ranges.some(contains)) return;
   throw upgradeError(
     `${name} ${text} is not supported: the required version is ${supportedRange(name)}`,
     name,
-    ranges.find(({ from }) => isBefore(version, from))!.from,
+    ranges.find(({ from }) => isOlderVersion(version, from))!.from,
   );
 }
 
 /** Throws an `InvalidRequestError` if the runtime is too old for a client or a node with TLS. */
 export function checkTlsSupport(holder: "client" | "node", globals: object = globalThis): void {
-  const runtime = runtimeOf(globals);
+  const runtime = detectRuntimeVersion(globals);
   if (runtime === null) return;
   const { name, text, version } = runtime;
   const from = TLS_FROM[name]?.[holder];
-  if (from === undefined || !isBefore(version, from)) return;
+  if (from === undefined || !isOlderVersion(version, from)) return;
   throw upgradeError(
     `A ${holder} with TLS needs ${name} ${from.join(".")} or later, but this is ${name} ${text}`,
     name,

@@ -19,7 +19,7 @@ class SystemTimer {
   constructor(callback: () => void, deadlineMs: number) {
     this.#callback = callback;
     this.#deadlineMs = deadlineMs;
-    this.#arm();
+    this.#scheduleTimeout();
   }
 
   clear(): void {
@@ -37,16 +37,16 @@ class SystemTimer {
     this.#timeout?.unref();
   }
 
-  #arm(): void {
+  #scheduleTimeout(): void {
     // Add 1 ms, because the runtimes round the start time down to a whole millisecond.
     const delayMs = Math.max(0, Math.ceil(this.#deadlineMs - performance.now())) + 1;
-    this.#timeout = setTimeout(() => this.#fire(), Math.min(delayMs, TIMEOUT_MS_MAX));
+    this.#timeout = setTimeout(() => this.#fireIfDue(), Math.min(delayMs, TIMEOUT_MS_MAX));
     if (!this.#isReferenced) this.#timeout.unref();
   }
 
-  #fire(): void {
+  #fireIfDue(): void {
     this.#timeout = null;
-    if (performance.now() < this.#deadlineMs) this.#arm();
+    if (performance.now() < this.#deadlineMs) this.#scheduleTimeout();
     else this.#callback();
   }
 }
@@ -89,15 +89,15 @@ const CALL_BYTES_MAX = 65_536;
 const POOL_BYTES = 1024;
 
 export class SystemRandom implements Random {
-  readonly #pool = new Uint8Array(POOL_BYTES);
-  readonly #integer = new Uint32Array(1);
-  readonly #integerBytes = new Uint8Array(this.#integer.buffer);
+  readonly #randomBytePool = new Uint8Array(POOL_BYTES);
+  readonly #scratchUint32 = new Uint32Array(1);
+  readonly #scratchUint32Bytes = new Uint8Array(this.#scratchUint32.buffer);
   /** The pool starts as used up, so that the first call fills it. */
-  #used = POOL_BYTES;
+  #usedPoolBytes = POOL_BYTES;
 
   uint32(): number {
-    this.#fillFromPool(this.#integerBytes);
-    return this.#integer[0]!;
+    this.#fillFromPool(this.#scratchUint32Bytes);
+    return this.#scratchUint32[0]!;
   }
 
   fill(target: Uint8Array): Uint8Array {
@@ -111,12 +111,14 @@ export class SystemRandom implements Random {
   }
 
   #fillFromPool(target: Uint8Array): Uint8Array {
-    if (this.#used + target.length > POOL_BYTES) {
-      crypto.getRandomValues(this.#pool);
-      this.#used = 0;
+    if (this.#usedPoolBytes + target.length > POOL_BYTES) {
+      crypto.getRandomValues(this.#randomBytePool);
+      this.#usedPoolBytes = 0;
     }
-    for (let at = 0; at < target.length; at += 1) target[at] = this.#pool[this.#used + at]!;
-    this.#used += target.length;
+    for (let at = 0; at < target.length; at += 1) {
+      target[at] = this.#randomBytePool[this.#usedPoolBytes + at]!;
+    }
+    this.#usedPoolBytes += target.length;
     return target;
   }
 }

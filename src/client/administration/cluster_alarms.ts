@@ -31,15 +31,15 @@ export function stuckEntries(statuses: readonly Status[]): StuckEntry[] {
     stuck.filter(({ nodeId }) => nodeId === reporter || statuses.every((a) => a.nodeId !== nodeId))
   );
   // A witness applies nothing, so it cannot have applied the entry.
-  const servers = ascending(
+  const servers = sortedUnique(
     statuses.flatMap(({ members, witness }) =>
       members.map(({ id }) => id).filter((id) => id !== witness?.id)
     ),
   );
-  return ascending(reports.map(({ index }) => index)).map((index) => {
+  return sortedUnique(reports.map(({ index }) => index)).map((index) => {
     const here = reports.filter((stuck) => stuck.index === index);
-    const nodes = ascending(here.map(({ nodeId }) => nodeId));
-    const passed = ascending([
+    const nodes = sortedUnique(here.map(({ nodeId }) => nodeId));
+    const passed = sortedUnique([
       ...statuses.filter(({ appliedIndex }) => appliedIndex >= index).map(({ nodeId }) => nodeId),
       ...statuses.flatMap(({ stuck = [] }) => stuck)
         .flatMap((stuck) => stuck.index >= index ? stuck.passed : []),
@@ -58,7 +58,7 @@ export function divergenceAlarms(statuses: readonly Status[]): WireAlarm[] {
   for (const status of statuses) {
     for (const alarm of status.alarms.filter((alarm) => !isStuckAlarm(status, alarm))) {
       const known = byNode.get(alarm.nodeId);
-      if (known === undefined || isBetter(alarm, known)) byNode.set(alarm.nodeId, alarm);
+      if (known === undefined || isPreferredAlarm(alarm, known)) byNode.set(alarm.nodeId, alarm);
     }
   }
   return [...byNode.values()].sort((a, b) => a.nodeId - b.nodeId);
@@ -75,10 +75,10 @@ export function alarmMessages(statuses: readonly Status[]): string[] {
  * Prefers the lower index, then the longer message. A restarted node has lost some details, so its
  * message is shorter.
  */
-function isBetter(alarm: WireAlarm, known: WireAlarm): boolean {
+function isPreferredAlarm(alarm: WireAlarm, known: WireAlarm): boolean {
   return (known.index - alarm.index || alarm.message.length - known.message.length) > 0;
 }
 
-function ascending(numbers: readonly number[]): number[] {
+function sortedUnique(numbers: readonly number[]): number[] {
   return [...new Set(numbers)].sort((a, b) => a - b);
 }

@@ -40,9 +40,9 @@ export class EventFollower {
   readonly #options: EventFollowerOptions;
   readonly #merger = new EventMerger();
   /** The number of the last event received from each node. */
-  readonly #last = new Map<Address, number>();
+  readonly #lastEventNumbers = new Map<Address, number>();
   /** The nodes that are being polled, and those that are too old to support events. */
-  readonly #polled = new Set<Address>();
+  readonly #polledAddresses = new Set<Address>();
 
   constructor(options: EventFollowerOptions) {
     this.#options = options;
@@ -54,25 +54,25 @@ export class EventFollower {
     times: RequestOptions & { readonly waitMs: number },
   ): Promise<void> {
     const { client, clock, onEvents } = this.#options;
-    const after = this.#last.get(endpoint) ?? 0;
+    const after = this.#lastEventNumbers.get(endpoint) ?? 0;
     const answer = await client.events({ endpoint, after, ...times });
     this.#merger.add(answer, clock.wallMs());
-    this.#last.set(endpoint, answer.events.at(-1)?.number ?? after);
+    this.#lastEventNumbers.set(endpoint, answer.events.at(-1)?.number ?? after);
     if (answer.events.length > 0) onEvents?.();
   }
 
   /** Polls a node until a request fails or `signal` aborts, unless it is already being polled. */
   async follow(endpoint: Address, signal: AbortSignal): Promise<void> {
-    if (this.#polled.has(endpoint)) return;
-    this.#polled.add(endpoint);
+    if (this.#polledAddresses.has(endpoint)) return;
+    this.#polledAddresses.add(endpoint);
     try {
       while (!signal.aborted) {
         await this.poll(endpoint, { waitMs: WAIT_MS, timeoutMs: WAIT_MS + RESPONSE_MS, signal });
       }
-      this.#polled.delete(endpoint);
+      this.#polledAddresses.delete(endpoint);
     } catch (error) {
       // Never retry a node that is too old to support events.
-      if (!(error instanceof InvalidRequestError)) this.#polled.delete(endpoint);
+      if (!(error instanceof InvalidRequestError)) this.#polledAddresses.delete(endpoint);
     }
   }
 

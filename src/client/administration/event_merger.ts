@@ -83,16 +83,16 @@ const CLOCK_DIFFERENCE_MS_MAX = 500;
 type Report = Omit<ClusterEvent, "timeMs">;
 
 export class EventMerger {
-  #waiting: NodeEvent[] = [];
-  #term: Term = 0;
+  #bufferedEvents: NodeEvent[] = [];
+  #lastReportedTerm: Term = 0;
   #machineVersion: MachineVersion = 0;
   #members: KnownMembers | null = null;
   /** Every member reports each recovery. These are the reports that were taken for them. */
-  readonly #recoveries = new Map<string, NodeEvent>();
+  readonly #recoveryReports = new Map<string, NodeEvent>();
   /** This set and the next two suppress duplicate reports. */
-  readonly #leaderless = new Set<NodeId>();
-  readonly #disconnected = new Set<NodeId>();
-  readonly #alarms = new Set<string>();
+  readonly #leaderlessNodes = new Set<NodeId>();
+  readonly #disconnectedNodes = new Set<NodeId>();
+  readonly #reportedAlarms = new Set<string>();
   /** The reason of the last `voters_wait` event, which each new leader repeats. */
   #votersWaitReason: string | undefined = undefined;
 
@@ -104,15 +104,15 @@ export class EventMerger {
       const isInSync = Math.abs(nowMs - ageMs - number) <= CLOCK_DIFFERENCE_MS_MAX;
       const timeMs = isInSync ? number : nowMs - ageMs;
       const event = { nodeId, number, name, message, timeMs, details: JSON.parse(details) };
-      if (!isRecovery(event) || this.#isFirstReport(event)) this.#waiting.push(event);
+      if (!isRecovery(event) || this.#addOrMergeRecovery(event)) this.#bufferedEvents.push(event);
     }
   }
 
   /** Merges a repeated report into the first one. The report with the highest index prevails. */
-  #isFirstReport(event: NodeEvent): boolean {
+  #addOrMergeRecovery(event: NodeEvent): boolean {
     const key = recoveryKey({ event: event.name, clusterId: event.details["clusterId"] });
-    const first = this.#recoveries.get(key);
-    if (first === undefined) this.#recoveries.set(key, event);
+    const first = this.#recoveryReports.get(key);
+    if (first === undefined) this.#recoveryReports.set(key, event);
     else {
       const isHigher = (event.details.index ?? -1) > (first.details.index ?? -1);
       const [best, other] = isHigher ? [event, first] : [first, event];
@@ -123,22 +123,22 @@ export class EventMerger {
 
   /** Removes and returns the buffered events up to `untilMs`, oldest first. */
   take(untilMs = Infinity): ClusterEvent[] {
-    const due = this.#waiting.filter(({ timeMs }) => timeMs <= untilMs);
-    this.#waiting = this.#waiting.filter(({ timeMs }) => timeMs > untilMs);
+    const due = this.#bufferedEvents.filter(({ timeMs }) => timeMs <= untilMs);
+    this.#bufferedEvents = this.#bufferedEvents.filter(({ timeMs }) => timeMs > untilMs);
     due.sort((a, b) => a.timeMs - b.timeMs || a.number - b.number);
     return due.flatMap((event) =>
-      this.#report(event).map((reports) => ({ timeMs: event.timeMs, ...reports }))
+      this.#eventToReports(event).map((reports) => ({ timeMs: event.timeMs, ...reports }))
     );
   }
 
-  #report(event: NodeEvent): Report[] {
+  #eventToReports(event: NodeEvent): Report[] {
     const { name, nodeId, details } = event;
     switch (name) {
       case "leader":
         return this.#reportLeader(nodeId, details);
       case "no_leader":
-        this.#leaderless.add(nodeId);
-        if (this.#leaderless.size > 1) return [];
+        this.#leaderlessNodes.add(nodeId);
+        if (this.#leaderlessNodes.size > 1) return [];
         return [nodeReport(event, "has no leader")];
       case "members":
         // A node omits the member list from the event if the list is very long.
@@ -147,13 +147,13 @@ export class EventMerger {
       case "disconnected": {
         const peer = details.peer!;
         const isMember = this.#members?.members.some(({ id }) => id === peer) ?? true;
-        if (this.#disconnected.has(peer) || !isMember) return [];
-        this.#disconnected.add(peer);
+        if (this.#disconnectedNodes.has(peer) || !isMember) return [];
+        this.#disconnectedNodes.add(peer);
         return [nodeReport(event, `lost the connection to node ${peer}`)];
       }
       case "connected": {
         const peer = details.peer!;
-        return this.#disconnected.delete(peer)
+        return this.#disconnectedNodes.delete(peer)
           ? [nodeReport(event, `reconnected to node ${peer}`)]
           : [];
       }
@@ -187,13 +187,14 @@ export class EventMerger {
         return [{ event: name, message, fields: details }];
       }
       default:
-        return [nodeReport(event, describe(event))];
+        return [nodeReport(event, describeEvent(event))];
     }
   }
 
   #reportAlarm(fields: Details): Report[] {
     const { node, index, reason, stuck = false } = fields;
-    const isNew = (key: string): boolean => !this.#alarms.has(key) && !!this.#alarms.add(key);
+    const isNew = (key: string): boolean =>
+      !this.#reportedAlarms.has(key) && !!this.#reportedAlarms.add(key);
     if (!isNew(`${node} ${index}`)) return [];
     const what = !stuck
       ? reason
@@ -205,10 +206,10 @@ export class EventMerger {
 
   /** A term has at most one leader (§5.2), so the first report of each term is enough. */
   #reportLeader(nodeId: NodeId, { term = 0, leader = nodeId }: Details): Report[] {
-    this.#leaderless.delete(nodeId);
-    if (term <= this.#term) return [];
-    this.#term = term;
-    this.#leaderless.clear();
+    this.#leaderlessNodes.delete(nodeId);
+    if (term <= this.#lastReportedTerm) return [];
+    this.#lastReportedTerm = term;
+    this.#leaderlessNodes.clear();
     const message = `node ${leader} became leader, term ${term}`;
     return [{ event: "leader", message, fields: { leader, term } }];
   }
@@ -217,8 +218,8 @@ export class EventMerger {
     const before = this.#members;
     if (before !== null && now.index <= before.index) return [];
     this.#members = now;
-    if (votersOf(before) !== votersOf(now)) this.#votersWaitReason = undefined;
-    if (before !== null) return changesBetween(before, now);
+    if (joinVoterIds(before) !== joinVoterIds(now)) this.#votersWaitReason = undefined;
+    if (before !== null) return reportMembershipChanges(before, now);
     const ids = now.members.map(({ id }) => id).join(", ");
     const message = `the members are ${now.members.length === 1 ? "node" : "nodes"} ${ids}`;
     return [{ event: "members", message, fields: now }];
@@ -229,7 +230,7 @@ function uncapitalized(sentence: string): string {
   return sentence.replace(/^./, (first) => first.toLowerCase());
 }
 
-function votersOf(known: KnownMembers | null): string {
+function joinVoterIds(known: KnownMembers | null): string {
   return known?.members.filter(({ voter }) => voter).map(({ id }) => id).join() ?? "";
 }
 
@@ -237,7 +238,7 @@ function nodeReport({ name: event, nodeId: node, details }: NodeEvent, what: str
   return { event, message: `node ${node} ${what}`, fields: { node, ...details } };
 }
 
-function describe({ name, message, details }: NodeEvent): string {
+function describeEvent({ name, message, details }: NodeEvent): string {
   const { version, index, bytes = 0, reason, aside } = details;
   switch (name) {
     case "started":
@@ -264,7 +265,7 @@ function describe({ name, message, details }: NodeEvent): string {
   }
 }
 
-function changesBetween(before: KnownMembers, now: KnownMembers): Report[] {
+function reportMembershipChanges(before: KnownMembers, now: KnownMembers): Report[] {
   const { index } = now;
   const reports: Report[] = [];
   const report = (event: string, { id, address, voter }: KnownMember, what: string): void => {

@@ -26,15 +26,15 @@ export function forkAlarmText(
   return [
     `Cluster "${clusterName}" has forked. Two independent clusters now have this name. Retire ` +
     "(permanently shut down) one side; the writes that only that side has will be lost.",
-    `    This side, ${describeSide(own)}. To retire it:`,
+    `    This side, ${describeForkSide(own)}. To retire it:`,
     `      ${retireCommand(own)}`,
-    `    The other side, ${describeSide(other)}. To retire it:`,
+    `    The other side, ${describeForkSide(other)}. To retire it:`,
     `      ${retireCommand(other)}`,
     "    If these are separate installations, retire neither: correct the address that links them.",
   ].join("\n");
 }
 
-function describeSide({ clusterId, seen, last }: ForkSide): string {
+function describeForkSide({ clusterId, seen, last }: ForkSide): string {
   if (seen === "node") return `${clusterId}: ${describeLast("write", last)}`;
   return `${clusterId}, seen only at the backup destination: ${describeLast("backup", last)}`;
 }

@@ -178,7 +178,7 @@ export async function changeMembership(
 ): Promise<MembershipOutcome> {
   const { changes } = change;
   const [needed] = changes.flatMap(formatRequirementsOf).sort((a, b) => b.format - a.format);
-  if (needed !== undefined) call = await checkFormat(call, needed);
+  if (needed !== undefined) call = await requireClusterFormat(call, needed);
   const request = { type: "changeMembership", correlationId: 0, ...change } as const;
   const subject = "the membership change";
   return await sendThenPoll(call, { request, subject }, {
@@ -213,7 +213,10 @@ function formatRequirementsOf({ action, id }: MemberChange): FormatRequirement[]
  * An older leader would close the connection without an error message, so the client checks the
  * format first. Returns `call` with the remaining timeout.
  */
-async function checkFormat(call: CallContext, needed: FormatRequirement): Promise<CallContext> {
+async function requireClusterFormat(
+  call: CallContext,
+  needed: FormatRequirement,
+): Promise<CallContext> {
   const { clock } = call.host;
   const endMs = clock.nowMs() + call.timeoutMs;
   const { id, status: { format, formatWaits } } = await findLeader(call);

@@ -32,7 +32,8 @@ export async function openSnapshot(
   const endMs = clock.nowMs() + timeoutMs;
   const leftMs = (): number => Math.max(1, endMs - clock.nowMs());
   for (;;) {
-    const address = endpoint ?? await chooseSource({ ...call, timeoutMs: leftMs() }, consistency);
+    const address = endpoint ??
+      await chooseSourceNode({ ...call, timeoutMs: leftMs() }, consistency);
     checkOpen(host);
     // The client may have learned the cluster id since the last attempt.
     const { runtime, clusterName, isNameRequired, clusterId } = context;
@@ -53,7 +54,7 @@ export async function openSnapshot(
  * Returns the leader. For a stale snapshot, it prefers a healthy follower, which has less load, and
  * then the server that has applied the most entries.
  */
-async function chooseSource(call: CallContext, consistency: Consistency): Promise<Address> {
+async function chooseSourceNode(call: CallContext, consistency: Consistency): Promise<Address> {
   if (consistency !== "stale") return (await findLeader(call)).reachedAt;
   checkOpen(call.host);
   const nodes = await probeMembers(call, call.timeoutMs);

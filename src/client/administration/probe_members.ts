@@ -70,14 +70,14 @@ class StatusRound implements Abortable {
   readonly #deadlineMs: number;
   readonly #waitMs: number;
   readonly #signal: AbortSignal | null;
-  readonly #outcome: Settle<MemberStatus[]>;
+  readonly #promiseResolvers: Settle<MemberStatus[]>;
   readonly #results = new Map<Endpoint, MemberStatus | null>();
   readonly #timer: EarliestTimer;
   /** The leader with the highest term that has responded, and its latest status. */
   #leader: { readonly endpoint: Endpoint; readonly status: StatusResponse } | null = null;
   #leaderPolledMs = 0;
-  #receivedMs: number | null = null;
-  #openCount = 0;
+  #lastResponseAtMs: number | null = null;
+  #pendingProbeCount = 0;
   #isSending = false;
   #isAborted = false;
 
@@ -88,13 +88,15 @@ class StatusRound implements Abortable {
     this.#deadlineMs = this.#startedMs + timeoutMs;
     this.#waitMs = waitMs;
     this.#signal = signal ?? null;
-    this.#outcome = settle;
+    this.#promiseResolvers = settle;
     this.#timer = new EarliestTimer(host.clock, () => this.#checkTimeouts());
   }
 
   start(): void {
     const signal = this.#signal;
-    if (signal?.aborted === true) return this.#outcome.reject(new AbortedError(signal, "no"));
+    if (signal?.aborted === true) {
+      return this.#promiseResolvers.reject(new AbortedError(signal, "no"));
+    }
     if (signal !== null) this.#host.abortWatch.add(signal, this);
     this.#host.processHold.enter();
     this.probeNew();
@@ -102,8 +104,8 @@ class StatusRound implements Abortable {
 
   aborted(signal: AbortSignal): void {
     this.#isAborted = true;
-    this.#end();
-    this.#outcome.reject(new AbortedError(signal, "no"));
+    this.#releaseResources();
+    this.#promiseResolvers.reject(new AbortedError(signal, "no"));
   }
 
   /** Requests the status of each new endpoint. Resolves if no response is outstanding. */
@@ -113,12 +115,12 @@ class StatusRound implements Abortable {
       if (!this.#results.has(endpoint)) this.#probe(endpoint);
     }
     this.#isSending = false;
-    if (this.#openCount > 0) return this.#checkTimeouts();
-    this.#end();
-    this.#outcome.resolve(this.#byNode());
+    if (this.#pendingProbeCount > 0) return this.#checkTimeouts();
+    this.#releaseResources();
+    this.#promiseResolvers.resolve(this.#resultsPerNode());
   }
 
-  #end(): void {
+  #releaseResources(): void {
     this.#timer.clear();
     this.#host.processHold.leave();
     if (this.#signal !== null) this.#host.abortWatch.remove(this.#signal, this);
@@ -126,7 +128,7 @@ class StatusRound implements Abortable {
 
   #probe(endpoint: Endpoint): void {
     this.#results.set(endpoint, null);
-    this.#openCount++;
+    this.#pendingProbeCount++;
     this.#requestStatus(endpoint);
   }
 
@@ -151,7 +153,7 @@ class StatusRound implements Abortable {
   #onResponse(endpoint: Endpoint, answer: ClientResponse, sentMs: number): void {
     const nowMs = this.#host.clock.nowMs();
     const roundTripMs = nowMs - sentMs;
-    this.#receivedMs = nowMs;
+    this.#lastResponseAtMs = nowMs;
     if (answer.type === "statusAnswer") {
       this.#host.finder.learnStatus(endpoint, answer);
       this.#noteLeader(endpoint, answer);
@@ -159,14 +161,18 @@ class StatusRound implements Abortable {
       const clockAheadMs = wallTimeMs === undefined
         ? null
         : Math.round(wallTimeMs + roundTripMs / 2 - this.#host.clock.wallMs());
-      this.#settle(endpoint, { status: nodeStatusOf(answer), roundTripMs, clockAheadMs });
+      this.#recordProbeResult(endpoint, {
+        status: nodeStatusOf(answer),
+        roundTripMs,
+        clockAheadMs,
+      });
     } else {
       const message = answer.type === "errorAnswer"
         ? answer.message
         : `Unexpected response of type "${answer.type}"`;
       const error = new InternalError(message, "no");
       const failure: ProbeFailure = { code: "other", detail: message };
-      this.#settle(endpoint, { error, failure, roundTripMs });
+      this.#recordProbeResult(endpoint, { error, failure, roundTripMs });
     }
   }
 
@@ -175,10 +181,13 @@ class StatusRound implements Abortable {
     const failure = probeFailureOf(sendFailure);
     const message = `Cannot get the status of ${endpoint.address}: ${reason}`;
     const error = kind === "denied" ? new DeniedError(message) : new UnreachableError(message);
-    this.#settle(endpoint, { error, failure });
+    this.#recordProbeResult(endpoint, { error, failure });
   }
 
-  #settle(endpoint: Endpoint, result: Partial<Pick<MemberStatus, keyof typeof EMPTY>>): void {
+  #recordProbeResult(
+    endpoint: Endpoint,
+    result: Partial<Pick<MemberStatus, keyof typeof EMPTY>>,
+  ): void {
     // Ignore a late result from an endpoint that has already timed out.
     if (this.#isAborted || this.#results.get(endpoint) !== null) return;
     const { address, nodeId, voter } = endpoint;
@@ -190,7 +199,7 @@ class StatusRound implements Abortable {
       ...EMPTY,
       ...result,
     });
-    this.#openCount--;
+    this.#pendingProbeCount--;
     if (!this.#isSending) this.probeNew();
   }
 
@@ -202,15 +211,15 @@ class StatusRound implements Abortable {
 
   /** Fails the requests that have timed out. Does nothing until one node has responded. */
   #checkTimeouts(): void {
-    if (this.#receivedMs === null || this.#isSending || this.#openCount === 0) return;
+    if (this.#lastResponseAtMs === null || this.#isSending || this.#pendingProbeCount === 0) return;
     const nowMs = this.#host.clock.nowMs();
-    const slowestMs = this.#receivedMs - this.#startedMs;
+    const slowestMs = this.#lastResponseAtMs - this.#startedMs;
     const pending = [...this.#results].flatMap(([endpoint, result]) =>
       result === null ? endpoint : []
     );
     let earliestMs = Infinity;
     const late = pending.filter((endpoint) => {
-      const waitMs = this.#isUnreachable(endpoint)
+      const waitMs = this.#isUnreachableFromLeader(endpoint)
         ? slowestMs + UNREACHABLE_WAIT_MS
         : Math.max(this.#waitMs, 2 * slowestMs);
       const dueMs = this.#startedMs + waitMs;
@@ -226,7 +235,7 @@ class StatusRound implements Abortable {
     for (const endpoint of late) this.#onFailure(endpoint, failure);
   }
 
-  #isUnreachable({ address, nodeId }: Endpoint): boolean {
+  #isUnreachableFromLeader({ address, nodeId }: Endpoint): boolean {
     const matches =
       this.#leader?.status.members.filter((member) =>
         member.address === address || member.id === nodeId
@@ -242,7 +251,7 @@ class StatusRound implements Abortable {
     this.#leaderPolledMs = nowMs;
     this.#send(endpoint, {
       responded: (answer) => {
-        if (answer.type !== "statusAnswer" || this.#openCount === 0) return;
+        if (answer.type !== "statusAnswer" || this.#pendingProbeCount === 0) return;
         this.#noteLeader(endpoint, answer);
         this.#checkTimeouts();
       },
@@ -251,7 +260,7 @@ class StatusRound implements Abortable {
   }
 
   /** If two addresses lead to the same node, prefers a successful result. */
-  #byNode(): MemberStatus[] {
+  #resultsPerNode(): MemberStatus[] {
     const byNode = new Map<string, MemberStatus>();
     for (const [endpoint, result] of this.#results) {
       if (result === null) continue;

@@ -49,7 +49,7 @@ export async function findSide(
   const visit = async (address: Address): Promise<void> => {
     if (address === "" || visited.has(address)) return;
     visited.add(address);
-    const status = await withLink(runtime, target, address, statusOf);
+    const status = await withLink(runtime, target, address, fetchStatus);
     if (status instanceof RaftError) {
       failures.set(address, status);
       return;
@@ -76,23 +76,23 @@ export function retireSide(
   return Promise.all(target.members.map(async ({ id, address, status }) => {
     const result = status instanceof RaftError
       ? status
-      : await withLink(runtime, target, address, retire);
+      : await withLink(runtime, target, address, sendRetireRequest);
     return result instanceof RaftError
       ? { id, address, error: result, backupFailure: "" }
       : { id, address, error: null, backupFailure: result };
   }));
 }
 
-async function statusOf(link: Link, { timeoutMs }: RetireTarget): Promise<StatusResponse> {
+async function fetchStatus(link: Link, { timeoutMs }: RetireTarget): Promise<StatusResponse> {
   const answer = await link.request({ type: "status", correlationId: 0 }, { timeoutMs });
-  if (answer.type !== "statusAnswer") throw unexpected(answer);
+  if (answer.type !== "statusAnswer") throw unexpectedResponseError(answer);
   return answer;
 }
 
 /** Returns the `backupFailure` of the response. */
-async function retire(link: Link, target: RetireTarget): Promise<string> {
+async function sendRetireRequest(link: Link, target: RetireTarget): Promise<string> {
   // Learn the protocol version first, because an older node would close the connection.
-  await statusOf(link, target);
+  await fetchStatus(link, target);
   if (link.protocol < RETIRE_PROTOCOL) {
     throw new RefusedError(
       "This node runs a version that does not support retirement: stop its process",
@@ -101,7 +101,7 @@ async function retire(link: Link, target: RetireTarget): Promise<string> {
   }
   const request = { type: "retire", correlationId: 0, clusterId: target.clusterId } as const;
   const answer = await link.request(request, { timeoutMs: target.timeoutMs + RETIRE_BACKUPS_MS });
-  if (answer.type !== "retireAnswer") throw unexpected(answer);
+  if (answer.type !== "retireAnswer") throw unexpectedResponseError(answer);
   return answer.backupFailure;
 }
 
@@ -127,6 +127,6 @@ async function withLink<Result>(
   }
 }
 
-function unexpected({ type }: { readonly type: string }): ProtocolError {
+function unexpectedResponseError({ type }: { readonly type: string }): ProtocolError {
   return new ProtocolError(`Unexpected response of type "${type}"`);
 }

@@ -92,7 +92,7 @@ export class SnapshotDownload {
     try {
       const { consistency, connectTimeoutMs = CONNECT_TIMEOUT_MS } = options;
       const opened = consistency === "stale"
-        ? await openStale(link, { clock: runtime.clock, connectTimeoutMs })
+        ? await openStaleSnapshot(link, { clock: runtime.clock, connectTimeoutMs })
         : await requestSnapshot(link, { consistency, connectTimeoutMs });
       return new SnapshotDownload(link, { ...opened, address: options.address });
     } catch (error) {
@@ -149,7 +149,7 @@ export class SnapshotDownload {
   async #readChunk(offset: number): Promise<ReadSnapshotResponse> {
     const message = { type: "readSnapshot" as const, correlationId: 0, offset };
     const answer = await this.#link.request(message, { timeoutMs: CHUNK_TIMEOUT_MS });
-    if (answer.type !== "snapshotData") throw unexpected(answer);
+    if (answer.type !== "snapshotData") throw unexpectedResponseError(answer);
     return answer;
   }
 }
@@ -160,7 +160,7 @@ async function requestSnapshot(
 ): Promise<Opened> {
   const message = { type: "openSnapshot" as const, correlationId: 0, consistency };
   const answer = await link.request(message, { timeoutMs: Infinity, connectTimeoutMs });
-  if (answer.type !== "snapshotOpened") throw unexpected(answer);
+  if (answer.type !== "snapshotOpened") throw unexpectedResponseError(answer);
   const { type: _type, correlationId: _id, ...opened } = answer;
   return opened;
 }
@@ -169,14 +169,14 @@ async function requestSnapshot(
  * Opens a stale snapshot, and compares it with the node's log. Nodes before release 0.4.0 send any
  * state that they have applied, so the client repeats the checks of node/complete_state.ts.
  */
-async function openStale(
+async function openStaleSnapshot(
   link: Link,
   { clock, connectTimeoutMs }: { clock: Clock; connectTimeoutMs: number },
 ): Promise<Opened> {
   const status = async (): Promise<StatusResponse> => {
     const limits = { timeoutMs: Infinity, connectTimeoutMs };
     const answer = await link.request({ type: "status", correlationId: 0 }, limits);
-    if (answer.type !== "statusAnswer") throw unexpected(answer);
+    if (answer.type !== "statusAnswer") throw unexpectedResponseError(answer);
     return answer;
   };
   const before = await status();
@@ -200,6 +200,6 @@ async function openStale(
   }
 }
 
-function unexpected(answer: ClientResponse): InternalError {
+function unexpectedResponseError(answer: ClientResponse): InternalError {
   return new InternalError(`Unexpected response of type "${answer.type}"`, "no");
 }

@@ -107,7 +107,7 @@ export function viewWitness(statuses: readonly Status[]): WitnessView | null {
     oneCopySinceMs: chosen.witness.oneCopySinceMs || null,
     ...(own?.witness?.diskFault && { diskFault: own.witness.diskFault }),
     text: state === "called" || state === "full" ? stores : idle[state],
-    risks: risksOf(chosen, member),
+    risks: describeWitnessRisks(chosen, member),
     alarms,
   };
 }
@@ -124,7 +124,10 @@ function oneCopyAlarm({ members, witness }: Status): WitnessAlarm {
   return { name: "one_copy", node, message };
 }
 
-function risksOf({ members, witness }: Status, member: Status["members"][number]): string[] {
+function describeWitnessRisks(
+  { members, witness }: Status,
+  member: Status["members"][number],
+): string[] {
   const voters = members.filter(({ voter }) => voter);
   // A non-voting witness is no risk if it is reachable or the number of voters is odd.
   if (!member.voter && (member.reachable || voters.length % 2 === 1)) return [];

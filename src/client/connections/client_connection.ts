@@ -211,27 +211,27 @@ export class ClientConnection {
   readonly #clock: Clock;
   readonly #options: ClientConnectionOptions;
   readonly #timer: EarliestTimer;
-  readonly #builder = new ByteBuilder();
+  readonly #sendBuffer = new ByteBuilder();
   /** Empty after the connection has opened or closed. */
-  readonly #attempts = new Set<Attempt>();
+  readonly #dialAttempts = new Set<Attempt>();
   readonly #connectDeadlineMs: number;
   #nextDialMs: number;
   #probeAfterMs = PROBE_AFTER_MS;
-  #overdueMs = OVERDUE_MS;
+  #overdueAfterMs = OVERDUE_MS;
   /** The send time of the first command or query since data last arrived. Null if none was sent. */
-  #firstSentMs: number | null = null;
+  #firstUnansweredSentAtMs: number | null = null;
   /**
    * True if a sent request was abandoned and no data has arrived since. The next request then does
    * not reset `#waitStartMs`, so that short timeouts still detect an unresponsive node.
    */
-  #hasAbandoned = false;
-  readonly #pending = new RequestWindow<ConnectionRequest>();
-  /** The number of watches in `#pending`. */
-  #newWatchCount = 0;
+  #hasAbandonedRequest = false;
+  readonly #pendingRequests = new RequestWindow<ConnectionRequest>();
+  /** The number of watches in `#pendingRequests`. */
+  #pendingWatchCount = 0;
   /** The watches that have had their first response, by correlation id. */
-  readonly #watches = new Map<number, ConnectionRequest>();
-  readonly #progress: { result: Uint8Array | null } = { result: null };
-  readonly #cancelled: number[] = [];
+  readonly #establishedWatches = new Map<number, ConnectionRequest>();
+  readonly #sharedWatchProgress: { result: Uint8Array | null } = { result: null };
+  readonly #watchIdsToCancel: number[] = [];
   #state: "connecting" | "open" | "closed" = "connecting";
   #stream: ByteStream | null = null;
   #firstUnsentId = 1;
@@ -242,20 +242,20 @@ export class ClientConnection {
   #mayFlushEarly = true;
   /** The time at which data last arrived, or at which a request was sent on an idle connection. */
   #waitStartMs = 0;
-  #arrivedMs = -Infinity;
+  #lastDataAtMs = -Infinity;
   /** The time at which the wait for a status probe started. Null if no probe is pending. */
-  #probedMs: number | null = null;
+  #probeWaitStartMs: number | null = null;
   /**
    * The wall clock minus the monotonic clock when the connection opened. The difference grows while
    * the host is suspended.
    */
   #clockOffsetMs = 0;
   /** The failure to report for requests that the node rejects after dismissing this client. */
-  #dismissal: SendFailure | null = null;
+  #dismissalFailure: SendFailure | null = null;
   /**
    * Queries with a lower id may be blocking the node. 0 unless the last message was a query notice.
    */
-  #runningBelowId = 0;
+  #runningQueriesBelowId = 0;
   /** Runs with the status probe while queries may be blocking the node. */
   #hostCheck: HostCheck | null = null;
   #isDetached = false;
@@ -293,11 +293,13 @@ export class ClientConnection {
 
   get isOverdue(): boolean {
     if (this.#clock.nowMs() < this.#overdueAtMs) return false;
-    return this.#pending.correlationIds().some((id) => canFailOver(this.#pending.get(id)));
+    return this.#pendingRequests.correlationIds().some((id) =>
+      canFailOver(this.#pendingRequests.get(id))
+    );
   }
 
   get #overdueAtMs(): number {
-    return Math.max(this.#waitStartMs, this.#firstSentMs ?? 0) + this.#overdueMs;
+    return Math.max(this.#waitStartMs, this.#firstUnansweredSentAtMs ?? 0) + this.#overdueAfterMs;
   }
 
   /**
@@ -307,20 +309,23 @@ export class ClientConnection {
   failOver(): void {
     if (!this.isOverdue) return;
     const reason = "no response, and another node is now the leader";
-    for (const correlationId of this.#pending.correlationIds()) {
-      if (!canFailOver(this.#pending.get(correlationId)) || this.#isRunning(correlationId)) {
+    for (const correlationId of this.#pendingRequests.correlationIds()) {
+      if (
+        !canFailOver(this.#pendingRequests.get(correlationId)) ||
+        this.#isRunningQuery(correlationId)
+      ) {
         continue;
       }
       const sent = correlationId < this.#firstUnsentId;
-      if (sent && this.#pending.get(correlationId)?.message.type === "call") continue;
-      this.#hasAbandoned ||= sent;
-      this.#take(correlationId)?.failed({ kind: "lost", sent, ...noResponse(reason) });
+      if (sent && this.#pendingRequests.get(correlationId)?.message.type === "call") continue;
+      this.#hasAbandonedRequest ||= sent;
+      this.#takeRequest(correlationId)?.failed({ kind: "lost", sent, ...noResponseReason(reason) });
     }
     if (!this.isOpen || this.pendingCount > 0) return;
     // An unresponsive node is detected only while a request is pending. Without this probe, the
     // next read would be sent to this node.
-    this.#probedMs = this.#clock.nowMs();
-    this.#probe();
+    this.#probeWaitStartMs = this.#clock.nowMs();
+    this.#sendLivenessProbe();
   }
 
   /** Closes a connection that has no pending requests, without notifying the owner. */
@@ -333,19 +338,23 @@ export class ClientConnection {
   }
 
   get pendingCount(): number {
-    return this.#pending.size + this.#watches.size;
+    return this.#pendingRequests.size + this.#establishedWatches.size;
   }
 
   /** Returns false if the connection is closed or too many requests are pending. */
   send(request: ConnectionRequest): boolean {
     if (this.#state === "closed") return false;
-    if (request.message.type === "watch") this.#newWatchCount += 1;
-    else if (this.#pending.size - this.#newWatchCount >= CONNECTION_REQUESTS_MAX) return false;
-    const wasIdle = this.pendingCount === 0 && !this.#hasAbandoned;
+    if (request.message.type === "watch") this.#pendingWatchCount += 1;
+    else if (this.#pendingRequests.size - this.#pendingWatchCount >= CONNECTION_REQUESTS_MAX) {
+      return false;
+    }
+    const wasIdle = this.pendingCount === 0 && !this.#hasAbandonedRequest;
     if (wasIdle) this.#waitStartMs = this.#clock.nowMs();
     // Arm the overdue timer only for the first request. Otherwise it could fire on every send.
-    if ((this.#firstSentMs === null || this.pendingCount === 0) && canFailOver(request)) {
-      this.#firstSentMs ??= wasIdle ? this.#waitStartMs : this.#clock.nowMs();
+    if (
+      (this.#firstUnansweredSentAtMs === null || this.pendingCount === 0) && canFailOver(request)
+    ) {
+      this.#firstUnansweredSentAtMs ??= wasIdle ? this.#waitStartMs : this.#clock.nowMs();
       this.#timer.arm(this.#overdueAtMs);
     }
     this.#enqueue(request);
@@ -362,11 +371,11 @@ export class ClientConnection {
    */
   withdraw(request: ConnectionRequest): boolean {
     const { correlationId } = request.message;
-    if (this.#get(correlationId) !== request) return false;
-    this.#take(correlationId);
+    if (this.#getRequest(correlationId) !== request) return false;
+    this.#takeRequest(correlationId);
     const isSent = correlationId < this.#firstUnsentId;
     if (isSent && request.message.type === "watch" && this.#state === "open") {
-      this.#cancelled.push(correlationId);
+      this.#watchIdsToCancel.push(correlationId);
       this.#scheduleFlush();
     }
     return isSent;
@@ -374,7 +383,11 @@ export class ClientConnection {
 
   abandonDial(): void {
     if (this.#state !== "connecting") return;
-    this.#end({ kind: "lost", sent: false, ...noResponse("no response yet") });
+    this.#closeAndFailRequests({
+      kind: "lost",
+      sent: false,
+      ...noResponseReason("no response yet"),
+    });
   }
 
   /**
@@ -383,10 +396,12 @@ export class ClientConnection {
    */
   closeIfStale(hosts: readonly string[]): void {
     if (!this.isOpen || hosts.includes(hostOf(this.#stream!.remoteAddress))) return;
-    const requests = this.#pending.correlationIds().flatMap((id) => this.#pending.get(id) ?? []);
+    const requests = this.#pendingRequests.correlationIds().flatMap((id) =>
+      this.#pendingRequests.get(id) ?? []
+    );
     if (!requests.every(isRetryable)) return;
     const reason = "its host name now resolves to another address";
-    this.#end({ kind: "lost", sent: true, reason, isDismissed: true });
+    this.#closeAndFailRequests({ kind: "lost", sent: true, reason, isDismissed: true });
   }
 
   /** Flushes the queued requests, closes the connection and fails all pending requests. */
@@ -395,47 +410,49 @@ export class ClientConnection {
     // Avoid a graceful close if possible, because a paused node would keep this process from
     // exiting.
     const isInUse = this.#state === "open" &&
-      this.#pending.correlationIds().some((correlationId) =>
-        !INFO_TYPES.has(this.#pending.get(correlationId)?.message.type ?? "status")
+      this.#pendingRequests.correlationIds().some((correlationId) =>
+        !INFO_TYPES.has(this.#pendingRequests.get(correlationId)?.message.type ?? "status")
       );
     if (isInUse) this.#flush();
     const how = isInUse ? "close" : "destroy";
-    this.#end({ kind: "lost", sent: true, reason: "closed by this client" }, how);
+    this.#closeAndFailRequests({ kind: "lost", sent: true, reason: "closed by this client" }, how);
   }
 
-  #isRunning(correlationId: number): boolean {
-    return correlationId < this.#runningBelowId &&
-      this.#pending.get(correlationId)?.message.type === "query";
+  #isRunningQuery(correlationId: number): boolean {
+    return correlationId < this.#runningQueriesBelowId &&
+      this.#pendingRequests.get(correlationId)?.message.type === "query";
   }
 
   get #hasRunningQuery(): boolean {
-    return this.#runningBelowId > 0 &&
-      this.#pending.correlationIds().some((id) => this.#isRunning(id));
+    return this.#runningQueriesBelowId > 0 &&
+      this.#pendingRequests.correlationIds().some((id) => this.#isRunningQuery(id));
   }
 
-  #get(correlationId: number): ConnectionRequest | null {
-    return this.#watches.get(correlationId) ?? this.#pending.get(correlationId);
+  #getRequest(correlationId: number): ConnectionRequest | null {
+    return this.#establishedWatches.get(correlationId) ?? this.#pendingRequests.get(correlationId);
   }
 
-  #take(correlationId: number): ConnectionRequest | null {
-    const request = this.#pending.take(correlationId);
+  #takeRequest(correlationId: number): ConnectionRequest | null {
+    const request = this.#pendingRequests.take(correlationId);
     if (request !== null) {
-      if (this.#newWatchCount > 0 && request.message.type === "watch") this.#newWatchCount -= 1;
+      if (this.#pendingWatchCount > 0 && request.message.type === "watch") {
+        this.#pendingWatchCount -= 1;
+      }
       return request;
     }
-    const watch = this.#watches.get(correlationId) ?? null;
-    this.#watches.delete(correlationId);
+    const watch = this.#establishedWatches.get(correlationId) ?? null;
+    this.#establishedWatches.delete(correlationId);
     return watch;
   }
 
   /** Established watches come last, so that the other requests are retried first. */
   #correlationIds(): number[] {
-    return [...this.#pending.correlationIds(), ...this.#watches.keys()];
+    return [...this.#pendingRequests.correlationIds(), ...this.#establishedWatches.keys()];
   }
 
   #enqueue(request: ConnectionRequest): void {
-    request.message.correlationId = this.#pending.next;
-    this.#pending.add(request);
+    request.message.correlationId = this.#pendingRequests.next;
+    this.#pendingRequests.add(request);
     this.#timer.arm(Math.min(request.deadlineMs, this.#waitStartMs + this.#probeAfterMs));
     if (this.#state === "open") this.#scheduleFlush();
   }
@@ -448,22 +465,22 @@ export class ClientConnection {
         timeoutMs: Math.max(1, this.#connectDeadlineMs - this.#clock.nowMs()),
         handshake: () => {
           const builder = new ByteBuilder();
-          writeClientMessage(builder, { type: "hello", hello: this.#hello });
-          attempt.firstUnsentId = this.#writeProbes(builder);
+          writeClientMessage(builder, { type: "hello", hello: this.#handshakeMessage });
+          attempt.firstUnsentId = this.#writeLeadingStatusRequests(builder);
           return builder.take();
         },
       }),
       firstUnsentId: 1,
     };
-    this.#attempts.add(attempt);
+    this.#dialAttempts.add(attempt);
     const { result: responded } = attempt.dial;
-    responded.then((connection) => this.#onReply(attempt, connection), (error) => {
-      if (error instanceof ProtocolError) this.#giveUp(wrongProtocol(error));
-      else this.#onLost(error);
+    responded.then((connection) => this.#onHandshakeReply(attempt, connection), (error) => {
+      if (error instanceof ProtocolError) this.#abortConnection(wrongProtocolReason(error));
+      else this.#onConnectionLost(error);
     });
   }
 
-  get #hello(): Hello {
+  get #handshakeMessage(): Hello {
     const { forwarding = "none", targetNodeId = 0, caller, isAdministrative } = this.#options;
     const hello = { ...helloOfClient(this.#options, targetNodeId), isAdministrative };
     // An older node, which cannot forward, must reject the connection.
@@ -477,10 +494,10 @@ export class ClientConnection {
    * trip. They have no side effects, so this is safe. Returns the id of the first unwritten
    * request.
    */
-  #writeProbes(builder: ByteBuilder): number {
+  #writeLeadingStatusRequests(builder: ByteBuilder): number {
     let correlationId = this.#firstUnsentId;
-    for (; correlationId < this.#pending.next; correlationId += 1) {
-      const request = this.#pending.get(correlationId);
+    for (; correlationId < this.#pendingRequests.next; correlationId += 1) {
+      const request = this.#pendingRequests.get(correlationId);
       if (request === null) continue;
       if (request.message.type !== "status") break;
       writeClientMessage(builder, request.message);
@@ -490,12 +507,12 @@ export class ClientConnection {
 
   #onData(decoder: FrameDecoder, chunk: Uint8Array): void {
     if (this.isClosed) return;
-    this.#arrivedMs = this.#waitStartMs = this.#clock.nowMs();
-    this.#probedMs = null;
-    this.#firstSentMs = null;
-    this.#hasAbandoned = false;
+    this.#lastDataAtMs = this.#waitStartMs = this.#clock.nowMs();
+    this.#probeWaitStartMs = null;
+    this.#firstUnansweredSentAtMs = null;
+    this.#hasAbandonedRequest = false;
     this.#mayFlushEarly = true;
-    for (const part of splitChunk(chunk, this.#pending.size)) decoder.push(part);
+    for (const part of splitChunk(chunk, this.#pendingRequests.size)) decoder.push(part);
     this.#readResponses(decoder);
   }
 
@@ -507,12 +524,12 @@ export class ClientConnection {
       }
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.#giveUp(wrongProtocol(error));
+      this.#abortConnection(wrongProtocolReason(error));
     }
   }
 
   #onMessage(message: ClientMessage): void {
-    this.#runningBelowId = isQueryNotice(message) ? this.#firstUnsentId : 0;
+    this.#runningQueriesBelowId = isQueryNotice(message) ? this.#firstUnsentId : 0;
     switch (message.type) {
       case "proposeAnswer":
       case "queryAnswer":
@@ -548,72 +565,79 @@ export class ClientConnection {
       return this.#onDismissed(answer);
     }
     // The request is null if it has already timed out.
-    const request = this.#take(answer.correlationId);
-    if (this.#dismissal !== null && isNotAccepted(answer)) request?.failed(this.#dismissal);
-    else request?.responded(answer, this.#waitStartMs);
+    const request = this.#takeRequest(answer.correlationId);
+    if (this.#dismissalFailure !== null && isShutdownRejection(answer)) {
+      request?.failed(this.#dismissalFailure);
+    } else request?.responded(answer, this.#waitStartMs);
   }
 
   #onDismissed({ applied, message: reason }: ErrorResponse): void {
     const failure: SendFailure = { kind: "lost", sent: false, reason, isDismissed: true };
-    if (applied === "no") return this.#end(failure);
-    this.#dismissal = failure;
+    if (applied === "no") return this.#closeAndFailRequests(failure);
+    this.#dismissalFailure = failure;
     this.#options.owner.connectionDismissed?.(failure);
     // Watches and event polls will receive nothing more on this connection.
     for (const correlationId of this.#correlationIds()) {
-      const type = this.#get(correlationId)?.message.type;
-      if (type === "watch" || type === "events") this.#take(correlationId)?.failed(failure);
+      const type = this.#getRequest(correlationId)?.message.type;
+      if (type === "watch" || type === "events") this.#takeRequest(correlationId)?.failed(failure);
     }
   }
 
   /** A response for a cancelled watch can still arrive, and is ignored. */
   #onWatchResponse(answer: WatchResponse): void {
     if (answer.correlationId === EVERY_WATCH) {
-      this.#progress.result = new Uint8Array(answer.result);
+      this.#sharedWatchProgress.result = new Uint8Array(answer.result);
       // One watch is enough to trigger the periodic work that the client does while watching.
-      return this.#watches.values().next().value?.responded(answer, this.#waitStartMs);
+      return this.#establishedWatches.values().next().value?.responded(answer, this.#waitStartMs);
     }
-    this.#deliver(answer.correlationId, answer);
-    for (const correlationId of answer.others) this.#deliver(correlationId, answer);
+    this.#deliverWatchResponse(answer.correlationId, answer);
+    for (const correlationId of answer.others) this.#deliverWatchResponse(correlationId, answer);
   }
 
-  #deliver(correlationId: number, answer: WatchResponse): void {
-    const served = this.#watches.get(correlationId);
+  #deliverWatchResponse(correlationId: number, answer: WatchResponse): void {
+    const served = this.#establishedWatches.get(correlationId);
     if (served !== undefined) return served.responded(answer, this.#waitStartMs);
-    const request = this.#pending.get(correlationId);
+    const request = this.#pendingRequests.get(correlationId);
     if (correlationId >= this.#firstUnsentId || (request && request.message.type !== "watch")) {
       throw new ProtocolError(
         `Received a watch event for request ${correlationId}, which is not a watch`,
       );
     }
     if (request === null) return;
-    this.#take(correlationId);
-    this.#watches.set(correlationId, request);
-    request.watchStarted?.(this.#progress);
+    this.#takeRequest(correlationId);
+    this.#establishedWatches.set(correlationId, request);
+    request.watchStarted?.(this.#sharedWatchProgress);
     request.responded(answer, this.#waitStartMs);
   }
 
-  #onReply(attempt: Attempt, connection: DialedConnection): void {
+  #onHandshakeReply(attempt: Attempt, connection: DialedConnection): void {
     if (this.#state !== "connecting") return;
     const { reply } = connection;
     const { refusal, reason, reasonCode, protocol } = reply;
-    const mismatch = this.#checkCluster(reply);
+    const mismatch = this.#findClusterMismatch(reply);
     if (TEMPORARY_REFUSALS.has(refusal)) {
-      this.#unreachable(notReady(reply));
+      this.#closeAsUnreachable(notReadyReason(reply));
     } else if (refusal !== "none") {
-      this.#end({ kind: "denied", sent: false, reason, reasonCode, cluster: reply });
+      this.#closeAndFailRequests({
+        kind: "denied",
+        sent: false,
+        reason,
+        reasonCode,
+        cluster: reply,
+      });
     } else if (mismatch !== null) {
       const denial = { reason: mismatch, reasonCode: "wrong_cluster" } as const;
-      this.#end({ kind: "denied", sent: false, ...denial, cluster: reply });
+      this.#closeAndFailRequests({ kind: "denied", sent: false, ...denial, cluster: reply });
     } else if (protocol < PROTOCOL_VERSION_MIN || protocol > PROTOCOL_VERSION_MAX) {
       const range = `${PROTOCOL_VERSION_MIN} to ${PROTOCOL_VERSION_MAX}`;
       const error = new ProtocolError(
         `Unsupported protocol version ${protocol}: expected ${range}`,
       );
-      this.#giveUp(wrongProtocol(error));
-    } else this.#open(attempt, connection);
+      this.#abortConnection(wrongProtocolReason(error));
+    } else this.#adoptDialedConnection(attempt, connection);
   }
 
-  #checkCluster(reply: HelloReply): string | null {
+  #findClusterMismatch(reply: HelloReply): string | null {
     const { clusterId, clusterName, isNameRequired = false } = this.#options;
     const own = `the node belongs to cluster "${reply.clusterName}"`;
     if (isNameRequired && reply.clusterName !== clusterName) return `${own}, not "${clusterName}"`;
@@ -622,8 +646,11 @@ export class ClientConnection {
     return isOther ? `${own} (${reply.clusterId})` : null;
   }
 
-  #open(attempt: Attempt, { stream, reply, decoder, handOver }: DialedConnection): void {
-    this.#attempts.delete(attempt);
+  #adoptDialedConnection(
+    attempt: Attempt,
+    { stream, reply, decoder, handOver }: DialedConnection,
+  ): void {
+    this.#dialAttempts.delete(attempt);
     this.#abandonDials();
     this.#state = "open";
     this.#stream = stream;
@@ -632,21 +659,23 @@ export class ClientConnection {
     this.#clockOffsetMs = this.#clock.wallMs() - this.#waitStartMs;
     const rttMs = this.#waitStartMs - (attempt.dial.reachedAtMs ?? this.#waitStartMs);
     this.#probeAfterMs = Math.max(PROBE_AFTER_MS, 2 * rttMs);
-    this.#overdueMs = Math.max(OVERDUE_MS, 2 * rttMs);
+    this.#overdueAfterMs = Math.max(OVERDUE_MS, 2 * rttMs);
     decoder.frameBytesMax = FRAME_BYTES_MAX;
     handOver({
       data: (chunk) => this.#onData(decoder, chunk),
-      closed: (error) => this.#onLost(error),
+      closed: (error) => this.#onConnectionLost(error),
     });
     this.#options.owner.connectionOpened(reply);
-    for (const id of this.#pending.correlationIds()) this.#pending.get(id)?.handshakeDone?.();
-    if (this.#pending.size > 0) this.#scheduleFlush();
+    for (const id of this.#pendingRequests.correlationIds()) {
+      this.#pendingRequests.get(id)?.handshakeDone?.();
+    }
+    if (this.#pendingRequests.size > 0) this.#scheduleFlush();
     this.#readResponses(decoder);
   }
 
   #abandonDials(): void {
-    for (const { dial } of this.#attempts) dial.abandon();
-    this.#attempts.clear();
+    for (const { dial } of this.#dialAttempts) dial.abandon();
+    this.#dialAttempts.clear();
   }
 
   /**
@@ -667,38 +696,42 @@ export class ClientConnection {
 
   #flush(): void {
     assert(this.#stream !== null, "an open connection has no stream");
-    if (this.#cancelled.length > 0) {
-      for (const correlationId of this.#cancelled.splice(0)) {
-        writeClientMessage(this.#builder, { type: "cancelWatch", correlationId });
+    if (this.#watchIdsToCancel.length > 0) {
+      for (const correlationId of this.#watchIdsToCancel.splice(0)) {
+        writeClientMessage(this.#sendBuffer, { type: "cancelWatch", correlationId });
       }
     }
     // Encode late, because a request that failed while queued was reported as not sent.
-    const nextId = this.#pending.next;
+    const nextId = this.#pendingRequests.next;
     for (let correlationId = this.#firstUnsentId; correlationId < nextId; correlationId += 1) {
-      const request = this.#pending.get(correlationId);
-      if (request !== null) writeClientMessage(this.#builder, request.message);
+      const request = this.#pendingRequests.get(correlationId);
+      if (request !== null) writeClientMessage(this.#sendBuffer, request.message);
     }
     this.#firstUnsentId = nextId;
-    if (this.#builder.length > 0) this.#builder.sendTo(this.#stream);
+    if (this.#sendBuffer.length > 0) this.#sendBuffer.sendTo(this.#stream);
   }
 
   #onTimer(): void {
     const nowMs = this.#clock.nowMs();
     let earliestMs = Infinity;
     let hasMovable = false;
-    for (const correlationId of this.#pending.correlationIds()) {
-      const request = this.#pending.get(correlationId);
+    for (const correlationId of this.#pendingRequests.correlationIds()) {
+      const request = this.#pendingRequests.get(correlationId);
       if (request === null) continue;
       if (request.deadlineMs > nowMs) {
         hasMovable ||= canFailOver(request);
         earliestMs = Math.min(earliestMs, request.deadlineMs);
         continue;
       }
-      const isRunning = this.#isRunning(correlationId);
-      this.#take(correlationId);
+      const isRunning = this.#isRunningQuery(correlationId);
+      this.#takeRequest(correlationId);
       const sent = correlationId < this.#firstUnsentId;
-      this.#hasAbandoned ||= sent && this.#state === "open";
-      const failure: SendFailure = { kind: "deadline", sent, ...noResponse("request timed out") };
+      this.#hasAbandonedRequest ||= sent && this.#state === "open";
+      const failure: SendFailure = {
+        kind: "deadline",
+        sent,
+        ...noResponseReason("request timed out"),
+      };
       request.failed(isRunning ? { ...failure, isRunning } : failure);
       if (this.isClosed) return;
     }
@@ -712,70 +745,78 @@ export class ClientConnection {
     if (hasMovable) {
       // Keep checking, because the connection may receive a response and become overdue again.
       const isOverdue = nowMs >= this.#overdueAtMs;
-      earliestMs = Math.min(earliestMs, isOverdue ? nowMs + this.#overdueMs : this.#overdueAtMs);
-      if (isOverdue) this.#options.owner.connectionOverdue?.(this.#arrivedMs);
+      earliestMs = Math.min(
+        earliestMs,
+        isOverdue ? nowMs + this.#overdueAfterMs : this.#overdueAtMs,
+      );
+      if (isOverdue) this.#options.owner.connectionOverdue?.(this.#lastDataAtMs);
     }
     if (earliestMs < Infinity && !this.isClosed) this.#timer.arm(earliestMs);
   }
 
   /** Fails the requests that can go to another node, and starts a parallel attempt. */
   #onDialDelayed(nowMs: number): void {
-    const isDialed = [...this.#attempts].some(({ dial }) => dial.reachedAtMs !== null);
-    const reason = noResponse(isDialed ? "handshake timed out" : "connection timed out");
+    const isDialed = [...this.#dialAttempts].some(({ dial }) => dial.reachedAtMs !== null);
+    const reason = noResponseReason(isDialed ? "handshake timed out" : "connection timed out");
     const failure: SendFailure = { kind: "unreachable", sent: false, ...reason };
     this.#options.owner.connectionDelayed(failure);
-    for (const correlationId of this.#pending.correlationIds()) {
-      const waitsUntilMs = this.#pending.get(correlationId)?.connectByMs ?? 0;
-      if (waitsUntilMs <= nowMs) this.#take(correlationId)?.failed(failure);
+    for (const correlationId of this.#pendingRequests.correlationIds()) {
+      const waitsUntilMs = this.#pendingRequests.get(correlationId)?.connectByMs ?? 0;
+      if (waitsUntilMs <= nowMs) this.#takeRequest(correlationId)?.failed(failure);
     }
     if (this.isClosed) return;
     const isOver = nowMs >= this.#connectDeadlineMs;
-    if (isOver || this.#pending.size === 0) return this.#unreachable(reason);
+    if (isOver || this.#pendingRequests.size === 0) return this.#closeAsUnreachable(reason);
     this.#nextDialMs = Math.min(nowMs + CONNECT_TIMEOUT_MS, this.#connectDeadlineMs);
     this.#dial();
   }
 
   /** Returns the time of the next check. */
   #checkLiveness(nowMs: number): number {
-    const quietMs = nowMs - Math.max(this.#waitStartMs, this.#probedMs ?? 0);
+    const quietMs = nowMs - Math.max(this.#waitStartMs, this.#probeWaitStartMs ?? 0);
     if (quietMs < this.#probeAfterMs) return nowMs + this.#probeAfterMs - quietMs;
     // If this process was paused, responses may be waiting unread, so wait one more interval.
     const selfPaused = quietMs > 2 * this.#probeAfterMs;
-    if (this.#probedMs !== null && !selfPaused) {
-      const reason = noResponse(`unresponsive for ${Math.round(nowMs - this.#waitStartMs)} ms`);
+    if (this.#probeWaitStartMs !== null && !selfPaused) {
+      const reason = noResponseReason(
+        `unresponsive for ${Math.round(nowMs - this.#waitStartMs)} ms`,
+      );
       if (!this.#hasRunningQuery || this.#hostCheck?.isReachable !== true) {
-        this.#giveUp(reason);
+        this.#abortConnection(reason);
         return Infinity;
       }
-      this.#detach({ kind: "lost", sent: true, ...reason });
+      this.#detachFromBlockedNode({ kind: "lost", sent: true, ...reason });
       if (this.isClosed) return Infinity;
     }
-    if (this.#hasRunningQuery) this.#checkHost();
-    const firstProbe = this.#probedMs === null;
-    this.#probedMs = nowMs;
-    if (firstProbe) this.#probe();
+    if (this.#hasRunningQuery) this.#checkHostReachable();
+    const firstProbe = this.#probeWaitStartMs === null;
+    this.#probeWaitStartMs = nowMs;
+    if (firstProbe) this.#sendLivenessProbe();
     return nowMs + this.#probeAfterMs;
   }
 
-  #checkHost(): void {
+  #checkHostReachable(): void {
     this.#hostCheck?.cancel();
     const { address } = this.#options;
     this.#hostCheck = new HostCheck(this.#runtime, address, this.#probeAfterMs);
   }
 
   /** Stops using a blocked node. Fails all requests except the queries that may be blocking it. */
-  #detach(failure: SendFailure): void {
+  #detachFromBlockedNode(failure: SendFailure): void {
     if (this.#isDetached) return;
     this.#isDetached = true;
     this.#options.owner.connectionDismissed?.(failure);
     for (const correlationId of this.#correlationIds()) {
-      if (this.#isRunning(correlationId)) continue;
-      this.#take(correlationId)?.failed({ ...failure, sent: correlationId < this.#firstUnsentId });
+      if (this.#isRunningQuery(correlationId)) continue;
+      this.#takeRequest(correlationId)?.failed({
+        ...failure,
+        sent: correlationId < this.#firstUnsentId,
+      });
     }
   }
 
   /** Any data that arrives after the probe proves that the node is responsive. */
-  #probe(): void {
+  #sendLivenessProbe(): void {
     this.#enqueue({
       message: { type: "status", correlationId: 0 },
       deadlineMs: Infinity,
@@ -786,25 +827,26 @@ export class ClientConnection {
     });
   }
 
-  #onLost(error: Error | null): void {
+  #onConnectionLost(error: Error | null): void {
     const reason = error === null
       ? { reason: "connection closed by the other side" }
       : describeNetworkError(error);
-    if (this.#state === "open") this.#end({ kind: "lost", sent: true, ...reason });
-    else if (isIdentityRefused(error)) this.#end({ kind: "denied", sent: false, ...reason });
-    else this.#unreachable(reason);
+    if (this.#state === "open") this.#closeAndFailRequests({ kind: "lost", sent: true, ...reason });
+    else if (isTlsIdentityError(error)) {
+      this.#closeAndFailRequests({ kind: "denied", sent: false, ...reason });
+    } else this.#closeAsUnreachable(reason);
   }
 
-  #giveUp(reason: Reason): void {
-    if (this.#state === "connecting") return this.#unreachable(reason);
-    this.#end({ kind: "lost", sent: true, ...reason });
+  #abortConnection(reason: Reason): void {
+    if (this.#state === "connecting") return this.#closeAsUnreachable(reason);
+    this.#closeAndFailRequests({ kind: "lost", sent: true, ...reason });
   }
 
-  #unreachable(reason: Reason): void {
-    this.#end({ kind: "unreachable", sent: false, ...reason });
+  #closeAsUnreachable(reason: Reason): void {
+    this.#closeAndFailRequests({ kind: "unreachable", sent: false, ...reason });
   }
 
-  #end(failure: SendFailure, how: "close" | "destroy" = "destroy"): void {
+  #closeAndFailRequests(failure: SendFailure, how: "close" | "destroy" = "destroy"): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
     this.#timer.clear();
@@ -814,7 +856,7 @@ export class ClientConnection {
     this.#options.owner.connectionClosed(failure);
     for (const correlationId of this.#correlationIds()) {
       const sent = failure.sent && correlationId < this.#firstUnsentId;
-      this.#take(correlationId)?.failed({ ...failure, sent });
+      this.#takeRequest(correlationId)?.failed({ ...failure, sent });
     }
   }
 }
@@ -830,15 +872,15 @@ function isRetryable(request: ConnectionRequest): boolean {
   return (canFailOver(request) && type !== "call") || INFO_TYPES.has(type) || type === "events";
 }
 
-function isNotAccepted(answer: ClientResponse): boolean {
+function isShutdownRejection(answer: ClientResponse): boolean {
   return answer.type === "errorAnswer" && answer.code === "shutdown" && answer.applied === "no";
 }
 
-function noResponse(reason: string): Reason {
+function noResponseReason(reason: string): Reason {
   return { reason, reasonCode: "no_response" };
 }
 
-function notReady({ reason: sent, reasonCode, clusterId }: HelloReply): Reason {
+function notReadyReason({ reason: sent, reasonCode, clusterId }: HelloReply): Reason {
   const reason = `not ready: ${sent}`;
   if (reasonCode === "uninitialized") {
     return { reason, reasonCode, waitsFor: withoutUninitializedPrefix(sent) };
@@ -847,7 +889,7 @@ function notReady({ reason: sent, reasonCode, clusterId }: HelloReply): Reason {
   return { reason, reasonCode: "not_ready", ...(clusterId === "" && { isEmpty: true }) };
 }
 
-function wrongProtocol(error: ProtocolError): Reason {
+function wrongProtocolReason(error: ProtocolError): Reason {
   const fault = error instanceof ForeignBytesError ? error.fault : error.message;
   return {
     reason: `the response is not in the Raft protocol: ${fault}`,
@@ -884,7 +926,7 @@ function describeNetworkError(error: unknown): Reason {
   };
 }
 
-function isIdentityRefused(error: unknown): boolean {
+function isTlsIdentityError(error: unknown): boolean {
   // The local certificate files are unusable, so a retry cannot help.
   if (error instanceof InvalidRequestError) return true;
   if (!(error instanceof NetworkError)) return false;

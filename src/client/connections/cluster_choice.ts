@@ -24,9 +24,9 @@ const MEMBER_WAIT_MS = 50;
 
 export class ClusterChoice {
   isDecided: boolean;
-  readonly #isGiven: boolean;
+  readonly #isClusterIdGiven: boolean;
   /** The result of each endpoint's last dial. Null if the endpoint was unreachable. */
-  readonly #seen = new Map<Endpoint, NodeIdentity | null>();
+  readonly #lastDialResults = new Map<Endpoint, NodeIdentity | null>();
   /** Unreachable seeds that may belong to a different cluster than the chosen one. */
   #unverifiedSeeds: readonly Endpoint[] = [];
   #members: readonly NodeId[] = [];
@@ -37,14 +37,14 @@ export class ClusterChoice {
   /** If `clusterId` is not empty, the user has already chosen the cluster. */
   constructor(clock: Clock, clusterId: ClusterId | "") {
     this.#clock = clock;
-    this.#isGiven = clusterId !== "";
-    this.isDecided = this.#isGiven;
+    this.#isClusterIdGiven = clusterId !== "";
+    this.isDecided = this.#isClusterIdGiven;
   }
 
   /** `seen` is null if the dial failed or is slow. */
   recordDial(endpoint: Endpoint, seen: NodeIdentity | null): void {
-    if (this.#isGiven) return;
-    this.#seen.set(endpoint, seen);
+    if (this.#isClusterIdGiven) return;
+    this.#lastDialResults.set(endpoint, seen);
     if (seen !== null) this.#firstReplyMs ??= this.#clock.nowMs();
   }
 
@@ -56,16 +56,20 @@ export class ClusterChoice {
 
   /** Chooses the cluster if enough endpoints have responded. Returns an error if they conflict. */
   evaluate(endpoints: readonly Endpoint[]): DeniedError | null {
-    if (this.#isGiven) return null;
-    const clusters = this.#clusters(this.isDecided ? this.#relevant(endpoints) : endpoints);
+    if (this.#isClusterIdGiven) return null;
+    const clusters = this.#groupByCluster(
+      this.isDecided ? this.#openOrUnverifiedEndpoints(endpoints) : endpoints,
+    );
     if (clusters.size > 1) return conflictError(clusters);
     if (this.isDecided || clusters.size === 0) return null;
-    const missing = endpoints.filter((one) => one.isSeed && !this.#seen.get(one)?.clusterId);
-    const reached = new Set(endpoints.map((one) => this.#seen.get(one)?.nodeId));
+    const missing = endpoints.filter((one) =>
+      one.isSeed && !this.#lastDialResults.get(one)?.clusterId
+    );
+    const reached = new Set(endpoints.map((one) => this.#lastDialResults.get(one)?.nodeId));
     const unreachedCount = this.#members.filter((id) => !reached.has(id)).length;
     const isSuspect = missing.length > unreachedCount;
-    const isPending = missing.some((one) => !this.#seen.has(one));
-    if (isPending && (isSuspect || this.#shouldWait)) return null;
+    const isPending = missing.some((one) => !this.#lastDialResults.has(one));
+    if (isPending && (isSuspect || this.#shouldWaitForDials)) return null;
     this.isDecided = true;
     this.#unverifiedSeeds = isSuspect ? missing : [];
     return null;
@@ -73,33 +77,35 @@ export class ClusterChoice {
 
   dialSeeds(endpoints: readonly Endpoint[]): void {
     this.#dialStartMs ??= this.#clock.nowMs();
-    for (const one of endpoints) if (one.isSeed && !this.#seen.has(one)) one.connect();
+    for (const one of endpoints) if (one.isSeed && !this.#lastDialResults.has(one)) one.connect();
   }
 
   /** Undoes the choice, so that the next request checks again. */
   reset(): void {
-    this.isDecided = this.#isGiven;
+    this.isDecided = this.#isClusterIdGiven;
     this.#unverifiedSeeds = [];
     this.#dialStartMs = null;
     this.#firstReplyMs = null;
-    for (const endpoint of this.#seen.keys()) if (!endpoint.isOpen) this.#seen.delete(endpoint);
+    for (const endpoint of this.#lastDialResults.keys()) {
+      if (!endpoint.isOpen) this.#lastDialResults.delete(endpoint);
+    }
   }
 
-  get #shouldWait(): boolean {
+  get #shouldWaitForDials(): boolean {
     const nowMs = this.#clock.nowMs();
     const sinceMs = this.#dialStartMs ?? nowMs;
     const fairMs = 2 * ((this.#firstReplyMs ?? nowMs) - sinceMs);
     return nowMs - sinceMs < Math.max(MEMBER_WAIT_MS, fairMs);
   }
 
-  #relevant(endpoints: readonly Endpoint[]): Endpoint[] {
+  #openOrUnverifiedEndpoints(endpoints: readonly Endpoint[]): Endpoint[] {
     return endpoints.filter((one) => one.isOpen || this.#unverifiedSeeds.includes(one));
   }
 
-  #clusters(endpoints: readonly Endpoint[]): Map<ClusterId, Endpoint[]> {
+  #groupByCluster(endpoints: readonly Endpoint[]): Map<ClusterId, Endpoint[]> {
     const clusters = new Map<ClusterId, Endpoint[]>();
     for (const endpoint of endpoints) {
-      const clusterId = this.#seen.get(endpoint)?.clusterId ?? "";
+      const clusterId = this.#lastDialResults.get(endpoint)?.clusterId ?? "";
       if (clusterId === "") continue;
       clusters.set(clusterId, [...clusters.get(clusterId) ?? [], endpoint]);
     }

@@ -74,17 +74,19 @@ export class Endpoint {
   readonly #context: EndpointContext;
   #connection: ClientConnection | null = null;
   /** Connections that accept no new requests but still wait for responses. */
-  readonly #dismissed = new Set<ClientConnection>();
+  readonly #drainingConnections = new Set<ClientConnection>();
   /** The last status or failure, for error reports. */
-  #seen: Pick<EndpointObservation, "text" | "isLeader" | "failure"> = { text: "no response yet" };
+  #lastObservation: Pick<EndpointObservation, "text" | "isLeader" | "failure"> = {
+    text: "no response yet",
+  };
   /** True if the node has no cluster configuration yet. */
   #isJoining = false;
   /** The notices for operators from the node's last status. */
-  #notes: readonly string[] = [];
+  #operatorNotices: readonly string[] = [];
   /** The leader that the node last reported, or 0 for none. */
   #leaderId: NodeId = 0;
   protocol = 0;
-  #forwarder: Endpoint | null = null;
+  #forwardingEndpoint: Endpoint | null = null;
   #nameCheckDueMs = -Infinity;
 
   constructor(
@@ -104,7 +106,12 @@ export class Endpoint {
     if (this.protocol < FORWARDING_PROTOCOL) return null;
     const { address } = this;
     const context = this.#context;
-    return this.#forwarder ??= new Endpoint({ address, isSeed: false, context, direct: this });
+    return this.#forwardingEndpoint ??= new Endpoint({
+      address,
+      isSeed: false,
+      context,
+      direct: this,
+    });
   }
 
   get isOpen(): boolean {
@@ -120,8 +127,9 @@ export class Endpoint {
   }
 
   get pendingCount(): number {
-    let count = (this.#connection?.pendingCount ?? 0) + (this.#forwarder?.pendingCount ?? 0);
-    for (const { pendingCount } of this.#dismissed) count += pendingCount;
+    let count = (this.#connection?.pendingCount ?? 0) +
+      (this.#forwardingEndpoint?.pendingCount ?? 0);
+    for (const { pendingCount } of this.#drainingConnections) count += pendingCount;
     return count;
   }
 
@@ -130,10 +138,18 @@ export class Endpoint {
     const reached = this.isOpen;
     const reported = {
       waits: this.#isJoining,
-      notes: this.#notes,
+      notes: this.#operatorNotices,
       leaderId: this.#leaderId || null,
     };
-    return { address, id: nodeId || null, nodeId, voter, reached, ...reported, ...this.#seen };
+    return {
+      address,
+      id: nodeId || null,
+      nodeId,
+      voter,
+      reached,
+      ...reported,
+      ...this.#lastObservation,
+    };
   }
 
   /** Returns the current connection, and dials a new one if necessary. */
@@ -152,14 +168,14 @@ export class Endpoint {
       isNameRequired,
       isAdministrative,
       forwarding: this.direct === null ? "none" : "wanted",
-      owner: this.#ownerOf(() => connection),
+      owner: this.#createConnectionCallbacks(() => connection),
     });
     return this.#connection = connection;
   }
 
   /** Returns true if the node may have received the request. */
   withdraw(request: ConnectionRequest): boolean {
-    return [this.#connection, ...this.#dismissed].some((one) => one?.withdraw(request));
+    return [this.#connection, ...this.#drainingConnections].some((one) => one?.withdraw(request));
   }
 
   observeStatus(status: StatusResponse): void {
@@ -167,9 +183,9 @@ export class Endpoint {
     this.isWitness = status.witness?.id === status.nodeId;
     this.respondedMs = this.#context.runtime.clock.nowMs();
     const isLeader = status.role === "leader" && !this.isWitness;
-    this.#seen = { text: describeStatus(status), ...(isLeader && { isLeader }) };
+    this.#lastObservation = { text: describeStatus(status), ...(isLeader && { isLeader }) };
     this.#isJoining = status.configurationIndex === 0;
-    this.#notes = status.notes;
+    this.#operatorNotices = status.notes;
     this.#leaderId = liveLeader(status);
     // The node may have been removed, and its name given to its replacement.
     if (!isLeader && this.#leaderId === 0) this.recheckName();
@@ -195,39 +211,39 @@ export class Endpoint {
   }
 
   close(): void {
-    this.#forwarder?.close();
+    this.#forwardingEndpoint?.close();
     this.#connection?.close();
-    for (const connection of [...this.#dismissed]) connection.close();
+    for (const connection of [...this.#drainingConnections]) connection.close();
   }
 
   get isDialing(): boolean {
-    return this.dialedSinceMs !== null || this.#forwarder?.isDialing === true;
+    return this.dialedSinceMs !== null || this.#forwardingEndpoint?.isDialing === true;
   }
 
   abandonDial(): void {
-    this.#forwarder?.abandonDial();
+    this.#forwardingEndpoint?.abandonDial();
     this.#connection?.abandonDial();
   }
 
   /** The closing of a dismissed connection does not change the state of the endpoint. */
-  #ownerOf(connection: () => ClientConnection): ConnectionOwner {
+  #createConnectionCallbacks(connection: () => ClientConnection): ConnectionOwner {
     return {
-      connectionOpened: (reply) => this.#opened(reply),
+      connectionOpened: (reply) => this.#onConnectionOpened(reply),
       connectionProbed: (status) => this.#context.probed(this, status),
       connectionOverdue: (receivedMs) => this.#context.overdue(this, receivedMs),
-      connectionDelayed: (failure) => this.#delayed(failure),
+      connectionDelayed: (failure) => this.#onDialDelayed(failure),
       connectionDismissed: (failure) => {
         if (this.#connection !== connection()) return;
-        this.#dismissed.add(connection());
-        this.#closed(failure);
+        this.#drainingConnections.add(connection());
+        this.#onConnectionClosed(failure);
       },
       connectionClosed: (failure) => {
-        if (!this.#dismissed.delete(connection())) this.#closed(failure);
+        if (!this.#drainingConnections.delete(connection())) this.#onConnectionClosed(failure);
       },
     };
   }
 
-  #opened(reply: HelloReply): void {
+  #onConnectionOpened(reply: HelloReply): void {
     this.#connection?.unref();
     this.isDown = false;
     this.denial = null;
@@ -238,18 +254,18 @@ export class Endpoint {
     this.respondedMs = this.#context.runtime.clock.nowMs();
     this.dialDurationMs = this.respondedMs - (this.dialedSinceMs ?? this.respondedMs);
     this.dialedSinceMs = null;
-    this.#seen = { text: "connected" };
+    this.#lastObservation = { text: "connected" };
     this.#context.opened(this, reply);
   }
 
-  #delayed(failure: SendFailure): void {
+  #onDialDelayed(failure: SendFailure): void {
     this.isDown = true;
     this.unreachableSinceMs ??= this.#context.runtime.clock.nowMs();
-    this.#seen = { text: failure.reason, failure: probeFailureOf(failure) };
+    this.#lastObservation = { text: failure.reason, failure: probeFailureOf(failure) };
     this.#context.closed(this, failure);
   }
 
-  #closed(failure: SendFailure): void {
+  #onConnectionClosed(failure: SendFailure): void {
     this.#connection = null;
     this.dialedSinceMs = null;
     this.isDown = failure.kind !== "lost";
@@ -258,7 +274,7 @@ export class Endpoint {
     const text = failure.kind === "denied"
       ? `refuses this client: ${failure.reason}`
       : failure.reason;
-    this.#seen = { text, failure: probeFailureOf(failure) };
+    this.#lastObservation = { text, failure: probeFailureOf(failure) };
     this.#context.closed(this, failure);
   }
 }
@@ -274,7 +290,7 @@ export class EndpointDirectory implements Dialer {
   readonly #endpoints = new Map<Address, Endpoint>();
   /** The index of the newest configuration seen in any status response. */
   #configurationIndex = 0;
-  #displaced: readonly DisplacedMember[] = [];
+  #displacedMembers: readonly DisplacedMember[] = [];
 
   /** The endpoint that reads try first. If null, reads go to the leader first. */
   readonly nearest: Endpoint | null;
@@ -293,7 +309,7 @@ export class EndpointDirectory implements Dialer {
   }
 
   get displaced(): readonly DisplacedMember[] {
-    return this.#displaced;
+    return this.#displacedMembers;
   }
 
   /** Returns the endpoint for an address from the user. A new address is added as a seed. */
@@ -323,11 +339,11 @@ export class EndpointDirectory implements Dialer {
     const named = new Set<Address>();
     const displaced: DisplacedMember[] = [];
     for (const member of status.members) {
-      const holder = this.#holderOf(member, status.members);
-      if (holder === member) this.#learnMember(member, named);
+      const holder = this.#currentAddressOwner(member, status.members);
+      if (holder === member) this.#updateMemberEndpoint(member, named);
       else displaced.push({ ...member, reason: `node ${holder.id} now uses its address` });
     }
-    this.#displaced = displaced;
+    this.#displacedMembers = displaced;
     for (const endpoint of [...this.#endpoints.values()]) {
       const member = status.members.find(({ id }) => id === endpoint.nodeId);
       if (member !== undefined) endpoint.isWitness = member.id === status.witness?.id;
@@ -352,7 +368,7 @@ export class EndpointDirectory implements Dialer {
         observations[duplicate] = observation;
       }
     }
-    for (const { id, address, voter, reason: text } of this.#displaced) {
+    for (const { id, address, voter, reason: text } of this.#displacedMembers) {
       if (observations.some((other) => other.id === id)) continue;
       const failure: ProbeFailure = { code: "address_reused", detail: text };
       observations.push({ address, id, nodeId: id, voter, reached: false, text, failure });
@@ -377,7 +393,7 @@ export class EndpointDirectory implements Dialer {
    * Returns the member that currently uses the address of `member`. A spare may have taken over the
    * address of a failed member.
    */
-  #holderOf(member: StatusMember, members: readonly StatusMember[]): StatusMember {
+  #currentAddressOwner(member: StatusMember, members: readonly StatusMember[]): StatusMember {
     const matches = members.filter(({ address }) => address === member.address);
     if (matches.length === 1 || member.address === "") return member;
     const endpoint = this.#endpoints.get(member.address);
@@ -386,7 +402,7 @@ export class EndpointDirectory implements Dialer {
       matches.reduce((one, other) => other.id > one.id ? other : one);
   }
 
-  #learnMember(member: StatusMember, named: Set<Address>): void {
+  #updateMemberEndpoint(member: StatusMember, named: Set<Address>): void {
     if (splitAddress(member.address) === null) return;
     named.add(member.address);
     const known = this.#endpoints.get(member.address);

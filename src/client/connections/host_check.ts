@@ -11,12 +11,12 @@ import type { Address } from "../../base/types.ts";
 /** One TCP connection attempt. It starts immediately and sends no data. */
 export class HostCheck {
   isReachable = false;
-  readonly #abort = new AbortController();
+  readonly #abortController = new AbortController();
 
   constructor({ network }: DialingRuntime, address: Address, timeoutMs: number) {
     const target = splitAddress(address);
     if (target === null) return;
-    const { signal } = this.#abort;
+    const { signal } = this.#abortController;
     network.connect({ ...target, timeoutMs, signal, isTcpOnly: true }).then((stream) => {
       this.isReachable = true;
       stream.destroy();
@@ -26,6 +26,6 @@ export class HostCheck {
   }
 
   cancel(): void {
-    this.#abort.abort();
+    this.#abortController.abort();
   }
 }

@@ -78,18 +78,18 @@ export class LeaderFinder {
   readonly #owner: LeaderFinderOwner;
   readonly #random: Random;
   #backoff: Backoff | null = null;
-  readonly #timer: EarliestTimer;
+  readonly #probeRoundTimer: EarliestTimer;
   #leader: Endpoint | null = null;
   /** The term that the leader reported. 0 if the leader is known only from another node's hint. */
   #leaderTerm: Term = 0;
   /** The previous leader and the time of the change, unless that leader was already overdue. */
   #previousLeader: { readonly endpoint: Endpoint; readonly atMs: number } | null = null;
-  #round = 0;
+  #probeRound = 0;
   #lastRoundMs = -Infinity;
   /** The time at which the member list was last requested, or received from a leader. */
-  #refreshedMs = -Infinity;
-  #triedDirectMs = -Infinity;
-  #isScheduled = false;
+  #membersRefreshedAtMs = -Infinity;
+  #lastDirectProbeAtMs = -Infinity;
+  #isRoundScheduled = false;
   #isClosed = false;
 
   constructor({ clock, random }: DialingRuntime, owner: LeaderFinderOwner) {
@@ -97,7 +97,7 @@ export class LeaderFinder {
     this.#directory = owner.directory;
     this.#owner = owner;
     this.#random = random;
-    this.#timer = new EarliestTimer(clock, () => this.#startRound());
+    this.#probeRoundTimer = new EarliestTimer(clock, () => this.#startProbeRound());
   }
 
   get leader(): Endpoint | null {
@@ -106,13 +106,13 @@ export class LeaderFinder {
 
   /** The number of probe rounds so far. A request that is rejected waits for the next round. */
   get round(): number {
-    return this.#round;
+    return this.#probeRound;
   }
 
   /** Schedules a round of probes, unless one is already scheduled. */
   wake(): void {
-    if (this.#isScheduled || this.#isClosed) return;
-    this.#isScheduled = true;
+    if (this.#isRoundScheduled || this.#isClosed) return;
+    this.#isRoundScheduled = true;
     // After an idle period, reset the backoff so that the new search starts immediately.
     if (this.#clock.nowMs() - this.#lastRoundMs > 2 * BACKOFF_MAX_MS) this.#backoff = null;
     this.#backoff ??= new Backoff(this.#random, {
@@ -121,8 +121,8 @@ export class LeaderFinder {
       isFirstImmediate: true,
     });
     const delayMs = this.#backoff.nextMs();
-    if (delayMs === 0) this.#clock.defer(() => this.#startRound());
-    else this.#timer.arm(this.#clock.nowMs() + delayMs);
+    if (delayMs === 0) this.#clock.defer(() => this.#startProbeRound());
+    else this.#probeRoundTimer.arm(this.#clock.nowMs() + delayMs);
   }
 
   /**
@@ -135,7 +135,9 @@ export class LeaderFinder {
       // Limit the rate of rounds, because the leader may only be slow.
       if (nowMs - this.#lastRoundMs < BACKOFF_MAX_MS) return;
       // Add jitter, because all clients of a slow leader get here at the same time.
-      this.#timer.arm(nowMs + this.#jittered(Math.max(0, receivedMs + SUSPECT_MS_MAX - nowMs)));
+      this.#probeRoundTimer.arm(
+        nowMs + this.#jitteredDelayMs(Math.max(0, receivedMs + SUSPECT_MS_MAX - nowMs)),
+      );
     } else if (endpoint === this.#previousLeader?.endpoint) {
       // Long after the leader change, the node is a follower on which a slow query is legitimate.
       const isRecent = nowMs - this.#previousLeader.atMs < FORMER_MS;
@@ -152,8 +154,8 @@ export class LeaderFinder {
 
   /** Requests the member list, unless that was done recently. */
   refreshMembers(nowMs: number, server: Endpoint): void {
-    if (nowMs - this.#refreshedMs < MEMBERS_REFRESH_MS) return;
-    this.#refreshedMs = nowMs;
+    if (nowMs - this.#membersRefreshedAtMs < MEMBERS_REFRESH_MS) return;
+    this.#membersRefreshedAtMs = nowMs;
     this.#probe(this.#leader ?? server);
   }
 
@@ -177,15 +179,15 @@ export class LeaderFinder {
 
   close(): void {
     this.#isClosed = true;
-    this.#timer.clear();
+    this.#probeRoundTimer.clear();
   }
 
-  #startRound(): void {
-    this.#isScheduled = false;
+  #startProbeRound(): void {
+    this.#isRoundScheduled = false;
     if (this.#isClosed) return;
     const isSuspect = this.#leader?.isOverdue === true;
     if (!isSuspect && !this.#owner.isWaiting) return;
-    this.#round++;
+    this.#probeRound++;
     this.#lastRoundMs = this.#clock.nowMs();
     for (const endpoint of [...this.#directory.values()]) {
       // Retry down endpoints, except those whose previous probe is still pending.
@@ -207,20 +209,20 @@ export class LeaderFinder {
       message: { type: "status", correlationId: 0 },
       deadlineMs,
       connectByMs: deadlineMs,
-      responded: (answer) => this.#onProbed(endpoint, answer),
-      failed: () => this.#onProbed(endpoint, null),
+      responded: (answer) => this.#onProbeResult(endpoint, answer),
+      failed: () => this.#onProbeResult(endpoint, null),
     });
   }
 
-  #onProbed(endpoint: Endpoint, answer: ClientResponse | null): void {
+  #onProbeResult(endpoint: Endpoint, answer: ClientResponse | null): void {
     endpoint.isProbed = false;
     if (this.#isClosed) return;
     if (answer?.type !== "statusAnswer") {
-      this.#checkDenial();
+      this.#failIfAllDeny();
       return;
     }
     this.learnStatus(endpoint, answer);
-    this.#expectElection(answer);
+    this.#scheduleRoundAfterElection(answer);
     // Probe newly discovered members in the same round.
     if (this.#leader === null) {
       for (const other of [...this.#directory.values()]) {
@@ -231,20 +233,20 @@ export class LeaderFinder {
   }
 
   /** Schedules the next round for shortly after the expected election. */
-  #expectElection({ role, leaderContactAgeMs }: StatusResponse): void {
+  #scheduleRoundAfterElection({ role, leaderContactAgeMs }: StatusResponse): void {
     const leader = this.#leader;
     if (role === "leader" || !(leader === null ? this.#owner.isWaiting : leader.isOverdue)) return;
     const overMs = leaderContactAgeMs - ELECTION_TIMEOUT_MS_DEFAULT;
     // The election is so far away that a regular round will run before it.
     if (-overMs > 2 * BACKOFF_MAX_MS) return;
-    const pauseMs = this.#jittered(Math.max(ELECTION_PAUSE_MS, overMs / 4));
+    const pauseMs = this.#jitteredDelayMs(Math.max(ELECTION_PAUSE_MS, overMs / 4));
     // The first candidate starts its election about `ELECTION_PAUSE_MS` after the timeout.
     const delayMs = Math.max(0, ELECTION_PAUSE_MS - overMs) + pauseMs;
-    this.#timer.arm(this.#clock.nowMs() + delayMs);
+    this.#probeRoundTimer.arm(this.#clock.nowMs() + delayMs);
   }
 
   /** Returns a random delay between half of `boundMs` and `boundMs`. */
-  #jittered(boundMs: number): number {
+  #jitteredDelayMs(boundMs: number): number {
     return boundMs * (1 - this.#random.uint32() / TWO_POW_32 / 2);
   }
 
@@ -252,10 +254,10 @@ export class LeaderFinder {
     endpoint.observeStatus(status);
     this.#directory.learn(status);
     this.#owner.learned(status);
-    if (status.role === "leader") this.#refreshedMs = this.#clock.nowMs();
+    if (status.role === "leader") this.#membersRefreshedAtMs = this.#clock.nowMs();
     // Never use a witness. It leads only until it can transfer leadership, and cannot route reads.
     if (endpoint.isWitness) this.dismiss(endpoint);
-    else if (status.role !== "leader") this.#learnFollower(endpoint, status);
+    else if (status.role !== "leader") this.#onFollowerStatus(endpoint, status);
     else if (status.term > this.#leaderTerm) {
       const former = this.#leader;
       this.#leader = endpoint.direct ?? endpoint;
@@ -267,17 +269,17 @@ export class LeaderFinder {
     }
   }
 
-  #learnFollower(endpoint: Endpoint, status: StatusResponse): void {
+  #onFollowerStatus(endpoint: Endpoint, status: StatusResponse): void {
     const hasLeader = status.leaderId !== 0;
     if (this.#leader === endpoint) {
       if (endpoint.direct === null || !hasLeader) this.dismiss(endpoint);
-      else this.#tryDirect(status);
+      else this.#probeLeaderDirectly(status);
     } else if (this.#leader === null && hasLeader && this.#needsForwarding(endpoint, status)) {
       const { forwarder } = endpoint;
       if (forwarder === null) return;
       forwarder.isDown = false;
       this.#leader = forwarder;
-      this.#triedDirectMs = this.#clock.nowMs();
+      this.#lastDirectProbeAtMs = this.#clock.nowMs();
     }
   }
 
@@ -297,18 +299,20 @@ export class LeaderFinder {
   }
 
   /** Probes the leader directly while requests are being forwarded. */
-  #tryDirect({ leaderId, leaderAddress }: StatusResponse): void {
+  #probeLeaderDirectly({ leaderId, leaderAddress }: StatusResponse): void {
     const target = this.#directory.forLeaderHint(leaderId, leaderAddress);
     const nowMs = this.#clock.nowMs();
     if (target === null || (target.isOpen && target.handshakeNodeId !== leaderId)) return;
-    if (target.unreachableSinceMs !== null && nowMs - this.#triedDirectMs < RETRY_DIRECT_MS) return;
-    this.#triedDirectMs = nowMs;
+    if (target.unreachableSinceMs !== null && nowMs - this.#lastDirectProbeAtMs < RETRY_DIRECT_MS) {
+      return;
+    }
+    this.#lastDirectProbeAtMs = nowMs;
     target.isDown = false;
     this.#probe(target);
   }
 
   /** Fails early if retrying cannot help, because every reachable endpoint rejects this client. */
-  #checkDenial(): void {
+  #failIfAllDeny(): void {
     let denial: string | null = null;
     for (const endpoint of this.#directory.values()) {
       if (endpoint.isOpen || (endpoint.isProbed && !endpoint.isDown)) return;

@@ -35,7 +35,7 @@ export class Link {
   readonly #connection: ClientConnection;
   readonly #processHold: ProcessHold;
   readonly #signal: AbortSignal | null;
-  readonly #abort = (): void => this.close();
+  readonly #onAbort = (): void => this.close();
   #failure: SendFailure | null = null;
 
   constructor(runtime: DialingRuntime, options: LinkOptions) {
@@ -45,7 +45,7 @@ export class Link {
     this.#processHold = new ProcessHold(runtime.clock);
     this.#signal = signal;
     this.throwIfAborted();
-    signal?.addEventListener("abort", this.#abort);
+    signal?.addEventListener("abort", this.#onAbort);
     this.#connection = new ClientConnection(runtime, {
       address,
       clusterId,
@@ -61,7 +61,7 @@ export class Link {
         connectionDelayed: () => {},
         connectionClosed: (failure) => {
           this.#failure = failure;
-          signal?.removeEventListener("abort", this.#abort);
+          signal?.removeEventListener("abort", this.#onAbort);
         },
       },
     });
@@ -80,13 +80,13 @@ export class Link {
         deadlineMs: nowMs + timeoutMs,
         connectByMs: nowMs + connectTimeoutMs,
         responded: (answer) => {
-          if (answer.type === "errorAnswer") reject(refusal(answer));
+          if (answer.type === "errorAnswer") reject(errorFromResponse(answer));
           else resolve(answer);
         },
-        failed: (failure) => reject(this.#lost(failure)),
+        failed: (failure) => reject(this.#sendFailureToError(failure)),
       });
       const over = { kind: "lost", sent: false, reason: "the connection is closed" } as const;
-      if (!isSent) reject(this.#lost(this.#failure ?? over));
+      if (!isSent) reject(this.#sendFailureToError(this.#failure ?? over));
     });
     return response.finally(() => this.#processHold.leave());
   }
@@ -99,7 +99,7 @@ export class Link {
     if (this.#signal?.aborted === true) throw new AbortedError(this.#signal, "no");
   }
 
-  #lost({ kind, reason, reasonCode }: SendFailure): RaftError {
+  #sendFailureToError({ kind, reason, reasonCode }: SendFailure): RaftError {
     if (this.#signal?.aborted === true) return new AbortedError(this.#signal, "no");
     if (kind === "denied") {
       return new DeniedError(`Refused by ${this.#address}: ${reason}`, { reasonCode });
@@ -109,7 +109,7 @@ export class Link {
   }
 }
 
-function refusal(answer: ErrorResponse): RaftError {
+function errorFromResponse(answer: ErrorResponse): RaftError {
   const error = responseError(answer, () => ({}));
   if (error !== null) return error;
   if (answer.code === "overloaded") return new OverloadedError(answer.message);

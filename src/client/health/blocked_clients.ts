@@ -24,7 +24,7 @@ export function blockedClientFindings(state: ClusterState): HealthFinding[] {
   const evidence = hasInvalidCertificate(leader)
     ? `new clients cannot write, because leader ${leader.id} accepts no connections: ` +
       leader.failure!.detail
-    : servers.every((one) => isFull(one) || hasInvalidCertificate(one))
+    : servers.every((one) => isAtConnectionLimit(one) || hasInvalidCertificate(one))
     ? "new clients cannot write, because no server accepts their connections"
     : undefined;
   const message = evidence ??
@@ -41,6 +41,6 @@ function hasInvalidCertificate({ failure }: MemberState): boolean {
   return isValidityCode(failure?.reasonCode);
 }
 
-function isFull({ own }: MemberState): boolean {
+function isAtConnectionLimit({ own }: MemberState): boolean {
   return own !== null && notesOf(own).some(({ code }) => code === "connection_limit");
 }

@@ -63,19 +63,19 @@ export function clusterStateOf(probes: readonly Probe[]): ClusterState | null {
   const statuses = probes.flatMap(({ status }) => status ?? []);
   if (statuses.length === 0) return null;
   const leader = activeLeader(statuses);
-  const reference = leader ?? statuses.toSorted(byRecency)[0]!;
+  const reference = leader ?? statuses.toSorted(compareNewestFirst)[0]!;
   const members = reference.members.map((member): MemberState => {
     const own = statuses.find(({ nodeId }) => nodeId === member.id) ?? null;
-    const failure = own === null ? failureOf(member, probes) : null;
+    const failure = own === null ? findProbeFailure(member, probes) : null;
     return {
       ...member,
-      presence: own === null ? presenceOf(member, failure, statuses) : "responding",
+      presence: own === null ? classifyReachability(member, failure, statuses) : "responding",
       own,
       failure,
       isAdmitted: own === null || own.configurationIndex > 0 || reference.configurationIndex === 0,
     };
   });
-  const leaderId = leader?.nodeId ?? followedLeader(statuses, reference);
+  const leaderId = leader?.nodeId ?? leaderSeenByFollowers(statuses, reference);
   return { probes, statuses, reference, leader, leaderId, members };
 }
 
@@ -89,14 +89,14 @@ export function hasConnection(from: NodeStatus, to: NodeId): boolean {
 }
 
 /** The commit index is compared last, because it is low after a restart. */
-function byRecency(a: NodeStatus, b: NodeStatus): number {
+function compareNewestFirst(a: NodeStatus, b: NodeStatus): number {
   return b.term - a.term || b.configurationIndex - a.configurationIndex ||
     b.commitIndex - a.commitIndex;
 }
 
 /** A leader is ignored if one of its members has a higher term. A removed node does not count. */
 function activeLeader(statuses: readonly NodeStatus[]): NodeStatus | null {
-  const [leader] = statuses.filter(({ role }) => role === "leader").sort(byRecency);
+  const [leader] = statuses.filter(({ role }) => role === "leader").sort(compareNewestFirst);
   if (leader === undefined) return null;
   const isDeposed = statuses.some(({ nodeId, term }) =>
     term > leader.term && leader.members.some(({ id }) => id === nodeId)
@@ -105,7 +105,10 @@ function activeLeader(statuses: readonly NodeStatus[]): NodeStatus | null {
 }
 
 /** Returns a leader that did not respond itself but is in contact with a node that did. */
-function followedLeader(statuses: readonly NodeStatus[], reference: NodeStatus): NodeId | null {
+function leaderSeenByFollowers(
+  statuses: readonly NodeStatus[],
+  reference: NodeStatus,
+): NodeId | null {
   const follower = statuses.find((status) => {
     const id = liveLeader(status);
     // A learner never clears its leader id, and does not list a removed leader as a member.
@@ -119,7 +122,7 @@ function followedLeader(statuses: readonly NodeStatus[], reference: NodeStatus):
   return follower === undefined ? null : liveLeader(follower);
 }
 
-function failureOf(
+function findProbeFailure(
   { id, address }: { readonly id: NodeId; readonly address: Address },
   probes: readonly Probe[],
 ): ProbeFailure | null {
@@ -133,7 +136,7 @@ function failureOf(
     : null;
 }
 
-function presenceOf(
+function classifyReachability(
   { id }: StatusMember,
   failure: ProbeFailure | null,
   statuses: readonly NodeStatus[],

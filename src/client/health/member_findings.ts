@@ -29,8 +29,8 @@ export function memberFindings(state: AssessedState): HealthFinding[] {
   return [
     ...configurationFindings(state),
     ...state.members.flatMap((member) => memberFinding(member, state) ?? []),
-    ...clientFindings(state),
-    ...linkFindings(state),
+    ...clientAccessFindings(state),
+    ...peerConnectionFindings(state),
   ];
 }
 
@@ -49,7 +49,7 @@ export function unreadyFindings(state: ClusterState): HealthFinding[] {
       : statuses.some(({ applyBehind }) => applyBehind?.includes(id))
       ? ["apply_behind", "its state machine is behind in applying the log"] as const
       : [null, "it is not up to date with the leader"] as const;
-    const message = `${nameOf(voter, state)} cannot cover for a failed voter: ${why}`;
+    const message = `${formatMemberLabel(voter, state)} cannot cover for a failed voter: ${why}`;
     const actions = code === null ? [waitForLeaderAction(id)] : actionsFor(code, id);
     return finding(code ?? "member_not_following", message, { nodes: [id], actions });
   });
@@ -63,7 +63,7 @@ export function drainedText(id: NodeId): string {
   return `node ${id} is drained: it has no vote until you run raft undrain ${id}`;
 }
 
-function replacementText({ id, dueInMs, hasSpare }: PendingReplacement): string {
+function describePendingReplacement({ id, dueInMs, hasSpare }: PendingReplacement): string {
   const when = dueInMs === 0 ? "now" : `in ${formatDuration(Math.ceil(dueInMs / 1000) * 1000)}`;
   return hasSpare
     ? `wait: a spare (standby node) will replace node ${id} ${when}, unless node ${id} returns`
@@ -98,7 +98,10 @@ function configurationFindings(
   return findings;
 }
 
-function nameOf({ id, address, voter }: MemberState, { reference }: ClusterState): string {
+function formatMemberLabel(
+  { id, address, voter }: MemberState,
+  { reference }: ClusterState,
+): string {
   const learner = reference.spares?.includes(id) ? "spare" : "learner";
   const kind = id === reference.witness?.id ? "witness" : voter ? "voter" : learner;
   return `${kind} ${id} at ${address}`;
@@ -107,7 +110,7 @@ function nameOf({ id, address, voter }: MemberState, { reference }: ClusterState
 function memberFinding(member: MemberState, state: AssessedState): HealthFinding | null {
   const { id, own, presence } = member;
   const { leader } = state;
-  const name = nameOf(member, state);
+  const name = formatMemberLabel(member, state);
   const nodes = [id];
   if (presence === "down" || presence === "unreachable") return unreachableFinding(member, state);
   if (member.voter && !member.isAdmitted) {
@@ -146,7 +149,7 @@ function unreachableFinding(member: MemberState, state: AssessedState): HealthFi
   const detail = failure === null ? "" : `: ${failure.detail}`;
   const isEmpty = isEmptyNode(failure);
   const what = isEmpty ? "responds, but has no data" : "is unreachable";
-  const message = `${nameOf(member, state)} ${what}${detail}`;
+  const message = `${formatMemberLabel(member, state)} ${what}${detail}`;
   const first = isEmpty
     ? action(
       "start_node",
@@ -174,7 +177,9 @@ function replacementActions(
   const { leader, canCommit } = state;
   if (leader === null || !canCommit) return [];
   const pending = leader.replacements?.find((one) => one.id === id);
-  const automatic = pending === undefined ? [] : [action("wait", replacementText(pending))];
+  const automatic = pending === undefined
+    ? []
+    : [action("wait", describePendingReplacement(pending))];
   if (voter && id !== leader.witness?.id && hasEnoughVoters(state)) {
     const waits = [...leader.formatWaits, ...leader.machine?.waits ?? []];
     const remove = removeAction(id, { blocksUpgrade: waits.some((wait) => wait.id === id) });
@@ -207,7 +212,7 @@ const CHECK_ACCESS: HealthAction = action(
 );
 
 /** Returns findings about nodes that this client cannot access. They do not indicate an outage. */
-function clientFindings({ members, probes }: ClusterState): HealthFinding[] {
+function clientAccessFindings({ members, probes }: ClusterState): HealthFinding[] {
   const hidden = members.filter(({ presence, failure }) =>
     presence === "connected" && failure !== null
   );
@@ -233,7 +238,7 @@ function clientFindings({ members, probes }: ClusterState): HealthFinding[] {
 }
 
 /** `memberFinding` covers the members to which the leader has no connection. */
-function linkFindings({ members, leader }: ClusterState): HealthFinding[] {
+function peerConnectionFindings({ members, leader }: ClusterState): HealthFinding[] {
   const running = members.filter(({ presence, own, reachable }) =>
     (presence === "connected" || (own !== null && own.configurationIndex > 0)) &&
     (leader === null || reachable)

@@ -33,13 +33,13 @@ export function reportedFindings(state: AssessedState): HealthFinding[] {
     ),
     // All servers have the same state, so take its notes only from the most up-to-date node.
     ...statuses.flatMap((status, at) =>
-      noteFindings(status, statuses.slice(0, at)).filter(({ code }) =>
+      findingsFromStatusNotes(status, statuses.slice(0, at)).filter(({ code }) =>
         !STATE_NOTES.includes(code) || status === state.reference || isFromWitness(state.reference)
       )
     ),
-    ...relayedFindings(state),
-    ...mismatchFindings(state),
-  ].map((one) => withPossibleAdvice(one, state));
+    ...leaderReportedFindings(state),
+    ...stateMachineMismatchFindings(state),
+  ].map((one) => dropInfeasibleAdvice(one, state));
 }
 
 /** The repair for these findings takes the affected nodes out of the quorum. */
@@ -51,7 +51,7 @@ const NODE_REPAIRS: readonly FindingCode[] = [
 ];
 
 /** Removes the advice that needs a quorum, if the cluster would not have one for it. */
-function withPossibleAdvice(one: HealthFinding, state: AssessedState): HealthFinding {
+function dropInfeasibleAdvice(one: HealthFinding, state: AssessedState): HealthFinding {
   const { code, nodes, message } = one;
   if (canCommitWithout(state, NODE_REPAIRS.includes(code) ? nodes : [])) return one;
   const actions = one.actions.filter(({ code }) =>
@@ -93,7 +93,10 @@ const SKIPPED_NOTES: readonly NoteCode[] = [
   "other_cluster_fix",
 ];
 
-function noteFindings(status: NodeStatus, earlier: readonly NodeStatus[]): HealthFinding[] {
+function findingsFromStatusNotes(
+  status: NodeStatus,
+  earlier: readonly NodeStatus[],
+): HealthFinding[] {
   const { nodeId, forkedClusterIds = [] } = status;
   const notes = notesOf(status);
   // Report each fork once. The fork notes are in the same order as `forkedClusterIds`.
@@ -110,7 +113,7 @@ function noteFindings(status: NodeStatus, earlier: readonly NodeStatus[]): Healt
 }
 
 /** Returns the problems that the leader reports about servers whose own status is not available. */
-function relayedFindings({ leader, members, statuses }: ClusterState): HealthFinding[] {
+function leaderReportedFindings({ leader, members, statuses }: ClusterState): HealthFinding[] {
   if (leader === null) return [];
   const stuck = stuckEntries(statuses).flatMap(({ nodes }) => nodes);
   const relayed = (code: NoteCode, ids: readonly NodeId[], text: string): HealthFinding[] =>
@@ -127,16 +130,18 @@ function relayedFindings({ leader, members, statuses }: ClusterState): HealthFin
 }
 
 /** Parses a node's version string: `PROGRAM`, or `PROGRAM+MACHINE` for a custom state machine. */
-function machineOf({ version }: NodeStatus): { readonly program: string; readonly name: string } {
+function parseNodeVersion(
+  { version }: NodeStatus,
+): { readonly program: string; readonly name: string } {
   const [program = "", name = "the key-value store"] = version.split("+");
   return { program, name };
 }
 
-function mismatchFindings({ reference, statuses }: ClusterState): HealthFinding[] {
+function stateMachineMismatchFindings({ reference, statuses }: ClusterState): HealthFinding[] {
   if (isFromWitness(reference)) return [];
-  const expected = machineOf(reference);
+  const expected = parseNodeVersion(reference);
   return statuses.filter((status) => !isFromWitness(status)).flatMap((status) => {
-    const { program, name } = machineOf(status);
+    const { program, name } = parseNodeVersion(status);
     // Compare only equal program versions, because applications choose their own version strings.
     if (program !== expected.program || name === expected.name) return [];
     // Nodes that report a code checksum compare it themselves. Older nodes use a different

@@ -38,10 +38,12 @@ function majority(count: number): number {
  * form a quorum.
  */
 export function quorumMargin(state: ClusterState, ids: readonly NodeId[]): number {
-  return state.reference.joint ? failoverMargin(state, ids) : incomingMargin(state, ids);
+  return state.reference.joint
+    ? quorumMarginAfterFailover(state, ids)
+    : incomingQuorumMargin(state, ids);
 }
 
-function incomingMargin({ reference }: ClusterState, ids: readonly NodeId[]): number {
+function incomingQuorumMargin({ reference }: ClusterState, ids: readonly NodeId[]): number {
   const voters = reference.members.filter(({ voter }) => voter).map(({ id }) => id);
   return majorityMargin(reference.incomingVoters ?? voters, ids);
 }
@@ -50,10 +52,10 @@ function incomingMargin({ reference }: ClusterState, ids: readonly NodeId[]): nu
  * The quorum margin after a leader change. Until a membership change is committed, the next leader
  * may lack its last entry and so need a majority of the old voters too.
  */
-function failoverMargin(state: ClusterState, ids: readonly NodeId[]): number {
+function quorumMarginAfterFailover(state: ClusterState, ids: readonly NodeId[]): number {
   const { outgoingVoters } = state.reference;
   const outgoing = outgoingVoters === undefined ? Infinity : majorityMargin(outgoingVoters, ids);
-  return Math.min(incomingMargin(state, ids), outgoing);
+  return Math.min(incomingQuorumMargin(state, ids), outgoing);
 }
 
 function majorityMargin(voters: readonly NodeId[], ids: readonly NodeId[]): number {
@@ -86,14 +88,14 @@ export function failuresTolerated(state: ClusterState): number | null {
   if (reference.joint && reference.outgoingVoters === undefined) return 0;
   const candidates = dependableVoters(state);
   const tolerated = (voters: readonly MemberState[]): number =>
-    Math.max(0, failoverMargin(state, fullyConnected(voters)));
+    Math.max(0, quorumMarginAfterFailover(state, fullyConnectedVoterIds(voters)));
   const confirmed = tolerated(candidates.filter(({ failure }) => failure === null));
   return confirmed >= tolerated(candidates) ? confirmed : null;
 }
 
 /** Returns the voters that `failuresTolerated` does not count. */
 export function uncountedVoters(state: ClusterState): MemberState[] {
-  const counted = fullyConnected(dependableVoters(state));
+  const counted = fullyConnectedVoterIds(dependableVoters(state));
   return state.members.filter(({ id, voter }) => voter && !counted.includes(id));
 }
 
@@ -108,7 +110,7 @@ export function survivesLossOf(state: ClusterState, id: NodeId): boolean {
   const { leader, reference } = state;
   if (leader === null || (reference.joint && reference.outgoingVoters === undefined)) return false;
   const others = dependableVoters(state).filter((voter) => voter.id !== id && voter.own !== null);
-  return failoverMargin(state, fullyConnected(others)) >= 0;
+  return quorumMarginAfterFailover(state, fullyConnectedVoterIds(others)) >= 0;
 }
 
 function dependableVoters(state: ClusterState): MemberState[] {
@@ -132,7 +134,7 @@ function dependableVoters(state: ClusterState): MemberState[] {
  * Returns a subset of `voters` that are all connected to each other. Followers need those
  * connections to elect the next leader.
  */
-function fullyConnected(voters: readonly MemberState[]): NodeId[] {
+function fullyConnectedVoterIds(voters: readonly MemberState[]): NodeId[] {
   const isBroken = (a: MemberState, b: MemberState): boolean =>
     a.own !== null && lacksConnection(a.own, b.id);
   const missing = voters.map((one) =>
@@ -140,5 +142,5 @@ function fullyConnected(voters: readonly MemberState[]): NodeId[] {
   );
   const most = Math.max(0, ...missing);
   if (most === 0) return voters.map(({ id }) => id);
-  return fullyConnected(voters.toSpliced(missing.lastIndexOf(most), 1));
+  return fullyConnectedVoterIds(voters.toSpliced(missing.lastIndexOf(most), 1));
 }

@@ -23,7 +23,7 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
   if (leaderId === null) return leaderlessFindings(state);
   const connected = connectedVoters(state);
   // Use only the leader's own status, because a commit depends only on its connections.
-  if (leader !== null && quorumMargin(state, idsOf(connected)) < 0) {
+  if (leader !== null && quorumMargin(state, toMemberIds(connected)) < 0) {
     return [
       finding("no_quorum", `leader ${leaderId} is not connected to a majority of the voters`),
     ];
@@ -33,7 +33,7 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
       `leader ${leaderId} has had no response from a majority for ${leader.leaderContactAgeMs}ms`;
     return [finding("leader_unconfirmed", message, { actions: [WAIT_FOR_LEADER] })];
   }
-  if (isAllStuck(state)) {
+  if (areConnectedServersAllStuck(state)) {
     return [
       finding("all_stuck", "every reachable voter is stuck at a log entry: writes are unavailable"),
     ];
@@ -46,9 +46,9 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
   }
   if (
     leader !== null &&
-    quorumMargin(state, idsOf(connected.filter((voter) => canStore(voter, state)))) < 0
+    quorumMargin(state, toMemberIds(connected.filter((voter) => canStore(voter, state)))) < 0
   ) {
-    const nodes = idsOf(connected.filter((voter) => !canStore(voter, state)));
+    const nodes = toMemberIds(connected.filter((voter) => !canStore(voter, state)));
     const message = `writes fail, because ${namedNodes(nodes)} cannot store entries`;
     return [finding("writes_blocked", message, { nodes })];
   }
@@ -70,11 +70,11 @@ function isRunningVoter({ voter, isAdmitted, presence }: MemberState): boolean {
   return voter && isAdmitted && (presence === "responding" || presence === "connected");
 }
 
-function idsOf(members: readonly MemberState[]): NodeId[] {
+function toMemberIds(members: readonly MemberState[]): NodeId[] {
   return members.map(({ id }) => id);
 }
 
-function isAllStuck(state: ClusterState): boolean {
+function areConnectedServersAllStuck(state: ClusterState): boolean {
   const stuck = stuckEntries(state.statuses).flatMap(({ nodes }) => nodes);
   const servers = connectedVoters(state).filter(({ id }) => id !== state.reference.witness?.id);
   return stuck.length > 0 && servers.every(({ id }) => stuck.includes(id));
@@ -86,11 +86,11 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
   if (reference.configurationIndex === 0) return [finding("no_leader", "no leader")];
   const running = members.filter(isRunningVoter);
   const canElect = statuses.some((status) =>
-    quorumMargin(state, idsOf(running).filter((id) => hasConnection(status, id))) >= 0
+    quorumMargin(state, toMemberIds(running).filter((id) => hasConnection(status, id))) >= 0
   );
   if (canElect) return [finding("no_leader", "no leader", { actions: [WAIT_FOR_LEADER] })];
   const missing = members.filter((member) => member.voter && !isRunningVoter(member));
-  const quorum = quorumMargin(state, idsOf(running)) >= 0
+  const quorum = quorumMargin(state, toMemberIds(running)) >= 0
     ? finding(
       "no_quorum",
       "the voters are running, but too few are connected to each other for a quorum",
@@ -99,8 +99,8 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
       },
     )
     : finding("no_quorum", votersText(state), {
-      nodes: idsOf(missing),
-      actions: quorumActions(state, missing),
+      nodes: toMemberIds(missing),
+      actions: restoreQuorumActions(state, missing),
     });
   return [finding("no_leader", "no leader"), quorum];
 }
@@ -109,9 +109,12 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
  * Suggests recovery only if the voters that are known to be down make a quorum impossible. Recovery
  * creates a second cluster if the missing voters are still running.
  */
-function quorumActions(state: ClusterState, missing: readonly MemberState[]): HealthAction[] {
-  const running = idsOf(state.members.filter(isRunningVoter));
-  const unreachable = idsOf(missing.filter(({ presence }) => presence === "unreachable"));
+function restoreQuorumActions(
+  state: ClusterState,
+  missing: readonly MemberState[],
+): HealthAction[] {
+  const running = toMemberIds(state.members.filter(isRunningVoter));
+  const unreachable = toMemberIds(missing.filter(({ presence }) => presence === "unreachable"));
   const start = (ids: readonly NodeId[]): HealthAction => {
     const count = Math.min(ids.length, -quorumMargin(state, running));
     const which = `${count < ids.length ? `${count} of ` : ""}${namedNodes(ids)}`;
@@ -122,8 +125,8 @@ function quorumActions(state: ClusterState, missing: readonly MemberState[]): He
     );
   };
   if (quorumMargin(state, [...running, ...unreachable]) >= 0) {
-    const down = idsOf(missing).filter((id) => !unreachable.includes(id));
+    const down = toMemberIds(missing).filter((id) => !unreachable.includes(id));
     return [...down.length === 0 ? [] : [start(down)], checkHostsAction(unreachable)];
   }
-  return alternatives([start(idsOf(missing)), recoverAction(idsOf(missing))]);
+  return alternatives([start(toMemberIds(missing)), recoverAction(toMemberIds(missing))]);
 }

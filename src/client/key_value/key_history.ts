@@ -77,7 +77,7 @@ export async function keyHistory(
   let span = limit === Infinity ? Infinity : FIRST_SPAN;
   for (let to = revision; to > 0 && keptFrom === null && revisions.length <= limit;) {
     const count = limit + 1 - revisions.length;
-    const range = await readRange(search, { from: Math.max(1, to - span + 1), to, count });
+    const range = await readRevisionRange(search, { from: Math.max(1, to - span + 1), to, count });
     revisions = revisions.concat(range.revisions);
     if (range.isCompacted) keptFrom = range.from;
     to = range.from - 1;
@@ -85,8 +85,8 @@ export async function keyHistory(
   }
   if (keptFrom !== null && revisions.length <= limit) {
     const oldest = revisions.at(-1);
-    const item = oldest === undefined ? read.results[0] : await itemBefore(search, oldest);
-    if (item) revisions.push(revisionOf("put", item));
+    const item = oldest === undefined ? read.results[0] : await readPreviousVersion(search, oldest);
+    if (item) revisions.push(toKeyRevision("put", item));
   }
   const more = revisions.length > limit;
   return { revisions: revisions.slice(0, limit), more, revision, keptFrom };
@@ -96,7 +96,7 @@ export async function keyHistory(
  * Returns the newest `count` changes from `from` to `to`. If `from` is not available, the range
  * starts at the oldest available revision instead.
  */
-async function readRange(
+async function readRevisionRange(
   { store, key, options }: Search,
   { from, to, count }: Readonly<Record<"from" | "to" | "count", number>>,
 ): Promise<{ revisions: KeyRevision[]; from: Index; isCompacted: boolean }> {
@@ -105,7 +105,7 @@ async function readRange(
     const found: KeyRevision[] = [];
     try {
       for await (const change of store.watch(key, { ...options, from }).upTo(to)) {
-        found.push(revisionOf(change.op, change));
+        found.push(toKeyRevision(change.op, change));
         if (found.length > 2 * count) found.splice(0, count);
       }
       return { revisions: found.reverse().slice(0, count), from, isCompacted };
@@ -125,7 +125,7 @@ async function readRange(
   return { revisions: [], from, isCompacted };
 }
 
-async function itemBefore(
+async function readPreviousVersion(
   { store, key, options }: Search,
   { revision, version }: KeyRevision,
 ): Promise<KvItem | null> {
@@ -138,7 +138,7 @@ async function itemBefore(
   }
 }
 
-function revisionOf(op: KeyRevision["op"], item: KvItem): KeyRevision {
+function toKeyRevision(op: KeyRevision["op"], item: KvItem): KeyRevision {
   const { value, revision, createRevision, version } = item;
   return { op, value, revision, createRevision, version };
 }

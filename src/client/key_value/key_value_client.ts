@@ -257,7 +257,7 @@ export class KeyValueClient {
     const name = typeof key === "string" ? toBytes(key) as Bytes : new Uint8Array(toBytes(key));
     if (options.revision !== undefined) {
       const range = { keys: keyRange(name), revision: options.revision };
-      const { entries } = await this.#range(range, options);
+      const { entries } = await this.#readRange(range, options);
       return entries[0] ?? null;
     }
     const outcome = await this.#query({ type: "get", key: name }, options);
@@ -326,7 +326,7 @@ export class KeyValueClient {
     checkNames(options, OPTIONS.get);
     if (options.revision !== undefined) {
       const range = { keys: keyRange(toBytes(key)), revision: options.revision };
-      const { entries, servedBy, ageMs } = await this.#range(range, options);
+      const { entries, servedBy, ageMs } = await this.#readRange(range, options);
       const { revision, createRevision, version, value } = entries[0] ?? MISSING_KEY;
       const found = entries.length > 0;
       return { type: "get", found, revision, createRevision, version, value, servedBy, ageMs };
@@ -356,7 +356,7 @@ export class KeyValueClient {
   ): Promise<KvPutResult & AppliedCommand> {
     checkOptions(options, OPTIONS.put);
     const { returnPrevious = false, lifetime } = options;
-    const condition = conditionOf(options);
+    const condition = conditionFromOptions(options);
     if (lifetime !== undefined) checkLifetime(lifetime);
     const put = {
       type: "put" as const,
@@ -386,7 +386,7 @@ export class KeyValueClient {
     options: DeleteOptions = {},
   ): Promise<KvDeleteResult & AppliedCommand> {
     checkOptions(options, OPTIONS.delete);
-    const condition = conditionOf(options);
+    const condition = conditionFromOptions(options);
     return await this.#delete({ type: "delete", key: toBytes(key), condition }, options);
   }
 
@@ -467,7 +467,7 @@ export class KeyValueClient {
     const command = encodeTransaction(transaction);
     const isApplied = isWriting(command);
     const outcome = isApplied
-      ? await this.#proposeNewer(command, options)
+      ? await this.#proposeVersionGated(command, options)
       : await this.#query(command, options);
     const result = resultOf(outcome, "transaction");
     return describeResult(transaction, result, isApplied) as TransactionResult<Then, Else>;
@@ -497,7 +497,7 @@ export class KeyValueClient {
     };
     if (revision !== undefined) {
       const range = { ...rangeOfList(query), revision };
-      const { entries, more, servedBy, ageMs } = await this.#range(range, options);
+      const { entries, more, servedBy, ageMs } = await this.#readRange(range, options);
       return { type: "list", revision, items: entries, more, servedBy, ageMs };
     }
     // Every release supports `list`, which is the older form of a range query.
@@ -619,7 +619,7 @@ export class KeyValueClient {
     return this.#watch(keys, options);
   }
 
-  async #range(
+  async #readRange(
     range: Pick<KvRange, "keys" | "revision"> & Partial<KvRange>,
     options: QueryOptions,
   ): Promise<KvRangeResult & AnsweredQuery> {
@@ -640,7 +640,8 @@ export class KeyValueClient {
   }
 
   #watch(keys: KvKeys, options: WatchOptions): KeyValueWatch {
-    const read = (part: KvKeys, revision: Index) => this.#range({ keys: part, revision }, options);
+    const read = (part: KvKeys, revision: Index) =>
+      this.#readRange({ keys: part, revision }, options);
     return new KeyValueWatch({ open: watchOpenerOf(this.#client), read }, keys, options);
   }
 
@@ -673,7 +674,7 @@ export class KeyValueClient {
     checkIndex("changesMax", changesMax);
     checkIndex("bytesMax", bytesMax);
     const command = { type: "keepHistory", changesMax, bytesMax } as const;
-    return resultOf(await this.#proposeNewer(command, options), "history");
+    return resultOf(await this.#proposeVersionGated(command, options), "history");
   }
 
   /**
@@ -687,7 +688,7 @@ export class KeyValueClient {
    */
   async compactHistory(revision: Index, options: ProposeOptions = {}): Promise<KvHistoryResult> {
     checkIndex("revision", revision);
-    const outcome = await this.#proposeNewer({ type: "compact", revision }, options);
+    const outcome = await this.#proposeVersionGated({ type: "compact", revision }, options);
     try {
       return resultOf(outcome, "history");
     } catch (error) {
@@ -722,7 +723,10 @@ export class KeyValueClient {
    */
   async setQuota(quotaBytes: number, options: ProposeOptions = {}): Promise<KvQuotaResult> {
     checkIndex("quotaBytes", quotaBytes);
-    return resultOf(await this.#proposeNewer({ type: "setQuota", quotaBytes }, options), "quota");
+    return resultOf(
+      await this.#proposeVersionGated({ type: "setQuota", quotaBytes }, options),
+      "quota",
+    );
   }
 
   /**
@@ -768,7 +772,10 @@ export class KeyValueClient {
       checkEnum("may", may, ["read", "write"]);
       return { name, may, prefix: toBytes(prefix) };
     });
-    const outcome = await this.#proposeNewer({ type: "setAccess", rules, revision }, options);
+    const outcome = await this.#proposeVersionGated(
+      { type: "setAccess", rules, revision },
+      options,
+    );
     try {
       return resultOf(outcome, "access");
     } catch (error) {
@@ -897,7 +904,7 @@ export class KeyValueClient {
   }
 
   /** Proposes a command that an older leader may not support. */
-  #proposeNewer(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
+  #proposeVersionGated(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
     this.#client[handOver]?.handOver(bytes);
     const outcome = this.#client.propose(bytes, options);
@@ -946,7 +953,7 @@ const UNDEFINED_CONDITION = "The option ifUnchanged is undefined, so the key is 
   "deleted unconditionally. Pass the result of getItem, or null if the key must not exist. " +
   "Omit the option if you need no condition";
 
-function conditionOf(options: ConditionOptions): KvCondition {
+function conditionFromOptions(options: ConditionOptions): KvCondition {
   const { ifUnchanged, condition } = options;
   if (ifUnchanged === undefined) {
     if (condition !== undefined) {

@@ -75,34 +75,34 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   readonly #source: WatchSource;
   readonly #keys: KvKeys;
   readonly #options: WatchOptions;
-  readonly #changes = this.#run();
+  readonly #changeIterator = this.#iterateChanges();
   readonly #reader: WatchReader = {
-    request: () => this.#request(),
+    request: () => this.#buildWatchRequest(),
     onResult: (bytes) => this.#onResponse(bytes),
-    lost: () => void (this.#isCutOff = true),
-    failed: (error) => this.#failed(error),
+    lost: () => void (this.#isDisconnected = true),
+    failed: (error) => this.#onWatchFailed(error),
   };
-  /** The application has already consumed the changes before index `#takenCount`. */
-  #queue: KvChange[] = [];
-  #takenCount = 0;
+  /** The application has already consumed the changes before index `#consumedChangeCount`. */
+  #bufferedChanges: KvChange[] = [];
+  #consumedChangeCount = 0;
   #queuedBytes = 0;
   /** All changes up to this revision have been received. Null until the start revision is known. */
   #receivedRevision: Index | null;
   /**
    * The number of changes received after `#receivedRevision`, from a possibly incomplete revision.
    */
-  #partialRevisionCount = 0;
+  #changesInPartialRevision = 0;
   /** The number of changes to skip after a reconnect, because the new node sends them again. */
-  #repeatedCount = 0;
-  #lastRevision = Infinity;
-  #isServed = false;
-  #isCutOff = false;
+  #duplicatesToSkip = 0;
+  #stopAtRevision = Infinity;
+  #wasEstablished = false;
+  #isDisconnected = false;
   #openWatch: OpenWatch | null = null;
   #failure: RaftError | null = null;
   #isClosed = false;
   #firstPage: Promise<KvRangeResult> | null = null;
-  #update: Promise<void> | null = null;
-  #notify = (): void => {};
+  #updatePromise: Promise<void> | null = null;
+  #resolveUpdate = (): void => {};
 
   /**
    * Creates the watch. No request is sent until the application waits for the watch.
@@ -131,25 +131,27 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
    */
   get revision(): Index {
     this.#openWatch?.catchUp();
-    const next = this.#queue[this.#takenCount];
+    const next = this.#bufferedChanges[this.#consumedChangeCount];
     return Math.min(this.#receivedRevision ?? 0, next === undefined ? Infinity : next.revision - 1);
   }
 
   /** True while the watch is looking for a new node. Changes are delayed, but not lost. */
   get isCutOff(): boolean {
-    return this.#isCutOff;
+    return this.#isDisconnected;
   }
 
   /** Resolves after the watch has started. Every later change is delivered. */
   async ready(): Promise<void> {
-    if (this.#options.initial === true) return void await this.#readFirst();
-    while (!this.#isServed && !this.#isClosed && this.#failure === null) await this.#awaitUpdate();
+    if (this.#options.initial === true) return void await this.#readFirstPage();
+    while (!this.#wasEstablished && !this.#isClosed && this.#failure === null) {
+      await this.#awaitUpdate();
+    }
     if (this.#failure !== null) throw this.#failure;
   }
 
   /** Waits for the next change. The result has `done: true` if the watch was closed. */
   next(): Promise<IteratorResult<KvChange, void>> {
-    return this.#changes.next();
+    return this.#changeIterator.next();
   }
 
   /**
@@ -159,25 +161,27 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
    * @ignore
    */
   upTo(revision: Index): this {
-    this.#lastRevision = revision;
+    this.#stopAtRevision = revision;
     return this;
   }
 
   /** Closes the watch. Leaving a `for await` loop calls this method. */
   return(): Promise<IteratorResult<KvChange, void>> {
     this.close();
-    return this.#changes.return();
+    return this.#changeIterator.return();
   }
 
   /** Closes the watch. Pending calls of `next` resolve with `done: true`. */
   close(): void {
     this.#openWatch?.catchUp();
     this.#isClosed = true;
-    this.#pause();
+    this.#closeStream();
     // Rewind `revision`, so that a watch that resumes from it delivers the unconsumed changes.
-    if (this.#takenCount < this.#queue.length) this.#receivedRevision = this.revision;
-    this.#queue = [];
-    this.#notify();
+    if (this.#consumedChangeCount < this.#bufferedChanges.length) {
+      this.#receivedRevision = this.revision;
+    }
+    this.#bufferedChanges = [];
+    this.#resolveUpdate();
   }
 
   /** Returns the watch itself. If several loops iterate it, each change goes to only one loop. */
@@ -190,13 +194,13 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     await this.return();
   }
 
-  async *#run(): AsyncGenerator<KvChange, void> {
+  async *#iterateChanges(): AsyncGenerator<KvChange, void> {
     try {
-      if (this.#options.initial === true) yield* this.#readInitial();
-      while (!this.#isClosed && this.revision < this.#lastRevision) {
+      if (this.#options.initial === true) yield* this.#readExistingKeys();
+      while (!this.#isClosed && this.revision < this.#stopAtRevision) {
         const { signal } = this.#options;
         if (signal?.aborted === true) throw new AbortedError(signal, "no");
-        if (this.#takenCount < this.#queue.length) yield this.#take();
+        if (this.#consumedChangeCount < this.#bufferedChanges.length) yield this.#takeNextChange();
         else if (this.#failure !== null) throw this.#failure;
         else await this.#awaitUpdate();
       }
@@ -206,8 +210,8 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 
   /** Yields the existing keys at one revision. The change stream starts after that revision. */
-  async *#readInitial(): AsyncGenerator<KvChange, void> {
-    let page = await this.#readFirst();
+  async *#readExistingKeys(): AsyncGenerator<KvChange, void> {
+    let page = await this.#readFirstPage();
     const { revision } = page;
     for (;;) {
       const last = page.entries.at(-1);
@@ -222,16 +226,16 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     this.#receivedRevision = revision;
   }
 
-  #readFirst(): Promise<KvRangeResult> {
+  #readFirstPage(): Promise<KvRangeResult> {
     return this.#firstPage ??= this.#source.read(this.#keys, 0);
   }
 
-  #take(): KvChange {
-    const change = this.#queue[this.#takenCount]!;
-    this.#takenCount += 1;
-    if (this.#takenCount === this.#queue.length) {
-      this.#queue = [];
-      this.#takenCount = 0;
+  #takeNextChange(): KvChange {
+    const change = this.#bufferedChanges[this.#consumedChangeCount]!;
+    this.#consumedChangeCount += 1;
+    if (this.#consumedChangeCount === this.#bufferedChanges.length) {
+      this.#bufferedChanges = [];
+      this.#consumedChangeCount = 0;
       this.#queuedBytes = 0;
     }
     return change;
@@ -239,35 +243,35 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
 
   /** Opens the stream if necessary, and waits until changes arrive or the watch starts or ends. */
   async #awaitUpdate(): Promise<void> {
-    const update = this.#update ??= new Promise((resolve) => {
-      this.#notify = () => {
-        this.#update = null;
+    const update = this.#updatePromise ??= new Promise((resolve) => {
+      this.#resolveUpdate = () => {
+        this.#updatePromise = null;
         resolve();
       };
     });
-    this.#resume();
+    this.#ensureStreamOpen();
     const hold = this.#options.keepsProcess === false ? null : this.#openWatch?.processHold;
     hold?.enter();
     await update;
     hold?.leave();
   }
 
-  #resume(): void {
+  #ensureStreamOpen(): void {
     if (this.#openWatch !== null || this.#failure !== null || this.#isClosed) return;
-    const timeoutMs = this.#isServed ? { timeoutMs: Infinity } : {};
+    const timeoutMs = this.#wasEstablished ? { timeoutMs: Infinity } : {};
     const open = this.#source.open(this.#reader, { ...this.#options, ...timeoutMs });
     // `open` may have reported a failure synchronously.
     if (this.#failure === null) this.#openWatch = open;
   }
 
-  #pause(): void {
-    this.#isCutOff = false;
+  #closeStream(): void {
+    this.#isDisconnected = false;
     this.#openWatch?.close();
     this.#openWatch = null;
   }
 
-  #request(): Uint8Array {
-    this.#repeatedCount = this.#partialRevisionCount;
+  #buildWatchRequest(): Uint8Array {
+    this.#duplicatesToSkip = this.#changesInPartialRevision;
     return encodeKvWatch({
       keys: this.#keys,
       from: this.#receivedRevision === null ? 0 : this.#receivedRevision + 1,
@@ -280,53 +284,59 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   #onResponse(bytes: Bytes): void {
     try {
       const result = decodeKvResult(bytes);
-      if (result.type === "changes") this.#add(result);
+      if (result.type === "changes") this.#enqueueChanges(result);
       else if (result.type === "compacted") {
-        this.#end(new RevisionCompactedError(result.keptFrom));
-      } else if (result.type === "invalid") this.#end(new InvalidRequestError(result.message));
-      else this.#end(new InternalError(`Unexpected watch response of type "${result.type}"`, "no"));
+        this.#closeWithError(new RevisionCompactedError(result.keptFrom));
+      } else if (result.type === "invalid") {
+        this.#closeWithError(new InvalidRequestError(result.message));
+      } else {this.#closeWithError(
+          new InternalError(`Unexpected watch response of type "${result.type}"`, "no"),
+        );}
     } catch (cause) {
       if (!(cause instanceof ProtocolError)) throw cause;
       const message = "Cannot decode the watch response; the cluster may not run the key-value " +
         `store: ${cause.message}`;
-      this.#end(new InternalError(message, "no", { cause }));
+      this.#closeWithError(new InternalError(message, "no", { cause }));
     }
   }
 
-  #failed(error: RaftError): void {
+  #onWatchFailed(error: RaftError): void {
     this.#failure = error;
     this.#openWatch = null;
-    this.#notify();
+    this.#resolveUpdate();
   }
 
-  #end(error: RaftError): void {
-    this.#pause();
-    this.#failed(error);
+  #closeWithError(error: RaftError): void {
+    this.#closeStream();
+    this.#onWatchFailed(error);
   }
 
-  #add({ changes, revision }: KvChanges): void {
+  #enqueueChanges({ changes, revision }: KvChanges): void {
     // A progress notification does not wake the application, because all watches receive it at
     // once.
-    const isUpdate = changes.length > 0 || !this.#isServed || revision >= this.#lastRevision;
-    this.#isServed = true;
-    this.#isCutOff = false;
+    const isUpdate = changes.length > 0 || !this.#wasEstablished ||
+      revision >= this.#stopAtRevision;
+    this.#wasEstablished = true;
+    this.#isDisconnected = false;
     for (const change of changes) {
-      if (this.#repeatedCount > 0) {
-        this.#repeatedCount -= 1;
+      if (this.#duplicatesToSkip > 0) {
+        this.#duplicatesToSkip -= 1;
         continue;
       }
-      this.#partialRevisionCount += 1;
-      this.#queue.push(change);
+      this.#changesInPartialRevision += 1;
+      this.#bufferedChanges.push(change);
       const { key, value, previous } = change;
       const valueBytes = value.length + (previous?.value.length ?? 0);
       this.#queuedBytes += key.length + valueBytes + CHANGE_BYTES;
     }
     if (revision > (this.#receivedRevision ?? -1)) {
       this.#receivedRevision = revision;
-      this.#partialRevisionCount = changes.filter((change) => change.revision > revision).length;
+      this.#changesInPartialRevision = changes.filter((change) =>
+        change.revision > revision
+      ).length;
     }
-    if (this.#queuedBytes > WATCH_QUEUE_BYTES_MAX) this.#pause();
-    if (isUpdate) this.#notify();
+    if (this.#queuedBytes > WATCH_QUEUE_BYTES_MAX) this.#closeStream();
+    if (isUpdate) this.#resolveUpdate();
   }
 }
 

@@ -59,11 +59,11 @@ export async function listLevel(
   let revision = Infinity;
   let revisionEnd = 0;
   let lastKey = toBytes(after);
-  let skipped = subPrefixOf(lastKey, level);
+  let skipped = prefixThroughNextSeparator(lastKey, level);
   for (let foundCount = 1;;) {
     const page = await store.list(level.prefix, {
       ...options,
-      after: skipped === null ? lastKey : skipPast(skipped, lastKey),
+      after: skipped === null ? lastKey : cursorAfterSubPrefix(skipped, lastKey),
       limit: Math.min(KEYS_PER_ENTRY * Math.max(1, foundCount), LIST_ITEMS_MAX),
     });
     revision = Math.min(revision, page.revision);
@@ -71,11 +71,11 @@ export async function listLevel(
     foundCount = 0;
     for (const item of page.items) {
       lastKey = item.key;
-      if (skipped !== null && hasAt(item.key, skipped, 0)) continue;
+      if (skipped !== null && matchesAtOffset(item.key, skipped, 0)) continue;
       if (entries.length === entriesMax || bytes > LIST_BYTES_MAX) {
         return { entries, more: true, revision, revisionEnd };
       }
-      skipped = subPrefixOf(item.key, level);
+      skipped = prefixThroughNextSeparator(item.key, level);
       entries.push(
         skipped === null ? { ...item, isPrefix: false } : { key: skipped, isPrefix: true },
       );
@@ -89,18 +89,18 @@ export async function listLevel(
 }
 
 /** Returns the key up to the first separator after the prefix, or null if it has none. */
-function subPrefixOf(
+function prefixThroughNextSeparator(
   key: Uint8Array,
   { prefix, separator }: Readonly<Record<"prefix" | "separator", Uint8Array>>,
 ): Uint8Array | null {
-  if (!hasAt(key, prefix, 0)) return null;
+  if (!matchesAtOffset(key, prefix, 0)) return null;
   for (let at = prefix.length; at + separator.length <= key.length; at += 1) {
-    if (hasAt(key, separator, at)) return key.slice(0, at + separator.length);
+    if (matchesAtOffset(key, separator, at)) return key.slice(0, at + separator.length);
   }
   return null;
 }
 
-function hasAt(bytes: Uint8Array, part: Uint8Array, offset: number): boolean {
+function matchesAtOffset(bytes: Uint8Array, part: Uint8Array, offset: number): boolean {
   return part.every((byte, at) => bytes[offset + at] === byte);
 }
 
@@ -108,7 +108,7 @@ function hasAt(bytes: Uint8Array, part: Uint8Array, offset: number): boolean {
  * Returns a position after nearly all keys of `subPrefix`. Only keys that continue with several
  * bytes 0xff sort later, and the caller discards those.
  */
-function skipPast(subPrefix: Uint8Array, lastKey: Uint8Array): Uint8Array {
+function cursorAfterSubPrefix(subPrefix: Uint8Array, lastKey: Uint8Array): Uint8Array {
   const length = Math.max(subPrefix.length, Math.min(subPrefix.length + 8, KEY_BYTES_MAX - 1));
   const end = new Uint8Array(length).fill(0xff);
   end.set(subPrefix);

@@ -315,7 +315,7 @@ function encodeStep(step: TransactionStep): KvOperation {
   if ("put" in step) return encodePut(step);
   if ("get" in step) {
     checkStepFields(step, OPTIONS.getStep);
-    return { ...PLAIN_RANGE, keys: keyRange(toBytes(step.get)), ...asOf(step) };
+    return { ...PLAIN_RANGE, keys: keyRange(toBytes(step.get)), ...checkedRevisionField(step) };
   }
   if ("list" in step) return encodeList(step);
   if ("delete" in step) return encodeDelete(keyRange(toBytes(step.delete)), step);
@@ -364,11 +364,13 @@ function encodeList(step: ListStep): KvRange {
     withValues: step.withValues ?? true,
     order: { by: order.by, descending: order.descending ?? false },
     createRevisionMax: checkedIndex("createRevisionMax", step.createRevisionMax),
-    ...asOf(step),
+    ...checkedRevisionField(step),
   };
 }
 
-function asOf({ revision }: { readonly revision?: Index }): { readonly revision: Index } {
+function checkedRevisionField(
+  { revision }: { readonly revision?: Index },
+): { readonly revision: Index } {
   return { revision: checkedIndex("revision", revision) };
 }
 
@@ -394,24 +396,24 @@ export function describeResult(
 ): TransactionResult {
   const steps = (succeeded ? transaction.then : transaction.else) ?? [];
   const matchesSteps = results.length === steps.length &&
-    steps.every((step, at) => resultTypeOf(step) === results[at]!.type);
+    steps.every((step, at) => expectedResultType(step) === results[at]!.type);
   if (!matchesSteps) {
     throw new InternalError(
       `The response does not match the ${steps.length} steps of the transaction`,
       isApplied ? "yes" : "no",
     );
   }
-  const described = results.map((result, at) => describeStep(steps[at]!, result, isApplied));
+  const described = results.map((result, at) => toStepResult(steps[at]!, result, isApplied));
   return { revision, succeeded, results: described } as TransactionResult;
 }
 
-function resultTypeOf(step: TransactionStep): KvOperationResult["type"] {
+function expectedResultType(step: TransactionStep): KvOperationResult["type"] {
   if ("put" in step) return "put";
   if ("get" in step || "list" in step) return "range";
   return "delete" in step || "deletePrefix" in step ? "delete" : "transaction";
 }
 
-function describeStep(
+function toStepResult(
   step: TransactionStep,
   result: KvOperationResult,
   isApplied: boolean,

@@ -47,12 +47,12 @@ export function parseTransactionJson(text: string, options: ParseOptions = {}): 
   // Windows editors and PowerShell write a byte order mark.
   const document = parseJson(text.replace(/^\ufeff/, ""));
   const { data, error } = transaction.safeParse(document, { reportInput: true });
-  if (error !== undefined) throw explainIssues(error.issues, []);
-  return decodePart(data, "", options);
+  if (error !== undefined) throw schemaIssuesToError(error.issues, []);
+  return decodeTransactionPart(data, "", options);
 }
 
 function parseJson(text: string): unknown {
-  checkSize(text);
+  checkJsonComplexity(text);
   let document: unknown;
   try {
     document = JSON.parse(text);
@@ -71,7 +71,7 @@ function parseJson(text: string): unknown {
 }
 
 /** Runs before `JSON.parse`, which would block a node for seconds on millions of values. */
-function checkSize(text: string): void {
+function checkJsonComplexity(text: string): void {
   let [count, depth, isInString] = [0, 0, false];
   for (let at = 0; at < text.length; at += 1) {
     const character = text[at];
@@ -88,7 +88,7 @@ function checkSize(text: string): void {
 }
 
 /** Explains one issue. For a step, only the alternative of its operation is relevant. */
-function explainIssues(
+function schemaIssuesToError(
   issues: readonly z.core.$ZodIssue[],
   parent: readonly PropertyKey[],
 ): UsageError {
@@ -99,16 +99,19 @@ function explainIssues(
   if (issue.code === "invalid_union" && typeof input === "object" && input !== null) {
     const index = OPERATIONS.findIndex((name) => name in input);
     // Without an operation, the index -1 selects the last alternative: a nested transaction.
-    return explainIssues(issue.errors.at(index)!, path);
+    return schemaIssuesToError(issue.errors.at(index)!, path);
   }
-  if (issue.code === "unrecognized_keys") return unknownField(issue, path.join("."));
+  if (issue.code === "unrecognized_keys") return unknownFieldError(issue, path.join("."));
   const what = path.length === 0 ? "transaction" : `field "${path.join(".")}"`;
   return new UsageError(`Invalid ${what}: expected ${issue.message}`);
 }
 
-function unknownField({ keys, input }: z.core.$ZodIssueUnrecognizedKeys, path: string): UsageError {
+function unknownFieldError(
+  { keys, input }: z.core.$ZodIssueUnrecognizedKeys,
+  path: string,
+): UsageError {
   const name = keys[0]!.slice(0, NAME_CHARS_MAX);
-  const known = fieldsAt(path, input!);
+  const known = allowedFieldsAt(path, input!);
   const near = OPERATIONS.includes(name) ? undefined : nearestMatch(name, known);
   const isWrite = known.includes("returnPrevious");
   return new UsageError(`Unknown field "${name}"${path && ` in ${path}`}`, {
@@ -120,7 +123,7 @@ function unknownField({ keys, input }: z.core.$ZodIssueUnrecognizedKeys, path: s
 }
 
 /** Returns the fields that the object `part` at `path` may have. */
-function fieldsAt(path: string, part: JsonObject): string[] {
+function allowedFieldsAt(path: string, part: JsonObject): string[] {
   if (path === "") return Object.keys(transaction.shape);
   if (path.endsWith("order")) return Object.keys(order.shape);
   if (/compare\.\d+$/.test(path)) return Object.keys(compare.shape);
@@ -130,7 +133,7 @@ function fieldsAt(path: string, part: JsonObject): string[] {
 }
 
 /** Decodes a transaction, a step or a comparison that matches its schema. */
-function decodePart(
+function decodeTransactionPart(
   { keyEncoding, encoding, ...part }: JsonObject,
   path: string,
   options: ParseOptions,
@@ -138,7 +141,9 @@ function decodePart(
   for (const name of ["compare", "then", "else"]) {
     if (!(name in part)) continue;
     const parts = part[name] as JsonObject[];
-    part[name] = parts.map((one, at) => decodePart(one, `${path}${name}.${at}.`, options));
+    part[name] = parts.map((one, at) =>
+      decodeTransactionPart(one, `${path}${name}.${at}.`, options)
+    );
   }
   // Ignoring the marker would make the step or comparison address a different key.
   if (encoding !== undefined && keyEncoding === undefined && !("value" in part)) {

@@ -23,7 +23,7 @@ export const encoding: Encoding = optional(
 );
 
 /** Null selects the default. Languages without booleans write 0 and 1. */
-function option(description: string): z.ZodMiniType {
+function optionalBooleanSchema(description: string): z.ZodMiniType {
   const fromNumber = z.transform((value) => value === 0 || value === 1 ? value === 1 : value);
   return optional(z.pipe(fromNumber, z.nullable(flag())), description);
 }
@@ -33,7 +33,7 @@ const keyOnly = {
   keyEncoding,
   encoding: optional(oneOf("base64"), "Has no effect in this step. It requires keyEncoding."),
 };
-const returnPrevious = option("If true, the result includes the previous entries.");
+const returnPrevious = optionalBooleanSchema("If true, the result includes the previous entries.");
 const revision = optional(integer(0), "Reads the state at this revision. 0 is the current state.");
 
 export const compare: z.ZodMiniObject = named(
@@ -55,7 +55,7 @@ export const compare: z.ZodMiniObject = named(
 
 export const order: z.ZodMiniObject = fields({
   by: oneOf("key", "version", "createRevision", "revision", "value"),
-  descending: option("If true, the order is reversed."),
+  descending: optionalBooleanSchema("If true, the order is reversed."),
 });
 
 /** The kinds of steps, by the field that names the operation. */
@@ -68,7 +68,7 @@ export const operations: Readonly<Record<string, z.ZodMiniObject>> = {
     ttlMs: z.optional(integer(1, TTL_MS_MAX)),
     leaseId: optional(integer(0), "Attaches the key to this lease. 0 is no lease."),
     keepValue: optional(flag(), "Keeps the current value. Use it instead of value."),
-    keepLifetime: option("Keeps the current time to live or lease."),
+    keepLifetime: optionalBooleanSchema("Keeps the current time to live or lease."),
     returnPrevious,
   }),
   get: fields({ get: text(), ...keyOnly, revision }),
@@ -76,7 +76,7 @@ export const operations: Readonly<Record<string, z.ZodMiniObject>> = {
     list: text(),
     ...keyOnly,
     limit: z.optional(integer(0)),
-    withValues: option("If false, the items have no values. Default: true."),
+    withValues: optionalBooleanSchema("If false, the items have no values. Default: true."),
     order: z.optional(order),
     createRevisionMax: z.optional(integer(0)),
     revision,

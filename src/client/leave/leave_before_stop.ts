@@ -80,18 +80,18 @@ type RoundResult = "left" | "again";
 class Leave {
   readonly #cluster: Cluster;
   readonly #options: LeaveBeforeStopOptions;
-  readonly #endMs: number;
-  readonly #stopping = new Set<NodeId>();
-  /** The refused promotions per spare, in the configuration with index `#rejectionsIndex`. */
-  readonly #rejections = new Map<NodeId, number>();
-  #rejectionsIndex: Index = 0;
+  readonly #deadlineMs: number;
+  readonly #stoppingMembers = new Set<NodeId>();
+  /** The refused promotions per spare, in the configuration with index `#rejectionsConfigIndex`. */
+  readonly #promotionRejections = new Map<NodeId, number>();
+  #rejectionsConfigIndex: Index = 0;
   #deferralCount = 0;
   #hasTriedTransfer = false;
 
   constructor(cluster: Cluster, options: LeaveBeforeStopOptions) {
     this.#cluster = cluster;
     this.#options = options;
-    this.#endMs = options.clock.nowMs() + options.timeoutMs;
+    this.#deadlineMs = options.clock.nowMs() + options.timeoutMs;
   }
 
   async run(): Promise<void> {
@@ -103,8 +103,8 @@ class Leave {
         const own = members.find((member) => member.id === id);
         if (own === undefined || (this.#options.staysSpare && !own.voter)) return;
         const result = own.voter
-          ? await this.#voterRound(membership)
-          : await this.#remove(membership);
+          ? await this.#tryLeaveAsVoter(membership)
+          : await this.#removeAndPromoteSpare(membership);
         if (result === "left") return;
       }
       await pause(ROUND_PAUSE_MS, this.#options);
@@ -113,10 +113,10 @@ class Leave {
     }
   }
 
-  async #voterRound(membership: Membership): Promise<RoundResult> {
+  async #tryLeaveAsVoter(membership: Membership): Promise<RoundResult> {
     const { id, timeoutMs } = this.#options;
     const { members, commitIndex, leaderId, witness } = membership;
-    const candidates = this.#candidates(membership);
+    const candidates = this.#promotableLearners(membership);
     // Do not require the commit index, because under load a spare is usually one batch behind.
     const standbys = sparesFor(membership, id).filter((spare) =>
       candidates.includes(spare) && spare.matchIndex >= membership.configurationIndex
@@ -127,27 +127,32 @@ class Leave {
     const servers = members.filter((member) =>
       member.voter && member.reachable && member.id !== id && member.id !== witness?.id
     );
-    await Promise.all([...servers, ...standbys].map((member) => this.#probe(member)));
-    const staying = servers.filter((server) => !this.#stopping.has(server.id));
+    await Promise.all([...servers, ...standbys].map((member) => this.#probeForShutdown(member)));
+    const staying = servers.filter((server) => !this.#stoppingMembers.has(server.id));
     if (leaderId === id && servers.length > 0) {
       const [target] = furthestFirst(membership, staying);
-      if (target !== undefined && !this.#hasTriedTransfer) return await this.#transfer(target.id);
+      if (target !== undefined && !this.#hasTriedTransfer) {
+        return await this.#transferLeadership(target.id);
+      }
       // All other servers are stopping too, so let a follower leave first. Its replacement can then
       // receive the leadership without an election timeout.
       const defers = staying.length === 0 && standbys.length > 0 && mayWait;
       if (defers && (this.#deferralCount += 1) <= DEFERRALS_MAX) return "again";
     }
-    for (const standby of standbys.filter((spare) => !this.#stopping.has(spare.id))) {
-      const result = await this.#remove(membership, standby.id).catch((error) => {
+    for (const standby of standbys.filter((spare) => !this.#stoppingMembers.has(spare.id))) {
+      const result = await this.#removeAndPromoteSpare(membership, standby.id).catch((error) => {
         if (error instanceof RefusedError) return null;
         throw error;
       });
       if (result !== null) return result;
       if (standby.matchIndex < commitIndex) continue;
-      this.#rejections.set(standby.id, (this.#rejections.get(standby.id) ?? 0) + 1);
+      this.#promotionRejections.set(
+        standby.id,
+        (this.#promotionRejections.get(standby.id) ?? 0) + 1,
+      );
     }
     if (staying.length > 0 && (!mayWait || id === witness?.id)) {
-      return await this.#remove(membership);
+      return await this.#removeAndPromoteSpare(membership);
     }
     if (candidates.length > 0) return "again";
     throw new RefusedError(
@@ -157,26 +162,26 @@ class Leave {
   }
 
   /** Returns the learners that can become voters after they catch up. */
-  #candidates({ members, spares = [], configurationIndex }: Membership): ClusterMember[] {
-    if (configurationIndex !== this.#rejectionsIndex) this.#rejections.clear();
-    this.#rejectionsIndex = configurationIndex;
+  #promotableLearners({ members, spares = [], configurationIndex }: Membership): ClusterMember[] {
+    if (configurationIndex !== this.#rejectionsConfigIndex) this.#promotionRejections.clear();
+    this.#rejectionsConfigIndex = configurationIndex;
     return members.filter(({ id, reachable, isPromoted }) =>
-      reachable && (isPromoted || spares.includes(id)) && !this.#stopping.has(id) &&
-      (this.#rejections.get(id) ?? 0) < REJECTIONS_MAX
+      reachable && (isPromoted || spares.includes(id)) && !this.#stoppingMembers.has(id) &&
+      (this.#promotionRejections.get(id) ?? 0) < REJECTIONS_MAX
     );
   }
 
   /** A member that does not respond is assumed to keep running. */
-  async #probe({ id, address }: ClusterMember): Promise<void> {
-    if (this.#stopping.has(id)) return;
+  async #probeForShutdown({ id, address }: ClusterMember): Promise<void> {
+    if (this.#stoppingMembers.has(id)) return;
     const within = this.#requestOptions(Math.min(PROBE_TIMEOUT_MS, this.#remainingMs / 2));
     const answer = await this.#cluster.events({ ...within, endpoint: address }).catch(() => null);
     if (answer?.nodeId !== id) return;
-    if (answer.events.some(({ name }) => name === "stopping")) this.#stopping.add(id);
+    if (answer.events.some(({ name }) => name === "stopping")) this.#stoppingMembers.add(id);
   }
 
   /** A removed leader also transfers leadership, but only if a follower has every entry. */
-  async #transfer(target: NodeId): Promise<RoundResult> {
+  async #transferLeadership(target: NodeId): Promise<RoundResult> {
     this.#hasTriedTransfer = true;
     const within = this.#requestOptions(Math.min(STEP_TIMEOUT_MS, this.#remainingMs / 2));
     await this.#cluster.transferLeadership({ ...within, target }).catch(() => {});
@@ -184,7 +189,7 @@ class Leave {
   }
 
   /** Removes the member and promotes the spare `standby` in one membership change. */
-  async #remove({ members }: Membership, standby?: NodeId): Promise<RoundResult> {
+  async #removeAndPromoteSpare({ members }: Membership, standby?: NodeId): Promise<RoundResult> {
     const { id } = this.#options;
     // A `setAddress` with a voter's current address changes nothing, but fails if that voter has
     // left, also on older leaders. Without this precondition, voters that stop together would all
@@ -211,7 +216,7 @@ class Leave {
   }
 
   get #remainingMs(): number {
-    return this.#endMs - this.#options.clock.nowMs();
+    return this.#deadlineMs - this.#options.clock.nowMs();
   }
 
   #requestOptions(

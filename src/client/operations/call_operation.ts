@@ -43,16 +43,16 @@ export class CallOperation extends LeaderOperation<Uint8Array> {
     }
     if (answer.type !== "errorAnswer") return this.failUnexpected(answer, "unknown");
     this.endpoint?.noteResponse();
-    if (answer.applied !== "no") return this.#lost(answer.message);
+    if (answer.applied !== "no") return this.#failWithUnknownOutcome(answer.message);
     const error = responseError(answer, () => this.causedBy());
     if (error !== null) return this.fail(error);
-    this.#limitRetries();
+    this.#setRetryDeadline();
     this.retryAfter(answer);
   }
 
   override failed(failure: SendFailure): void {
-    if (failure.sent) return this.#lost(failure.reason);
-    this.#limitRetries();
+    if (failure.sent) return this.#failWithUnknownOutcome(failure.reason);
+    this.#setRetryDeadline();
     super.failed(failure);
   }
 
@@ -65,11 +65,11 @@ export class CallOperation extends LeaderOperation<Uint8Array> {
   }
 
   /** The timeout restarts once, because the first attempt may have been queued for a long time. */
-  #limitRetries(): void {
+  #setRetryDeadline(): void {
     this.deadlineMs = this.#retryUntilMs ??= this.host.clock.nowMs() + this.#timeoutMs;
   }
 
-  #lost(reason: string): void {
+  #failWithUnknownOutcome(reason: string): void {
     this.fail(new UnknownOutcomeError(reason, this.causedBy()));
   }
 }

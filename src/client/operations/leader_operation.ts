@@ -31,7 +31,7 @@ import { Operation, type OperationOptions } from "./operation.ts";
 const HINTS_FOLLOWED_MAX = 3;
 
 export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
-  #hintsFollowed = 0;
+  #leaderHintsFollowed = 0;
 
   dispatch(_nowMs: number): boolean {
     const { finder } = this.host;
@@ -47,7 +47,7 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
     this.refusal = answer;
     switch (answer.code) {
       case "notLeader":
-        return this.#redirect(answer);
+        return this.#followLeaderHint(answer);
       case "overloaded":
       case "changeInProgress":
         return this.waitForNextRound();
@@ -61,11 +61,11 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
     this.retry();
   }
 
-  #redirect(hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
+  #followLeaderHint(hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
     if (this.endpoint !== null) this.host.finder.follow(this.endpoint, hint);
-    this.#hintsFollowed++;
-    if (this.#hintsFollowed <= HINTS_FOLLOWED_MAX) return this.retry();
-    this.#hintsFollowed = 0;
+    this.#leaderHintsFollowed++;
+    if (this.#leaderHintsFollowed <= HINTS_FOLLOWED_MAX) return this.retry();
+    this.#leaderHintsFollowed = 0;
     this.waitForNextRound();
   }
 }
@@ -120,7 +120,7 @@ export type LeaderResult = Exclude<AdminResponse, SnapshotResponse>;
 export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
   readonly message: Unnumbered<LeaderRequest>;
   /** The name of the request in error messages, such as `the change`. */
-  readonly #subject: string;
+  readonly #requestDescription: string;
 
   constructor(
     options: OperationOptions<LeaderResult> & {
@@ -130,7 +130,7 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
   ) {
     super(options);
     this.message = options.request;
-    this.#subject = options.subject;
+    this.#requestDescription = options.subject;
   }
 
   responded(answer: ClientResponse, atMs: number): void {
@@ -140,14 +140,14 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
         this.host.finder.confirmed(atMs);
         return this.succeed(answer);
       case "errorAnswer":
-        return this.#refused(answer);
+        return this.#onErrorResponse(answer);
       default:
         this.failUnexpected(answer, "unknown");
     }
   }
 
   override failed(failure: SendFailure): void {
-    if (failure.sent) this.#lost(failure.reason);
+    if (failure.sent) this.#failWithUnknownOutcome(failure.reason);
     else super.failed(failure);
   }
 
@@ -160,20 +160,20 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
       const message = `Another membership change is still in progress after ${this.elapsed}`;
       return new ChangeInProgressError(message, this.causedBy());
     }
-    return this.notAppliedError(`${this.#subject} was not performed`);
+    return this.notAppliedError(`${this.#requestDescription} was not performed`);
   }
 
-  #refused(answer: ErrorResponse): void {
+  #onErrorResponse(answer: ErrorResponse): void {
     this.endpoint?.noteResponse();
-    if (answer.applied === "unknown") return this.#lost(answer.message);
+    if (answer.applied === "unknown") return this.#failWithUnknownOutcome(answer.message);
     const error = responseError(answer, () => this.causedBy());
     if (error !== null) this.fail(error);
     else this.retryAfter(answer);
   }
 
-  #lost(reason: string): void {
+  #failWithUnknownOutcome(reason: string): void {
     if (this.endpoint !== null) this.host.finder.dismiss(this.endpoint);
-    const message = `The outcome of ${this.#subject} is unknown: ${reason}`;
+    const message = `The outcome of ${this.#requestDescription} is unknown: ${reason}`;
     this.fail(new UnknownOutcomeError(message, this.causedBy()));
   }
 }

@@ -17,16 +17,16 @@ import { ReadOperation, type ReadOptions } from "./read_operation.ts";
 
 export class StatusOperation extends ReadOperation<StatusResponse> {
   readonly message: { type: "status" | "activity"; correlationId: number };
-  readonly #type: "status" | "activity";
+  readonly #requestType: "status" | "activity";
 
   constructor(options: ReadOptions<StatusResponse> & { readonly activity: boolean }) {
     super(options);
-    this.#type = options.activity ? "activity" : "status";
-    this.message = { type: this.#type, correlationId: 0 };
+    this.#requestType = options.activity ? "activity" : "status";
+    this.message = { type: this.#requestType, correlationId: 0 };
   }
 
   override dispatch(): boolean {
-    this.message.type = this.#type;
+    this.message.type = this.#requestType;
     const isSent = super.dispatch();
     if (isSent && this.endpoint?.isOpen === true) this.handshakeDone();
     return isSent;

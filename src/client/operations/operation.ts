@@ -100,7 +100,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   protected endpoint: Endpoint | null = null;
   /** The most recent temporary error response. */
   protected refusal: Pick<ErrorResponse, "code" | "message"> | null = null;
-  readonly #settle: Settle<Outcome>;
+  readonly #promiseResolvers: Settle<Outcome>;
   #attempts = 0;
   #isFinished = false;
 
@@ -109,7 +109,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.bytes = options.bytes ?? 0;
     this.signal = options.signal ?? null;
     this.isAwaited = options.isAwaited ?? true;
-    this.#settle = options.settle;
+    this.#promiseResolvers = options.settle;
     this.startedMs = options.host.clock.nowMs();
     this.deadlineMs = this.startedMs + options.timeoutMs;
   }
@@ -137,13 +137,13 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
 
   /** Makes the next attempt, or the first one. Parks the operation if it cannot be sent yet. */
   retry(nowMs: number = this.host.clock.nowMs()): void {
-    if (this.#isOver(nowMs)) this.giveUp();
+    if (this.#isClosedOrTimedOut(nowMs)) this.giveUp();
     else if (!this.dispatch(nowMs)) this.host.wait(this);
   }
 
   protected waitForNextRound(): void {
     this.heldUntilRound = this.host.finder.round + 1;
-    if (this.#isOver(this.host.clock.nowMs())) this.giveUp();
+    if (this.#isClosedOrTimedOut(this.host.clock.nowMs())) this.giveUp();
     else this.host.wait(this);
   }
 
@@ -165,12 +165,12 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
 
   protected succeed(outcome: Outcome): void {
     this.#finish();
-    this.#settle.resolve(outcome);
+    this.#promiseResolvers.resolve(outcome);
   }
 
   fail(error: RaftError): void {
     this.#finish();
-    this.#settle.reject(error);
+    this.#promiseResolvers.reject(error);
   }
 
   protected failUnexpected({ type }: ClientResponse, applied: "no" | "unknown" = "no"): void {
@@ -212,7 +212,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
 
   /** True if any eligible endpoint is connected, or has responded since the operation started. */
   protected get reachedAnyNode(): boolean {
-    for (const endpoint of this.#candidates) {
+    for (const endpoint of this.#candidateEndpoints) {
       if (endpoint.isOpen || endpoint.respondedMs >= this.startedMs) return true;
     }
     return false;
@@ -257,7 +257,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
         : `Cannot reach the leader, node ${leader.id} at ${leader.address}`;
       return new NoQuorumError(`${what}: ${subject}; ${cause.cause.why[0]}`, cause);
     }
-    for (const { denial } of this.#candidates) {
+    for (const { denial } of this.#candidateEndpoints) {
       if (denial !== null) return new DeniedError(`Refused: ${denial}`, cause);
     }
     // List the addresses, because the usual cause is a wrong address or a stopped node.
@@ -266,11 +266,11 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     return new UnreachableError(message, cause);
   }
 
-  get #candidates(): Iterable<Endpoint> {
+  get #candidateEndpoints(): Iterable<Endpoint> {
     return this.pinnedEndpoint === null ? this.host.directory.values() : [this.pinnedEndpoint];
   }
 
-  #isOver(nowMs: number): boolean {
+  #isClosedOrTimedOut(nowMs: number): boolean {
     return this.host.isClosed || nowMs >= this.deadlineMs;
   }
 }

@@ -29,7 +29,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     readonly command: Uint8Array;
   };
   readonly #attempts: CommandAttempts;
-  readonly #hasKey: boolean;
+  readonly #hasIdempotencyKey: boolean;
 
   /** If `commandId` is null, an id is generated just before the first attempt. */
   constructor(
@@ -44,7 +44,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     const { slab } = options.host;
     const givenId = options.commandId === null ? null : slab.copy(options.commandId);
     this.#attempts = new CommandAttempts(givenId, options.isRetry);
-    this.#hasKey = options.hasKey;
+    this.#hasIdempotencyKey = options.hasKey;
     this.message = {
       type: "propose",
       correlationId: 0,
@@ -54,7 +54,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   }
 
   override dispatch(nowMs: number): boolean {
-    if (this.#attempts.needsId && this.host.finder.leader !== null) this.#renewId(nowMs);
+    if (this.#attempts.needsId && this.host.finder.leader !== null) this.#assignNewCommandId(nowMs);
     return super.dispatch(nowMs);
   }
 
@@ -63,7 +63,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
    * it as expired, and if that response were lost, the outcome would be unknown.
    */
   handshakeDone(): void {
-    if (this.#attempts.mayReplaceId) this.#renewId(this.host.clock.nowMs());
+    if (this.#attempts.mayReplaceId) this.#assignNewCommandId(this.host.clock.nowMs());
   }
 
   responded(answer: ClientResponse, atMs: number): void {
@@ -79,7 +79,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
         });
         return;
       case "errorAnswer":
-        this.#refused(answer);
+        this.#onErrorResponse(answer);
         return;
       default:
         this.#attempts.lost();
@@ -95,12 +95,14 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   override fail(error: RaftError): void {
     const attempts = this.#attempts;
     if (!attempts.isInDoubt) {
-      return super.fail(retryError(error, { attempts, signal: this.signal, hasKey: this.#hasKey }));
+      return super.fail(
+        retryError(error, { attempts, signal: this.signal, hasKey: this.#hasIdempotencyKey }),
+      );
     }
     const keepsError = attempts.outcomeOf(error) !== "unknown" ||
       error instanceof UnknownOutcomeError || error instanceof SessionExpiredError ||
       error instanceof AbortedError;
-    super.fail(keepsError ? error : this.#unknownError(error.message, codedReasonOf(error)));
+    super.fail(keepsError ? error : this.#unknownOutcomeError(error.message, codedReasonOf(error)));
   }
 
   protected override isInDoubt(isSent: boolean): boolean {
@@ -112,11 +114,13 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   }
 
   protected giveUpError(): RaftError {
-    if (this.#attempts.isInDoubt) return this.#unknownError(`no response within ${this.elapsed}`);
+    if (this.#attempts.isInDoubt) {
+      return this.#unknownOutcomeError(`no response within ${this.elapsed}`);
+    }
     return this.notAppliedError("the command was not applied");
   }
 
-  #refused(answer: ErrorResponse): void {
+  #onErrorResponse(answer: ErrorResponse): void {
     this.endpoint?.noteResponse();
     switch (this.#attempts.rejected(answer)) {
       case "retry":
@@ -139,12 +143,12 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     return responseError(answer, () => cause)!;
   }
 
-  #renewId(nowMs: number): void {
+  #assignNewCommandId(nowMs: number): void {
     this.message.commandId = this.host.newCommandId(nowMs);
     this.#attempts.useId(this.message.commandId);
   }
 
-  #unknownError(reason: string, coded: CodedReason = {}): UnknownOutcomeError {
+  #unknownOutcomeError(reason: string, coded: CodedReason = {}): UnknownOutcomeError {
     const message = `The command may have been applied: ${reason}`;
     return new UnknownOutcomeError(message, { ...this.causedBy(), ...coded });
   }

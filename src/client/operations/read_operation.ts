@@ -31,9 +31,9 @@ const NONE: readonly Endpoint[] = [];
 
 export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   readonly #route: ReadRoute;
-  /** The endpoints that have failed this read during probing round `#triedRound`. */
-  #tried: readonly Endpoint[] = NONE;
-  #triedRound = 0;
+  /** The endpoints that have failed this read during probing round `#failedEndpointsRound`. */
+  #failedEndpoints: readonly Endpoint[] = NONE;
+  #failedEndpointsRound = 0;
 
   constructor(options: ReadOptions<Outcome>) {
     super(options);
@@ -41,9 +41,9 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   }
 
   dispatch(): boolean {
-    if (this.#triedRound !== this.host.finder.round) {
-      this.#tried = NONE;
-      this.#triedRound = this.host.finder.round;
+    if (this.#failedEndpointsRound !== this.host.finder.round) {
+      this.#failedEndpoints = NONE;
+      this.#failedEndpointsRound = this.host.finder.round;
     }
     const endpoint = this.choose();
     return endpoint !== null && this.sendTo(endpoint);
@@ -56,7 +56,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
 
   /** The failed endpoint is skipped until the next probing round. */
   protected tryAnother(): void {
-    if (this.endpoint !== null) this.#tried = [...this.#tried, this.endpoint];
+    if (this.endpoint !== null) this.#failedEndpoints = [...this.#failedEndpoints, this.endpoint];
     this.retry();
   }
 
@@ -85,7 +85,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   protected choose(): Endpoint | null {
     const { pinned, roundRobinIndex } = this.#route;
     if (pinned !== null) return this.#isEligible(pinned) ? pinned : null;
-    if (roundRobinIndex !== null) return this.#roundRobin(roundRobinIndex);
+    if (roundRobinIndex !== null) return this.#pickRoundRobinEndpoint(roundRobinIndex);
     const { nearest } = this.host.directory;
     if (nearest !== null && nearest.isOpen && this.#isEligible(nearest)) return nearest;
     return this.chooseOpen();
@@ -100,13 +100,13 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     return null;
   }
 
-  #roundRobin(roundRobinIndex: number): Endpoint | null {
+  #pickRoundRobinEndpoint(roundRobinIndex: number): Endpoint | null {
     const choices = [...this.host.directory.values()].filter((other) => this.#isEligible(other));
     return choices[roundRobinIndex % choices.length] ?? null;
   }
 
   #isEligible(endpoint: Endpoint): boolean {
-    return !endpoint.isDown && !this.#tried.includes(endpoint) &&
+    return !endpoint.isDown && !this.#failedEndpoints.includes(endpoint) &&
       (this.#canServe(endpoint) || endpoint === this.#route.pinned);
   }
 

@@ -17,13 +17,13 @@ const LATE_MS_MAX = 25;
 
 export class RequestQueue {
   readonly #clock: Clock;
-  readonly #timer: EarliestTimer;
+  readonly #deadlineTimer: EarliestTimer;
   readonly #operations = new Fifo<Operation>();
-  #bytes = 0;
+  #queuedBytes = 0;
 
   constructor(clock: Clock, expired: (operation: Operation) => void) {
     this.#clock = clock;
-    this.#timer = new EarliestTimer(clock, () => this.#expire(expired));
+    this.#deadlineTimer = new EarliestTimer(clock, () => this.#expireOverdueOperations(expired));
   }
 
   get size(): number {
@@ -41,15 +41,15 @@ export class RequestQueue {
   add(operation: Operation): void {
     const count = this.#operations.size;
     const isFull = count >= REQUESTS_QUEUED_MAX ||
-      (count > 0 && this.#bytes + operation.bytes > REQUESTS_QUEUED_BYTES_MAX);
+      (count > 0 && this.#queuedBytes + operation.bytes > REQUESTS_QUEUED_BYTES_MAX);
     if (isFull && !operation.isLongLived) {
       const message = `The client's request queue is full with ${counted(count, "request")} ` +
-        `(${counted(this.#bytes, "byte")}): await responses before you send more`;
+        `(${counted(this.#queuedBytes, "byte")}): await responses before you send more`;
       return operation.fail(new OverloadedError(message, operation.causedBy()));
     }
     this.#operations.add(operation);
-    this.#bytes += operation.bytes;
-    this.#timer.arm(operation.deadlineMs);
+    this.#queuedBytes += operation.bytes;
+    this.#deadlineTimer.arm(operation.deadlineMs);
   }
 
   get first(): Operation | null {
@@ -59,18 +59,18 @@ export class RequestQueue {
   /** Returns false if the operation was not in the queue. */
   remove(operation: Operation): boolean {
     if (!this.#operations.delete(operation)) return false;
-    this.#bytes -= operation.bytes;
-    if (this.isEmpty) this.#timer.clear();
+    this.#queuedBytes -= operation.bytes;
+    if (this.isEmpty) this.#deadlineTimer.clear();
     return true;
   }
 
-  #expire(expired: (operation: Operation) => void): void {
+  #expireOverdueOperations(expired: (operation: Operation) => void): void {
     const nowMs = this.#clock.nowMs();
     let earliestMs = Infinity;
     for (const operation of this.#operations.toArray()) {
       if (operation.deadlineMs <= nowMs) expired(operation);
       else earliestMs = Math.min(earliestMs, operation.deadlineMs);
     }
-    if (!this.isEmpty) this.#timer.arm(Math.max(earliestMs, nowMs + LATE_MS_MAX));
+    if (!this.isEmpty) this.#deadlineTimer.arm(Math.max(earliestMs, nowMs + LATE_MS_MAX));
   }
 }

@@ -51,22 +51,23 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   readonly processHold: ProcessHold;
   readonly #clusterChoice: ClusterChoice;
   /** Host names that could still resolve to nodes of several clusters. */
-  #uncheckedNames: readonly Address[];
-  #isCheckingNames = false;
+  #uncheckedHostNames: readonly Address[];
+  #isCheckingHostNames = false;
   /** Admitted operations that are waiting for a node. */
-  readonly #waiting = new Set<Operation>();
-  readonly #timer: EarliestTimer;
-  #queue: RequestQueue | null = null;
+  readonly #operationsAwaitingNode = new Set<Operation>();
+  readonly #deadlineTimer: EarliestTimer;
+  #admissionQueue: RequestQueue | null = null;
   #isAdmitting = false;
   /** The number and the total payload size of the admitted operations. */
-  #count = 0;
-  #bytes = 0;
+  #admittedCount = 0;
+  #admittedBytes = 0;
   #startedCount = 0;
   /** The pending call of `settled`. `left` counts the operations with an `order` below `before`. */
-  #settling: { readonly before: number; left: number; readonly resolve: () => void } | null = null;
+  #drainWaiter: { readonly before: number; left: number; readonly resolve: () => void } | null =
+    null;
   #closeMessage = "";
   #logTimeMs: LogTimeMs = 0;
-  #logTimeAtMs = -Infinity;
+  #logTimeReceivedAtMs = -Infinity;
   readonly #commandIds: RequestIds;
 
   /** No connection is opened until the first operation starts. */
@@ -79,7 +80,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       isNameRequired: options.isNameRequired,
       isAdministrative: options.isAdministrative,
       clusterId: options.clusterId,
-      opened: (endpoint, reply) => this.#onOpened(endpoint, reply),
+      opened: (endpoint, reply) => this.#onConnectionOpened(endpoint, reply),
       probed: (endpoint, status) => this.finder.learnStatus(endpoint, status),
       overdue: (endpoint, receivedMs) => this.finder.suspect(endpoint, receivedMs),
       closed: (endpoint, { cluster = null }) => {
@@ -88,13 +89,13 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       },
     };
     this.#clusterChoice = new ClusterChoice(runtime.clock, options.clusterId);
-    this.#uncheckedNames = options.clusterId === ""
+    this.#uncheckedHostNames = options.clusterId === ""
       ? hostNamesAmong(runtime, options.endpoints)
       : [];
     this.directory = new EndpointDirectory(options, this.context);
     this.processHold = new ProcessHold(runtime.clock, this.directory);
     this.finder = new LeaderFinder(runtime, this);
-    this.#timer = new EarliestTimer(runtime.clock, () => this.#onTimer());
+    this.#deadlineTimer = new EarliestTimer(runtime.clock, () => this.#onTimer());
   }
 
   /** Empty until the first handshake, unless it was configured. */
@@ -106,8 +107,8 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
    * If the cluster is not known yet, this getter starts or continues the check as a side effect.
    */
   get isClusterKnown(): boolean {
-    if (this.#uncheckedNames.length > 0) {
-      if (!this.#isCheckingNames) void this.#checkNames();
+    if (this.#uncheckedHostNames.length > 0) {
+      if (!this.#isCheckingHostNames) void this.#checkHostNames();
       return false;
     }
     if (this.#clusterChoice.isDecided) return true;
@@ -118,7 +119,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   get isWaiting(): boolean {
-    return this.#waiting.size > 0;
+    return this.#operationsAwaitingNode.size > 0;
   }
 
   get isClosed(): boolean {
@@ -143,22 +144,23 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     if (this.#queuedCount === 0 && this.#hasCapacity(operation)) {
       return this.#admit(operation, operation.startedMs);
     }
-    this.#queue ??= new RequestQueue(this.clock, (late) => this.#expired(late));
-    this.#queue.add(operation);
+    this.#admissionQueue ??= new RequestQueue(this.clock, (late) => this.#onQueueTimeout(late));
+    this.#admissionQueue.add(operation);
   }
 
   get #queuedCount(): number {
-    return this.#queue?.size ?? 0;
+    return this.#admissionQueue?.size ?? 0;
   }
 
   #hasCapacity({ bytes }: Operation): boolean {
-    if (this.#count === 0) return true;
-    return this.#count < CLIENT_REQUESTS_MAX && this.#bytes + bytes <= PROPOSALS_WAITING_BYTES_MAX;
+    if (this.#admittedCount === 0) return true;
+    return this.#admittedCount < CLIENT_REQUESTS_MAX &&
+      this.#admittedBytes + bytes <= PROPOSALS_WAITING_BYTES_MAX;
   }
 
   #admit(operation: Operation, nowMs: number): void {
-    this.#count++;
-    this.#bytes += operation.bytes;
+    this.#admittedCount++;
+    this.#admittedBytes += operation.bytes;
     operation.isAdmitted = true;
     if (operation.isAwaited) this.processHold.enter();
     operation.retry(nowMs);
@@ -181,63 +183,65 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.#isAdmitting = false;
   }
 
-  #expired(operation: Operation): void {
+  #onQueueTimeout(operation: Operation): void {
     // Without a connection to the leader, report that problem instead of an overload.
     if (this.finder.leader?.isOpen !== true) return operation.giveUp();
     const span = formatSpan(this.clock.nowMs() - operation.startedMs);
     const message = `The request was not sent within ${span} because ` +
-      `${counted(this.#count, "request")} of this client ${isOrAre(this.#count)} in progress: ` +
+      `${counted(this.#admittedCount, "request")} of this client ${
+        isOrAre(this.#admittedCount)
+      } in progress: ` +
       "increase the timeout, or await responses before you send more";
     operation.fail(new OverloadedError(message, operation.causedBy()));
   }
 
   wait(operation: Operation): void {
-    this.#waiting.add(operation);
-    this.#timer.arm(operation.deadlineMs);
+    this.#operationsAwaitingNode.add(operation);
+    this.#deadlineTimer.arm(operation.deadlineMs);
     this.finder.wake();
   }
 
   get counts(): RequestCounts {
-    const open = this.#count + this.#queuedCount;
+    const open = this.#admittedCount + this.#queuedCount;
     return { open, settled: this.#startedCount - open };
   }
 
   /** Waits for all operations started so far. Supports only one caller at a time. */
   settled(): Promise<void> {
-    const left = this.#count + this.#queuedCount;
+    const left = this.#admittedCount + this.#queuedCount;
     if (left === 0) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#settling = { before: this.#startedCount, left, resolve };
+      this.#drainWaiter = { before: this.#startedCount, left, resolve };
     });
   }
 
   finished(operation: Operation): void {
-    const settling = this.#settling;
+    const settling = this.#drainWaiter;
     if (settling !== null && operation.order < settling.before) {
       settling.left -= 1;
       if (settling.left === 0) settling.resolve();
     }
     if (operation.signal !== null) this.abortWatch.remove(operation.signal, operation);
-    if (this.#waiting.size > 0) this.#waiting.delete(operation);
-    if (!operation.isAdmitted) return void this.#queue?.remove(operation);
-    this.#count--;
-    this.#bytes -= operation.bytes;
-    if (this.#queue?.isEmpty === false) this.#admitQueued(this.#queue);
+    if (this.#operationsAwaitingNode.size > 0) this.#operationsAwaitingNode.delete(operation);
+    if (!operation.isAdmitted) return void this.#admissionQueue?.remove(operation);
+    this.#admittedCount--;
+    this.#admittedBytes -= operation.bytes;
+    if (this.#admissionQueue?.isEmpty === false) this.#admitQueued(this.#admissionQueue);
     if (operation.isAwaited) this.processHold.leave();
   }
 
   retryWaiting(): void {
     const nowMs = this.clock.nowMs();
-    for (const operation of this.#waiting) {
+    for (const operation of this.#operationsAwaitingNode) {
       if (operation.heldUntilRound > this.finder.round) continue;
-      if (operation.dispatch(nowMs)) this.#waiting.delete(operation);
+      if (operation.dispatch(nowMs)) this.#operationsAwaitingNode.delete(operation);
     }
   }
 
   /** Fails all waiting operations, because retrying cannot help. */
   denied(reason: string): void {
     const message = `The cluster refuses this client: ${reason}`;
-    for (const operation of [...this.#waiting]) {
+    for (const operation of [...this.#operationsAwaitingNode]) {
       operation.fail(new DeniedError(message, operation.causedBy()));
     }
   }
@@ -249,18 +253,18 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   newCommandId(nowMs: number): Uint8Array {
-    return this.#commandIds.next(Math.floor(this.#logTimeNow(nowMs)));
+    return this.#commandIds.next(Math.floor(this.#estimateLogTime(nowMs)));
   }
 
   /** This is an estimate, because log time advances only while the cluster has a leader. */
-  #logTimeNow(nowMs: number): LogTimeMs {
-    const sinceMs = Math.max(0, nowMs - this.#logTimeAtMs);
+  #estimateLogTime(nowMs: number): LogTimeMs {
+    const sinceMs = Math.max(0, nowMs - this.#logTimeReceivedAtMs);
     return this.#logTimeMs + (sinceMs < Infinity ? sinceMs : 0);
   }
 
   setLogTime(logTimeMs: LogTimeMs): void {
     this.#logTimeMs = logTimeMs;
-    this.#logTimeAtMs = this.clock.nowMs();
+    this.#logTimeReceivedAtMs = this.clock.nowMs();
   }
 
   close(reason: string): void {
@@ -269,8 +273,8 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       ? "The client was closed"
       : `The client was closed: ${reason}`;
     this.finder.close();
-    this.#timer.clear();
-    for (const operation of [...this.#waiting]) operation.giveUp();
+    this.#deadlineTimer.clear();
+    for (const operation of [...this.#operationsAwaitingNode]) operation.giveUp();
     // This fails the requests in flight. Each failure admits a queued request, which fails too.
     this.directory.close();
     this.processHold.close();
@@ -287,52 +291,54 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       this.context.clusterId = "";
     }
     if (refusal === null) {
-      if (!wasMade && this.#waiting.size > 0) this.clock.defer(() => this.retryWaiting());
+      if (!wasMade && this.#operationsAwaitingNode.size > 0) {
+        this.clock.defer(() => this.retryWaiting());
+      }
       return;
     }
     this.#clusterChoice.reset();
     if (this.finder.leader !== null) this.finder.dismiss(this.finder.leader);
-    this.#refuseWaiting(refusal);
+    this.#rejectWaitingOperations(refusal);
   }
 
-  async #checkNames(): Promise<void> {
+  async #checkHostNames(): Promise<void> {
     const { runtime, clusterName } = this.context;
-    this.#isCheckingNames = true;
-    const refusal = await checkNames(runtime, { names: this.#uncheckedNames, clusterName });
-    this.#isCheckingNames = false;
-    if (refusal !== null) return this.#refuseWaiting(refusal);
-    this.#uncheckedNames = [];
+    this.#isCheckingHostNames = true;
+    const refusal = await checkNames(runtime, { names: this.#uncheckedHostNames, clusterName });
+    this.#isCheckingHostNames = false;
+    if (refusal !== null) return this.#rejectWaitingOperations(refusal);
+    this.#uncheckedHostNames = [];
     this.retryWaiting();
   }
 
-  #refuseWaiting(refusal: DeniedError): void {
+  #rejectWaitingOperations(refusal: DeniedError): void {
     // A request to an individual node is valid whichever cluster the node belongs to.
-    for (const operation of [...this.#waiting]) {
+    for (const operation of [...this.#operationsAwaitingNode]) {
       if (!operation.isForCluster) continue;
       const { message, fix } = errorText(refusal);
       operation.fail(new DeniedError(message, { fix, ...operation.causedBy() }));
     }
   }
 
-  #onOpened(endpoint: Endpoint, reply: HelloReply): void {
+  #onConnectionOpened(endpoint: Endpoint, reply: HelloReply): void {
     if (this.context.clusterId === "") this.context.clusterId = reply.clusterId;
     this.#recordDial(endpoint, reply);
     // A follower reports the log time of its last entry, which can be very old.
     const isLeader = endpoint === this.finder.leader && endpoint.direct === null;
-    if (isLeader || reply.logTimeMs > this.#logTimeNow(this.clock.nowMs())) {
+    if (isLeader || reply.logTimeMs > this.#estimateLogTime(this.clock.nowMs())) {
       this.setLogTime(reply.logTimeMs);
     }
     // Defer sending until the connection has finished processing the handshake.
-    if (this.#waiting.size > 0) this.clock.defer(() => this.retryWaiting());
+    if (this.#operationsAwaitingNode.size > 0) this.clock.defer(() => this.retryWaiting());
   }
 
   #onTimer(): void {
     const nowMs = this.clock.nowMs();
     let earliestMs = Infinity;
-    for (const operation of [...this.#waiting]) {
+    for (const operation of [...this.#operationsAwaitingNode]) {
       if (operation.deadlineMs <= nowMs) operation.giveUp();
       else earliestMs = Math.min(earliestMs, operation.deadlineMs);
     }
-    if (earliestMs < Infinity) this.#timer.arm(earliestMs);
+    if (earliestMs < Infinity) this.#deadlineTimer.arm(earliestMs);
   }
 }

@@ -13,14 +13,14 @@ export class WatchLimiter {
   lastStartMs = -Infinity;
   /** The time at which a node last started a watch or rejected one as overloaded. */
   respondedMs = -Infinity;
-  readonly #starting = new Set<Operation>();
+  readonly #startingWatches = new Set<Operation>();
   readonly #queue: RequestQueue;
   readonly #clock: Clock;
   #isAdmitting = false;
   /**
    * The latest period in which the application blocked the event loop while watches were queued.
    */
-  #busy: { readonly sinceMs: number; endMs: number | null } | null = null;
+  #lastEventLoopStall: { readonly sinceMs: number; endMs: number | null } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,32 +29,35 @@ export class WatchLimiter {
 
   /** Acquires a slot. If no slot is free, queues the watch and returns false. */
   enter(watch: Operation): boolean {
-    if (this.#starting.size < CLIENT_WATCHES_STARTING_MAX) this.#starting.add(watch);
-    if (this.#starting.has(watch)) return true;
-    if (this.#queue.isEmpty) this.#measureBusy();
+    if (this.#startingWatches.size < CLIENT_WATCHES_STARTING_MAX) this.#startingWatches.add(watch);
+    if (this.#startingWatches.has(watch)) return true;
+    if (this.#queue.isEmpty) this.#measureEventLoopStall();
     this.#queue.add(watch);
     return false;
   }
 
-  /** Returns the length of `#busy`, or 0 if that period ended before the watch was created. */
+  /** Returns the length of `#lastEventLoopStall`, or 0 if that period ended before the watch was created. */
   busyMs({ startedMs }: Operation): number {
-    if (this.#busy === null) return 0;
-    const endMs = this.#busy.endMs ?? this.#clock.nowMs();
-    return endMs < startedMs ? 0 : endMs - this.#busy.sinceMs;
+    if (this.#lastEventLoopStall === null) return 0;
+    const endMs = this.#lastEventLoopStall.endMs ?? this.#clock.nowMs();
+    return endMs < startedMs ? 0 : endMs - this.#lastEventLoopStall.sinceMs;
   }
 
   /** Measures the time until the event loop next runs timers. */
-  #measureBusy(): void {
-    const busy = this.#busy = { sinceMs: this.#clock.nowMs(), endMs: null as number | null };
+  #measureEventLoopStall(): void {
+    const busy = this.#lastEventLoopStall = {
+      sinceMs: this.#clock.nowMs(),
+      endMs: null as number | null,
+    };
     this.#clock.setTimer(() => busy.endMs = this.#clock.nowMs(), 0);
   }
 
   /** A watch that fails immediately re-enters this method, so `#isAdmitting` prevents recursion. */
   leave(watch: Operation): void {
-    if (!this.#starting.delete(watch)) return void this.#queue.remove(watch);
+    if (!this.#startingWatches.delete(watch)) return void this.#queue.remove(watch);
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;
-    while (this.#starting.size < CLIENT_WATCHES_STARTING_MAX) {
+    while (this.#startingWatches.size < CLIENT_WATCHES_STARTING_MAX) {
       const next = this.#queue.first;
       if (next === null) break;
       this.#queue.remove(next);

@@ -30,17 +30,17 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly message: Unnumbered<WatchRequest> & { watch: Uint8Array };
   readonly #reader: WatchReader;
   readonly #limiter: WatchLimiter;
-  readonly #extensionMs: number;
+  readonly #deadlineExtensionMs: number;
   readonly #timeoutMs: number;
-  #isServed = false;
-  #wasServed = false;
+  #isEstablished = false;
+  #wasEstablished = false;
   /** Null while no node serves this watch. */
-  #progress: SharedProgress | null = null;
+  #sharedProgress: SharedProgress | null = null;
   /** The last shared progress notification that the reader has received or does not need. */
   #lastProgress: Uint8Array | null = null;
   #wasQueued = false;
   /** The probing round in which the watch chose a node that is not connected yet, or null. */
-  #chosenRound: number | null = null;
+  #nodeChosenInRound: number | null = null;
 
   /** The timeout applies only until a node first serves the watch. */
   constructor(
@@ -57,7 +57,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     super({ ...options, isAwaited: false, settle: { resolve: () => {}, reject } });
     this.#reader = reader;
     this.#limiter = options.limiter;
-    this.#extensionMs = options.extensionMs;
+    this.#deadlineExtensionMs = options.extensionMs;
     this.#timeoutMs = options.timeoutMs;
     this.message = { type: "watch", correlationId: 0, consistency, maxAgeMs, watch: EMPTY };
   }
@@ -72,46 +72,49 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
 
   /** Queues the watch if too many watches are starting. */
   override retry(nowMs: number = this.host.clock.nowMs()): void {
-    this.#isServed = false;
+    this.#isEstablished = false;
     if (this.#wasQueued) {
-      this.deadlineMs = Math.max(this.deadlineMs, this.#limiter.lastStartMs + this.#extensionMs);
+      this.deadlineMs = Math.max(
+        this.deadlineMs,
+        this.#limiter.lastStartMs + this.#deadlineExtensionMs,
+      );
     }
     if (nowMs >= this.deadlineMs || this.#limiter.enter(this)) super.retry(nowMs);
     else this.#wasQueued = true;
   }
 
   override fail(error: RaftError): void {
-    this.#leaveNode();
+    this.#detachFromNodeProgress();
     super.fail(error);
     this.#limiter.leave(this);
   }
 
   protected override tryAnother(): void {
-    this.#leaveNode();
+    this.#detachFromNodeProgress();
     this.#reader.lost();
     super.tryAnother();
   }
 
   watchStarted(progress: SharedProgress): void {
-    this.#progress = progress;
+    this.#sharedProgress = progress;
   }
 
   /** Passes the latest shared progress notification to the reader, unless the reader is ahead. */
   catchUp(): void {
-    const result = this.#progress?.result ?? null;
+    const result = this.#sharedProgress?.result ?? null;
     if (result === null || result === this.#lastProgress) return;
     this.#lastProgress = result;
     this.#reader.onResult(result as Bytes);
   }
 
   /** Later progress notifications from the current node do not apply to this watch. */
-  #leaveNode(): void {
+  #detachFromNodeProgress(): void {
     this.catchUp();
-    this.#progress = null;
+    this.#sharedProgress = null;
   }
 
   close(): void {
-    this.#progress = null;
+    this.#sharedProgress = null;
     this.endpoint?.withdraw(this);
     this.succeed();
     this.#limiter.leave(this);
@@ -119,23 +122,23 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
 
   protected override sendTo(endpoint: Endpoint): boolean {
     if (endpoint.isOpen && !supportsWatches(endpoint)) {
-      this.#refuse(endpoint);
+      this.#failAsUnsupported(endpoint);
       return true;
     }
     this.message.watch = this.#reader.request();
     const isSent = super.sendTo(endpoint);
-    if (isSent) this.#chosenRound = null;
+    if (isSent) this.#nodeChosenInRound = null;
     return isSent;
   }
 
   handshakeDone(): void {
     if (this.endpoint === null || supportsWatches(this.endpoint)) return;
     this.endpoint.withdraw(this);
-    this.#refuse(this.endpoint);
+    this.#failAsUnsupported(this.endpoint);
   }
 
   /** Does not try another node, because no node serves watches until all nodes are upgraded. */
-  #refuse({ nodeId, address }: Endpoint): void {
+  #failAsUnsupported({ nodeId, address }: Endpoint): void {
     const [verb, feature, nodes] = this.#reader.isSubscription
       ? ["subscribe", "live queries", "a server"]
       : ["watch", "watches", "every node"];
@@ -152,8 +155,8 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   responded(answer: ClientResponse, atMs: number): void {
     switch (answer.type) {
       case "watchAnswer":
-        if (!this.#isServed) this.#onStarted(atMs);
-        this.#lastProgress = this.#progress?.result ?? null;
+        if (!this.#isEstablished) this.#onStarted(atMs);
+        this.#lastProgress = this.#sharedProgress?.result ?? null;
         if (this.endpoint !== null) this.host.finder.refreshMembers(atMs, this.endpoint);
         return this.#reader.onResult(this.host.slab.detach(answer.result));
       case "errorAnswer":
@@ -161,7 +164,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
         if (
           this.#reader.isSubscription && this.endpoint !== null && lacksLiveQueries(this.endpoint)
         ) {
-          return this.#leaveOlderNode(this.endpoint);
+          return this.#retryOnUpgradedNode(this.endpoint);
         }
         return this.refused(answer);
       default:
@@ -170,16 +173,16 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   }
 
   /** During a rolling upgrade, any upgraded server can serve a subscription. */
-  #leaveOlderNode(older: Endpoint): void {
+  #retryOnUpgradedNode(older: Endpoint): void {
     const mayServe = (other: Endpoint): boolean =>
       !other.isWitness && !other.isDown && !lacksLiveQueries(other);
-    const hasChoice = this.#wasServed || [...this.host.directory.values()].some(mayServe);
+    const hasChoice = this.#wasEstablished || [...this.host.directory.values()].some(mayServe);
     if (hasChoice && this.pinnedEndpoint === null) this.tryAnother();
-    else this.#refuse(older);
+    else this.#failAsUnsupported(older);
   }
 
   #onStarted(atMs: number): void {
-    this.#isServed = this.#wasServed = true;
+    this.#isEstablished = this.#wasEstablished = true;
     this.deadlineMs = Infinity;
     this.#limiter.lastStartMs = atMs;
     this.#limiter.respondedMs = atMs;
@@ -192,8 +195,8 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     if (choice === null || choice.isOpen || this.pinnedEndpoint !== null) return choice;
     choice.connect();
     const { round } = this.host.finder;
-    this.#chosenRound ??= round;
-    if (round < this.#chosenRound + CONNECT_ROUNDS) return null;
+    this.#nodeChosenInRound ??= round;
+    if (round < this.#nodeChosenInRound + CONNECT_ROUNDS) return null;
     const open = this.chooseOpen();
     // The finder connects to the other nodes only while it knows no leader.
     const { leader } = this.host.finder;

@@ -13,19 +13,19 @@ export interface Abortable {
  * about a leak if a signal has more than ten.
  */
 export class AbortWatch {
-  readonly #requests = new Map<AbortSignal, Set<Abortable>>();
+  readonly #requestsBySignal = new Map<AbortSignal, Set<Abortable>>();
 
   add(signal: AbortSignal, request: Abortable): void {
-    const requests = this.#requests.get(signal);
+    const requests = this.#requestsBySignal.get(signal);
     if (requests !== undefined) return void requests.add(request);
-    this.#requests.set(signal, new Set([request]));
+    this.#requestsBySignal.set(signal, new Set([request]));
     signal.addEventListener("abort", this.#onAbort);
   }
 
   remove(signal: AbortSignal, request: Abortable): void {
-    const requests = this.#requests.get(signal);
+    const requests = this.#requestsBySignal.get(signal);
     if (requests?.delete(request) !== true || requests.size > 0) return;
-    this.#requests.delete(signal);
+    this.#requestsBySignal.delete(signal);
     signal.removeEventListener("abort", this.#onAbort);
   }
 
@@ -33,6 +33,6 @@ export class AbortWatch {
     const signal = target as AbortSignal;
     // Iterate the live set. Aborting one request can make another time out, which must then not be
     // aborted as well.
-    for (const request of this.#requests.get(signal) ?? []) request.aborted(signal);
+    for (const request of this.#requestsBySignal.get(signal) ?? []) request.aborted(signal);
   };
 }

@@ -34,8 +34,8 @@ export function splitChunk(chunk: Uint8Array, responseCount: number): Uint8Array
  */
 export class ByteSlab {
   #slab = EMPTY;
-  #used = 0;
-  #handedOver: Uint8Array = EMPTY;
+  #usedBytes = 0;
+  #zeroCopyBytes: Uint8Array = EMPTY;
 
   /**
    * Returns result bytes that are safe to retain. The codec has already copied the smallest
@@ -55,13 +55,13 @@ export class ByteSlab {
    * the request has finished.
    */
   handOver(bytes: Uint8Array): void {
-    this.#handedOver = bytes;
+    this.#zeroCopyBytes = bytes;
   }
 
   /** Returns request bytes that stay unchanged for retries. */
   keep(bytes: Uint8Array): Uint8Array {
-    if (bytes !== this.#handedOver) return this.copy(bytes);
-    this.#handedOver = EMPTY;
+    if (bytes !== this.#zeroCopyBytes) return this.copy(bytes);
+    this.#zeroCopyBytes = EMPTY;
     return bytes;
   }
 
@@ -69,13 +69,13 @@ export class ByteSlab {
     const { length } = bytes;
     // Do not use `slice`, because `Buffer.slice` shares memory instead of copying.
     if (length > SMALL_BYTES) return new Uint8Array(bytes);
-    if (this.#used + length > this.#slab.length) {
+    if (this.#usedBytes + length > this.#slab.length) {
       this.#slab = new Uint8Array(SLAB_BYTES);
-      this.#used = 0;
+      this.#usedBytes = 0;
     }
-    const start = this.#used;
-    this.#used = start + length;
+    const start = this.#usedBytes;
+    this.#usedBytes = start + length;
     this.#slab.set(bytes, start);
-    return this.#slab.subarray(start, this.#used);
+    return this.#slab.subarray(start, this.#usedBytes);
   }
 }

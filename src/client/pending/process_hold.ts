@@ -24,37 +24,38 @@ export interface Dialer {
 export class ProcessHold {
   readonly #clock: Clock;
   readonly #dialer: Dialer | null;
-  readonly #grace: EarliestTimer;
+  readonly #graceTimer: EarliestTimer;
   /** A timer that never fires. It is referenced while there are waiters. */
-  #timer: TimerHandle | null = null;
+  #preventExitTimer: TimerHandle | null = null;
   #waiterCount = 0;
 
   constructor(clock: Clock, dialer: Dialer | null = null) {
     this.#clock = clock;
     this.#dialer = dialer;
-    this.#grace = new EarliestTimer(clock, () => dialer?.abandonDials());
+    this.#graceTimer = new EarliestTimer(clock, () => dialer?.abandonDials());
   }
 
   /** Each call must be paired with a call of `leave`. */
   enter(): void {
     this.#waiterCount += 1;
     if (this.#waiterCount > 1 || this.#clock.ref === undefined) return;
-    this.#grace.clear();
-    if (this.#timer === null) this.#timer = this.#clock.setTimer(() => {}, NEVER_MS);
-    else this.#clock.ref(this.#timer);
+    this.#graceTimer.clear();
+    if (this.#preventExitTimer === null) {
+      this.#preventExitTimer = this.#clock.setTimer(() => {}, NEVER_MS);
+    } else this.#clock.ref(this.#preventExitTimer);
   }
 
   leave(): void {
     this.#waiterCount -= 1;
-    if (this.#waiterCount > 0 || this.#timer === null) return;
-    this.#clock.unref?.(this.#timer);
-    if (this.#dialer?.isDialing === true) this.#grace.arm(this.#clock.nowMs() + DIAL_GRACE_MS);
+    if (this.#waiterCount > 0 || this.#preventExitTimer === null) return;
+    this.#clock.unref?.(this.#preventExitTimer);
+    if (this.#dialer?.isDialing === true) this.#graceTimer.arm(this.#clock.nowMs() + DIAL_GRACE_MS);
   }
 
   /** Call this only after the last waiter has left. */
   close(): void {
-    if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
-    this.#timer = null;
-    this.#grace.clear();
+    if (this.#preventExitTimer !== null) this.#clock.clearTimer(this.#preventExitTimer);
+    this.#preventExitTimer = null;
+    this.#graceTimer.clear();
   }
 }

@@ -66,7 +66,7 @@ export class RequestReport extends Error {
 
   /** Creates the report. */
   constructor(fields: RequestReportFields) {
-    super([countVoters(fields), ...fields.observations.map(formatObservation)].join("\n"));
+    super([formatSummaryLine(fields), ...fields.observations.map(formatObservation)].join("\n"));
     this.observations = fields.observations;
     this.commandId = fields.commandId;
     this.attempts = fields.attempts;
@@ -132,7 +132,7 @@ export function formatSpan(spanMs: number): string {
 }
 
 /** Returns the summary line of a report. */
-function countVoters({ observations, elapsedMs }: RequestReportFields): string {
+function formatSummaryLine({ observations, elapsedMs }: RequestReportFields): string {
   const responding = observations.filter(({ reached }) => reached);
   const note = responding.every(({ waits }) => waits === true)
     ? responding[0]?.notes?.[0]

@@ -96,13 +96,13 @@ export class KeptLease {
   readonly #store: LeaseStore;
   readonly #options: KeepLeaseOptions;
   readonly #clock: Clock;
-  readonly #lost = new AbortController();
+  readonly #leaseLostController = new AbortController();
   /** Cancels pending requests after the lease is released or lost. */
-  readonly #ended = new AbortController();
+  readonly #leaseEndedController = new AbortController();
   #renewedAtMs: number;
   #timers: TimerHandle[] = [];
-  #failure: RaftError = new NoQuorumError("The lease keep-alive got no response in time");
-  readonly #listeners = new Set<(lease: KeptLease) => void>();
+  #lastRenewalError: RaftError = new NoQuorumError("The lease keep-alive got no response in time");
+  readonly #renewalListeners = new Set<(lease: KeptLease) => void>();
 
   /**
    * Starts to renew a lease whose last renewal was sent at `sentAtMs`.
@@ -120,7 +120,7 @@ export class KeptLease {
     this.#options = options;
     this.#clock = options.clock;
     this.#renewedAtMs = sentAtMs;
-    this.#renewed(sentAtMs);
+    this.#onRenewed(sentAtMs);
   }
 
   /**
@@ -132,7 +132,7 @@ export class KeptLease {
    * loss.
    */
   get lost(): AbortSignal {
-    return this.#lost.signal;
+    return this.#leaseLostController.signal;
   }
 
   /** The minimum time that the lease has left, in milliseconds. */
@@ -156,10 +156,13 @@ export class KeptLease {
    * @ignore
    */
   async resume(send: SendOptions): Promise<KeptLease | null> {
-    this.#end();
+    this.#stopRenewing();
     const clock = this.#clock;
     try {
-      const renewed = await freshLease(clock, () => this.#store.keepLeaseAlive(this.id, send));
+      const renewed = await requestFreshLease(
+        clock,
+        () => this.#store.keepLeaseAlive(this.id, send),
+      );
       return new KeptLease(this.#store, renewed, { ...this.#options, clock });
     } catch (error) {
       if (error instanceof LeaseNotFoundError) return null;
@@ -169,8 +172,8 @@ export class KeptLease {
 
   /** Calls `callback` after each successful renewal. Returns a function that unsubscribes it. */
   onRenewal(callback: (lease: KeptLease) => void): () => void {
-    this.#listeners.add(callback);
-    return () => void this.#listeners.delete(callback);
+    this.#renewalListeners.add(callback);
+    return () => void this.#renewalListeners.delete(callback);
   }
 
   /**
@@ -181,10 +184,10 @@ export class KeptLease {
    * expires, or until the next lease is obtained through the same store.
    */
   async release(): Promise<void> {
-    this.#end();
+    this.#stopRenewing();
     if (this.#options.leaseId !== undefined) return;
     if (this.remainingMs === 0) return revokeLater(this.#store, this.id);
-    await revoke(this.#store, this.id, { timeoutMs: this.remainingMs });
+    await revokeNowOrLater(this.#store, this.id, { timeoutMs: this.remainingMs });
   }
 
   /** Releases the lease at the end of an `await using` block. */
@@ -200,10 +203,10 @@ export class KeptLease {
    * @ignore
    */
   async loseAfter(gone: (ended: AbortSignal) => Promise<void>): Promise<void> {
-    const ended = this.#ended.signal;
+    const ended = this.#leaseEndedController.signal;
     try {
       await gone(ended);
-      if (!ended.aborted) this.#lose(new LeaseNotFoundError(this.id));
+      if (!ended.aborted) this.#markLeaseLost(new LeaseNotFoundError(this.id));
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
       // Renew now: the next scheduled renewal of a long lease may be many minutes away.
@@ -211,46 +214,46 @@ export class KeptLease {
     }
   }
 
-  #lose(reason: RaftError): void {
-    this.#end();
-    this.#lost.abort(reason);
+  #markLeaseLost(reason: RaftError): void {
+    this.#stopRenewing();
+    this.#leaseLostController.abort(reason);
   }
 
-  #end(): void {
-    this.#ended.abort();
+  #stopRenewing(): void {
+    this.#leaseEndedController.abort();
     this.#clearTimers();
   }
 
-  #renewed(sentAtMs: number): void {
+  #onRenewed(sentAtMs: number): void {
     this.#renewedAtMs = sentAtMs;
     this.#clearTimers();
-    this.#atTtlFraction(LOST_SHARE, () => this.#lose(this.#failure));
-    this.#atTtlFraction(RENEWAL_SHARE, () => void this.#renew());
-    for (const callback of this.#listeners) callback(this);
+    this.#scheduleAtTtlFraction(LOST_SHARE, () => this.#markLeaseLost(this.#lastRenewalError));
+    this.#scheduleAtTtlFraction(RENEWAL_SHARE, () => void this.#renew());
+    for (const callback of this.#renewalListeners) callback(this);
   }
 
   async #renew(): Promise<void> {
     const sentAtMs = this.#clock.nowMs();
-    const { signal } = this.#ended;
+    const { signal } = this.#leaseEndedController;
     try {
       // Use a short timeout, so that there is time to retry at a new leader.
       await this.#store.keepLeaseAlive(this.id, { timeoutMs: this.ttlMs * RENEWAL_SHARE, signal });
-      if (!signal.aborted) this.#renewed(sentAtMs);
+      if (!signal.aborted) this.#onRenewed(sentAtMs);
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof RaftError)) throw error;
       if (error instanceof LeaseNotFoundError || isPermanentRefusal(error)) {
-        return this.#lose(error);
+        return this.#markLeaseLost(error);
       }
       // An unknown outcome does not explain why the lease was lost.
-      if (!(error instanceof UnknownOutcomeError)) this.#failure = error;
+      if (!(error instanceof UnknownOutcomeError)) this.#lastRenewalError = error;
       const share = (sentAtMs - this.#renewedAtMs) / this.ttlMs;
-      this.#atTtlFraction(share + RETRY_SHARE, () => void this.#renew());
+      this.#scheduleAtTtlFraction(share + RETRY_SHARE, () => void this.#renew());
     }
   }
 
   /** Calls `callback` at `fraction` × TTL after the last renewal. */
-  #atTtlFraction(fraction: number, callback: () => void): void {
+  #scheduleAtTtlFraction(fraction: number, callback: () => void): void {
     const atMs = this.#renewedAtMs + this.ttlMs * fraction;
     const timer = this.#clock.setTimer(callback, Math.max(0, atMs - this.#clock.nowMs()));
     this.#clock.unref?.(timer);
@@ -263,7 +266,7 @@ export class KeptLease {
   }
 }
 
-async function revoke(store: LeaseStore, id: Index, send: SendOptions): Promise<void> {
+async function revokeNowOrLater(store: LeaseStore, id: Index, send: SendOptions): Promise<void> {
   try {
     await store.revokeLease(id, send);
   } catch (error) {
@@ -284,14 +287,14 @@ function revokeLater(store: LeaseStore, id: Index): void {
 export async function revokeReleased(store: LeaseStore, send: SendOptions): Promise<void> {
   const ids = unrevoked.get(store) ?? [];
   unrevoked.delete(store);
-  await Promise.all(Array.from(ids, (id) => revoke(store, id, send)));
+  await Promise.all(Array.from(ids, (id) => revokeNowOrLater(store, id, send)));
 }
 
 /**
  * Grants or renews a lease, and renews it again if the response was slow. The TTL counts from the
  * time of sending, so the lease could otherwise be lost immediately.
  */
-async function freshLease(
+async function requestFreshLease(
   clock: Clock,
   request: (late?: Index) => Promise<KvLease>,
 ): Promise<Renewed> {
@@ -324,7 +327,7 @@ export async function keepLease(
   const { clock } = options.runtime ?? await detectRuntime();
   const { leaseId, ttlMs = TTL_MS, signal, timeoutMs } = options;
   const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
-  const renewed = await freshLease(clock, (id = leaseId) => {
+  const renewed = await requestFreshLease(clock, (id = leaseId) => {
     if (id === undefined) return store.grantLease(ttlMs, send);
     return store.keepLeaseAlive(id, send).catch((error) => {
       // The lease that was just granted has already expired, because this process was paused.

@@ -92,7 +92,7 @@ export function queueKey(name: string, leaseId: Index): string {
 }
 
 /** Returns null if the key is not a queue entry. */
-async function queueEntryOf(
+async function parseQueueEntry(
   store: LockStore,
   name: string,
   entry: KvEntry,
@@ -103,12 +103,12 @@ async function queueEntryOf(
   // The prefix may also contain unrelated keys, or nested locks such as `a/b` under `a`.
   const text = key.slice(name.length + 1);
   const isQueued = leaseId !== 0 && (key === queueKey(name, leaseId) ||
-    (await etcdIdFor(store, { text, leaseId }, options))?.toString(16) === text);
+    (await lookUpEtcdLeaseId(store, { text, leaseId }, options))?.toString(16) === text);
   return isQueued ? { key, leaseId, token: createRevision, value } : null;
 }
 
 /** Returns the id that an etcd client chose for the lease, if `text` could be such an id. */
-async function etcdIdFor(
+async function lookUpEtcdLeaseId(
   store: LockStore,
   { text, leaseId }: { readonly text: string; readonly leaseId: Index },
   options: QueryOptions,
@@ -143,11 +143,12 @@ export async function belongsToQueue(
   const mayBeDecimal = parts.slice(0, -2).some((part) => part.endsWith("election"));
   const matchesId = (id: number | bigint | null): boolean =>
     text === id?.toString(16) || (mayBeDecimal && text === id?.toString());
-  return matchesId(leaseId) || matchesId(await etcdIdFor(store, { text, leaseId }, options));
+  return matchesId(leaseId) ||
+    matchesId(await lookUpEtcdLeaseId(store, { text, leaseId }, options));
 }
 
 /** Yields the queue entries of a lock from newest to oldest, starting at `token`. */
-async function* queueBackwards(
+async function* listQueueNewestFirst(
   store: LockStore,
   name: string,
   { token, limit, ...options }: QueryOptions & { readonly token?: Index; readonly limit?: number },
@@ -159,7 +160,7 @@ async function* queueBackwards(
     const { results } = await store.transaction({ then: [{ ...step, ...bound }] }, options);
     const { items, more } = results[0]!;
     for (const item of items) {
-      const place = await queueEntryOf(store, name, item, options);
+      const place = await parseQueueEntry(store, name, item, options);
       if (place !== null) yield place;
     }
     const last = items.at(-1);
@@ -182,7 +183,7 @@ export async function queuePosition(
   { key, ...options }: QueryOptions & Pick<LockPlace, "key" | "token">,
 ): Promise<{ readonly own: LockPlace; readonly ahead: LockPlace | null } | null> {
   // A small page is usually enough: this entry, its predecessor, and possibly an unrelated key.
-  const queue = queueBackwards(store, name, { ...options, limit: 3 });
+  const queue = listQueueNewestFirst(store, name, { ...options, limit: 3 });
   const { value: own } = await queue.next();
   return own?.key === key ? { own, ahead: (await queue.next()).value ?? null } : null;
 }
@@ -205,7 +206,7 @@ export async function lockPlaces(
 ): Promise<LockPlace[]> {
   checkLockName(name);
   const places: LockPlace[] = [];
-  for await (const place of queueBackwards(store, name, options)) places.push(place);
+  for await (const place of listQueueNewestFirst(store, name, options)) places.push(place);
   return places.reverse();
 }
 
@@ -279,7 +280,7 @@ const BREAK_SUFFIX = "/break";
  * @param isHolder True if the key is the caller's own. A break request then also ends the wait, and
  *   the wait does not keep the process alive.
  */
-async function untilDeleted(
+async function waitForKeyDeletion(
   store: LockStore,
   key: string,
   signal: AbortSignal,
@@ -339,7 +340,7 @@ async function waitInLockQueue(
     const { own, ahead } = position;
     if (!ahead) return lease.isFresh ? own : "late";
     if (!isBlocking) return null;
-    await untilDeleted(store, ahead.key, signal);
+    await waitForKeyDeletion(store, ahead.key, signal);
   }
 }
 
@@ -370,7 +371,7 @@ async function acquire(
       });
       if (place === null) return null;
       if (place !== "late") {
-        void lease.loseAfter((ended) => untilDeleted(store, place.key, ended, true));
+        void lease.loseAfter((ended) => waitForKeyDeletion(store, place.key, ended, true));
         return lock = new HeldLock(store, name, place, lease);
       }
       lease = await lease.resume({ signal, ...request.timeout }) ??
@@ -398,7 +399,7 @@ export async function breakLock(
   const timer = clock.setTimer(() => stop.abort(), graceMs);
   try {
     await store.put(key + BREAK_SUFFIX, "", { ...options, lifetime: { type: "lease", leaseId } });
-    await untilDeleted(store, key, stop.signal);
+    await waitForKeyDeletion(store, key, stop.signal);
     return true;
   } catch (error) {
     if (error instanceof LeaseNotFoundError) return true;

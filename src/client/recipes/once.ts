@@ -112,18 +112,18 @@ export type OnceOutcome<Result> =
 class ScheduledRun {
   readonly #store: LockStore;
   readonly #caller: Caller;
-  readonly #keys: JobKeys;
+  readonly #jobKeys: JobKeys;
   readonly #options: OnceOptions;
   /** Runs that started at or after this revision belong to this caller's scheduled run. */
   #firstRevision: Index = 0;
-  #delayMs = 0;
+  #firstReadDelayMs = 0;
 
   constructor(store: LockStore, name: string, options: OnceOptions & { readonly clock: Clock }) {
     const { clock, withinMs } = options;
     this.#store = store;
     const calledAtMs = clock.nowMs();
     this.#caller = { name, withinMs, clock, calledAtMs, calledWallMs: clock.wallMs() };
-    this.#keys = jobKeys(name);
+    this.#jobKeys = jobKeys(name);
     this.#options = options;
   }
 
@@ -133,7 +133,7 @@ class ScheduledRun {
     const { name, clock, calledAtMs } = this.#caller;
     const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
     const { last, hasSpan, revision } = await readJob(this.#store, name, send);
-    this.#delayMs = clock.nowMs() - calledAtMs;
+    this.#firstReadDelayMs = clock.nowMs() - calledAtMs;
     // Do not use the span key's revision, because it changes if the keys are deleted and restored.
     this.#firstRevision = hasSpan && last ? last.startedAt : revision + 1;
     return last;
@@ -144,13 +144,15 @@ class ScheduledRun {
     const options = { timeoutMs: Infinity, signal: lock.lost };
     const state = await readJob(this.#store, this.#caller.name, options);
     const { last } = state;
-    if (last === null || last.startedAt >= this.#firstRevision || this.#delayMs <= LATE_MS) {
+    if (
+      last === null || last.startedAt >= this.#firstRevision || this.#firstReadDelayMs <= LATE_MS
+    ) {
       return state;
     }
     // Renewing the lock is a write, so it also updates the clock of any follower that may serve the
     // next read.
-    const term = await this.#currentTerm(lock);
-    const source = { store: this.#store, term, delayMs: this.#delayMs, options };
+    const term = await this.#fetchLeaderTerm(lock);
+    const source = { store: this.#store, term, delayMs: this.#firstReadDelayMs, options };
     if (await calledInTime(this.#caller, last, source)) this.#firstRevision = last.startedAt;
     return state;
   }
@@ -171,12 +173,12 @@ class ScheduledRun {
     const { attempts, failures } = this.#belongsToRun(last) ? last : { attempts: 0, failures: 0 };
     const send = { timeoutMs: Infinity, signal: lock.lost };
     if (attempts - failures > RESTARTS_MAX) {
-      const then = [this.#resultStep({ ...last!, state: "abandoned" })];
+      const then = [this.#putRunRecordStep({ ...last!, state: "abandoned" })];
       await this.#store.transaction({ compare: unchanged, then }, send);
       return null;
     }
     const { withinMs, clock } = this.#caller;
-    const term = await this.#currentTerm(lock);
+    const term = await this.#fetchLeaderTerm(lock);
     const run: RunRecord = {
       state: "running",
       by: new TextDecoder().decode(lock.value),
@@ -186,7 +188,7 @@ class ScheduledRun {
       startedWallMs: clock.wallMs(),
       ...(term === undefined ? {} : { term }),
     };
-    const { record, span, markers } = this.#keys;
+    const { record, span, markers } = this.#jobKeys;
     const { succeeded, revision } = await this.#store.transaction({
       compare: [lock.isHeld, ...unchanged],
       then: [
@@ -205,12 +207,12 @@ class ScheduledRun {
    */
   async end(run: StoredRun, state: "done" | "failed"): Promise<boolean> {
     const { clock } = this.#caller;
-    const isOwn = { key: this.#keys.record, revision: run.revision };
-    const marker = this.#keys.markers[state];
+    const isOwn = { key: this.#jobKeys.record, revision: run.revision };
+    const marker = this.#jobKeys.markers[state];
     const failures = run.failures + (state === "failed" ? 1 : 0);
     const variants: readonly Transaction[] = [
       // Prefer a put to a deletion, because `raft undelete` would list a deletion for every run.
-      { compare: [isOwn], then: [this.#resultStep({ ...run, state, failures })] },
+      { compare: [isOwn], then: [this.#putRunRecordStep({ ...run, state, failures })] },
       // Fallback for a full store, which rejects puts but accepts deletions.
       { compare: [isOwn, { key: marker, exists: true }], then: [{ delete: marker }] },
     ];
@@ -235,15 +237,15 @@ class ScheduledRun {
     }
   }
 
-  #resultStep({ revision: _revision, ...run }: StoredRun): PutStep {
+  #putRunRecordStep({ revision: _revision, ...run }: StoredRun): PutStep {
     const ttlMs = this.#options.withinMs + RETENTION_MS;
-    return expiringPut(this.#keys.record, JSON.stringify(run), ttlMs);
+    return expiringPut(this.#jobKeys.record, JSON.stringify(run), ttlMs);
   }
 
   /**
    * Renews the lock's lease to learn the leader's term. Returns undefined if the lease has ended.
    */
-  async #currentTerm({ leaseId, lost }: HeldLock): Promise<Term | undefined> {
+  async #fetchLeaderTerm({ leaseId, lost }: HeldLock): Promise<Term | undefined> {
     try {
       return (await this.#store.keepLeaseAlive(leaseId, { timeoutMs: Infinity, signal: lost }))
         .term;
@@ -269,7 +271,7 @@ type Attempt<Result> =
   | null;
 
 /** If the job throws after it was interrupted, the error is rethrown and no failure is recorded. */
-async function runLocked<Result>(
+async function runJobUnderLock<Result>(
   scheduled: ScheduledRun,
   lock: HeldLock,
   job: (run: OnceRun) => Result | Promise<Result>,
@@ -359,7 +361,9 @@ export async function runOnce<Result>(
   let own: { readonly error: unknown } | null = null;
   for (let request = locking; outcome === null; request = { ...locking, timeoutMs: Infinity }) {
     const lock = await acquireLock(store, name, request);
-    const attempt = await runLocked(scheduled, lock, job, signal).finally(() => lock.release());
+    const attempt = await runJobUnderLock(scheduled, lock, job, signal).finally(() =>
+      lock.release()
+    );
     if (attempt?.state !== "threw") outcome = attempt;
     else if (retries === 0) throw attempt.error;
     else own = attempt;

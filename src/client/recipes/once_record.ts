@@ -145,12 +145,12 @@ export async function resetJob(
 
 /** Returns the start time of a run on its host's wall clock, or null if it is unknown. */
 export function startedWallMsOf(run: RunRecord): number | null {
-  const wallMs = run.startedWallMs ?? sinceMsOf(run.by);
+  const wallMs = run.startedWallMs ?? parseHolderStartMs(run.by);
   return typeof wallMs === "number" && !Number.isNaN(new Date(wallMs).getTime()) ? wallMs : null;
 }
 
 /** Older versions of `raft once` record only the start of the process, in the lock value. */
-function sinceMsOf(by: string): number | null {
+function parseHolderStartMs(by: string): number | null {
   try {
     const { since } = JSON.parse(by);
     return typeof since === "string" ? Date.parse(since) : null;

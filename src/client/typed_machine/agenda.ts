@@ -42,7 +42,7 @@ export interface AgendaChanges {
 type Fields = [id: string, name: string, input: string, timeMs: number, last: number | string];
 const FIELD_COUNT = 5;
 
-function fieldsOf(item: Timer | Effect): Fields {
+function toFieldTuple(item: Timer | Effect): Fields {
   const { name, input, timeMs } = item;
   return "key" in item
     ? [item.key, name, input, timeMs, item.deadlineMs]
@@ -57,7 +57,7 @@ export function blocked(timer: Timer): Timer {
   return { ...timer, deadlineMs: Math.max(0, timer.deadlineMs) + BLOCKED_MS };
 }
 
-function newQueue(): DeadlineQueue<QueuedTimer> {
+function newTimerQueue(): DeadlineQueue<QueuedTimer> {
   return new DeadlineQueue((a, b) => a.sequence < b.sequence);
 }
 
@@ -68,11 +68,11 @@ export class Agenda {
    * then must not run, because it may misread the state.
    */
   reshapedIn = 0;
-  readonly #blocked = new Set<Timer>();
+  readonly #blockedTimers = new Set<Timer>();
   readonly #timers = new Map<string, QueuedTimer>();
   readonly #effects = new Map<string, Effect>();
-  #queue = newQueue();
-  #sequence = 0;
+  #timerQueue = newTimerQueue();
+  #nextTimerSequence = 0;
 
   get timers(): ReadonlyMap<string, Timer> {
     return this.#timers;
@@ -83,23 +83,23 @@ export class Agenda {
   }
 
   get firstTimer(): Timer | undefined {
-    const timer = this.#queue.first();
-    return timer && this.#blocked.has(timer) ? undefined : timer;
+    const timer = this.#timerQueue.first();
+    return timer && this.#blockedTimers.has(timer) ? undefined : timer;
   }
 
   /** The overdue timers whose input no usable definition accepts. */
   get blockedTimers(): ReadonlySet<Timer> {
-    return this.#blocked;
+    return this.#blockedTimers;
   }
 
   unblockTimers(): void {
-    for (const timer of [...this.#blocked]) {
+    for (const timer of [...this.#blockedTimers]) {
       this.#setTimer(timer.key, { ...timer, deadlineMs: timer.deadlineMs - BLOCKED_MS });
     }
   }
 
   dueCount(dateMs: number, max: number): number {
-    return this.#queue.countUntil(dateMs, max);
+    return this.#timerQueue.countUntil(dateMs, max);
   }
 
   /** Applies the changes, and adds them to the hash of all writes. */
@@ -109,7 +109,7 @@ export class Agenda {
     effects?.forEach((effect, id) => this.#setEffect(id, effect));
     if (writes === null) return;
     for (const [id, item] of [...timers ?? [], ...effects ?? []]) {
-      for (const field of item === null ? [id] : fieldsOf(item)) {
+      for (const field of item === null ? [id] : toFieldTuple(item)) {
         writes.hash = hashPrimitive(writes.hash, field);
       }
     }
@@ -120,7 +120,7 @@ export class Agenda {
     const fields = new Array(FIELD_COUNT * (this.#timers.size + this.#effects.size));
     let at = 0;
     const add = (item: Timer | Effect): void => {
-      for (const field of fieldsOf(item)) fields[at++] = field;
+      for (const field of toFieldTuple(item)) fields[at++] = field;
     };
     this.#timers.forEach(add);
     this.#effects.forEach(add);
@@ -129,9 +129,9 @@ export class Agenda {
 
   restore(fields: readonly unknown[]): void {
     this.#timers.clear();
-    this.#blocked.clear();
+    this.#blockedTimers.clear();
     this.#effects.clear();
-    this.#queue = newQueue();
+    this.#timerQueue = newTimerQueue();
     for (let at = 0; at < fields.length; at += FIELD_COUNT) {
       const [id, name, input, timeMs, last] = fields.slice(at, at + FIELD_COUNT) as Fields;
       const hasTexts = [id, name, input].every((field) => typeof field === "string");
@@ -145,13 +145,13 @@ export class Agenda {
   #setTimer(key: string, timer: Timer | null): void {
     const replaced = this.#timers.get(key);
     if (replaced !== undefined) {
-      this.#queue.remove(replaced);
-      this.#blocked.delete(replaced);
+      this.#timerQueue.remove(replaced);
+      this.#blockedTimers.delete(replaced);
     }
     this.#timers.delete(key);
     if (timer === null) return;
     const { name, input, timeMs, deadlineMs } = timer;
-    const [sequence, queuedDeadlineMs] = [this.#sequence++, deadlineMs];
+    const [sequence, queuedDeadlineMs] = [this.#nextTimerSequence++, deadlineMs];
     const queued = {
       key,
       name,
@@ -163,8 +163,8 @@ export class Agenda {
       heapIndex: -1,
     };
     this.#timers.set(key, queued);
-    this.#queue.add(queued);
-    if (deadlineMs >= BLOCKED_MS) this.#blocked.add(queued);
+    this.#timerQueue.add(queued);
+    if (deadlineMs >= BLOCKED_MS) this.#blockedTimers.add(queued);
   }
 
   #setEffect(id: string, effect: Effect | null): void {

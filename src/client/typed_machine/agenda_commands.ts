@@ -54,7 +54,7 @@ export class AgendaCommands implements MachineAgenda {
   readonly #agenda: Agenda;
   readonly #operations: Operations;
   readonly #stamps: CommandStamps;
-  #replacements: EffectFunctions | null = null;
+  #effectOverrides: EffectFunctions | null = null;
 
   constructor(agenda: Agenda, operations: Operations, stamps: CommandStamps) {
     this.#agenda = agenda;
@@ -89,11 +89,11 @@ export class AgendaCommands implements MachineAgenda {
   }
 
   useEffects(functions: EffectFunctions): void {
-    this.#replacements = Object.assign(Object.create(null), functions);
+    this.#effectOverrides = Object.assign(Object.create(null), functions);
   }
 
   policyOf(name: string, version: MachineVersion): EffectPolicy | null {
-    if (this.#replacements !== null && this.#replacements[name] === undefined) return null;
+    if (this.#effectOverrides !== null && this.#effectOverrides[name] === undefined) return null;
     // If a release has deleted the definition, the attempts fail and health reports them.
     const find = () => this.#operations.find(name, { kind: "effect", version }).effect!;
     return orElse<EffectPolicy, EffectPolicy>(find, DEFAULT_POLICY);
@@ -102,12 +102,12 @@ export class AgendaCommands implements MachineAgenda {
   async runEffect(context: EffectContext, version: MachineVersion): Promise<Uint8Array> {
     const { id } = context;
     const effect = this.#agenda.effects.get(id)!;
-    const call = this.#callOf(effect, version, effect.seed);
+    const call = this.#resolveHandlerCall(effect, version, effect.seed);
     if (call === null) {
       throw Object.assign(new Error(`Cannot start: ${BLOCKED_REASON}`), { code: EFFECT_BLOCKED });
     }
     const { operation, value } = call;
-    const run = this.#replacements?.[effect.name] ?? operation.handler;
+    const run = this.#effectOverrides?.[effect.name] ?? operation.handler;
     const result = await run(value as never, context);
     if (operation.effect!.outcome === undefined) return encodeRequest(INTERNAL, { id, ok: true });
     try {
@@ -169,12 +169,12 @@ export class AgendaCommands implements MachineAgenda {
         subject: `The command "${timer.name}" of the timer "${timer.key}"`,
         removal: { timers: new Map([[timer.key, null]]) },
         postponement: { timers: new Map([[timer.key, blocked(timer)]]) },
-        call: this.#callOf(timer, version, `${seed}/schema`),
+        call: this.#resolveHandlerCall(timer, version, `${seed}/schema`),
       };
     }
     const effect = this.#agenda.effects.get(Object(input).id);
     if (effect === undefined) return null;
-    const call = this.#callOf(effect, version, effect.seed);
+    const call = this.#resolveHandlerCall(effect, version, effect.seed);
     return {
       subject: `The outcome handler of the effect "${effect.name}" (id ${effect.id})`,
       removal: { effects: new Map([[effect.id, null]]) },
@@ -190,7 +190,7 @@ export class AgendaCommands implements MachineAgenda {
   }
 
   /** Selects the newest usable definition that accepts the stored input. */
-  #callOf(item: Timer | Effect, version: MachineVersion, seed: string): Call | null {
+  #resolveHandlerCall(item: Timer | Effect, version: MachineVersion, seed: string): Call | null {
     const kind = "key" in item ? "command" : "effect";
     const values = { timeMs: item.timeMs, seed, clonesViews: false };
     const request = { name: item.name, input: inputOf(item) };

@@ -37,7 +37,7 @@ const DATE_RANGE = { min: -8.64e15, max: 8.64e15 };
 const LATE_REQUEST = "A change to the timers or effects was discarded, because its handler had " +
   "already returned. Call schedule, cancel and effects synchronously, in a command";
 
-function deadlineOf({ afterMs, at }: TimerOptions, nowMs: number): number {
+function timerDeadlineMs({ afterMs, at }: TimerOptions, nowMs: number): number {
   if ((afterMs === undefined) === (at === undefined)) {
     throw invalid("the options of a timer", { afterMs, at }, 'exactly one of "afterMs" and "at"');
   }
@@ -68,28 +68,31 @@ export class AgendaRequests {
       Object.freeze(Object.fromEntries(
         all.filter((one) => one.kind === kind).map((one) => [
           one.name,
-          (...args: unknown[]) => this.#isOpen() ? call(one, args) : "",
+          (...args: unknown[]) => this.#checkInsideHandler() ? call(one, args) : "",
         ]),
       ));
     return {
-      schedule: methods("command", (command, args) => this.#schedule(command, args)),
-      cancel: (key: string) => this.#isOpen() && this.#cancel(key),
+      schedule: methods("command", (command, args) => this.#scheduleTimer(command, args)),
+      cancel: (key: string) => this.#checkInsideHandler() && this.#cancelTimer(key),
       effects: methods("effect", (effect, [input]) => this.#requestEffect(effect, input)),
     };
   }
 
   /** Does not throw in a promise, because that would end the process on every node. */
-  #isOpen(): boolean {
+  #checkInsideHandler(): boolean {
     if (this.open === null) console.error(new Error(LATE_REQUEST));
     else if (this.open.timeMs === null) refuseUnstamped();
     return this.open !== null;
   }
 
-  #schedule(command: Operation, args: unknown[]): string {
-    const request = this.#validated(command, command.schema === null ? null : args.shift());
+  #scheduleTimer(command: Operation, args: unknown[]): string {
+    const request = this.#buildValidatedRequest(
+      command,
+      command.schema === null ? null : args.shift(),
+    );
     const options = args[0] as TimerOptions;
     checkOptionNames("a timer", options, ["key", "afterMs", "at"]);
-    const deadlineMs = deadlineOf(options, request.timeMs);
+    const deadlineMs = timerDeadlineMs(options, request.timeMs);
     const { key = CONTEXT_PROTOTYPE.randomUUID() } = options;
     checkText("the key of a timer", key);
     const timers = this.open!.timers ??= new Map();
@@ -99,7 +102,7 @@ export class AgendaRequests {
     return key;
   }
 
-  #cancel(key: string): boolean {
+  #cancelTimer(key: string): boolean {
     checkText("the key of a timer", key);
     const timers = this.open!.timers ??= new Map();
     const isPending = timers.has(key) ? timers.get(key) !== null : this.#agenda.timers.has(key);
@@ -108,14 +111,14 @@ export class AgendaRequests {
   }
 
   #requestEffect(effect: Operation, input: unknown): string {
-    const request = this.#validated(effect, input);
+    const request = this.#buildValidatedRequest(effect, input);
     const [id, seed] = [CONTEXT_PROTOTYPE.randomUUID(), CONTEXT_PROTOTYPE.randomUUID()];
     (this.open!.effects ??= new Map()).set(id, { ...request, id, seed });
     return id;
   }
 
   /** An invalid input fails the requesting command, whose caller can still see the error. */
-  #validated({ kind, name }: Operation, input: unknown): StoredRequest {
+  #buildValidatedRequest({ kind, name }: Operation, input: unknown): StoredRequest {
     const { version, since, timeMs } = this.open!;
     const request = { name, input: JSON.stringify(encodeValue(input, ["input"])), timeMs: timeMs! };
     // An unchanged handler of an older version passes the input of an older definition.

@@ -25,7 +25,7 @@ class Written {
 }
 
 /** Sets the length of an array without creating holes. */
-function resize(array: unknown[], length: number): void {
+function resizeWithoutHoles(array: unknown[], length: number): void {
   while (array.length < length) array.push(undefined);
   array.length = length;
 }
@@ -34,18 +34,18 @@ export class ArrayDraft implements Draft {
   readonly stored: unknown[];
   readonly #owner: DraftOwner;
   #length: number;
-  /** The stored elements from this index on were removed. Unused after `#copy` exists. */
-  #keptLength: number;
-  /** Unused after `#copy` exists. */
-  readonly #changes = new Map<number, Written>();
-  #copy: unknown[] | null = null;
+  /** The stored elements from this index on were removed. Unused after `#workingCopy` exists. */
+  #storedPrefixLength: number;
+  /** Unused after `#workingCopy` exists. */
+  readonly #writesByIndex = new Map<number, Written>();
+  #workingCopy: unknown[] | null = null;
   /** A hash of the positions and sizes of all splices. */
   #splicesHash = 0;
 
   constructor(stored: unknown[], owner: DraftOwner) {
     this.stored = stored;
     this.#owner = owner;
-    this.#length = this.#keptLength = stored.length;
+    this.#length = this.#storedPrefixLength = stored.length;
   }
 
   get length(): number {
@@ -61,53 +61,61 @@ export class ArrayDraft implements Draft {
         `Cannot extend an array to length ${length}: the result ${ARRAY_GAP_PROBLEM}`,
       );
     }
-    if (this.#copy !== null) resize(this.#copy, length);
-    else for (let index = length; index < this.#length; index += 1) this.#changes.delete(index);
-    this.#keptLength = Math.min(this.#keptLength, length);
+    if (this.#workingCopy !== null) resizeWithoutHoles(this.#workingCopy, length);
+    else {for (let index = length; index < this.#length; index += 1) {
+        this.#writesByIndex.delete(index);
+      }}
+    this.#storedPrefixLength = Math.min(this.#storedPrefixLength, length);
     this.#length = length;
   }
 
   get(index: number): unknown {
     this.#owner.checkOpen();
     this.#owner.onRead?.(this.stored, "value", index);
-    if (this.#copy !== null) return this.#reveal(this.#copy[index]);
-    return this.#reveal(
-      this.#changes.get(index) ?? (index < this.#keptLength ? this.stored[index] : undefined),
+    if (this.#workingCopy !== null) return this.#toHandlerValue(this.#workingCopy[index]);
+    return this.#toHandlerValue(
+      this.#writesByIndex.get(index) ??
+        (index < this.#storedPrefixLength ? this.stored[index] : undefined),
     );
   }
 
   set(index: number, value: unknown): void {
     this.#owner.beforeChange(this);
     if (index >= this.#length) this.length = index + 1;
-    if (this.#copy !== null) this.#copy[index] = new Written(value);
-    else this.#changes.set(index, new Written(value));
+    if (this.#workingCopy !== null) this.#workingCopy[index] = new Written(value);
+    else this.#writesByIndex.set(index, new Written(value));
   }
 
   /** Takes the arguments of `Array.prototype.splice`. */
   splice(args: readonly unknown[]): unknown[] {
     this.#owner.beforeChange(this);
-    if (this.#copy === null) {
-      this.#copy = this.stored.slice(0, this.#keptLength);
-      resize(this.#copy, this.#length);
-      for (const [index, written] of this.#changes) this.#copy[index] = written;
+    if (this.#workingCopy === null) {
+      this.#workingCopy = this.stored.slice(0, this.#storedPrefixLength);
+      resizeWithoutHoles(this.#workingCopy, this.#length);
+      for (const [index, written] of this.#writesByIndex) this.#workingCopy[index] = written;
     }
     const marked = args.map((value, at) => at < 2 ? value : new Written(value));
-    const removed = this.#copy.splice(...marked as [number, number]);
-    this.#length = this.#copy.length;
+    const removed = this.#workingCopy.splice(...marked as [number, number]);
+    this.#length = this.#workingCopy.length;
     const start = hashPrimitive(this.#splicesHash, Math.trunc(Number(args[0])) || 0);
     this.#splicesHash = hashInteger(hashInteger(start, removed.length), this.#length);
-    return removed.map((element) => this.#reveal(element));
+    return removed.map((element) => this.#toHandlerValue(element));
   }
 
   get overwritten(): Overwritten {
-    if (this.#copy !== null) return { keys: [], fromIndex: 0 };
-    const isShortened = this.#keptLength < this.stored.length;
-    return { keys: [...this.#changes.keys()], ...isShortened && { fromIndex: this.#keptLength } };
+    if (this.#workingCopy !== null) return { keys: [], fromIndex: 0 };
+    const isShortened = this.#storedPrefixLength < this.stored.length;
+    return {
+      keys: [...this.#writesByIndex.keys()],
+      ...isShortened && { fromIndex: this.#storedPrefixLength },
+    };
   }
 
   get written(): [number, unknown][] {
-    const copy = this.#copy;
-    if (copy === null) return Array.from(this.#changes, ([index, { value }]) => [index, value]);
+    const copy = this.#workingCopy;
+    if (copy === null) {
+      return Array.from(this.#writesByIndex, ([index, { value }]) => [index, value]);
+    }
     const written: [number, unknown][] = [];
     for (let index = 0; index < copy.length; index += 1) {
       const element = copy[index];
@@ -118,12 +126,14 @@ export class ArrayDraft implements Draft {
 
   hash(written: readonly (readonly [unknown, unknown])[], hasher: ValueHasher): number {
     const { stored } = this;
-    const keptLength = this.#keptLength;
+    const keptLength = this.#storedPrefixLength;
     const isResized = keptLength !== stored.length || this.#length !== stored.length;
     let sum = this.#splicesHash;
     if (isResized) sum = finishHash(hashPrimitive(hashInteger(sum, keptLength), this.#length));
     for (const [index, value] of written as [number, unknown][]) {
-      if (this.#copy === null && index < keptLength && Object.is(value, stored[index])) continue;
+      if (this.#workingCopy === null && index < keptLength && Object.is(value, stored[index])) {
+        continue;
+      }
       sum = sum + finishHash(hasher.hash(hashPrimitive(0, index), value)) | 0;
     }
     return sum;
@@ -131,15 +141,15 @@ export class ArrayDraft implements Draft {
 
   reportChanges(written: readonly Entry[], changed: ChangeListener): void {
     const { stored } = this;
-    const copy = this.#copy;
+    const copy = this.#workingCopy;
     if (this.#length !== stored.length) changed("shape", SIZE);
     for (const [index, value] of written) {
       if (!Object.is(value, stored[index as number])) changed("value", index);
     }
     // The remaining changes are elements that were moved or removed.
     const end = Math.max(stored.length, copy?.length ?? 0);
-    for (let index = copy === null ? this.#keptLength : 0; index < end; index += 1) {
-      const element = copy === null ? this.#changes.get(index) : copy[index];
+    for (let index = copy === null ? this.#storedPrefixLength : 0; index < end; index += 1) {
+      const element = copy === null ? this.#writesByIndex.get(index) : copy[index];
       if (element instanceof Written || Object.is(element, stored[index])) continue;
       changed("value", index);
     }
@@ -147,14 +157,14 @@ export class ArrayDraft implements Draft {
 
   commit(written: readonly (readonly [unknown, unknown])[]): void {
     const { stored } = this;
-    const copy = this.#copy;
-    if (copy === null) stored.length = this.#keptLength;
+    const copy = this.#workingCopy;
+    if (copy === null) stored.length = this.#storedPrefixLength;
     else for (let index = 0; index < copy.length; index += 1) stored[index] = copy[index];
-    resize(stored, this.#length);
+    resizeWithoutHoles(stored, this.#length);
     for (const [index, value] of written) stored[index as number] = value;
   }
 
-  #reveal(element: unknown): unknown {
+  #toHandlerValue(element: unknown): unknown {
     return element instanceof Written ? element.value : this.#owner.reveal(element);
   }
 }

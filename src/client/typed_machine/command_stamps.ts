@@ -40,27 +40,31 @@ type Position = Pick<StampContext, "logTimeMs" | "version">;
 
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
 
-function dateAfter(last: DatePoint | null, reading: ClockReading, logTimeMs: LogTimeMs): number {
+function nextMonotonicDateMs(
+  last: DatePoint | null,
+  reading: ClockReading,
+  logTimeMs: LogTimeMs,
+): number {
   if (last === null) return reading.wallMs;
   return Math.max(last[0], reading.isAgreed ? reading.wallMs : last[0] + logTimeMs - last[1]);
 }
 
 /** False if the encoding would lose a shared reference, or the subclass of a date. */
-function isTree(value: unknown, seen: Set<unknown>): boolean {
+function encodesLosslessly(value: unknown, seen: Set<unknown>): boolean {
   const kind = kindOf(value);
   if (kind === "primitive") return true;
   if (kind === "date") return Object.hasOwn(Object.getPrototypeOf(value), "getUTCDay");
   if (kind === null || seen.has(value)) return false;
   seen.add(value);
   const items = kind === "object" ? Object.values(value as Container) : (value as []).values();
-  for (const item of items) if (!isTree(item, seen)) return false;
+  for (const item of items) if (!encodesLosslessly(item, seen)) return false;
   return true;
 }
 
 /** Returns the JSON of the elements `source` and `output` of a `LoggedStamp`. */
-function sourceOf({ name, text }: Request, output: unknown): string {
+function encodeInputSource({ name, text }: Request, output: unknown): string {
   try {
-    if (!isTree(output, new Set())) return '"schema"';
+    if (!encodesLosslessly(output, new Set())) return '"schema"';
     const json = JSON.stringify(encodeValue(output, ["input"]));
     return text === `{${JSON.stringify(name)}:${json}}` ? '"input"' : `"output",${json}`;
   } catch {
@@ -72,9 +76,9 @@ export class CommandStamps implements MachineStamping {
   format: Format = FORMAT_MIN;
   needsUpgradeStamp = false;
   readonly #operations: Operations;
-  #applied: DatePoint | null = null;
-  /** The later of `#applied` and the last date that this node stamped. It is not replicated. */
-  #latest: DatePoint | null = null;
+  #lastAppliedDate: DatePoint | null = null;
+  /** The later of `#lastAppliedDate` and the last date that this node stamped. It is not replicated. */
+  #latestKnownDate: DatePoint | null = null;
   #upgradeStamp: Stamp | null = null;
   #readClock: (() => ClockReading) | null = null;
 
@@ -97,15 +101,15 @@ export class CommandStamps implements MachineStamping {
 
   /** The date of the last applied stamp. It is part of the snapshot. */
   get applied(): DatePoint | null {
-    return this.#applied;
+    return this.#lastAppliedDate;
   }
 
   get lastTimeMs(): number {
-    return this.#applied?.[0] ?? 0;
+    return this.#lastAppliedDate?.[0] ?? 0;
   }
 
   restore(applied: DatePoint | null): void {
-    this.#applied = this.#latest = applied;
+    this.#lastAppliedDate = this.#latestKnownDate = applied;
   }
 
   attach(readClock: () => ClockReading): void {
@@ -122,7 +126,10 @@ export class CommandStamps implements MachineStamping {
     if (typeof since !== "number" || since <= version) return version;
     try {
       // The seed must not repeat, because a library may keep random bytes for later commands.
-      const values = this.#valuesOf(this.#readClock?.().wallMs ?? Date.now(), crypto.randomUUID());
+      const values = this.#toLoggedValues(
+        this.#readClock?.().wallMs ?? Date.now(),
+        crypto.randomUUID(),
+      );
       this.#operations.accept(parseRequest(text), { kind: "command", version, values });
       return version;
     } catch {
@@ -132,8 +139,8 @@ export class CommandStamps implements MachineStamping {
 
   stamp(command: Uint8Array, context: StampContext): Uint8Array | StampRefusal {
     const { version, seed, logTimeMs } = context;
-    const timeMs = dateAfter(this.#latest, context, logTimeMs);
-    this.#latest = [timeMs, logTimeMs];
+    const timeMs = nextMonotonicDateMs(this.#latestKnownDate, context, logTimeMs);
+    this.#latestKnownDate = [timeMs, logTimeMs];
     const text = textOf(command);
     let request: Request | undefined;
     const entryOf = (source: string): Uint8Array | null => {
@@ -145,10 +152,10 @@ export class CommandStamps implements MachineStamping {
       request = parseRequest(text);
       const isInternal = request.name === INTERNAL.name && context.isFromClient !== true;
       if (isInternal && this.isEnabled) return entryOf('"input"')!;
-      const values = this.isEnabled ? this.#valuesOf(timeMs, `${seed}/schema`) : null;
+      const values = this.isEnabled ? this.#toLoggedValues(timeMs, `${seed}/schema`) : null;
       const { value } = this.#operations.accept(request, { kind: "command", version, values });
       if (!this.isEnabled) return command;
-      const entry = entryOf(sourceOf(request, value)) ?? entryOf('"schema"');
+      const entry = entryOf(encodeInputSource(request, value)) ?? entryOf('"schema"');
       if (entry !== null) return entry;
       throw new Error(
         `the command has more than ${COMMAND_BYTES_MAX} bytes together with its date and random ` +
@@ -176,15 +183,15 @@ export class CommandStamps implements MachineStamping {
     }
     const [validatedIn, timeMs, seed, source, output] = stamp as unknown as LoggedStamp;
     if (source === "retry") return null;
-    this.#advance([timeMs, logTimeMs]);
+    this.#recordAppliedDate([timeMs, logTimeMs]);
     const request = parseRequest(text);
-    const forHandler = this.#valuesOf(timeMs, seed);
+    const forHandler = this.#toLoggedValues(timeMs, seed);
     if (request.name === INTERNAL.name) {
       return [{ operation: INTERNAL, value: request.input }, forHandler];
     }
     // The stored output is valid only for the definition that produced it.
     if (source === "schema" || validatedIn !== version) {
-      const values = this.#valuesOf(timeMs, `${seed}/schema`);
+      const values = this.#toLoggedValues(timeMs, `${seed}/schema`);
       return [this.#operations.revalidate(request, { kind, version, values }), forHandler];
     }
     const operation = this.#operations.find(request.name, { kind, version });
@@ -195,30 +202,30 @@ export class CommandStamps implements MachineStamping {
   readUpgrade({ version, logTimeMs }: Position): LoggedValues | null {
     const stamp = this.#upgradeStamp;
     if (stamp === null) return null;
-    const timeMs = dateAfter(this.#applied, stamp, logTimeMs);
-    this.#advance([timeMs, logTimeMs]);
-    return this.#valuesOf(timeMs, `${stamp.seed}/upgrade ${version}`);
+    const timeMs = nextMonotonicDateMs(this.#lastAppliedDate, stamp, logTimeMs);
+    this.#recordAppliedDate([timeMs, logTimeMs]);
+    return this.#toLoggedValues(timeMs, `${stamp.seed}/upgrade ${version}`);
   }
 
   /** A query sees the date that a command would get now. */
   forQuery(logTimeMs: LogTimeMs): LoggedValues | null {
     if (!this.isEnabled) return null;
     const reading = this.#readClock?.() ?? { wallMs: Date.now(), isAgreed: false };
-    const timeMs = dateAfter(this.#latest, reading, logTimeMs);
-    if (reading.isAgreed) this.#latest = [timeMs, logTimeMs];
-    return this.#valuesOf(timeMs, null);
+    const timeMs = nextMonotonicDateMs(this.#latestKnownDate, reading, logTimeMs);
+    if (reading.isAgreed) this.#latestKnownDate = [timeMs, logTimeMs];
+    return this.#toLoggedValues(timeMs, null);
   }
 
   repeatably<Result>(query: () => Result): Result {
-    return withLoggedGlobals(this.#valuesOf(this.lastTimeMs, "query"), query);
+    return withLoggedGlobals(this.#toLoggedValues(this.lastTimeMs, "query"), query);
   }
 
-  #advance(point: DatePoint): void {
-    this.#applied = point;
-    if (point[0] >= (this.#latest?.[0] ?? 0)) this.#latest = point;
+  #recordAppliedDate(point: DatePoint): void {
+    this.#lastAppliedDate = point;
+    if (point[0] >= (this.#latestKnownDate?.[0] ?? 0)) this.#latestKnownDate = point;
   }
 
-  #valuesOf(timeMs: number, seed: string | null): LoggedValues {
+  #toLoggedValues(timeMs: number, seed: string | null): LoggedValues {
     return { timeMs, seed, clonesViews: this.format >= TYPED_FORMAT };
   }
 }

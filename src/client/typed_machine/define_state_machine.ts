@@ -27,7 +27,7 @@ function isSynchronous(handler: unknown): boolean {
   return Object.prototype.toString.call(handler) === "[object Function]";
 }
 
-function effectOptionsOf(name: string, options: object): NonNullable<Operation["effect"]> {
+function parseEffectOptions(name: string, options: object): NonNullable<Operation["effect"]> {
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
   const effect = { ...DEFAULT_POLICY, outcome: undefined, ...Object.fromEntries(given) };
   const { attempts, concurrency, timeoutMs, backoffMs, runsInDrill, outcome } = effect;
@@ -88,11 +88,13 @@ function toOperation(parts: MachineParts, kind: Operation["kind"], args: unknown
     );
   }
   const operation = { kind, name, since, schema, handler: handler as Operation["handler"] };
-  return isEffect ? { ...operation, effect: effectOptionsOf(name, options as object) } : operation;
+  return isEffect
+    ? { ...operation, effect: parseEffectOptions(name, options as object) }
+    : operation;
 }
 
 /** Returns the newest definition of each command and query. */
-function newestOf(parts: MachineParts): Operation[] {
+function newestOperations(parts: MachineParts): Operation[] {
   const operations = parts.operations.filter(({ kind }) => kind !== "effect");
   return operations.filter((one) => one === operations.find(({ name }) => name === one.name));
 }
@@ -100,7 +102,7 @@ function newestOf(parts: MachineParts): Operation[] {
 function createClient(parts: MachineParts, proposer: Proposer): unknown {
   const cluster = clusterOf(proposer);
   const client = Object.fromEntries(
-    newestOf(parts).map(({ kind, name, since, schema }) => [
+    newestOperations(parts).map(({ kind, name, since, schema }) => [
       name,
       async (...args: unknown[]): Promise<unknown> => {
         const request = encodeRequest({ name, since }, schema === null ? null : args.shift());
@@ -112,7 +114,7 @@ function createClient(parts: MachineParts, proposer: Proposer): unknown {
       },
     ]),
   );
-  for (const operation of newestOf(parts)) {
+  for (const operation of newestOperations(parts)) {
     if (operation.kind !== "query") continue;
     const subscribe = (...args: unknown[]): Subscription => {
       const request = encodeRequest(operation, operation.schema === null ? null : args.shift());
@@ -139,7 +141,7 @@ function createDefinition(parts: MachineParts): unknown {
     create,
     client: (cluster: Proposer) => createClient(parts, cluster),
     encode: Object.fromEntries(
-      newestOf(parts).map(({ name, since, schema }) => [
+      newestOperations(parts).map(({ name, since, schema }) => [
         name,
         (input: unknown) => encodeRequest({ name, since }, schema === null ? null : input),
       ]),

@@ -63,9 +63,9 @@ export class KeyedDraft implements Draft {
   readonly #owner: DraftOwner;
   #sizeChange = 0;
   /** New values of stored keys. These keys keep their position in the iteration order. */
-  #updated: Map<unknown, unknown> | undefined;
-  #deleted: Set<unknown> | undefined;
-  #appended: Map<unknown, unknown> | undefined;
+  #updatedEntries: Map<unknown, unknown> | undefined;
+  #deletedKeys: Set<unknown> | undefined;
+  #appendedEntries: Map<unknown, unknown> | undefined;
 
   constructor(stored: Container, kind: Exclude<ContainerKind, "array">, owner: DraftOwner) {
     this.stored = stored;
@@ -83,16 +83,16 @@ export class KeyedDraft implements Draft {
   has(key: unknown): boolean {
     this.#owner.checkOpen();
     this.#owner.onRead?.(this.stored, "shape", key);
-    return this.#appended?.has(key) === true || this.#keepsStored(key);
+    return this.#appendedEntries?.has(key) === true || this.#retainsStoredKey(key);
   }
 
   get(key: unknown): unknown {
     this.#owner.checkOpen();
     if (typeof key !== "symbol") this.#owner.onRead?.(this.stored, "value", key);
-    if (this.#appended?.has(key)) return this.#appended.get(key);
-    if (this.#updated?.has(key)) return this.#updated.get(key);
-    if (!this.#keepsStored(key)) return undefined;
-    return this.#owner.reveal(this.#storedAt(key));
+    if (this.#appendedEntries?.has(key)) return this.#appendedEntries.get(key);
+    if (this.#updatedEntries?.has(key)) return this.#updatedEntries.get(key);
+    if (!this.#retainsStoredKey(key)) return undefined;
+    return this.#owner.reveal(this.#getStoredValue(key));
   }
 
   *keys(): Generator<unknown, void> {
@@ -101,46 +101,46 @@ export class KeyedDraft implements Draft {
     const stored = this.kind === "object"
       ? Object.keys(this.stored)
       : (this.stored as Set<unknown>).keys();
-    for (const key of stored) if (!this.#deleted?.has(key)) yield key;
-    yield* this.#appended?.keys() ?? [];
+    for (const key of stored) if (!this.#deletedKeys?.has(key)) yield key;
+    yield* this.#appendedEntries?.keys() ?? [];
   }
 
   set(key: unknown, value: unknown): void {
     this.#owner.beforeChange(this);
     if (!this.has(key)) this.#sizeChange += 1;
-    if (this.#keepsStored(key)) (this.#updated ??= new Map()).set(key, value);
-    else (this.#appended ??= new Map()).set(key, value);
+    if (this.#retainsStoredKey(key)) (this.#updatedEntries ??= new Map()).set(key, value);
+    else (this.#appendedEntries ??= new Map()).set(key, value);
   }
 
   delete(key: unknown): boolean {
     this.#owner.beforeChange(this);
     if (!this.has(key)) return false;
     this.#sizeChange -= 1;
-    if (this.#keepsStored(key)) (this.#deleted ??= new Set()).add(key);
-    this.#updated?.delete(key);
-    this.#appended?.delete(key);
+    if (this.#retainsStoredKey(key)) (this.#deletedKeys ??= new Set()).add(key);
+    this.#updatedEntries?.delete(key);
+    this.#appendedEntries?.delete(key);
     return true;
   }
 
   get overwritten(): Overwritten {
-    return { keys: [...this.#updated?.keys() ?? [], ...this.#deleted ?? []] };
+    return { keys: [...this.#updatedEntries?.keys() ?? [], ...this.#deletedKeys ?? []] };
   }
 
   get written(): Entry[] {
     const written: Entry[] = [];
     const add = (value: unknown, key: unknown): unknown => written.push([key, value]);
-    this.#updated?.forEach(add);
-    this.#appended?.forEach(add);
+    this.#updatedEntries?.forEach(add);
+    this.#appendedEntries?.forEach(add);
     return written;
   }
 
   hash(written: readonly Entry[], hasher: ValueHasher): number {
     let sum = 0;
     let appendedCount = 0;
-    for (const key of this.#deleted ?? []) sum = sum + finishHash(hashPrimitive(-1, key)) | 0;
+    for (const key of this.#deletedKeys ?? []) sum = sum + finishHash(hashPrimitive(-1, key)) | 0;
     for (const [key, value] of written) {
-      const isAppended = this.#appended?.has(key) === true;
-      if (!isAppended && Object.is(value, this.#storedAt(key))) continue;
+      const isAppended = this.#appendedEntries?.has(key) === true;
+      if (!isAppended && Object.is(value, this.#getStoredValue(key))) continue;
       const start = hashPrimitive(hashInteger(0, isAppended ? ++appendedCount : 0), key);
       sum = sum + finishHash(hasher.hash(start, value)) | 0;
     }
@@ -148,7 +148,7 @@ export class KeyedDraft implements Draft {
   }
 
   reportChanges(written: readonly Entry[], changed: ChangeListener): void {
-    const moved = [...this.#deleted ?? [], ...this.#appended?.keys() ?? []];
+    const moved = [...this.#deletedKeys ?? [], ...this.#appendedEntries?.keys() ?? []];
     if (moved.length > 0) changed("shape", KEYS);
     if (this.#sizeChange !== 0) changed("shape", SIZE);
     for (const key of moved) {
@@ -156,32 +156,34 @@ export class KeyedDraft implements Draft {
       changed("value", key);
     }
     for (const [key, value] of written) {
-      if (this.#updated?.has(key) && !Object.is(value, this.#storedAt(key))) changed("value", key);
+      if (this.#updatedEntries?.has(key) && !Object.is(value, this.#getStoredValue(key))) {
+        changed("value", key);
+      }
     }
   }
 
   commit(written: readonly Entry[]): void {
     const { stored, kind } = this;
-    for (const key of this.#deleted ?? []) {
+    for (const key of this.#deletedKeys ?? []) {
       if (kind === "object") delete (stored as Record<string, unknown>)[key as string];
       else (stored as Set<unknown>).delete(key);
     }
     for (const entry of written) putEntry(stored, kind, entry);
-    keysChanged(stored, { deleted: this.#deleted, added: this.#appended });
+    keysChanged(stored, { deleted: this.#deletedKeys, added: this.#appendedEntries });
     // A promise of the handler may still read the view.
-    this.#updated = this.#deleted = this.#appended = undefined;
+    this.#updatedEntries = this.#deletedKeys = this.#appendedEntries = undefined;
     this.#sizeChange = 0;
   }
 
-  #storedAt(key: unknown): unknown {
+  #getStoredValue(key: unknown): unknown {
     if (this.kind === "set") return null;
     return this.kind === "map"
       ? (this.stored as Map<unknown, unknown>).get(key)
       : (this.stored as Record<string, unknown>)[key as string];
   }
 
-  #keepsStored(key: unknown): boolean {
-    if (this.#deleted?.has(key)) return false;
+  #retainsStoredKey(key: unknown): boolean {
+    if (this.#deletedKeys?.has(key)) return false;
     return this.kind === "object"
       ? Object.hasOwn(this.stored, key as PropertyKey)
       : (this.stored as Set<unknown>).has(key);

@@ -35,30 +35,30 @@ function containerKindOf(value: unknown): ContainerKind | null {
 }
 
 /** Also reads the fields of class instances, which a schema may return. */
-function fieldsOf(value: unknown): Map<unknown, unknown> {
+function toFieldMap(value: unknown): Map<unknown, unknown> {
   if (typeof value !== "object" || value === null) return new Map();
   const json = kindOf(value) === "object" ? undefined : (value as Date).toJSON?.();
   if (typeof json === "string") return new Map([[null, json]]);
   return new Map(entriesOf(value as Container, containerKindOf(value) ?? "object"));
 }
 
-function isSame(one: unknown, other: unknown, seen = new Set<unknown>()): boolean {
+function isDeepEqual(one: unknown, other: unknown, seen = new Set<unknown>()): boolean {
   if (kindOf(one) === "primitive" || kindOf(other) === "primitive") return Object.is(one, other);
   if (seen.has(one)) return true;
   seen.add(one);
-  const [fields, others] = [fieldsOf(one), fieldsOf(other)];
+  const [fields, others] = [toFieldMap(one), toFieldMap(other)];
   const keys = new Set([...fields.keys(), ...others.keys()]);
-  return [...keys].every((key) => isSame(fields.get(key), others.get(key), seen));
+  return [...keys].every((key) => isDeepEqual(fields.get(key), others.get(key), seen));
 }
 
-function findSuspects(input: unknown, output: unknown): Suspect[] {
+function findPossiblyDroppedFields(input: unknown, output: unknown): Suspect[] {
   const suspects = new Map<string, Suspect>();
   const visit = (from: unknown, to: unknown, at: { path: Path; pattern: string }): void => {
     const kind = containerKindOf(from);
     if (kind === null) return;
-    const kept = fieldsOf(to);
+    const kept = toFieldMap(to);
     for (const [key, value] of entriesOf(from as Container, kind)) {
-      if (value === undefined || isSame(value, kept.get(key))) continue;
+      if (value === undefined || isDeepEqual(value, kept.get(key))) continue;
       const path = [...at.path, key];
       const pattern = `${at.pattern}.${kind === "object" ? JSON.stringify(key) : ""}`;
       const isMissing = !kept.has(key);
@@ -75,28 +75,29 @@ function findSuspects(input: unknown, output: unknown): Suspect[] {
   return [...suspects.values()];
 }
 
-function copyWithout(value: unknown, keys: Suspect["keys"]): unknown {
+function copyWithoutKeys(value: unknown, keys: Suspect["keys"]): unknown {
   const kind = containerKindOf(value);
   if (kind === null) return value;
   const copy = createContainer(kind);
   let count = 0;
   for (const [key, item] of entriesOf(value as Container, kind)) {
     if (keys.get(value)?.has(key)) continue;
-    putEntry(copy, kind, [kind === "array" ? count++ : key, copyWithout(item, keys)]);
+    putEntry(copy, kind, [kind === "array" ? count++ : key, copyWithoutKeys(item, keys)]);
   }
   return copy;
 }
 
 /** Returns the path of a dropped field, or null. `validate` may use another seed than `output`. */
 export function findDropped(input: unknown, output: unknown, validate: Validate): Path | null {
-  const suspects = findSuspects(input, output);
+  const suspects = findPossiblyDroppedFields(input, output);
   if (suspects.length === 0) return null;
   // A default from a source such as node:crypto makes every output different.
-  const whole = validate(copyWithout(input, new Map()));
-  const isRepeatable = "value" in whole && isSame(validate(copyWithout(input, new Map())), whole);
+  const whole = validate(copyWithoutKeys(input, new Map()));
+  const isRepeatable = "value" in whole &&
+    isDeepEqual(validate(copyWithoutKeys(input, new Map())), whole);
   return suspects.find(({ keys, isMissing }, trial) => {
     if (trial >= TRIALS_MAX) return isMissing;
-    const result = validate(copyWithout(input, keys));
-    return "value" in result && (isRepeatable ? isSame(result, whole) : isMissing);
+    const result = validate(copyWithoutKeys(input, keys));
+    return "value" in result && (isRepeatable ? isDeepEqual(result, whole) : isMissing);
   })?.path ?? null;
 }

@@ -47,34 +47,34 @@ export function freezeContainer(container: Container): FrozenContainer {
 }
 
 class LargeArray implements LargeContainer {
-  readonly #live: unknown[];
+  readonly #liveContainer: unknown[];
   readonly #length: number;
   /** The saved pages, by the index of their first element. */
-  readonly #saved = new Map<number, Items>();
+  readonly #savedOriginals = new Map<number, Items>();
 
   constructor(live: unknown[]) {
-    this.#live = live;
+    this.#liveContainer = live;
     this.#length = live.length;
   }
 
   save({ keys, fromIndex = this.#length }: Overwritten): void {
-    for (const index of keys) this.#savePageOf(index as number);
+    for (const index of keys) this.#savePageContaining(index as number);
     const start = fromIndex - fromIndex % TYPED_PAGE_ENTRIES;
-    for (let at = start; at < this.#length; at += TYPED_PAGE_ENTRIES) this.#savePageOf(at);
+    for (let at = start; at < this.#length; at += TYPED_PAGE_ENTRIES) this.#savePageContaining(at);
   }
 
   *pages(): Generator<Items, void> {
     for (let at = 0; at < this.#length; at += TYPED_PAGE_ENTRIES) yield this.#pageAt(at);
   }
 
-  #savePageOf(index: number): void {
+  #savePageContaining(index: number): void {
     const start = index - index % TYPED_PAGE_ENTRIES;
-    if (index < this.#length) this.#saved.set(start, this.#pageAt(start));
+    if (index < this.#length) this.#savedOriginals.set(start, this.#pageAt(start));
   }
 
   #pageAt(start: number): Items {
-    return this.#saved.get(start) ??
-      this.#live.slice(start, Math.min(this.#length, start + TYPED_PAGE_ENTRIES));
+    return this.#savedOriginals.get(start) ??
+      this.#liveContainer.slice(start, Math.min(this.#length, start + TYPED_PAGE_ENTRIES));
   }
 }
 
@@ -84,32 +84,42 @@ function isArrayIndex(key: unknown): boolean {
 }
 
 class LargeKeyed implements LargeContainer {
-  readonly #live: Container;
+  readonly #liveContainer: Container;
   readonly #kind: ContainerKind;
-  readonly #log: KeyLog;
-  readonly #logLength: number;
-  readonly #saved = new Map<unknown, { readonly value: unknown; readonly validFrom: number }>();
+  readonly #keyLog: KeyLog;
+  readonly #frozenKeyLogLength: number;
+  readonly #savedOriginals = new Map<
+    unknown,
+    { readonly value: unknown; readonly validFrom: number }
+  >();
 
   constructor(live: Container, log: KeyLog) {
-    this.#live = live;
+    this.#liveContainer = live;
     this.#kind = kindOf(live) as ContainerKind;
-    this.#log = log;
-    this.#logLength = log.keys.length;
+    this.#keyLog = log;
+    this.#frozenKeyLogLength = log.keys.length;
   }
 
   save({ keys }: Overwritten): void {
     for (const key of keys) {
-      if (this.#saved.has(key)) continue;
-      this.#saved.set(key, { value: this.#liveValue(key), validFrom: this.#log.validFrom(key) });
+      if (this.#savedOriginals.has(key)) continue;
+      this.#savedOriginals.set(key, {
+        value: this.#liveValue(key),
+        validFrom: this.#keyLog.validFrom(key),
+      });
     }
   }
 
   *pages(): Generator<Items, void> {
-    if (this.#kind === "set") return yield* this.#insertedKeys();
-    for (const keys of this.#kind === "map" ? this.#insertedKeys() : this.#propertyKeys()) {
+    if (this.#kind === "set") return yield* this.#keysInInsertionOrder();
+    for (
+      const keys of this.#kind === "map"
+        ? this.#keysInInsertionOrder()
+        : this.#keysInPropertyOrder()
+    ) {
       const items: Items = [];
       for (const key of keys) {
-        const saved = this.#saved.get(key);
+        const saved = this.#savedOriginals.get(key);
         items.push(key, saved === undefined ? this.#liveValue(key) : saved.value);
       }
       yield items;
@@ -117,25 +127,33 @@ class LargeKeyed implements LargeContainer {
   }
 
   #liveValue(key: unknown): unknown {
-    if (this.#kind === "object") return (this.#live as Record<string, unknown>)[key as string];
-    return this.#kind === "map" ? (this.#live as Map<unknown, unknown>).get(key) : null;
+    if (this.#kind === "object") {
+      return (this.#liveContainer as Record<string, unknown>)[key as string];
+    }
+    return this.#kind === "map" ? (this.#liveContainer as Map<unknown, unknown>).get(key) : null;
   }
 
-  *#insertedKeys(): Generator<unknown[], void> {
-    for (let at = 0; at < this.#logLength;) {
+  *#keysInInsertionOrder(): Generator<unknown[], void> {
+    for (let at = 0; at < this.#frozenKeyLogLength;) {
       const keys = [];
-      for (const end = Math.min(this.#logLength, at + TYPED_PAGE_ENTRIES); at < end; at += 1) {
-        const key = this.#log.keys.get(at);
-        if (at >= (this.#saved.get(key)?.validFrom ?? this.#log.validFrom(key))) keys.push(key);
+      for (
+        const end = Math.min(this.#frozenKeyLogLength, at + TYPED_PAGE_ENTRIES);
+        at < end;
+        at += 1
+      ) {
+        const key = this.#keyLog.keys.get(at);
+        if (at >= (this.#savedOriginals.get(key)?.validFrom ?? this.#keyLog.validFrom(key))) {
+          keys.push(key);
+        }
       }
       yield keys;
     }
   }
 
   /** Yields the order of `Object.keys`. Indexes are sorted in buckets, to keep each sort short. */
-  *#propertyKeys(): Generator<unknown[], void> {
+  *#keysInPropertyOrder(): Generator<unknown[], void> {
     const buckets = new Map<number, number[]>();
-    for (const keys of this.#insertedKeys()) {
+    for (const keys of this.#keysInInsertionOrder()) {
       for (const index of keys.filter(isArrayIndex).map(Number)) {
         const bucket = buckets.get(index >>> 16);
         if (bucket === undefined) buckets.set(index >>> 16, [index]);
@@ -149,6 +167,6 @@ class LargeKeyed implements LargeContainer {
         yield sorted.slice(at, at + TYPED_PAGE_ENTRIES).map(String);
       }
     }
-    for (const keys of this.#insertedKeys()) yield keys.filter((key) => !isArrayIndex(key));
+    for (const keys of this.#keysInInsertionOrder()) yield keys.filter((key) => !isArrayIndex(key));
   }
 }

@@ -43,37 +43,37 @@ class ContainerMap<Value> {
 
 export class FrozenState {
   /** The containers that the snapshot has found. The number of a container is its index here. */
-  readonly #found = new PagedList<Container>();
-  readonly #numbers = new ContainerMap<number>();
-  readonly #frozen = new ContainerMap<FrozenContainer>();
+  readonly #discoveredContainers = new PagedList<Container>();
+  readonly #containerNumbers = new ContainerMap<number>();
+  readonly #frozenContainers = new ContainerMap<FrozenContainer>();
   /** The number of the container that is being read. Earlier ones are no longer needed. */
-  #reading = -1;
+  #currentContainerNumber = -1;
 
   /** Must be called before every modification of a stored container. */
   beforeWrite(container: Container, overwritten: Overwritten): void {
-    if ((this.#numbers.get(container) ?? Infinity) < this.#reading) return;
-    const frozen = this.#frozen.get(container) ?? freezeContainer(container);
-    this.#frozen.set(container, frozen);
+    if ((this.#containerNumbers.get(container) ?? Infinity) < this.#currentContainerNumber) return;
+    const frozen = this.#frozenContainers.get(container) ?? freezeContainer(container);
+    this.#frozenContainers.set(container, frozen);
     if (!Array.isArray(frozen)) frozen.save(overwritten);
   }
 
   /** Returns the number of a known container. Queues any other container, and returns null. */
   visit(container: Container): number | null {
-    const number = this.#numbers.get(container);
+    const number = this.#containerNumbers.get(container);
     if (number !== undefined) return number;
-    this.#numbers.set(container, this.#found.length);
-    this.#found.push(container);
+    this.#containerNumbers.set(container, this.#discoveredContainers.length);
+    this.#discoveredContainers.push(container);
     return null;
   }
 
   /** Returns the pages of the next queued container, or null after the last one. */
   readNext(): Iterable<Items> | null {
-    this.#reading += 1;
-    if (this.#reading === this.#found.length) return null;
-    const container = this.#found.get(this.#reading);
-    const frozen = this.#frozen.get(container) ?? freezeContainer(container);
+    this.#currentContainerNumber += 1;
+    if (this.#currentContainerNumber === this.#discoveredContainers.length) return null;
+    const container = this.#discoveredContainers.get(this.#currentContainerNumber);
+    const frozen = this.#frozenContainers.get(container) ?? freezeContainer(container);
     if (Array.isArray(frozen)) return [frozen];
-    this.#frozen.set(container, frozen);
+    this.#frozenContainers.set(container, frozen);
     return frozen.pages();
   }
 }

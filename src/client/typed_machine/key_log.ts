@@ -20,34 +20,34 @@ const COMPACTION_STEP = 4;
 export class KeyLog {
   readonly keys: PagedList<unknown> = new PagedList();
   /** The length of `keys` at the last deletion of each key. */
-  readonly #deletedAt = new Map<unknown, number>();
+  readonly #logLengthAtDeletion = new Map<unknown, number>();
   #deletionCount = 0;
-  #compacted: KeyLog | null = null;
+  #compactedLog: KeyLog | null = null;
   #compactedUpTo = 0;
 
   /** Occurrences of the key before this position are obsolete. */
   validFrom(key: unknown): number {
-    return this.#deletedAt.get(key) ?? 0;
+    return this.#logLengthAtDeletion.get(key) ?? 0;
   }
 
   delete(key: unknown): void {
-    this.#deletedAt.set(key, this.keys.length);
+    this.#logLengthAtDeletion.set(key, this.keys.length);
     this.#deletionCount += 1;
-    this.#compacted?.delete(key);
+    this.#compactedLog?.delete(key);
   }
 
   /** Copies a few keys to a new log if many are obsolete. Returns the log to use from now on. */
   compact(changeCount: number): KeyLog {
     const { keys } = this;
-    if (this.#compacted === null && 3 * this.#deletionCount < keys.length) return this;
-    const compacted = this.#compacted ??= new KeyLog();
+    if (this.#compactedLog === null && 3 * this.#deletionCount < keys.length) return this;
+    const compacted = this.#compactedLog ??= new KeyLog();
     const end = Math.min(keys.length, this.#compactedUpTo + COMPACTION_STEP * changeCount);
     for (let at = this.#compactedUpTo; at < end; at += 1) {
       if (at >= this.validFrom(keys.get(at))) compacted.keys.push(keys.get(at));
     }
     this.#compactedUpTo = end;
     if (end < keys.length) return this;
-    this.#compacted = null;
+    this.#compactedLog = null;
     return compacted;
   }
 }
@@ -60,7 +60,7 @@ export function keyLogOf(container: Container): KeyLog | null {
   return typeof log === "object" ? log : null;
 }
 
-function rebuild(container: Container): void {
+function rebuildKeyLog(container: Container): void {
   const isObject = kindOf(container) === "object";
   const log = new KeyLog();
   for (const key of isObject ? Object.keys(container) : (container as Set<unknown>).keys()) {
@@ -71,7 +71,7 @@ function rebuild(container: Container): void {
 
 /** Reports a new container that has been filled with `size` entries. */
 export function containerFilled(container: Container, size: number): void {
-  if (size > TYPED_PAGE_ENTRIES && !Array.isArray(container)) rebuild(container);
+  if (size > TYPED_PAGE_ENTRIES && !Array.isArray(container)) rebuildKeyLog(container);
 }
 
 interface KeyChanges {
@@ -86,9 +86,9 @@ export function keysChanged(container: Container, { deleted, added }: KeyChanges
   if (deletedCount + addedCount === 0) return;
   const log = logs.get(container) ?? 0;
   if (typeof log === "number") {
-    if (log + addedCount > TYPED_PAGE_ENTRIES) rebuild(container);
+    if (log + addedCount > TYPED_PAGE_ENTRIES) rebuildKeyLog(container);
     else logs.set(container, log + addedCount);
-  } else if (2 * deletedCount > log.keys.length) rebuild(container);
+  } else if (2 * deletedCount > log.keys.length) rebuildKeyLog(container);
   else {
     deleted?.forEach((key) => log.delete(key));
     added?.forEach((_, key) => log.keys.push(key));

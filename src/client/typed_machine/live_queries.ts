@@ -107,14 +107,14 @@ export class LiveQueries implements MachineWatches {
   readonly #store: StateStore;
   readonly #runQuery: RunQuery;
   readonly #queries = new Map<string, SharedQuery>();
-  readonly #tracker = new ReadTracker<SharedQuery>();
-  readonly #toRun = new WorkQueue<SharedQuery>();
-  readonly #toSend = new WorkQueue<SubscriberGroup>();
+  readonly #readTracker = new ReadTracker<SharedQuery>();
+  readonly #queriesToRun = new WorkQueue<SharedQuery>();
+  readonly #groupsToSend = new WorkQueue<SubscriberGroup>();
   /** The audiences that wait because their reader applies backpressure. */
-  readonly #blocked = new Map<WatchReader, Set<SubscriberGroup>>();
+  readonly #backpressuredGroups = new Map<WatchReader, Set<SubscriberGroup>>();
   #unblockAtMs = 0;
   /** The size of all queries and results. */
-  #bytes = 0;
+  #queryAndResultBytes = 0;
   #host!: WatchHost;
 
   constructor(store: StateStore, runQuery: RunQuery) {
@@ -123,7 +123,7 @@ export class LiveQueries implements MachineWatches {
   }
 
   get isBehind(): boolean {
-    return this.#toRun.size + this.#toSend.size + this.#blocked.size > 0;
+    return this.#queriesToRun.size + this.#groupsToSend.size + this.#backpressuredGroups.size > 0;
   }
 
   serveQueries(host: WatchHost): void {
@@ -132,8 +132,8 @@ export class LiveQueries implements MachineWatches {
 
   open(request: Uint8Array, reader: WatchReader, requestId: number): WatchHandle {
     const text = textOf(decodeLiveMessage(request)!.body);
-    if (this.count >= WATCHES_MAX) throw this.#overloaded();
-    const query = this.#queries.get(text) ?? this.#add(text);
+    if (this.count >= WATCHES_MAX) throw this.#overloadedError();
+    const query = this.#queries.get(text) ?? this.#addQuery(text);
     const audience = query.groups.get(reader) ?? { query, reader, subscribers: new Set() };
     const subscriber = { requestId, startIndex: this.#host.appliedIndex(), sentCount: 0 };
     query.groups.set(reader, audience);
@@ -143,9 +143,9 @@ export class LiveQueries implements MachineWatches {
     if (query.isOutdated) query.isAwaited = true;
     else {
       query.index = subscriber.startIndex;
-      this.#toSend.add(audience);
+      this.#groupsToSend.add(audience);
     }
-    return { tellProgress: () => {}, end: () => this.#remove(audience, subscriber) };
+    return { tellProgress: () => {}, end: () => this.#removeSubscriber(audience, subscriber) };
   }
 
   /** Call this after the state, or the code that reads it, was replaced. */
@@ -161,74 +161,76 @@ export class LiveQueries implements MachineWatches {
   tellProgress(): void {}
 
   catchUp(): boolean {
-    if (this.#blocked.size > 0) this.#unblock();
-    if (this.#toSend.size > 0) this.#send(this.#toSend.take());
-    else if (this.#toRun.size > 0) this.#run(this.#toRun.take());
-    return this.#toRun.size + this.#toSend.size > 0;
+    if (this.#backpressuredGroups.size > 0) this.#resumeBackpressuredGroups();
+    if (this.#groupsToSend.size > 0) this.#sendResult(this.#groupsToSend.take());
+    else if (this.#queriesToRun.size > 0) this.#refreshQuery(this.#queriesToRun.take());
+    return this.#queriesToRun.size + this.#groupsToSend.size > 0;
   }
 
-  #add(text: string): SharedQuery {
-    if (this.#bytes + text.length > WATCHES_BYTES_MAX) throw this.#overloaded();
+  #addQuery(text: string): SharedQuery {
+    if (this.#queryAndResultBytes + text.length > WATCHES_BYTES_MAX) throw this.#overloadedError();
     const query = new SharedQuery(text);
     this.#queries.set(text, query);
-    this.#bytes += text.length;
+    this.#queryAndResultBytes += text.length;
     this.#store.onChange ??= (draft, written) =>
-      this.#tracker.forEachAffected(draft, written, this.#invalidate);
+      this.#readTracker.forEachAffected(draft, written, this.#invalidate);
     this.#invalidate(query);
     return query;
   }
 
-  #remove(group: SubscriberGroup, subscriber: Subscriber): void {
+  #removeSubscriber(group: SubscriberGroup, subscriber: Subscriber): void {
     const { query, reader, subscribers } = group;
     if (!subscribers.delete(subscriber)) return;
     this.count -= 1;
     if (subscribers.size > 0) return;
-    this.#toSend.delete(group);
-    const blocked = this.#blocked.get(reader);
-    if (blocked?.delete(group) && blocked.size === 0) this.#blocked.delete(reader);
+    this.#groupsToSend.delete(group);
+    const blocked = this.#backpressuredGroups.get(reader);
+    if (blocked?.delete(group) && blocked.size === 0) this.#backpressuredGroups.delete(reader);
     query.groups.delete(reader);
     if (query.groups.size > 0) return;
     this.#clearTimer(query);
-    this.#toRun.delete(query);
-    this.#tracker.forget(query);
+    this.#queriesToRun.delete(query);
+    this.#readTracker.forget(query);
     this.#queries.delete(query.text);
-    this.#bytes -= query.text.length + query.result.length;
+    this.#queryAndResultBytes -= query.text.length + query.result.length;
     if (this.#queries.size === 0) this.#store.onChange = null;
   }
 
   readonly #invalidate = (query: SharedQuery): void => {
-    if (!query.isOutdated) this.#toRun.add(query);
+    if (!query.isOutdated) this.#queriesToRun.add(query);
     query.isOutdated = true;
   };
 
-  #run(query: SharedQuery): void {
+  #refreshQuery(query: SharedQuery): void {
     const { clock, queryContext, appliedIndex } = this.#host;
     const startMs = clock.nowMs();
     this.#clearTimer(query);
-    if (startMs < query.pausedUntilMs) return this.#runAfter(query, query.pausedUntilMs - startMs);
+    if (startMs < query.pausedUntilMs) {
+      return this.#scheduleRefresh(query, query.pausedUntilMs - startMs);
+    }
     query.isOutdated = query.readsClock = false;
     const result = this.#enforceLimits(
       query,
       this.#runQuery(query.text, queryContext(), {
-        onRead: this.#tracker.track(query),
+        onRead: this.#readTracker.track(query),
         onClockRead: () => query.readsClock = true,
       }),
     );
-    if (result instanceof RaftError) return this.#fail(query, result);
+    if (result instanceof RaftError) return this.#failSubscribers(query, result);
     const endMs = clock.nowMs();
     // A single slow run may be due to garbage collection.
     const usualMs = Math.min(query.durationMs, endMs - startMs);
     if (usualMs > MACHINE_SLICE_MS) query.pausedUntilMs = endMs + PAUSE_FACTOR * usualMs;
     query.durationMs = endMs - startMs;
-    if (query.readsClock) this.#runAfter(query, CLOCK_REFRESH_MS);
+    if (query.readsClock) this.#scheduleRefresh(query, CLOCK_REFRESH_MS);
     query.index = appliedIndex();
     if (!isSameBytes(result, query.result)) {
-      this.#bytes += result.length - query.result.length;
+      this.#queryAndResultBytes += result.length - query.result.length;
       query.result = result;
       query.changeCount += 1;
     } else if (!query.isAwaited) return;
     query.isAwaited = false;
-    for (const audience of query.groups.values()) this.#toSend.add(audience);
+    for (const audience of query.groups.values()) this.#groupsToSend.add(audience);
   }
 
   /** Replaces a result that exceeds a limit with an error. */
@@ -240,15 +242,16 @@ export class LiveQueries implements MachineWatches {
         { fix: ["subscribe to a query that returns less data"] },
       );
     }
-    const fits = this.#bytes + result.length - query.result.length <= WATCHES_BYTES_MAX;
-    return fits ? result : this.#overloaded();
+    const fits =
+      this.#queryAndResultBytes + result.length - query.result.length <= WATCHES_BYTES_MAX;
+    return fits ? result : this.#overloadedError();
   }
 
-  #runAfter(query: SharedQuery, delayMs: number): void {
+  #scheduleRefresh(query: SharedQuery, delayMs: number): void {
     query.timer = this.#host.clock.setTimer(() => {
       query.timer = null;
       query.isOutdated = true;
-      this.#toRun.add(query);
+      this.#queriesToRun.add(query);
       this.#host.wake();
     }, Math.ceil(delayMs));
   }
@@ -258,12 +261,12 @@ export class LiveQueries implements MachineWatches {
     query.timer = null;
   }
 
-  #send(group: SubscriberGroup): void {
+  #sendResult(group: SubscriberGroup): void {
     const { query: { index, result, changeCount }, reader, subscribers } = group;
     if (!reader.takesMore) {
-      return void this.#blocked.set(
+      return void this.#backpressuredGroups.set(
         reader,
-        (this.#blocked.get(reader) ?? new Set<SubscriberGroup>()).add(group),
+        (this.#backpressuredGroups.get(reader) ?? new Set<SubscriberGroup>()).add(group),
       );
     }
     const due: Subscriber[] = [];
@@ -276,30 +279,30 @@ export class LiveQueries implements MachineWatches {
     if (due.length > 0) reader.told(due, encodeLiveMessage({ index, body: result }));
   }
 
-  #unblock(): void {
+  #resumeBackpressuredGroups(): void {
     const nowMs = this.#host.clock.nowMs();
-    if (nowMs < this.#unblockAtMs || this.#toSend.size > 0) return;
-    for (const [reader, audiences] of this.#blocked) {
+    if (nowMs < this.#unblockAtMs || this.#groupsToSend.size > 0) return;
+    for (const [reader, audiences] of this.#backpressuredGroups) {
       if (!reader.takesMore) continue;
-      this.#blocked.delete(reader);
-      for (const audience of audiences) this.#toSend.add(audience);
+      this.#backpressuredGroups.delete(reader);
+      for (const audience of audiences) this.#groupsToSend.add(audience);
     }
     this.#unblockAtMs = this.#host.clock.nowMs() + MACHINE_SLICE_MS;
   }
 
-  #fail(query: SharedQuery, error: RaftError): void {
+  #failSubscribers(query: SharedQuery, error: RaftError): void {
     for (const audience of [...query.groups.values()]) {
       for (const subscriber of [...audience.subscribers]) {
-        this.#remove(audience, subscriber);
+        this.#removeSubscriber(audience, subscriber);
         audience.reader.failed?.(subscriber, error);
       }
     }
   }
 
-  #overloaded(): RaftError {
+  #overloadedError(): RaftError {
     return new OverloadedError(
       `Cannot serve the subscription: this node has ${this.count} subscriptions, whose queries ` +
-        `and results use ${this.#bytes} bytes`,
+        `and results use ${this.#queryAndResultBytes} bytes`,
       { fix: ["close some subscriptions, or use another node"] },
     );
   }

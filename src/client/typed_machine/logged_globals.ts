@@ -33,7 +33,7 @@ export interface LoggedValues {
 let current: LoggedValues | null = null;
 let generator: SeededRandom | null = null;
 
-function seeded(): SeededRandom | null {
+function currentSeededRandom(): SeededRandom | null {
   if (current === null || current.seed === null) return null;
   return generator ??= new SeededRandom(current.seed);
 }
@@ -44,8 +44,8 @@ const POOL_BYTES_MIN = 128;
 /** The pools that the last call of `withLoggedGlobals` filled. */
 let pools: ArrayBufferView[] | null = null;
 
-function fillSeeded<Target extends ArrayBufferView>(target: Target): Target | undefined {
-  const filled = seeded()?.fill(target);
+function fillWithSeededBytes<Target extends ArrayBufferView>(target: Target): Target | undefined {
+  const filled = currentSeededRandom()?.fill(target);
   if (filled !== undefined && filled.byteLength >= POOL_BYTES_MIN) (pools ??= []).push(filled);
   return filled;
 }
@@ -61,7 +61,7 @@ export function refillPools(): void {
 }
 
 /** Returns the object that has the methods of `crypto`. A test may have mocked them. */
-function cryptoMethods(): Crypto {
+function cryptoMethodOwner(): Crypto {
   const { crypto } = globalThis;
   const isOwn = Object.hasOwn(crypto, "randomUUID") || Object.hasOwn(crypto, "getRandomValues");
   return isOwn ? crypto : Object.getPrototypeOf(crypto);
@@ -76,7 +76,7 @@ interface Globals {
   readonly structuredClone: typeof structuredClone;
 }
 
-function replacementsFor(real: Globals): Globals {
+function createDeterministicGlobals(real: Globals): Globals {
   const now = (): number => current?.timeMs ?? real.now();
   const LoggedDate: DateConstructor = new Proxy(real.Date, {
     construct: (Real, args, target) =>
@@ -91,11 +91,11 @@ function replacementsFor(real: Globals): Globals {
   return {
     Date: LoggedDate,
     now,
-    random: () => seeded()?.fraction() ?? real.random(),
-    randomUUID: () => seeded()?.uuid() ?? real.randomUUID.call(crypto),
+    random: () => currentSeededRandom()?.fraction() ?? real.random(),
+    randomUUID: () => currentSeededRandom()?.uuid() ?? real.randomUUID.call(crypto),
     getRandomValues:
       ((target: Uint8Array<ArrayBuffer>) =>
-        fillSeeded(target) ?? real.getRandomValues.call(crypto, target)) as never,
+        fillWithSeededBytes(target) ?? real.getRandomValues.call(crypto, target)) as never,
     structuredClone: (value, options) =>
       clone(current?.clonesViews ? copyContainers(value) as typeof value : value, options as never),
   };
@@ -104,14 +104,14 @@ function replacementsFor(real: Globals): Globals {
 /** The replacements are rebuilt if other code, such as a fake timer library, changes a global. */
 let known: { readonly real: Globals; readonly logged: Globals } | null = null;
 
-function isInstalled(globals: Globals, methods: Crypto): boolean {
+function areGlobalsInstalled(globals: Globals, methods: Crypto): boolean {
   return globals.Date === Date && globals.now === Date.now && globals.random === Math.random &&
     globals.randomUUID === methods.randomUUID &&
     globals.getRandomValues === methods.getRandomValues &&
     globals.structuredClone === globalThis.structuredClone;
 }
 
-function install(globals: Globals, { Date: RealDate }: Globals, methods: Crypto): void {
+function installGlobals(globals: Globals, { Date: RealDate }: Globals, methods: Crypto): void {
   try {
     methods.randomUUID = globals.randomUUID;
     methods.getRandomValues = globals.getRandomValues;
@@ -127,19 +127,19 @@ function install(globals: Globals, { Date: RealDate }: Globals, methods: Crypto)
 /** Calls `work` with the globals replaced. If `values` is null, the globals stay as they are. */
 export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () => Result): Result {
   if (values === null || current !== null) return work();
-  const methods = cryptoMethods();
-  if (known === null || !isInstalled(known.real, methods)) {
+  const methods = cryptoMethodOwner();
+  if (known === null || !areGlobalsInstalled(known.real, methods)) {
     const { randomUUID, getRandomValues } = methods;
     const { structuredClone } = globalThis;
     const { now } = Date;
     const real = { Date, now, random: Math.random, randomUUID, getRandomValues, structuredClone };
-    known = { real, logged: replacementsFor(real) };
+    known = { real, logged: createDeterministicGlobals(real) };
   }
   const { real, logged } = known;
   // Libraries compare `value.constructor` with `Date`, and call it to get the current date.
   const { prototype } = real.Date;
   const { constructor } = prototype;
-  install(logged, real, methods);
+  installGlobals(logged, real, methods);
   const isReplaced = Date === logged.Date;
   if (isReplaced) prototype.constructor = logged.Date;
   current = values;
@@ -149,7 +149,7 @@ export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () 
   } finally {
     current = generator = null;
     if (isReplaced) prototype.constructor = constructor;
-    install(real, real, methods);
+    installGlobals(real, real, methods);
   }
 }
 
@@ -170,10 +170,10 @@ export function contextPrototype(
 
 export const CONTEXT_PROTOTYPE: HandlerContext = contextPrototype({
   now: () => current?.timeMs ?? Date.now(),
-  random: () => seeded()?.fraction() ?? Math.random(),
-  randomUUID: () => seeded()?.uuid() ?? crypto.randomUUID(),
+  random: () => currentSeededRandom()?.fraction() ?? Math.random(),
+  randomUUID: () => currentSeededRandom()?.uuid() ?? crypto.randomUUID(),
   getRandomValues: (target: ArrayBufferView) =>
-    fillSeeded(target) ?? crypto.getRandomValues(target as never),
+    fillWithSeededBytes(target) ?? crypto.getRandomValues(target as never),
 });
 
 export function refuseUnstamped(): never {

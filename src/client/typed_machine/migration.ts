@@ -24,7 +24,7 @@ function checkNewState(result: unknown, old: unknown): void {
   );
 }
 
-function keepsFields(old: Container, next: Container): boolean {
+function preservesOldFields(old: Container, next: Container): boolean {
   if (old === next) return true;
   if (kindOf(old) !== "object" || kindOf(next) !== "object") return false;
   return Object.entries(old).every(([key, value]) => {
@@ -61,5 +61,8 @@ export function runMigration(
     if (!(error instanceof UnsupportedValueError) || error.path[0] !== "state") throw error;
     throw new UnsupportedValueError(["state", ...error.path.slice(2)], error.problem);
   }
-  return { root: holder.root, isReshaped: isReshaped || !keepsFields(store.root, holder.root) };
+  return {
+    root: holder.root,
+    isReshaped: isReshaped || !preservesOldFields(store.root, holder.root),
+  };
 }

@@ -77,7 +77,7 @@ const NO_INPUT: StandardSchema = {
   },
 };
 
-function runSchema(
+function validateInput(
   { schema }: Operation,
   input: unknown,
   values: LoggedValues | null,
@@ -88,19 +88,22 @@ function runSchema(
 
 /** All methods throw an error that describes the problem if a request is not acceptable. */
 export class Operations {
-  readonly #all: readonly Operation[];
+  readonly #definitions: readonly Operation[];
 
   /** `all` is sorted by `since`, newest first. */
   constructor(all: readonly Operation[]) {
-    this.#all = all;
+    this.#definitions = all;
   }
 
   /** Returns the active definition of a name. */
   find(name: string, { kind, version }: Omit<Selection, "values">): Operation {
     const isActive = (one: Operation): boolean => one.kind === kind && one.since <= version;
-    const found = this.#all.find((operation) => operation.name === name && isActive(operation));
+    const found = this.#definitions.find((operation) =>
+      operation.name === name && isActive(operation)
+    );
     if (found !== undefined) return found;
-    const names = [...new Set(this.#all.filter(isActive).map(({ name }) => name))].reverse();
+    const names = [...new Set(this.#definitions.filter(isActive).map(({ name }) => name))]
+      .reverse();
     throw new Error(
       `unknown ${kind} ${JSON.stringify(name)}, expected one of: ${names.join(", ")}`,
     );
@@ -112,12 +115,16 @@ export class Operations {
     const operation = this.find(name, selection);
     const isNewer = since > version;
     // Some schema libraries modify their input, which the search for dropped fields still needs.
-    const result = runSchema(operation, isNewer ? copyContainers(input) : input, values);
+    const result = validateInput(operation, isNewer ? copyContainers(input) : input, values);
     if ("problem" in result) throw new Error(`the ${kind} "${name}" is invalid: ${result.problem}`);
     if (!isNewer) return { operation, value: result.value };
     // With the same seed, a library such as nanoid would refill its pool with bytes that it has used.
     const trial = values?.seed ? { ...values, seed: `${values.seed}/trial` } : values;
-    const dropped = findDropped(input, result.value, (other) => runSchema(operation, other, trial));
+    const dropped = findDropped(
+      input,
+      result.value,
+      (other) => validateInput(operation, other, trial),
+    );
     if (dropped === null) return { operation, value: result.value };
     throw new Error(
       `the ${kind} "${name}" was made for version ${since}, and the active version ${version} ` +
@@ -132,9 +139,9 @@ export class Operations {
   revalidate({ name, input }: Pick<Request, "name" | "input">, selection: Selection): Call {
     const { kind, since } = this.find(name, selection);
     let problem: string | undefined;
-    for (const operation of this.#all) {
+    for (const operation of this.#definitions) {
       if (operation.name !== name || operation.kind !== kind || operation.since > since) continue;
-      const result = runSchema(operation, input, selection.values);
+      const result = validateInput(operation, input, selection.values);
       // A schema may return the same default object for every command. If a handler modified that
       // object, a restarted node would see a different default than the other nodes.
       if ("value" in result) return { operation, value: copyContainers(result.value) };

@@ -14,13 +14,13 @@ type Readers<Query> = Query | Set<Query>;
 type ReadersByKey<Query> = Map<unknown, Readers<Query>>;
 
 export class ReadTracker<Query extends object> {
-  readonly #readers: Record<Aspect, Map<Container, ReadersByKey<Query>>> = {
+  readonly #queriesByContainer: Record<Aspect, Map<Container, ReadersByKey<Query>>> = {
     value: new Map(),
     shape: new Map(),
   };
-  readonly #reads = new Map<Query, Parameters<PartListener>[]>();
+  readonly #readsByQuery = new Map<Query, Parameters<PartListener>[]>();
   /** The queries whose reads exceeded the limit. Every change affects them. */
-  readonly #untracked = new Set<Query>();
+  readonly #untrackedQueries = new Set<Query>();
   #capacity: number;
 
   constructor(capacity: number = LIVE_READS_MAX) {
@@ -31,12 +31,12 @@ export class ReadTracker<Query extends object> {
   track(query: Query): PartListener {
     this.forget(query);
     const reads: Parameters<PartListener>[] = [];
-    this.#reads.set(query, reads);
+    this.#readsByQuery.set(query, reads);
     let isTracked = true;
     return (container, aspect, key) => {
       if (!isTracked) return;
-      let byKey = this.#readers[aspect].get(container);
-      if (byKey === undefined) this.#readers[aspect].set(container, byKey = new Map());
+      let byKey = this.#queriesByContainer[aspect].get(container);
+      if (byKey === undefined) this.#queriesByContainer[aspect].set(container, byKey = new Map());
       const readers = byKey.get(key);
       if (readers instanceof Set ? readers.has(query) : readers === query) return;
       if (readers instanceof Set) readers.add(query);
@@ -46,27 +46,27 @@ export class ReadTracker<Query extends object> {
       if (this.#capacity >= 0) return;
       isTracked = false;
       this.forget(query);
-      this.#untracked.add(query);
+      this.#untrackedQueries.add(query);
     };
   }
 
   forget(query: Query): void {
-    for (const [container, aspect, key] of this.#reads.get(query) ?? []) {
-      const byKey = this.#readers[aspect].get(container)!;
+    for (const [container, aspect, key] of this.#readsByQuery.get(query) ?? []) {
+      const byKey = this.#queriesByContainer[aspect].get(container)!;
       const readers = byKey.get(key);
       if (readers instanceof Set && readers.size > 1) readers.delete(query);
       else if (byKey.size > 1) byKey.delete(key);
-      else this.#readers[aspect].delete(container);
+      else this.#queriesByContainer[aspect].delete(container);
       this.#capacity += 1;
     }
-    this.#reads.delete(query);
-    this.#untracked.delete(query);
+    this.#readsByQuery.delete(query);
+    this.#untrackedQueries.delete(query);
   }
 
   /** Call this before the draft commits. It may visit a query several times. */
   forEachAffected(draft: Draft, written: readonly Entry[], visit: (query: Query) => void): void {
-    this.#untracked.forEach(visit);
-    const { value, shape } = this.#readers;
+    this.#untrackedQueries.forEach(visit);
+    const { value, shape } = this.#queriesByContainer;
     const byAspect = { value: value.get(draft.stored), shape: shape.get(draft.stored) };
     if (byAspect.value === undefined && byAspect.shape === undefined) return;
     draft.reportChanges(written, (aspect, key) => {

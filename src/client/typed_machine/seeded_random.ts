@@ -15,7 +15,7 @@ export class SeededRandom {
   readonly #seed: string;
   #blockCount = 0;
   /** The unused hexadecimal digits of the blocks so far. */
-  #digits = "";
+  #unusedHexDigits = "";
 
   constructor(seed: string) {
     this.#seed = seed;
@@ -23,14 +23,16 @@ export class SeededRandom {
 
   /** Returns a number from 0 to below 1, with 52 random bits. */
   fraction(): number {
-    return Number.parseInt(this.#take(13), 16) / 2 ** 52;
+    return Number.parseInt(this.#takeHexDigits(13), 16) / 2 ** 52;
   }
 
   /** Returns a version 4 UUID. */
   uuid(): `${string}-${string}-${string}-${string}-${string}` {
-    const variant = "89ab"[Number.parseInt(this.#take(1), 16) & 3];
-    const start = `${this.#take(8)}-${this.#take(4)}` as const;
-    return `${start}-4${this.#take(3)}-${variant}${this.#take(3)}-${this.#take(12)}`;
+    const variant = "89ab"[Number.parseInt(this.#takeHexDigits(1), 16) & 3];
+    const start = `${this.#takeHexDigits(8)}-${this.#takeHexDigits(4)}` as const;
+    return `${start}-4${this.#takeHexDigits(3)}-${variant}${this.#takeHexDigits(3)}-${
+      this.#takeHexDigits(12)
+    }`;
   }
 
   /** Validates the target itself, because the runtimes disagree on which targets are invalid. */
@@ -41,16 +43,18 @@ export class SeededRandom {
       throw new Error(`getRandomValues needs an integer array of at most ${FILL_BYTES_MAX} bytes`);
     }
     const bytes = new Uint8Array(target.buffer, target.byteOffset, target.byteLength);
-    for (let at = 0; at < bytes.length; at += 1) bytes[at] = Number.parseInt(this.#take(2), 16);
+    for (let at = 0; at < bytes.length; at += 1) {
+      bytes[at] = Number.parseInt(this.#takeHexDigits(2), 16);
+    }
     return target;
   }
 
-  #take(count: number): string {
-    if (this.#digits.length < count) {
-      this.#digits += sha256OfText(`${this.#seed}/${this.#blockCount++}`);
+  #takeHexDigits(count: number): string {
+    if (this.#unusedHexDigits.length < count) {
+      this.#unusedHexDigits += sha256OfText(`${this.#seed}/${this.#blockCount++}`);
     }
-    const taken = this.#digits.slice(0, count);
-    this.#digits = this.#digits.slice(count);
+    const taken = this.#unusedHexDigits.slice(0, count);
+    this.#unusedHexDigits = this.#unusedHexDigits.slice(count);
     return taken;
   }
 }

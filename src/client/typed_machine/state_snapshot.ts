@@ -36,7 +36,7 @@ export function isContainer(value: unknown): value is Container {
   return typeof value === "object" && value !== null && kindOf(value) !== "date";
 }
 
-function valuesOf(container: Container): Iterable<unknown> {
+function containerValues(container: Container): Iterable<unknown> {
   const isObject = kindOf(container) === "object";
   return isObject ? Object.values(container) : (container as unknown[]).values();
 }
@@ -48,7 +48,7 @@ function findReferences(root: Container): References {
   for (let depth = 1; level.length > 0; depth += 1) {
     const next: Container[] = [];
     for (const container of level) {
-      for (const value of valuesOf(container)) {
+      for (const value of containerValues(container)) {
         if (!isContainer(value)) continue;
         const isKnown = seen.has(value);
         const needsReference = isKnown || depth % INLINE_DEPTH_MAX === 0;
@@ -63,7 +63,7 @@ function findReferences(root: Container): References {
   return references;
 }
 
-function documentOf(root: Container): object {
+function buildSnapshotDocument(root: Container): object {
   const references = findReferences(root);
   return {
     state: encodeValue(root, ["state"], references),
@@ -75,7 +75,7 @@ function documentOf(root: Container): object {
 }
 
 export function encodeState(root: Container, meta?: unknown): Uint8Array {
-  return toJsonBytes({ ...documentOf(root), meta });
+  return toJsonBytes({ ...buildSnapshotDocument(root), meta });
 }
 
 /** Returns the bytes of `encodeState`, even if they exceed the maximum length of a string. */
@@ -99,16 +99,16 @@ export function encodeStateInChunks(root: Container): Uint8Array[] {
     chunks.push(encoder.encode(text));
     text = "";
   }
-  write(documentOf(root));
+  write(buildSnapshotDocument(root));
   return [...chunks, encoder.encode(text)];
 }
 
 /** Reports a decoded container and the containers that the document nests inside it. */
-function reportFilled(container: Container, shared: ReadonlySet<unknown>): void {
+function reportDecodedContainers(container: Container, shared: ReadonlySet<unknown>): void {
   let size = 0;
-  for (const value of valuesOf(container)) {
+  for (const value of containerValues(container)) {
     size += 1;
-    if (isContainer(value) && !shared.has(value)) reportFilled(value, shared);
+    if (isContainer(value) && !shared.has(value)) reportDecodedContainers(value, shared);
   }
   containerFilled(container, size);
 }
@@ -134,7 +134,7 @@ export function decodeDocument(bytes: Uint8Array): DecodedSnapshot {
   const root = decodeValue(state, ["state"], shared);
   if (!isContainer(root)) throw foreignSnapshot();
   const outermost = new Set([root, ...shared]);
-  for (const container of outermost) reportFilled(container, outermost);
+  for (const container of outermost) reportDecodedContainers(container, outermost);
   return { root, meta };
 }
 

@@ -29,7 +29,7 @@ const NEWLINE = 0x0a;
 const NO_KEY = Symbol();
 const KINDS: readonly unknown[] = ["object", "array", "map", "set"];
 
-function corrupt(fault: string): BadDataError {
+function corruptSnapshotError(fault: string): BadDataError {
   return new BadDataError(`Cannot restore the snapshot of the typed state machine: ${fault}`, [
     BAD_SNAPSHOT_FIX,
   ]);
@@ -38,15 +38,15 @@ function corrupt(fault: string): BadDataError {
 class StreamDecoder {
   readonly #meta: unknown;
   readonly #containers = new PagedList<Container>();
-  #filledCount = 0;
+  #filledContainerCount = 0;
   /** The container that is being filled. Null before the root and after the last container. */
-  #container: Container | null = null;
-  #kind: ContainerKind = "object";
-  #size = 0;
+  #currentContainer: Container | null = null;
+  #containerKind: ContainerKind = "object";
+  #containerSize = 0;
   /** The key whose value is the next item. */
-  #key: unknown = NO_KEY;
+  #pendingKey: unknown = NO_KEY;
   /** The parts of an unfinished string. */
-  #text = "";
+  #partialString = "";
 
   constructor(header: unknown) {
     const { typedSnapshot, meta } = Object(header);
@@ -55,52 +55,54 @@ class StreamDecoder {
   }
 
   addLine(tokens: unknown): void {
-    if (!Array.isArray(tokens)) throw corrupt("a line is not a JSON array");
+    if (!Array.isArray(tokens)) throw corruptSnapshotError("a line is not a JSON array");
     for (const token of tokens) this.#addToken(token);
   }
 
   finish(): DecodedSnapshot {
-    if (this.#filledCount === 0 || this.#container !== null) throw corrupt("it is truncated");
+    if (this.#filledContainerCount === 0 || this.#currentContainer !== null) {
+      throw corruptSnapshotError("it is truncated");
+    }
     return { root: this.#containers.get(0), meta: this.#meta };
   }
 
   #addToken(token: unknown): void {
-    if (this.#container === null) {
-      if (this.#filledCount > 0) throw corrupt("it has data after its end");
-      if (!Array.isArray(token)) throw corrupt("its root is not a container");
-      this.#containerOf(token);
+    if (this.#currentContainer === null) {
+      if (this.#filledContainerCount > 0) throw corruptSnapshotError("it has data after its end");
+      if (!Array.isArray(token)) throw corruptSnapshotError("its root is not a container");
+      this.#getOrCreateContainer(token);
       this.#beginContainer();
     } else if (typeof token === "string") {
-      this.#addItem(this.#text + token);
-      this.#text = "";
+      this.#addItem(this.#partialString + token);
+      this.#partialString = "";
     } else if (Array.isArray(token) && token[0] === "text" && typeof token[1] === "string") {
-      this.#text += token[1];
-    } else if (this.#text !== "") throw corrupt("a string is incomplete");
+      this.#partialString += token[1];
+    } else if (this.#partialString !== "") throw corruptSnapshotError("a string is incomplete");
     else if (typeof token !== "object") this.#addItem(token);
     else if (!Array.isArray(token)) {
-      if (encodedKindOf(token) !== null) throw corrupt("a token is invalid");
+      if (encodedKindOf(token) !== null) throw corruptSnapshotError("a token is invalid");
       this.#addItem(decodeValue(token, ["a token"]));
-    } else if (token.length > 0) this.#addItem(this.#containerOf(token));
+    } else if (token.length > 0) this.#addItem(this.#getOrCreateContainer(token));
     else {
-      if (this.#key !== NO_KEY) throw corrupt("a key has no value");
-      this.#filledCount += 1;
+      if (this.#pendingKey !== NO_KEY) throw corruptSnapshotError("a key has no value");
+      this.#filledContainerCount += 1;
       this.#beginContainer();
     }
   }
 
   #beginContainer(): void {
-    const isDone = this.#filledCount === this.#containers.length;
-    this.#container = isDone ? null : this.#containers.get(this.#filledCount);
-    if (!isDone) this.#kind = kindOf(this.#container) as ContainerKind;
-    this.#size = 0;
+    const isDone = this.#filledContainerCount === this.#containers.length;
+    this.#currentContainer = isDone ? null : this.#containers.get(this.#filledContainerCount);
+    if (!isDone) this.#containerKind = kindOf(this.#currentContainer) as ContainerKind;
+    this.#containerSize = 0;
   }
 
-  #containerOf([name, label]: unknown[]): Container {
+  #getOrCreateContainer([name, label]: unknown[]): Container {
     const containers = this.#containers;
     if (typeof name === "number" && name >>> 0 === name && name < containers.length) {
       return containers.get(name);
     }
-    if (!KINDS.includes(name)) throw corrupt("a reference to a container is invalid");
+    if (!KINDS.includes(name)) throw corruptSnapshotError("a reference to a container is invalid");
     const container = createContainer(name as ContainerKind);
     if (typeof label === "number") labels.set(container, label);
     containers.push(container);
@@ -108,25 +110,25 @@ class StreamDecoder {
   }
 
   #addItem(item: unknown): void {
-    if (this.#kind === "array") (this.#container as unknown[]).push(item);
-    else if (this.#kind === "set") this.#addEntry(item, null);
-    else if (this.#key === NO_KEY) this.#key = item;
-    else this.#addEntry(this.#key, item);
+    if (this.#containerKind === "array") (this.#currentContainer as unknown[]).push(item);
+    else if (this.#containerKind === "set") this.#addEntry(item, null);
+    else if (this.#pendingKey === NO_KEY) this.#pendingKey = item;
+    else this.#addEntry(this.#pendingKey, item);
   }
 
   #addEntry(key: unknown, value: unknown): void {
-    const container = this.#container!;
-    const isValid = this.#kind === "object"
+    const container = this.#currentContainer!;
+    const isValid = this.#containerKind === "object"
       ? typeof key === "string" && !Object.hasOwn(container, key)
       : kindOf(key) === "primitive" && !Object.is(key, -0) && !(container as Set<unknown>).has(key);
-    if (!isValid) throw corrupt("a key is invalid or repeated");
-    putEntry(container, this.#kind, [key, value]);
-    this.#key = NO_KEY;
-    this.#size += 1;
-    if (this.#size <= TYPED_PAGE_ENTRIES) return;
+    if (!isValid) throw corruptSnapshotError("a key is invalid or repeated");
+    putEntry(container, this.#containerKind, [key, value]);
+    this.#pendingKey = NO_KEY;
+    this.#containerSize += 1;
+    if (this.#containerSize <= TYPED_PAGE_ENTRIES) return;
     // Listing all keys after the last entry would block the event loop.
     const log = keyLogOf(container);
-    if (log === null) containerFilled(container, this.#size);
+    if (log === null) containerFilled(container, this.#containerSize);
     else log.keys.push(key);
   }
 }
@@ -152,8 +154,8 @@ export async function decodeSnapshot(chunks: AsyncIterable<Uint8Array>): Promise
     }
     if (decoder === null) return decodeDocument(joinBytes(parts));
   } catch (error) {
-    throw error instanceof UnsupportedValueError ? corrupt(error.message) : error;
+    throw error instanceof UnsupportedValueError ? corruptSnapshotError(error.message) : error;
   }
-  if (parts.length > 0) throw corrupt("its last line is incomplete");
+  if (parts.length > 0) throw corruptSnapshotError("its last line is incomplete");
   return decoder.finish();
 }

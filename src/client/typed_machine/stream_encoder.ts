@@ -60,7 +60,7 @@ class LineWriter {
   }
 }
 
-function tokenOf(value: unknown, state: FrozenState): unknown {
+function encodeToken(value: unknown, state: FrozenState): unknown {
   if (typeof value === "string") return value;
   const kind = kindOf(value)!;
   if (kind === "primitive" || kind === "date") return encodeValue(value, PATH);
@@ -77,7 +77,7 @@ export function* encodeStream(
 ): Generator<Uint8Array, void> {
   yield encodeLine({ typedSnapshot: STREAM_VERSION, meta });
   const line = new LineWriter();
-  line.add(tokenOf(root, state));
+  line.add(encodeToken(root, state));
   for (let pages = state.readNext(); pages !== null; pages = state.readNext()) {
     let pageCount = 0;
     for (const items of pages) {
@@ -87,7 +87,7 @@ export function* encodeStream(
           item = item.slice(TYPED_LINE_LENGTH);
           yield line.take();
         }
-        if (line.add(tokenOf(item, state))) yield line.take();
+        if (line.add(encodeToken(item, state))) yield line.take();
       }
       // A page costs time even if it has few items, so let the caller end its time slice.
       if (++pageCount % 8 === 0) yield new Uint8Array();

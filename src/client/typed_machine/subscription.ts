@@ -38,14 +38,14 @@ export interface LiveQuery<Result> extends AsyncIterable<Result> {
 }
 
 export class Subscription implements LiveQuery<unknown> {
-  readonly #start: () => OpenWatch;
+  readonly #startWatch: () => OpenWatch;
   readonly #signal: AbortSignal | undefined;
   #watch: OpenWatch | null = null;
-  #index: Index = 0;
+  #latestResultIndex: Index = 0;
   /** The response that the application has received last. */
-  #taken: Uint8Array | null = null;
-  /** The latest response, if it differs from `#taken`. */
-  #latest: Uint8Array | null = null;
+  #lastDeliveredResult: Uint8Array | null = null;
+  /** The latest response, if it differs from `#lastDeliveredResult`. */
+  #undeliveredResult: Uint8Array | null = null;
   #failure: RaftError | null = null;
   #isClosed = false;
   readonly #waiters: (() => void)[] = [];
@@ -54,12 +54,12 @@ export class Subscription implements LiveQuery<unknown> {
     checkOptions(options, OPTIONS.subscribe);
     const reader: WatchReader = {
       isSubscription: true,
-      request: () => encodeLiveMessage({ index: this.#index, body: query }),
+      request: () => encodeLiveMessage({ index: this.#latestResultIndex, body: query }),
       onResult: (bytes) => this.#receive(bytes),
       lost: () => {},
       failed: (error) => this.#fail(error),
     };
-    this.#start = () => open(reader, options);
+    this.#startWatch = () => open(reader, options);
     this.#signal = options.signal;
   }
 
@@ -67,11 +67,11 @@ export class Subscription implements LiveQuery<unknown> {
     try {
       while (!this.#isClosed) {
         if (this.#signal?.aborted) throw new AbortedError(this.#signal, "no");
-        const { processHold } = this.#watch ??= this.#start();
-        if (this.#latest !== null) {
-          this.#taken = this.#latest;
-          this.#latest = null;
-          return { done: false, value: decodeResponse(this.#taken) };
+        const { processHold } = this.#watch ??= this.#startWatch();
+        if (this.#undeliveredResult !== null) {
+          this.#lastDeliveredResult = this.#undeliveredResult;
+          this.#undeliveredResult = null;
+          return { done: false, value: decodeResponse(this.#lastDeliveredResult) };
         }
         if (this.#failure !== null) throw this.#failure;
         processHold.enter();
@@ -93,8 +93,8 @@ export class Subscription implements LiveQuery<unknown> {
   close(): void {
     this.#isClosed = true;
     if (this.#failure === null) this.#watch?.close();
-    this.#watch = this.#taken = this.#latest = null;
-    this.#wake();
+    this.#watch = this.#lastDeliveredResult = this.#undeliveredResult = null;
+    this.#wakeWaiters();
   }
 
   [Symbol.asyncIterator](): this {
@@ -116,17 +116,20 @@ export class Subscription implements LiveQuery<unknown> {
       return this.#fail(new InternalError("Cannot decode the result of a subscription", "no"));
     }
     const { index, body } = message;
-    this.#index = index;
-    this.#latest = this.#taken !== null && isSameBytes(body, this.#taken) ? null : body;
-    this.#wake();
+    this.#latestResultIndex = index;
+    this.#undeliveredResult =
+      this.#lastDeliveredResult !== null && isSameBytes(body, this.#lastDeliveredResult)
+        ? null
+        : body;
+    this.#wakeWaiters();
   }
 
   #fail(error: RaftError): void {
     this.#failure = error;
-    this.#wake();
+    this.#wakeWaiters();
   }
 
-  #wake(): void {
+  #wakeWaiters(): void {
     for (const resolve of this.#waiters.splice(0)) resolve();
   }
 }

@@ -74,7 +74,7 @@ export function copyValue(value: unknown, path: Path, copies: Map<unknown, Conta
 }
 
 /** Searches the state for a container. Only error messages need this. */
-function pathOf(root: Container, wanted: Container): Path {
+function findContainerPath(root: Container, wanted: Container): Path {
   const parents = new Map<unknown, readonly [unknown, unknown] | null>([[root, null]]);
   for (const container of parents.keys()) {
     if (container === wanted) break;
@@ -96,7 +96,7 @@ class Transaction implements DraftOwner {
   readonly #options: TransactionOptions;
   /** The view of each stored container that the handler has read. */
   readonly #views = new Map<Container, object>();
-  readonly #changed = new Set<Draft>();
+  readonly #changedDrafts = new Set<Draft>();
   #hasLateChange = false;
 
   constructor(options: TransactionOptions) {
@@ -131,15 +131,15 @@ class Transaction implements DraftOwner {
       this.#hasLateChange = true;
     } else if (this.#options.isReadOnly) {
       throw new Error("Cannot change the state in a query: use a command");
-    } else this.#changed.add(draft);
+    } else this.#changedDrafts.add(draft);
   }
 
   commit(target: TransactionTarget): void {
-    if (this.#changed.size === 0) return;
+    if (this.#changedDrafts.size === 0) return;
     // A view inside a new value stands for a container that is already in the state.
     const copies = new Map<unknown, Container>();
     for (const [stored, view] of this.#views) copies.set(view, stored);
-    const validated = [...this.#changed].map((draft) => {
+    const validated = [...this.#changedDrafts].map((draft) => {
       try {
         const written = draft.written.map(([key, value]) => {
           checkKey(key, [""]);
@@ -148,7 +148,7 @@ class Transaction implements DraftOwner {
         return { draft, written };
       } catch (error) {
         if (!(error instanceof UnsupportedValueError)) throw error;
-        const path = [...pathOf(target.root, draft.stored), ...error.path.slice(1)];
+        const path = [...findContainerPath(target.root, draft.stored), ...error.path.slice(1)];
         throw new UnsupportedValueError(path, error.problem);
       }
     });

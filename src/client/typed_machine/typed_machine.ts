@@ -121,7 +121,7 @@ function checkSynchronous(subject: string, result: unknown): void {
   throw new Error(`${subject} must not be async`);
 }
 
-function versionIn(context: object | undefined): MachineVersion {
+function contextMachineVersion(context: object | undefined): MachineVersion {
   return (context as Partial<VersionContext> | undefined)?.version ?? MACHINE_VERSION_MIN;
 }
 
@@ -130,30 +130,30 @@ export class TypedMachine implements HookedStateMachine {
   readonly stamping: CommandStamps;
   readonly agenda: AgendaCommands;
   readonly watches: LiveQueries;
-  readonly #requests: AgendaRequests;
-  readonly #prototypes: { readonly stamped: object; readonly unstamped: object };
-  readonly #parts: MachineParts;
+  readonly #agendaRequests: AgendaRequests;
+  readonly #contextPrototypes: { readonly stamped: object; readonly unstamped: object };
+  readonly #definitionParts: MachineParts;
   readonly #operations: Operations;
   readonly #store: StateStore;
-  #writes: Writes | null = null;
+  #writeHashState: Writes | null = null;
   /** False if the state is known to be the initial state. */
-  #mayBeChanged = false;
+  #mayDifferFromInitial = false;
   /** The index at which each command last ran, for the report of a divergence. */
-  readonly #lastIndexes = new Map<string, Index>();
+  readonly #lastIndexByCommand = new Map<string, Index>();
 
   constructor(parts: MachineParts) {
     this.machineVersions = parts.versions;
-    this.#parts = parts;
+    this.#definitionParts = parts;
     this.#operations = new Operations(parts.operations);
     this.stamping = new CommandStamps(this.#operations);
     // Without a stamp, a migration that schedules a timer would leave every node stuck.
     this.stamping.needsUpgradeStamp = parts.migrations.size > 0;
     this.#store = new StateStore(parts.initialState);
-    this.watches = new LiveQueries(this.#store, this.#liveQuery.bind(this));
+    this.watches = new LiveQueries(this.#store, this.#runLiveQuery.bind(this));
     this.agenda = new AgendaCommands(this.#store.agenda, this.#operations, this.stamping);
-    this.#requests = new AgendaRequests(this.#store.agenda, this.#operations);
-    const functions = this.#requests.functions(parts.operations);
-    this.#prototypes = {
+    this.#agendaRequests = new AgendaRequests(this.#store.agenda, this.#operations);
+    const functions = this.#agendaRequests.functions(parts.operations);
+    this.#contextPrototypes = {
       stamped: contextPrototype(functions, CONTEXT_PROTOTYPE),
       unstamped: contextPrototype(functions, UNSTAMPED_CONTEXT_PROTOTYPE),
     };
@@ -170,7 +170,7 @@ export class TypedMachine implements HookedStateMachine {
 
   versionOf(command: Uint8Array): MachineVersion {
     const { name } = decodeRequest(command);
-    const oldest = this.#parts.operations.findLast((one) =>
+    const oldest = this.#definitionParts.operations.findLast((one) =>
       one.name === name && one.kind !== "effect"
     );
     return oldest?.since ?? MACHINE_VERSION_MIN;
@@ -179,7 +179,11 @@ export class TypedMachine implements HookedStateMachine {
   refusal(command: Uint8Array, context?: VersionContext): string | null {
     if (this.stamping.isAttached) return null;
     try {
-      const selection = { kind: "command", version: versionIn(context), values: null } as const;
+      const selection = {
+        kind: "command",
+        version: contextMachineVersion(context),
+        values: null,
+      } as const;
       this.#operations.accept(decodeRequest(command), selection);
       return null;
     } catch (error) {
@@ -200,18 +204,18 @@ export class TypedMachine implements HookedStateMachine {
    * until its code is corrected. Skipping the command would silently lose a write on this replica.
    */
   apply(command: Uint8Array, applyContext: ApplyContext): Uint8Array {
-    const context = this.#contextOf(applyContext);
+    const context = this.#createHandlerContext(applyContext);
     const logged = this.stamping.read(command, context);
     if (logged === null) return encodeError(RETRY_TOO_LATE, null);
     const [call, values] = logged;
-    if (call.operation === INTERNAL) return this.#applyInternal(call.value, context, values!);
-    this.#lastIndexes.set(call.operation.name, context.index);
-    return this.#run(call, context, values);
+    if (call.operation === INTERNAL) return this.#applyTimerOrEffect(call.value, context, values!);
+    this.#lastIndexByCommand.set(call.operation.name, context.index);
+    return this.#runHandler(call, context, values);
   }
 
   query(query: Uint8Array, queryContext: QueryContext): Uint8Array {
     const { logTimeMs } = queryContext;
-    const version = versionIn(queryContext);
+    const version = contextMachineVersion(queryContext);
     const values = this.stamping.forQuery(logTimeMs);
     let call: Call;
     try {
@@ -220,24 +224,24 @@ export class TypedMachine implements HookedStateMachine {
       return encodeInvalid(messageOf(error));
     }
     const context = Object.assign(Object.create(CONTEXT_PROTOTYPE), { logTimeMs, version });
-    return this.#run({ ...call, value: copyContainers(call.value) }, context, values);
+    return this.#runHandler({ ...call, value: copyContainers(call.value) }, context, values);
   }
 
   upgrade(applyContext: ApplyContext & VersionContext): void {
-    const context = this.#contextOf(applyContext);
+    const context = this.#createHandlerContext(applyContext);
     const values = this.stamping.readUpgrade(context);
-    this.#lastIndexes.set(`upgrade to version ${context.version}`, context.index);
+    this.#lastIndexByCommand.set(`upgrade to version ${context.version}`, context.index);
     const { version } = context;
     this.watches.invalidateAll();
-    const migrate = this.#parts.migrations.get(version);
+    const migrate = this.#definitionParts.migrations.get(version);
     const run: Run = {
       mode: migrate ? "migration" : "command",
       version,
       since: version - 1,
       values,
     };
-    const isReshaped = this.#transact(run, (state) => {
-      const result = (migrate ?? this.#parts.upgrade)?.(state as never, context as never);
+    const isReshaped = this.#runInTransaction(run, (state) => {
+      const result = (migrate ?? this.#definitionParts.upgrade)?.(state as never, context as never);
       checkSynchronous("The upgrade function", result);
       return result;
     });
@@ -246,21 +250,21 @@ export class TypedMachine implements HookedStateMachine {
   }
 
   stateHash(): StateHash {
-    const writes = this.#currentWrites();
+    const writes = this.#ensureWriteHashState();
     return writes === null ? NO_HASH : { version: 1, value: writes.hash >>> 0 };
   }
 
   get writeHistory(): WriteHistory | null {
-    const writes = this.#currentWrites();
+    const writes = this.#ensureWriteHashState();
     return writes && {
       origin: writes.origin,
       commandsAfter: (index) =>
-        [...this.#lastIndexes].filter(([, last]) => last > index).map(([name]) => name),
+        [...this.#lastIndexByCommand].filter(([, last]) => last > index).map(([name]) => name),
     };
   }
 
   *takeSnapshot(): Generator<Uint8Array, void> {
-    const [date, writes] = [this.stamping.applied, this.#currentWrites()];
+    const [date, writes] = [this.stamping.applied, this.#ensureWriteHashState()];
     const { reshapedIn } = this.#store.agenda;
     const meta: SnapshotMeta | undefined = (date ?? writes) === null
       ? undefined
@@ -279,9 +283,9 @@ export class TypedMachine implements HookedStateMachine {
     const meta = await this.#store.restore(chunks) as SnapshotMeta | undefined;
     this.stamping.restore(meta?.date ?? null);
     this.#store.agenda.reshapedIn = meta?.reshapedIn ?? 0;
-    this.#writes = meta?.writes ?? null;
-    this.#mayBeChanged = true;
-    this.#lastIndexes.clear();
+    this.#writeHashState = meta?.writes ?? null;
+    this.#mayDifferFromInitial = true;
+    this.#lastIndexByCommand.clear();
     this.watches.invalidateAll();
   }
 
@@ -290,33 +294,34 @@ export class TypedMachine implements HookedStateMachine {
   }
 
   /** Hashes the whole state once, before its first use in format 10. Null in older formats. */
-  #currentWrites(): Writes | null {
+  #ensureWriteHashState(): Writes | null {
     if (!this.#hasTypedFormat) return null;
-    if (this.#writes !== null) return this.#writes;
+    if (this.#writeHashState !== null) return this.#writeHashState;
     const hashOf = (state: unknown): number => toDigest(new ValueHasher().hash(HASH_SEED, state));
     const hash = hashOf(this.#store.root);
     // The origin must not depend on whether this node restored the state or replayed the log.
-    const isInitial = !this.#mayBeChanged || hash === hashOf(decodeState(this.#parts.initialState));
-    return this.#writes = { origin: isInitial ? 0 : hash >>> 0, hash };
+    const isInitial = !this.#mayDifferFromInitial ||
+      hash === hashOf(decodeState(this.#definitionParts.initialState));
+    return this.#writeHashState = { origin: isInitial ? 0 : hash >>> 0, hash };
   }
 
-  #contextOf(from: ApplyContext): ApplyContext & VersionContext {
+  #createHandlerContext(from: ApplyContext): ApplyContext & VersionContext {
     const { isEnabled } = this.stamping;
-    const context = Object.create(this.#prototypes[isEnabled ? "stamped" : "unstamped"]);
+    const context = Object.create(this.#contextPrototypes[isEnabled ? "stamped" : "unstamped"]);
     context.index = from.index;
     context.term = from.term;
     context.logTimeMs = from.logTimeMs;
-    context.version = versionIn(from);
+    context.version = contextMachineVersion(from);
     return context;
   }
 
   /** Like `query`, but reports each read of the state or of a clock. */
-  #liveQuery(
+  #runLiveQuery(
     text: string,
     from: QueryContext,
     { onRead, onClockRead }: QueryObserver,
   ): Uint8Array | RaftError {
-    const version = versionIn(from);
+    const version = contextMachineVersion(from);
     const stamped = this.stamping.forQuery(from.logTimeMs);
     const timeMs = stamped?.timeMs ?? Date.now();
     const observed = (clockMs: number): number => {
@@ -345,11 +350,11 @@ export class TypedMachine implements HookedStateMachine {
       logTimeMs: { get: () => observed(from.logTimeMs), enumerable: true },
       version: { value: version, enumerable: true },
     });
-    return this.#run({ ...call, onRead }, context, values);
+    return this.#runHandler({ ...call, onRead }, context, values);
   }
 
   /** Fires a timer or finishes an effect. No client waits for the handler's result. */
-  #applyInternal(
+  #applyTimerOrEffect(
     input: unknown,
     context: ApplyContext & VersionContext,
     values: LoggedValues,
@@ -357,23 +362,25 @@ export class TypedMachine implements HookedStateMachine {
     const finished = this.agenda.read(input, context.version, values);
     if (finished === null) return encodeResult(undefined);
     const { subject, call, removal, postponement } = finished;
-    this.#store.agenda.commit(call === null ? postponement : removal, this.#currentWrites());
+    this.#store.agenda.commit(call === null ? postponement : removal, this.#ensureWriteHashState());
     if (call === null) return encodeError(`${subject} must wait: ${BLOCKED_REASON}`, null);
-    this.#lastIndexes.set(call.operation.name, context.index);
-    const error = this.agenda.errorIn(this.#run({ ...call, dropsResult: true }, context, values));
+    this.#lastIndexByCommand.set(call.operation.name, context.index);
+    const error = this.agenda.errorIn(
+      this.#runHandler({ ...call, dropsResult: true }, context, values),
+    );
     if (error === null) return encodeResult(undefined);
     return encodeError(`${subject} failed: ${error}`, null);
   }
 
   /** Returns the handler's result, or that of `StateStore.migrate` for a migration. */
-  #transact<Result>(
+  #runInTransaction<Result>(
     { mode, version, since, values, onRead }: Run,
     handler: (state: unknown) => Result,
   ): Result {
     const isReadOnly = mode === "query";
     const store = this.#store;
-    const writes = isReadOnly ? null : this.#currentWrites();
-    this.#mayBeChanged ||= !isReadOnly;
+    const writes = isReadOnly ? null : this.#ensureWriteHashState();
+    this.#mayDifferFromInitial ||= !isReadOnly;
     const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, writes, onRead };
     // Reading the date here would make every live query depend on the clock.
     const requests: OpenRequests = {
@@ -381,7 +388,7 @@ export class TypedMachine implements HookedStateMachine {
       since,
       timeMs: isReadOnly ? null : values?.timeMs ?? null,
     };
-    if (!isReadOnly) this.#requests.open = requests;
+    if (!isReadOnly) this.#agendaRequests.open = requests;
     try {
       const result = withLoggedGlobals(
         values,
@@ -390,12 +397,12 @@ export class TypedMachine implements HookedStateMachine {
       store.agenda.commit(requests, writes);
       return result as Result;
     } finally {
-      this.#requests.open = null;
+      this.#agendaRequests.open = null;
       refillPools();
     }
   }
 
-  #run(
+  #runHandler(
     { operation, value, onRead, dropsResult }: Call & Pick<Run, "onRead"> & { dropsResult?: true },
     context: object,
     values: LoggedValues | null,
@@ -403,9 +410,9 @@ export class TypedMachine implements HookedStateMachine {
     const { kind, since, schema, handler } = operation;
     let failure: Uint8Array | undefined;
     const mode = kind === "query" ? kind : "command";
-    const run: Run = { mode, version: versionIn(context), since, values, onRead };
+    const run: Run = { mode, version: contextMachineVersion(context), since, values, onRead };
     try {
-      return this.#transact(run, (state) => {
+      return this.#runInTransaction(run, (state) => {
         try {
           const result = schema === null ? handler(state, context) : handler(state, value, context);
           checkSynchronous(`The handler of the ${kind} "${operation.name}"`, result);

@@ -30,7 +30,7 @@ export function hashPrimitive(hash: number, value: unknown): number {
 /** Hashes validated values with the order of their keys, and labels the new containers in them. */
 export class ValueHasher {
   readonly #salt: number;
-  readonly #pending: Container[] = [];
+  readonly #containersToHash: Container[] = [];
 
   /** `salt` gives different labels to equal values that are written at different places or times. */
   constructor(salt = 0) {
@@ -39,24 +39,28 @@ export class ValueHasher {
 
   /** Uses no recursion, because a state can be deeper than the call stack. */
   hash(start: number, value: unknown): number {
-    let hash = this.#add(start, value);
-    for (let next = this.#pending.pop(); next !== undefined; next = this.#pending.pop()) {
+    let hash = this.#mixInValue(start, value);
+    for (
+      let next = this.#containersToHash.pop();
+      next !== undefined;
+      next = this.#containersToHash.pop()
+    ) {
       const kind = kindOf(next)!;
       hash = hashByteString(hash, kind);
       if (kind === "object") {
         for (const key of Object.keys(next)) {
-          hash = this.#add(hashPrimitive(hash, key), (next as Record<string, unknown>)[key]);
+          hash = this.#mixInValue(hashPrimitive(hash, key), (next as Record<string, unknown>)[key]);
         }
       } else {
         (next as Map<unknown, unknown>).forEach((item, key) => {
-          hash = this.#add(hashPrimitive(hash, key), item);
+          hash = this.#mixInValue(hashPrimitive(hash, key), item);
         });
       }
     }
     return hash;
   }
 
-  #add(hash: number, value: unknown): number {
+  #mixInValue(hash: number, value: unknown): number {
     if (typeof value !== "object" || value === null) return hashPrimitive(hash, value);
     if (kindOf(value) === "date") {
       return hashPrimitive(hashInteger(hash, 4), (value as Date).getTime());
@@ -65,7 +69,7 @@ export class ValueHasher {
     if (known !== undefined) return hashInteger(hashInteger(hash, 5), known);
     // Every engine stores an integer of 30 bits without an allocation.
     labels.set(value, finishHash(hashInteger(this.#salt, hash)) >>> 2);
-    this.#pending.push(value as Container);
+    this.#containersToHash.push(value as Container);
     return hashInteger(hash, 6);
   }
 }

@@ -192,7 +192,7 @@ export function encodeContainer(
 }
 
 /** Returns the tag of an encoded object, or null for an ordinary object. */
-function tagOf(json: object): string | null {
+function readTypeTag(json: object): string | null {
   const keys = Object.keys(json);
   return keys.length === 1 && /^\$(?!\$)/.test(keys[0]!) ? keys[0]! : null;
 }
@@ -201,13 +201,13 @@ function tagOf(json: object): string | null {
 export function encodedKindOf(json: unknown): ContainerKind | null {
   if (typeof json !== "object" || json === null) return null;
   if (Array.isArray(json)) return "array";
-  const tag = tagOf(json);
+  const tag = readTypeTag(json);
   if (tag === "$map") return "map";
   if (tag === "$set") return "set";
   return tag === null ? "object" : null;
 }
 
-function malformed(path: Path): UnsupportedValueError {
+function invalidTagError(path: Path): UnsupportedValueError {
   return new UnsupportedValueError(path, 'has an invalid "$" tag: write "$$" for a literal "$"');
 }
 
@@ -220,12 +220,12 @@ export function decodeValue(json: unknown, path: Path, shared: readonly Containe
   if (tag === "$undefined") return undefined;
   if (tag === "$ref" && Number.isInteger(content) && content in shared) return shared[content];
   if (tag === "$date" && content === null) return new Date(NaN);
-  if (typeof content !== "string") throw malformed(path);
+  if (typeof content !== "string") throw invalidTagError(path);
   if (tag === "$number") return Number(content);
   if (tag === "$bigint" && /^-?\d+$/.test(content)) return BigInt(content);
   // Only this format is parsed in the same way by every runtime and in every time zone.
   if (tag === "$date" && new Date(content).toJSON() === content) return new Date(content);
-  throw malformed(path);
+  throw invalidTagError(path);
 }
 
 /** Decodes the contents of an encoded container into an empty container of the same kind. */
@@ -250,10 +250,10 @@ export function decodeInto(
     return container;
   }
   const [items] = Object.values(json as object);
-  if (!Array.isArray(items)) throw malformed(path);
+  if (!Array.isArray(items)) throw invalidTagError(path);
   for (const [position, item] of items.entries()) {
     const pair = kind === "set" ? [item, null] : item;
-    if (!Array.isArray(pair) || pair.length !== 2) throw malformed(path);
+    if (!Array.isArray(pair) || pair.length !== 2) throw invalidTagError(path);
     const key = decode(pair[0], position);
     checkKey(key, path);
     putEntry(container, kind, [key, decode(pair[1], key)]);

@@ -11,11 +11,11 @@ import { type Container, type ContainerKind, IS_VIEW } from "./values.ts";
 /** Distinguishes code in a handler from a promise or timer that the handler has left behind. */
 export const handlers = { runningCount: 0 };
 
-function isIndex(key: string | symbol): boolean {
+function isArrayIndex(key: string | symbol): boolean {
   return typeof key === "string" && /^(?:0|[1-9]\d{0,8})$/.test(key);
 }
 
-function describeProperty(value: unknown): PropertyDescriptor {
+function dataPropertyDescriptor(value: unknown): PropertyDescriptor {
   return { value, writable: true, enumerable: true, configurable: true };
 }
 
@@ -71,7 +71,7 @@ class ObjectTraps extends Traps {
   }
 
   getOwnPropertyDescriptor(_: object, key: string | symbol): PropertyDescriptor | undefined {
-    return this.#draft.has(key) ? describeProperty(this.#draft.get(key)) : undefined;
+    return this.#draft.has(key) ? dataPropertyDescriptor(this.#draft.get(key)) : undefined;
   }
 }
 
@@ -85,7 +85,7 @@ class ArrayTraps extends Traps {
 
   get(_: object, key: string | symbol, view: unknown[]): unknown {
     const draft = this.#draft;
-    if (isIndex(key)) return draft.get(Number(key));
+    if (isArrayIndex(key)) return draft.get(Number(key));
     switch (key) {
       case "length":
         return draft.length;
@@ -108,19 +108,19 @@ class ArrayTraps extends Traps {
   }
 
   has(_: object, key: string | symbol): boolean {
-    return isIndex(key) ? Number(key) < this.#draft.length : key in Array.prototype;
+    return isArrayIndex(key) ? Number(key) < this.#draft.length : key in Array.prototype;
   }
 
   set(_: object, key: string | symbol, value: unknown): boolean {
-    if (isIndex(key)) this.#draft.set(Number(key), value);
-    else if (key === "length" && typeof value === "number" && isIndex(String(value))) {
+    if (isArrayIndex(key)) this.#draft.set(Number(key), value);
+    else if (key === "length" && typeof value === "number" && isArrayIndex(String(value))) {
       this.#draft.length = value;
     } else return false;
     return true;
   }
 
   deleteProperty(target: object, key: string | symbol): boolean {
-    if (isIndex(key) && this.has(target, key)) this.#draft.set(Number(key), undefined);
+    if (isArrayIndex(key) && this.has(target, key)) this.#draft.set(Number(key), undefined);
     return key !== "length";
   }
 
@@ -132,15 +132,15 @@ class ArrayTraps extends Traps {
     if (key === "length") {
       return { value: this.#draft.length, writable: true, enumerable: false, configurable: false };
     }
-    const isElement = isIndex(key) && this.has(target, key);
-    return isElement ? describeProperty(this.#draft.get(Number(key))) : undefined;
+    const isElement = isArrayIndex(key) && this.has(target, key);
+    return isElement ? dataPropertyDescriptor(this.#draft.get(Number(key))) : undefined;
   }
 }
 
 type CollectionClass = new (draft: KeyedDraft) => object;
 
 /** Returns a class with the methods that Map and Set share. It stores nothing in `Base`. */
-const collectionClass = (Base: new () => object): CollectionClass =>
+const createCollectionViewClass = (Base: new () => object): CollectionClass =>
   class extends Base {
     readonly #draft: KeyedDraft;
 
@@ -210,8 +210,8 @@ const collectionClass = (Base: new () => object): CollectionClass =>
  * Methods that only some runtimes have, such as `union`, are missing on all of them, so that
  * replicas behave the same.
  */
-function nativeClass(Base: MapConstructor | SetConstructor): CollectionClass {
-  const View = collectionClass(Base);
+function createNativeViewClass(Base: MapConstructor | SetConstructor): CollectionClass {
+  const View = createCollectionViewClass(Base);
   const { prototype } = View;
   for (const name of Object.getOwnPropertyNames(Base.prototype)) {
     if (!Object.hasOwn(prototype, name)) Object.defineProperty(prototype, name, {});
@@ -220,8 +220,8 @@ function nativeClass(Base: MapConstructor | SetConstructor): CollectionClass {
   return View;
 }
 
-const CollectionView = collectionClass(Object);
-const NATIVE_VIEWS = { map: nativeClass(Map), set: nativeClass(Set) };
+const CollectionView = createCollectionViewClass(Object);
+const NATIVE_VIEWS = { map: createNativeViewClass(Map), set: createNativeViewClass(Set) };
 
 /** A copy of a stored date. Its setters throw, because the change would not be stored. */
 class DateView extends Date {}

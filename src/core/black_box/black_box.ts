@@ -69,7 +69,7 @@ export class BlackBox {
   readonly #buffer = new RecordBuffer();
   readonly #sectionBytes: number;
   /** The offset from the monotonic clock to the recorder's timestamps. */
-  readonly #offsetMs: number;
+  readonly #clockOffsetMs: number;
   /** Nothing is recorded while this is null: before `createCore` and after `close`. */
   #owner: BoxOwner | null = null;
   #recoveries: readonly RecoveryRecord[] = [];
@@ -89,19 +89,19 @@ export class BlackBox {
     this.#pages = new Pages(bytesMax, saved?.previous ?? new Uint8Array(0));
     this.#file = saved === undefined ? null : new BoxFile(saved, this.#pages);
     this.#sectionBytes = bytesMax * SECTION_SHARE;
-    this.#offsetMs = this.#pages.endMs + 1 - clock.nowMs();
+    this.#clockOffsetMs = this.#pages.endMs + 1 - clock.nowMs();
   }
 
   createCore(options: ConsensusOptions, owner: BoxOwner): Consensus {
     const core = new RecordedCore(options, {
       buffer: this.#buffer,
       endTurn: () => this.#endTurn(core),
-      storageChanged: (input) => this.#storageChanged(input),
+      storageChanged: (input) => this.#onStorageChanged(input),
       recordNow: (record) => this.#recordNow(record, false),
     });
     this.#owner = owner;
     const { tracer: _, ...kept } = options;
-    this.#begin(core, kept);
+    this.#beginSection(core, kept);
     this.#markFault();
     return core;
   }
@@ -119,14 +119,14 @@ export class BlackBox {
   }
 
   read(fromSection: number): PagesRead {
-    if (this.#owner !== null) this.#pack(this.#nowMs);
+    if (this.#owner !== null) this.#packBufferedRecords(this.#nowMs);
     return this.#pages.read(fromSection);
   }
 
   /** `error` is null for a graceful stop. Never rejects. */
   async close(error: Error | null): Promise<void> {
     this.#recordNow(
-      { type: "event", event: "stopped", ...(error !== null && codesOf(error)) },
+      { type: "event", event: "stopped", ...(error !== null && errorCodes(error)) },
       true,
     );
     this.#owner = null;
@@ -134,22 +134,24 @@ export class BlackBox {
   }
 
   get #nowMs(): number {
-    return this.#clock.nowMs() + this.#offsetMs;
+    return this.#clock.nowMs() + this.#clockOffsetMs;
   }
 
   #endTurn(core: Consensus): void {
     const atMs = this.#nowMs;
     const count = this.#buffer.items.push(atMs);
-    if (count >= ITEMS_MAX || atMs >= this.#saveAtMs) this.#maintain(core, atMs);
+    if (count >= ITEMS_MAX || atMs >= this.#saveAtMs) this.#runPeriodicWork(core, atMs);
   }
 
   /** Does the periodic work between two turns. */
-  #maintain(core: Consensus, atMs: number): void {
+  #runPeriodicWork(core: Consensus, atMs: number): void {
     if (this.#owner === null) return void this.#buffer.take();
-    this.#pack(atMs);
+    this.#packBufferedRecords(atMs);
     this.#checkWallClock();
     const { endMs, bytes, bytesMin } = this.#section;
-    if (bytes >= bytesMin && (atMs >= endMs || bytes >= this.#sectionBytes)) this.#begin(core);
+    if (bytes >= bytesMin && (atMs >= endMs || bytes >= this.#sectionBytes)) {
+      this.#beginSection(core);
+    }
     if (atMs < this.#saveAtMs) return;
     this.#saveAtMs = atMs + SAVE_MS;
     if (core.lastIndex !== this.#savedIndex) this.#idleAtMs = atMs + IDLE_MS;
@@ -167,7 +169,7 @@ export class BlackBox {
   }
 
   /** Starts a new section. Only the first section of a process has `options`. */
-  #begin(core: Consensus, options?: ConsensusOptions): void {
+  #beginSection(core: Consensus, options?: ConsensusOptions): void {
     const atMs = this.#nowMs;
     const wallMs = this.#clock.wallMs();
     this.#wallAheadMs = wallMs - atMs;
@@ -178,7 +180,7 @@ export class BlackBox {
     this.#buffer.note({ type: "begin", ...this.#owner!, wallMs, ...from });
     this.#buffer.noteState(core);
     this.#buffer.items.push(atMs);
-    this.#pack(atMs);
+    this.#packBufferedRecords(atMs);
     this.#recordRecoveries(false);
     this.#section.bytesMin = CHECKPOINT_TIMES * this.#section.bytes;
   }
@@ -195,13 +197,13 @@ export class BlackBox {
     const atMs = this.#nowMs;
     this.#buffer.note(record);
     this.#buffer.items.push(atMs);
-    this.#pack(atMs);
+    this.#packBufferedRecords(atMs);
     if (!isFault) return;
     this.#markFault();
     this.#file?.save();
   }
 
-  #storageChanged(input: Input): void {
+  #onStorageChanged(input: Input): void {
     // Mark a storage stall as a fault here, because the event journal has no event for it.
     if (input.type !== "storageRoom") this.#markFault();
     else if (this.#file !== null) this.#file.isDiskFull = input.isFull;
@@ -214,7 +216,7 @@ export class BlackBox {
     this.#syncAtMs = Math.min(this.#syncAtMs, this.#nowMs + SYNC_MS);
   }
 
-  #pack(atMs: number): void {
+  #packBufferedRecords(atMs: number): void {
     this.#packedAtMs = atMs;
     this.#packer.pack(this.#buffer.take());
   }
@@ -228,7 +230,7 @@ export class BlackBox {
 }
 
 /** Only codes are recorded, because error messages may contain addresses or paths. */
-function codesOf(error: Error): Pick<BoxEvent, "code" | "systemCode"> {
+function errorCodes(error: Error): Pick<BoxEvent, "code" | "systemCode"> {
   const ownCode = error instanceof AssertionError ? "assertion" : "internal";
   const code = error instanceof RaftError ? error.code : ownCode;
   let cause: unknown = error;

@@ -40,7 +40,7 @@ export class BoxFile {
   readonly #file: File;
   readonly #pages: Pages;
   /** The length of the file, in pages. */
-  #length: number;
+  #lengthInPages: number;
   #saving: Promise<void> | null = null;
   #needsSave = false;
   #needsSync = false;
@@ -50,7 +50,7 @@ export class BoxFile {
   constructor({ file, previous }: SavedFile, pages: Pages) {
     this.#file = file;
     this.#pages = pages;
-    this.#length = Math.floor(previous.length / PAGE_BYTES);
+    this.#lengthInPages = Math.floor(previous.length / PAGE_BYTES);
   }
 
   save({ isSynced = false }: { readonly isSynced?: boolean } = {}): void {
@@ -78,14 +78,16 @@ export class BoxFile {
       this.#needsSave = false;
       this.#needsSync = false;
       const slots = [...this.#pages.dirty].sort((a, b) => a - b);
-      await this.#saveAll(slots.filter((slot) => slot < this.#length || !this.isDiskFull));
+      await this.#writeSlots(
+        slots.filter((slot) => slot < this.#lengthInPages || !this.isDiskFull),
+      );
       if (isSynced) await new Promise((resolve) => this.#file.sync(resolve)).catch(() => {});
     }
     this.#saving = null;
   }
 
   /** Issues one write for each run of adjacent pages. */
-  async #saveAll(slots: readonly number[]): Promise<void> {
+  async #writeSlots(slots: readonly number[]): Promise<void> {
     const { dirty } = this.#pages;
     for (let end = 0; end < slots.length && !this.#isClosed;) {
       const start = end++;
@@ -101,7 +103,7 @@ export class BoxFile {
         for (const slot of adjacent) dirty.add(slot);
         return;
       }
-      this.#length = Math.max(this.#length, adjacent.at(-1)! + 1);
+      this.#lengthInPages = Math.max(this.#lengthInPages, adjacent.at(-1)! + 1);
     }
   }
 }

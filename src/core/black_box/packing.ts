@@ -60,12 +60,12 @@ export class Packer {
       else if (typeof item === "number") {
         const ticks = Math.floor(item * TICKS_PER_MS);
         scratch[at] = TIME;
-        at = putNumber(at + 1, ticks - this.#lastTicks);
+        at = putSignedVarint(at + 1, ticks - this.#lastTicks);
         this.#lastTicks = ticks;
       } else {
         const text = encoder.encode(item);
         scratch[at] = JSON_TEXT;
-        this.#append(scratch.subarray(0, putNumber(at + 1, text.length)));
+        this.#append(scratch.subarray(0, putSignedVarint(at + 1, text.length)));
         this.#append(text);
         at = 0;
       }
@@ -84,20 +84,20 @@ export class Packer {
     let last = this.#lastRows[head];
     this.#lastRows[head] = row;
     if (last === undefined) {
-      at = putNumber(at, row.length);
+      at = putSignedVarint(at, row.length);
       last = row.map(() => 0);
     }
     let changed = 0;
     for (let i = 1; i < row.length; i += 1) if (row[i] !== last[i]) changed |= 1 << (i - 1);
-    at = putNumber(at, changed);
+    at = putSignedVarint(at, changed);
     for (let i = 1; changed !== 0; i += 1, changed >>= 1) {
-      if ((changed & 1) === 1) at = putNumber(at, row[i]! - last[i]!);
+      if ((changed & 1) === 1) at = putSignedVarint(at, row[i]! - last[i]!);
     }
     return at;
   }
 }
 
-function putNumber(start: number, value: number): number {
+function putSignedVarint(start: number, value: number): number {
   let at = start;
   let rest = Math.abs(value);
   let byte = (rest & 63) << 1 | (value < 0 ? 1 : 0);
@@ -134,18 +134,18 @@ const ROW_LENGTH_MAX = 31;
 class Reader {
   readonly #bytes: Uint8Array;
   readonly #lastRows = new Array<Row | undefined>(256);
-  #at = 0;
+  #readOffset = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
   }
 
   get inBounds(): boolean {
-    return this.#at <= this.#bytes.length;
+    return this.#readOffset <= this.#bytes.length;
   }
 
   byte(): number {
-    return this.#bytes[this.#at++] ?? 0;
+    return this.#bytes[this.#readOffset++] ?? 0;
   }
 
   number(): number {
@@ -173,11 +173,11 @@ class Reader {
 
   json(): BoxRecord | null {
     const length = this.number();
-    const start = this.#at;
-    this.#at += length;
+    const start = this.#readOffset;
+    this.#readOffset += length;
     if (!(length > 0) || !this.inBounds) return null;
     try {
-      return JSON.parse(new TextDecoder().decode(this.#bytes.subarray(start, this.#at)));
+      return JSON.parse(new TextDecoder().decode(this.#bytes.subarray(start, this.#readOffset)));
     } catch {
       return null;
     }

@@ -69,7 +69,7 @@ export function findSections(bytes: Uint8Array): PageScan {
   const all = Array.from({ length: Math.floor(bytes.length / PAGE_BYTES) }, (_, slot) => {
     const page = pageAt(bytes, slot);
     return { page, place: slot, number: getUint64(page, 8), position: getUint32(page, 24) };
-  }).filter(({ page }) => page[4] !== 0 && getUint32(page, 0) === checksumOf(page));
+  }).filter(({ page }) => page[4] !== 0 && getUint32(page, 0) === pageChecksum(page));
   const pages = all.filter(({ page }) => page[4] === VERSION)
     .sort((a, b) => a.number - b.number || a.position - b.position);
   const sections: Section[] = [];
@@ -112,31 +112,31 @@ export function newestPages(bytes: Uint8Array, bytesMax: number): Uint8Array {
 export class Pages {
   /** The slots of the pages that still have to be written to the file. */
   readonly dirty = new Set<number>();
-  readonly #countMax: number;
+  readonly #pageCountMax: number;
   readonly #pages: Uint8Array[] = [];
   /** Unused slots in descending order. Reusing the lowest first keeps the file short. */
-  #free: number[] = [];
+  #freeSlots: number[] = [];
   /** The sections, oldest first. After `begin`, the last one is the current section. */
   #sections: Section[];
-  #lastNumber: number;
+  #lastSectionNumber: number;
   /**
    * The page that receives appends. Null before `begin`, or if the current section has filled all
    * pages.
    */
-  #page: Uint8Array | null = null;
+  #currentPage: Uint8Array | null = null;
 
   /** `previous` holds the pages of the previous process. It must not exceed `bytesMax`. */
   constructor(bytesMax: number, previous: Uint8Array) {
-    this.#countMax = Math.floor(bytesMax / PAGE_BYTES);
+    this.#pageCountMax = Math.floor(bytesMax / PAGE_BYTES);
     const { sections, lastNumber } = findSections(previous);
     this.#sections = sections;
-    this.#lastNumber = lastNumber;
+    this.#lastSectionNumber = lastNumber;
     const taken = new Set(sections.flatMap(({ slots }) => slots));
     for (let slot = 0; slot < Math.floor(previous.length / PAGE_BYTES); slot += 1) {
       this.#pages.push(pageAt(previous, slot));
-      if (!taken.has(slot)) this.#free.push(slot);
+      if (!taken.has(slot)) this.#freeSlots.push(slot);
     }
-    this.#free.reverse();
+    this.#freeSlots.reverse();
   }
 
   get endMs(): number {
@@ -145,11 +145,11 @@ export class Pages {
 
   /** Ends the current section, evicts expired sections, and starts a new section. */
   begin(atMs: number): void {
-    this.#flag(FOLLOWED);
-    const number = this.#lastNumber += 1;
+    this.#setPageFlag(FOLLOWED);
+    const number = this.#lastSectionNumber += 1;
     this.#sections.push({ number, slots: [], hasFault: false, isFollowed: false, endMs: atMs });
-    const { faultFree } = this.#classify();
-    for (const old of faultFree) if (old.endMs < atMs - BLACK_BOX_CALM_MS) this.#drop(old);
+    const { faultFree } = this.#splitSectionsByFault();
+    for (const old of faultFree) if (old.endMs < atMs - BLACK_BOX_CALM_MS) this.#dropSection(old);
     this.#addPage();
   }
 
@@ -157,8 +157,10 @@ export class Pages {
     const section = this.#sections.at(-1)!;
     section.endMs = atMs;
     for (let done = 0; done < bytes.length;) {
-      if (this.#page !== null && usedBytesOf(this.#page) === CONTENT_BYTES) this.#addPage();
-      const page = this.#page;
+      if (this.#currentPage !== null && usedBytesOf(this.#currentPage) === CONTENT_BYTES) {
+        this.#addPage();
+      }
+      const page = this.#currentPage;
       if (page === null) return;
       const used = usedBytesOf(page);
       const part = bytes.subarray(done, done + CONTENT_BYTES - used);
@@ -173,13 +175,13 @@ export class Pages {
 
   markFault(): void {
     this.#sections.at(-1)!.hasFault = true;
-    this.#flag(HAS_FAULT);
+    this.#setPageFlag(HAS_FAULT);
   }
 
   /** Updates the checksums of the pages, and returns a copy of them. */
   copy(slots: readonly number[]): Uint8Array {
     const pages = slots.map((slot) => this.#pages[slot]!);
-    for (const page of pages) putUint32(page, 0, checksumOf(page));
+    for (const page of pages) putUint32(page, 0, pageChecksum(page));
     return joinBytes(pages);
   }
 
@@ -196,19 +198,21 @@ export class Pages {
     return { bytes: this.copy(slots), nextStretch: 0 };
   }
 
-  #flag(flag: number): void {
-    if (this.#page === null) return;
-    this.#page[5]! |= flag;
+  #setPageFlag(flag: number): void {
+    if (this.#currentPage === null) return;
+    this.#currentPage[5]! |= flag;
     this.dirty.add(this.#sections.at(-1)!.slots.at(-1)!);
   }
 
   #addPage(): void {
-    if (this.#free.length === 0 && this.#pages.length === this.#countMax) this.#evict();
-    const slot = this.#free.pop() ?? this.#pages.length;
-    this.#page = null;
-    if (slot === this.#countMax) return;
+    if (this.#freeSlots.length === 0 && this.#pages.length === this.#pageCountMax) {
+      this.#evictSection();
+    }
+    const slot = this.#freeSlots.pop() ?? this.#pages.length;
+    this.#currentPage = null;
+    if (slot === this.#pageCountMax) return;
     const section = this.#sections.at(-1)!;
-    const page = this.#page = this.#pages[slot]?.fill(0) ?? new Uint8Array(PAGE_BYTES);
+    const page = this.#currentPage = this.#pages[slot]?.fill(0) ?? new Uint8Array(PAGE_BYTES);
     this.#pages[slot] = page;
     page[4] = VERSION;
     putUint64(page, 8, section.number);
@@ -216,15 +220,15 @@ export class Pages {
     section.slots.push(slot);
   }
 
-  #evict(): void {
-    const { faultFree, kept } = this.#classify();
+  #evictSection(): void {
+    const { faultFree, kept } = this.#splitSectionsByFault();
     const keptCount = kept.reduce((sum, { slots }) => sum + slots.length, 0);
-    const oldest = keptCount > this.#countMax / 2 ? kept[0] : faultFree[0] ?? kept[0];
-    if (oldest !== undefined) this.#drop(oldest);
+    const oldest = keptCount > this.#pageCountMax / 2 ? kept[0] : faultFree[0] ?? kept[0];
+    if (oldest !== undefined) this.#dropSection(oldest);
   }
 
   /** Splits the finished sections into those at or next to a fault (`kept`), and the others. */
-  #classify(): { readonly faultFree: Section[]; readonly kept: Section[] } {
+  #splitSectionsByFault(): { readonly faultFree: Section[]; readonly kept: Section[] } {
     const sections = this.#sections;
     const faulty = new Set(sections.filter((one) => one.hasFault).map((one) => one.number));
     const isKept = ({ number }: Section): boolean =>
@@ -233,10 +237,10 @@ export class Pages {
     return { faultFree: before.filter((one) => !isKept(one)), kept: before.filter(isKept) };
   }
 
-  #drop(section: Section): void {
+  #dropSection(section: Section): void {
     this.#sections = this.#sections.filter((other) => other !== section);
     for (const slot of section.slots) this.dirty.delete(slot);
-    this.#free = [...this.#free, ...section.slots].sort((a, b) => b - a);
+    this.#freeSlots = [...this.#freeSlots, ...section.slots].sort((a, b) => b - a);
   }
 }
 
@@ -248,6 +252,6 @@ function usedBytesOf(page: Uint8Array): number {
   return Math.min(CONTENT_BYTES, page[6]! | page[7]! << 8);
 }
 
-function checksumOf(page: Uint8Array): number {
+function pageChecksum(page: Uint8Array): number {
   return crc32(page.subarray(4, HEADER_BYTES + usedBytesOf(page)));
 }

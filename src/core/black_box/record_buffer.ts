@@ -59,14 +59,14 @@ export class RecordBuffer {
       (logChanges.length === 0 || (logChanges.length === 1 && logChanges[0]!.type === "append")) &&
       core.lastTerm === this.#lastTerm && core.baseIndex === this.#baseIndex &&
       core.configuration === this.#configuration;
-    if (!isUsual) this.#noteUnusual(core, effects);
+    if (!isUsual) this.#recordRareEffects(core, effects);
     items.push(effectsRow(core, effects));
   }
 
   noteState(core: Consensus): void {
-    this.#noteRole(core);
-    this.#noteLog(core);
-    this.#noteMembers(core);
+    this.#recordRole(core);
+    this.#recordLogState(core);
+    this.#recordMembers(core);
   }
 
   take(): BufferItem[] {
@@ -75,7 +75,7 @@ export class RecordBuffer {
     return items;
   }
 
-  #noteUnusual(core: Consensus, effects: Effects): void {
+  #recordRareEffects(core: Consensus, effects: Effects): void {
     for (const { reason } of effects.refusals) {
       this.note({ type: "outcome", of: "proposal", result: reason });
     }
@@ -92,19 +92,19 @@ export class RecordBuffer {
         this.note({ type: "installed", index: cut.snapshot.lastIncludedIndex });
       } else this.note({ type: "truncated", lastIndexKept: cut.lastIndexKept });
     }
-    if (effects.softState !== null || effects.hardState !== null) this.#noteRole(core);
+    if (effects.softState !== null || effects.hardState !== null) this.#recordRole(core);
     if (cuts.length > 0 || core.lastTerm !== this.#lastTerm || core.baseIndex !== this.#baseIndex) {
-      this.#noteLog(core);
+      this.#recordLogState(core);
     }
-    if (core.configuration !== this.#configuration) this.#noteMembers(core);
+    if (core.configuration !== this.#configuration) this.#recordMembers(core);
   }
 
-  #noteRole(core: Consensus): void {
+  #recordRole(core: Consensus): void {
     const { role, term, votedFor, leaderId } = core.status();
     this.note({ type: "role", role, term, votedFor, leaderId });
   }
 
-  #noteLog(core: Consensus): void {
+  #recordLogState(core: Consensus): void {
     const { baseIndex, lastIndex, commitIndex } = core;
     this.#lastTerm = core.lastTerm;
     this.#baseIndex = baseIndex;
@@ -112,7 +112,7 @@ export class RecordBuffer {
     this.note({ type: "log", baseIndex, lastIndex, commitIndex, termRuns });
   }
 
-  #noteMembers(core: Consensus): void {
+  #recordMembers(core: Consensus): void {
     const { configuration, configurationIndex: index } = core.status();
     this.#configuration = configuration;
     this.note({ type: "members", index, configuration });

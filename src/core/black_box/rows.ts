@@ -78,7 +78,7 @@ const TIMERS = Object.keys(TIMER_BITS) as Timer[];
 export function inputRow(input: Input): Row | null {
   switch (input.type) {
     case "message":
-      return messageRow(input.from, input.message);
+      return messageToRow(input.from, input.message);
     case "sent":
       return [SENT, input.peer, input.lastIndex, input.bytes, input.term];
     case "durable":
@@ -99,7 +99,7 @@ export function inputRow(input: Input): Row | null {
 /** Returns null if the message must be stored as JSON. */
 export function sendRow(send: Send): Row | null {
   if (send.type !== "message" && send.type !== "entries") return null;
-  const row = messageRow(send.to, send.message);
+  const row = messageToRow(send.to, send.message);
   if (row === null) return null;
   row[0]! += 1;
   if (send.type === "entries") row[4] = send.lastIndex - send.message.prevLogIndex;
@@ -127,11 +127,11 @@ export function effectsRow(core: Consensus, { timers, appliableIndex }: Effects)
   return [EFFECTS, commitIndex, lastIndex, durableIndex, isAppliable, armed, changed - armed];
 }
 
-function messageRow(peer: NodeId, message: Message): number[] | null {
+function messageToRow(peer: NodeId, message: Message): number[] | null {
   const { term } = message;
   switch (message.type) {
     case "appendEntriesRequest":
-      return requestRow(peer, message);
+      return appendEntriesToRow(peer, message);
     case "appendEntriesResponse": {
       if (!message.accepted) return null;
       const { matchIndex, readSequence, ageToken, session, promiseMs } = message;
@@ -160,7 +160,7 @@ function messageRow(peer: NodeId, message: Message): number[] | null {
   }
 }
 
-function requestRow(peer: NodeId, request: AppendEntriesRequest): number[] | null {
+function appendEntriesToRow(peer: NodeId, request: AppendEntriesRequest): number[] | null {
   const { entries, prevLogIndex, term } = request;
   if (entries !== null && (entries.termRuns.length !== 1 || entries.configurations.length > 0)) {
     return null;
@@ -192,15 +192,15 @@ export function recordOf(row: Row): BoxRecord {
     const indexes = { commitIndex: a, lastIndex: b, durableIndex: c };
     return { type: "effects", ...indexes, isAppliable: d === 1, timers };
   }
-  if (kind < REQUEST || kind % 2 === 0) return { type: "input", input: inputOf(row) };
-  const message = messageOf(row);
+  if (kind < REQUEST || kind % 2 === 0) return { type: "input", input: rowToInput(row) };
+  const message = rowToMessage(row);
   const send: Send = message.type === "appendEntriesRequest" && d > 0
     ? { type: "entries", to: a, message, lastIndex: message.prevLogIndex + d }
     : { type: "message", to: a, message };
   return { type: "send", send };
 }
 
-function inputOf(row: Row): Input {
+function rowToInput(row: Row): Input {
   const [kind, a = 0, b = 0, c = 0, d = 0] = row;
   switch (kind) {
     case SENT:
@@ -216,11 +216,11 @@ function inputOf(row: Row): Input {
     case READ_INDEX:
       return { type: "readIndex", readId: a };
     default:
-      return { type: "message", from: a, message: messageOf(row) };
+      return { type: "message", from: a, message: rowToMessage(row) };
   }
 }
 
-function messageOf(row: Row): Message {
+function rowToMessage(row: Row): Message {
   const [kind = 0, , a = 0, b = 0, c = 0, d = 0, session = 0, promiseMs = 0, isFull, isBehind] =
     row;
   switch (kind & ~1) {
@@ -242,11 +242,11 @@ function messageOf(row: Row): Message {
         ...(isBehind === 1 && { isApplyBehind: true }),
       };
     default:
-      return requestOf(row);
+      return rowToAppendEntries(row);
   }
 }
 
-function requestOf(row: Row): AppendEntriesRequest {
+function rowToAppendEntries(row: Row): AppendEntriesRequest {
   const [kind, , prevLogIndex = 0, leaderCommit = 0, count = 0, readSequence = 0] = row;
   const [provenToken = 0, isNotice, term = 0, prevLogTerm = 0, session = 0, entriesTerm = 0] = row
     .slice(6);

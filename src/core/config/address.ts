@@ -84,7 +84,7 @@ export function normalAddress(text: string): Address {
 }
 
 /** Like `normalAddress`, but adds the default port if the text has no port. */
-function nodeAddress(text: string): Address {
+function addressWithDefaultPort(text: string): Address {
   const host = text.trim();
   const isHost = /^(?:\[[^\]]*\]|[\w.-]*[A-Za-z.][\w.-]*)$/.test(host);
   if (!isHost) return normalAddress(text);
@@ -99,7 +99,7 @@ export function parseAddressList(text: string): Address[] {
       fix: [`expected a comma-separated list of ${ADDRESS_FORMS}`],
     });
   }
-  return [...new Set(addresses.map(nodeAddress))];
+  return [...new Set(addresses.map(addressWithDefaultPort))];
 }
 
 function hostError(text: string, reason: string): UsageError {
@@ -160,7 +160,7 @@ export function parsePeers(text: string): Peer[] {
     const at = part.indexOf("=");
     const id = at < 0 ? null : parseNodeId(part.slice(0, at));
     if (id === null) throw peersError(text, `"${part}" does not begin with an id and "="`);
-    return { id, address: nodeAddress(part.slice(at + 1)) };
+    return { id, address: addressWithDefaultPort(part.slice(at + 1)) };
   });
   const ids = new Set<NodeId>();
   const addresses = new Set<Address>();

@@ -28,7 +28,7 @@ export function configurableGroups(fileKeys: readonly string[]): Settings[] {
 }
 
 /** The file also accepts null for every setting, and an array for a list. */
-function acceptedValues(field: SettingField): Record<string, unknown> {
+function settingJsonSchema(field: SettingField): Record<string, unknown> {
   const { isSwitch, isList, choices, placeholder = "" } = field;
   if (isSwitch) {
     const texts = { type: "string", enum: ["0", "1", "true", "false", ""] };
@@ -51,7 +51,7 @@ export function configurationJsonSchema(): Record<string, unknown> {
   for (const field of configurableFields()) {
     properties[field.fileKey] = {
       ...jsonSchemaOf(shapes[field.key]!),
-      ...acceptedValues(field),
+      ...settingJsonSchema(field),
       ...(field.defaultText === undefined ? {} : { default: field.defaultText }),
     };
   }

@@ -85,12 +85,12 @@ export interface SettingField extends StoredMetadata {
 
 type MakeSchema<T> = Setting<T>["schema"];
 
-function setting<T>(schema: MakeSchema<T>, metadata: SettingMetadata): Setting<T> {
+function requiredSetting<T>(schema: MakeSchema<T>, metadata: SettingMetadata): Setting<T> {
   return { schema, metadata: { ...metadata, isSwitch: false, isRequired: true } };
 }
 
 /** A `UsageError` from `parse` becomes a zod issue. */
-function parsed<T>(parse: (text: string) => T, description: string): MakeSchema<T> {
+function schemaFromParser<T>(parse: (text: string) => T, description: string): MakeSchema<T> {
   return () => {
     const input = z.union([z.string(), z.number()]).check(z.meta({ examples: [description] }));
     const parser = z.transform((value: string | number, context): T => {
@@ -111,7 +111,7 @@ function parsed<T>(parse: (text: string) => T, description: string): MakeSchema<
   };
 }
 
-function parseName(value: string): string {
+function parseNonEmptyText(value: string): string {
   if (value === "") {
     throw new UsageError("The value must not be empty", {
       fix: ["give a value or omit the setting; in a script, check for an empty variable"],
@@ -126,7 +126,7 @@ function parseName(value: string): string {
 }
 
 /** Accepts arbitrary bytes (see escaped_text.ts), unless the platform has lost some of them. */
-function parseData(value: string): string {
+function parseBinaryValue(value: string): string {
   if (!hasLostBytes(value)) return value;
   throw new UsageError(`Cannot use "${value.toWellFormed()}": it is not UTF-8`, {
     why: ["this platform does not pass the raw bytes of arguments to raft"],
@@ -139,18 +139,22 @@ function parseData(value: string): string {
 
 /** A non-empty string, such as a name or a path. */
 export function text(metadata: SettingMetadata): Setting<string> {
-  return setting(parsed(parseName, "text"), { isVerbatim: true, ...metadata });
+  return requiredSetting(schemaFromParser(parseNonEmptyText, "text"), {
+    isVerbatim: true,
+    ...metadata,
+  });
 }
 
 /** A key, a value or a prefix. It accepts any bytes, and may be empty. */
 export function data(metadata: SettingMetadata): Setting<string> {
-  return setting(parsed(parseData, "text"), metadata);
+  return requiredSetting(schemaFromParser(parseBinaryValue, "text"), metadata);
 }
 
 /** A last positional argument that collects all remaining arguments as a list. */
 export function texts(metadata: SettingMetadata): Setting<readonly string[]> {
-  const schema: MakeSchema<readonly string[]> = () => z.array(parsed(parseName, "text")());
-  return setting(schema, { ...metadata, isRest: true, isList: true });
+  const schema: MakeSchema<readonly string[]> = () =>
+    z.array(schemaFromParser(parseNonEmptyText, "text")());
+  return requiredSetting(schema, { ...metadata, isRest: true, isList: true });
 }
 
 /**
@@ -159,7 +163,7 @@ export function texts(metadata: SettingMetadata): Setting<readonly string[]> {
  */
 export function repeated(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
   const schema: MakeSchema<readonly string[]> = () => z.array(z.string());
-  return optional(setting(schema, { ...metadata, isList: true, isVerbatim: true }));
+  return optional(requiredSetting(schema, { ...metadata, isList: true, isVerbatim: true }));
 }
 
 function parseProgramArg(value: string): string {
@@ -171,9 +175,10 @@ function parseProgramArg(value: string): string {
 
 /** The command to run and its arguments, given after `--`. */
 export function program(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
-  const schema: MakeSchema<readonly string[]> = () => z.array(parsed(parseProgramArg, "text")());
+  const schema: MakeSchema<readonly string[]> = () =>
+    z.array(schemaFromParser(parseProgramArg, "text")());
   const described = { placeholder: "CMD", isProgram: true, isRest: true, isList: true };
-  return optional(setting(schema, { ...described, ...metadata }));
+  return optional(requiredSetting(schema, { ...described, ...metadata }));
 }
 
 export function toggle(metadata: SettingMetadata): Setting<boolean> {
@@ -201,26 +206,29 @@ export function integer(metadata: IntegerMetadata): Setting<number> {
     const wanted = isLarge ? ` from ${min} to ${max}` : isBounded ? ` ≥ ${min}` : "";
     throw new UsageError(`Cannot use "${value}" as a number: expected an integer${wanted}`);
   };
-  return setting(parsed(parse, `${Math.max(min, 1)}`), rest);
+  return requiredSetting(schemaFromParser(parse, `${Math.max(min, 1)}`), rest);
 }
 
 /** The value is in milliseconds. */
 export function duration(metadata: IntegerMetadata): Setting<number> {
   const parse = (value: string): number => parseDuration(value, metadata);
-  return setting(parsed(parse, DURATION_FORMS), { placeholder: "DUR", ...metadata });
+  return requiredSetting(schemaFromParser(parse, DURATION_FORMS), {
+    placeholder: "DUR",
+    ...metadata,
+  });
 }
 
 /** The value is in bytes. */
 export function size(metadata: SettingMetadata & QuantityRange): Setting<number> {
   const parse = (value: string): number => parseSize(value, metadata);
-  return setting(parsed(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
+  return requiredSetting(schemaFromParser(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
 }
 
 /** Accepts 0 even if it is below `min`. */
 export function sizeOrZero(metadata: SettingMetadata & QuantityRange): Setting<number> {
   const parse = (value: string): number =>
     parseSize(value, parseFloat(value) === 0 ? {} : metadata);
-  return setting(parsed(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
+  return requiredSetting(schemaFromParser(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
 }
 
 /** Also accepts `none` for no limit, which is parsed as 0. */
@@ -234,7 +242,7 @@ export function sizeOrNone(metadata: SettingMetadata): Setting<number> {
       fix: ["to remove the limit, use the value none"],
     });
   };
-  return setting(parsed(parse, `${SIZE_FORMS}, or none`), {
+  return requiredSetting(schemaFromParser(parse, `${SIZE_FORMS}, or none`), {
     placeholder: "SIZE|none",
     ...metadata,
   });
@@ -248,7 +256,7 @@ export function byteCount(metadata: IntegerMetadata): Setting<number> {
     if (bytes >= min && bytes <= max) return bytes;
     throw new UsageError(`Cannot use "${value}" as a number of bytes: expected ${min} to ${max}`);
   };
-  return setting(parsed(parse, SIZE_FORMS), { placeholder: "BYTES", ...rest });
+  return requiredSetting(schemaFromParser(parse, SIZE_FORMS), { placeholder: "BYTES", ...rest });
 }
 
 export function choice<const T extends string>(
@@ -263,29 +271,42 @@ export function choice<const T extends string>(
       fix: near === undefined ? [] : [`did you mean ${near}?`],
     });
   };
-  const schema = parsed(parse, choices.join("|"));
-  return setting(schema, { placeholder: choices.join("|"), ...metadata, choices });
+  const schema = schemaFromParser(parse, choices.join("|"));
+  return requiredSetting(schema, { placeholder: choices.join("|"), ...metadata, choices });
 }
 
 export function address(metadata: SettingMetadata): Setting<Address> {
-  return setting(parsed(normalAddress, ADDRESS_FORMS), { placeholder: "HOST:PORT", ...metadata });
+  return requiredSetting(schemaFromParser(normalAddress, ADDRESS_FORMS), {
+    placeholder: "HOST:PORT",
+    ...metadata,
+  });
 }
 
 /** Returns a builder for a setting whose value is a comma-separated list. */
-function list<T>(parse: (text: string) => T, example: string, shown: { placeholder?: string }) {
+function listSettingBuilder<T>(
+  parse: (text: string) => T,
+  example: string,
+  shown: { placeholder?: string },
+) {
   return (metadata: SettingMetadata): Setting<T> =>
-    setting(parsed(parse, example), { ...shown, isList: true, ...metadata });
+    requiredSetting(schemaFromParser(parse, example), { ...shown, isList: true, ...metadata });
 }
 
 function parseNames(value: string): readonly string[] {
   return value.split(",").map((name) => name.trim()).filter((name) => name !== "");
 }
 
-export const addressList = list(parseAddressList, ADDRESS_FORMS, { placeholder: "HOST:PORT,…" });
-export const hostList = list(parseHostList, "node-1.example,10.0.0.1", { placeholder: "HOST,…" });
-export const nameList = list(parseNames, "a.example,b.example", { placeholder: "NAME,…" });
-export const peerList = list(parsePeers, "1=10.0.0.1:7238,2=10.0.0.2:7238", {});
-export const retention = list(parseRetention, "24h,7d,4w", { placeholder: "SPAN,…" });
+export const addressList = listSettingBuilder(parseAddressList, ADDRESS_FORMS, {
+  placeholder: "HOST:PORT,…",
+});
+export const hostList = listSettingBuilder(parseHostList, "node-1.example,10.0.0.1", {
+  placeholder: "HOST,…",
+});
+export const nameList = listSettingBuilder(parseNames, "a.example,b.example", {
+  placeholder: "NAME,…",
+});
+export const peerList = listSettingBuilder(parsePeers, "1=10.0.0.1:7238,2=10.0.0.2:7238", {});
+export const retention = listSettingBuilder(parseRetention, "24h,7d,4w", { placeholder: "SPAN,…" });
 
 export interface ReadConsistency {
   readonly level: "linearizable" | "lease" | "stale";
@@ -324,7 +345,7 @@ function parseConsistency(value: string): ReadConsistency {
 export function consistency(metadata: SettingMetadata): Setting<ReadConsistency> {
   const choices = ["linearizable", "lease", "stale"];
   const described = { placeholder: "linearizable|lease|stale[:MAX_AGE]", choices, ...metadata };
-  return setting(parsed(parseConsistency, "stale:500ms"), described);
+  return requiredSetting(schemaFromParser(parseConsistency, "stale:500ms"), described);
 }
 
 export function optional<T>({ schema, metadata }: Setting<T>): Setting<T | undefined> {
@@ -385,7 +406,9 @@ export function checkSettings<S extends SettingShape>(
 ): SettingValues<S> {
   const fields = fieldsOf(group);
   for (const field of fields) {
-    if (field.isRequired && raw[field.key] === undefined) throw missing(field, nameOf(field));
+    if (field.isRequired && raw[field.key] === undefined) {
+      throw missingSettingError(field, nameOf(field));
+    }
   }
   const values = fields.map((field) => {
     const value = raw[field.key];
@@ -400,7 +423,7 @@ export function checkSettings<S extends SettingShape>(
   return Object.fromEntries(values) as SettingValues<S>;
 }
 
-function missing(field: SettingField, name: string): UsageError {
+function missingSettingError(field: SettingField, name: string): UsageError {
   const value = field.placeholder === undefined ? "" : ` ${field.placeholder}`;
   const example = value === "" ? "" : `: ${field.summary}`;
   const variable = field.environment === null ? "" : ` or set ${field.environment}`;

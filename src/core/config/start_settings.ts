@@ -58,7 +58,7 @@ import { formatDuration, formatSize } from "./units.ts";
 export { CLUSTER_DEFAULT } from "../../base/types.ts";
 
 /** A client is identified by the name in its certificate, or by its address. */
-function clientLimit(summary: string): Setting<number | undefined> {
+function perClientLimitSetting(summary: string): Setting<number | undefined> {
   const defaultNote = "75% of the overall limit";
   return optional(
     integer({ placeholder: "N", summary, min: 1, defaultNote }),
@@ -156,10 +156,16 @@ export const nodeSettings = configurable({
     min: 1,
     defaultText: String(CONNECTIONS_MAX),
   }),
-  connectionsPerAddress: clientLimit("Maximum number of client connections from one IP address"),
-  watchesPerClient: clientLimit("Maximum number of watches per client"),
-  sessionsPerClient: clientLimit("Maximum number of sessions per client, enforced by the leader"),
-  leasesPerClient: clientLimit("Maximum number of leases per client, enforced by the leader"),
+  connectionsPerAddress: perClientLimitSetting(
+    "Maximum number of client connections from one IP address",
+  ),
+  watchesPerClient: perClientLimitSetting("Maximum number of watches per client"),
+  sessionsPerClient: perClientLimitSetting(
+    "Maximum number of sessions per client, enforced by the leader",
+  ),
+  leasesPerClient: perClientLimitSetting(
+    "Maximum number of leases per client, enforced by the leader",
+  ),
 });
 
 const configurableSettings = configurable({

@@ -71,7 +71,7 @@ const SIZE: Quantity = {
 };
 
 /** Converts `1h30m` or `5 minutes` to `<number>ms`. Returns invalid text unchanged. */
-function plainDuration(text: string): string {
+function normalizeDuration(text: string): string {
   if (!/^(?:\d+(?:\.\d+)?\s*[a-z]+\s*)+$/.test(text)) return text;
   let [totalMs, lastUnitMs] = [0, Infinity];
   for (const [, number, word = ""] of text.matchAll(/([\d.]+)\s*([a-z]+)/g)) {
@@ -86,7 +86,7 @@ function plainDuration(text: string): string {
 
 function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): number {
   const { what, forms, units } = quantity;
-  const plain = quantity === DURATION ? plainDuration(text.trim()) : text.trim();
+  const plain = quantity === DURATION ? normalizeDuration(text.trim()) : text.trim();
   const [, number = "", unit = ""] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(plain) ?? [];
   if (number === "" || (unit !== "" && !units.has(unit))) {
     throw new UsageError(`Cannot use "${text}" as ${what}: it is not a number with a unit`, {
@@ -99,16 +99,18 @@ function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): 
     });
   }
   const amount = Math.round(Number(number) * (units.get(unit) ?? 0));
-  if (isWithin(amount, range) && isMultiple(amount, range)) return amount;
-  const wanted = isWithin(amount, range) ? stepText(quantity, range) : rangeText(quantity, range);
+  if (isWithinRange(amount, range) && isMultipleOfStep(amount, range)) return amount;
+  const wanted = isWithinRange(amount, range)
+    ? stepText(quantity, range)
+    : rangeText(quantity, range);
   throw new UsageError(`Cannot use "${text}" as ${what}: expected ${wanted}`);
 }
 
-function isWithin(amount: number, { min = 0, max = INTEGER_MAX }: QuantityRange): boolean {
+function isWithinRange(amount: number, { min = 0, max = INTEGER_MAX }: QuantityRange): boolean {
   return amount >= min && amount <= max;
 }
 
-function isMultiple(amount: number, { step = 1 }: QuantityRange): boolean {
+function isMultipleOfStep(amount: number, { step = 1 }: QuantityRange): boolean {
   return amount % step === 0;
 }
 
@@ -124,9 +126,11 @@ function rangeText({ format }: Quantity, { min = 0, max = INTEGER_MAX }: Quantit
 function suggestUnit(number: string, quantity: Quantity, range: QuantityRange): string {
   const { forms, units, format, suggestedUnits } = quantity;
   const amountIn = (unit: string): number => Math.round(Number(number) * units.get(unit)!);
-  const near = suggestedUnits(Number(number)).filter((unit) => isWithin(amountIn(unit), range));
+  const near = suggestedUnits(Number(number)).filter((unit) =>
+    isWithinRange(amountIn(unit), range)
+  );
   if (near.length === 0) return `expected ${rangeText(quantity, range)}`;
-  const meant = near.filter((unit) => isMultiple(amountIn(unit), range));
+  const meant = near.filter((unit) => isMultipleOfStep(amountIn(unit), range));
   if (meant.length === 0) return `expected ${stepText(quantity, range)}`;
   const texts = meant.map((unit) => `${number}${unit}`);
   if (texts.length > 1) {

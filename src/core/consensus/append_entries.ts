@@ -19,7 +19,7 @@ export function receiveAppendEntriesRequest(
   // 1. Reply false if term < currentTerm (§5.1). The term in the response makes a stale leader step
   //    down.
   if (request.term < state.currentTerm) {
-    reject(state, from, request, { hintIndex: 0, hintTerm: 0 });
+    sendRejection(state, from, request, { hintIndex: 0, hintTerm: 0 });
     return;
   }
   followLeader(state, from, request);
@@ -33,7 +33,7 @@ export function receiveAppendEntriesRequest(
       state.log.baseIndex,
       state.log.lastIndexOfTermAtMost(request.prevLogIndex - 1, request.prevLogTerm),
     );
-    reject(state, from, request, { hintIndex, hintTerm: state.log.term(hintIndex) });
+    sendRejection(state, from, request, { hintIndex, hintTerm: state.log.term(hintIndex) });
     return;
   }
   assert(
@@ -42,7 +42,7 @@ export function receiveAppendEntriesRequest(
     request.entries?.firstIndex,
     request.prevLogIndex,
   );
-  const appended = request.entries !== null && appendNew(state, request.entries);
+  const appended = request.entries !== null && appendNewEntries(state, request.entries);
   const lastNewIndex = request.entries?.lastIndex ?? request.prevLogIndex;
   // Local entries after `lastNewIndex` may come from another leader.
   state.follower.verifiedIndex = Math.max(state.follower.verifiedIndex, lastNewIndex);
@@ -120,7 +120,7 @@ export function followLeader(
 }
 
 /** Returns true if any entry was appended. */
-function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
+function appendNewEntries(state: ConsensusState, entries: EntriesSlice): boolean {
   const lastRun = entries.termRuns[entries.termRuns.length - 1];
   assert(
     entries.termRuns[0]?.firstIndex === entries.firstIndex,
@@ -134,10 +134,10 @@ function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
   if (firstNewIndex > entries.lastIndex) return false;
   // 3. If an existing entry conflicts with a new one (same index but different terms), delete the
   //    existing entry and all that follow it (§5.3). Without a conflict nothing is deleted.
-  if (firstNewIndex <= state.log.lastIndex) truncate(state, firstNewIndex - 1);
+  if (firstNewIndex <= state.log.lastIndex) truncateLogSuffix(state, firstNewIndex - 1);
   // 4. Append any new entries not already in the log.
   const { record } = state.outbox;
-  for (const run of cutRuns(entries, firstNewIndex)) {
+  for (const run of termRunsFrom(entries, firstNewIndex)) {
     state.log.append(run.term, run.count, record.sequence);
   }
   assert(
@@ -172,7 +172,7 @@ function appendNew(state: ConsensusState, entries: EntriesSlice): boolean {
   return true;
 }
 
-function truncate(state: ConsensusState, lastIndexKept: Index): void {
+function truncateLogSuffix(state: ConsensusState, lastIndexKept: Index): void {
   assert(
     lastIndexKept >= state.commitIndex,
     () =>
@@ -202,7 +202,7 @@ function firstDifference(state: ConsensusState, entries: EntriesSlice): Index {
   return index;
 }
 
-function cutRuns(
+function termRunsFrom(
   entries: EntriesSlice,
   firstIndex: Index,
 ): { readonly term: number; readonly count: number }[] {
@@ -216,7 +216,7 @@ function cutRuns(
   return runs;
 }
 
-function reject(
+function sendRejection(
   state: ConsensusState,
   to: NodeId,
   request: AppendEntriesRequest,

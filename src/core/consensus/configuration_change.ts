@@ -45,9 +45,9 @@ export function planChange(
   asked: readonly MemberChange[],
   facts: ChangeFacts,
 ): ChangePlan {
-  const noId = checkAnyId(current, asked, facts) ?? checkAssignedId(current, asked, facts);
+  const noId = checkAnyIdAllowed(current, asked, facts) ?? checkAssignedId(current, asked, facts);
   if (noId !== null) return { target: null, refusal: noId };
-  const changes = asked.map((change) => withId(current, change));
+  const changes = asked.map((change) => withAssignedId(current, change));
   const { format } = current;
   const formatMax = facts.joinerFormatMax ?? format;
   if (formatMax < format) {
@@ -57,7 +57,7 @@ export function planChange(
   }
   const noWitness = checkWitness(current, changes, facts);
   if (noWitness !== null) return { target: null, refusal: noWitness };
-  const drafts = draftsOf(current);
+  const drafts = toMemberDrafts(current);
   const seen = new Set<NodeId>();
   for (const [at, change] of changes.entries()) {
     const before = changes[at - 1];
@@ -76,7 +76,11 @@ export function planChange(
     drafts.get(current.witness)?.member.instanceId ===
       memberOf(current, current.witness)?.instanceId;
   const removed = changes.filter(({ action }) => action === "remove").map(({ id }) => id);
-  const target = withRemovals(configurationOf(drafts, current, isWitnessReady), removed, facts);
+  const target = withRemovalCauses(
+    configurationFromDrafts(drafts, current, isWitnessReady),
+    removed,
+    facts,
+  );
   const refusal = changes.length === 0
     ? refuse("invalid", { code: "no_changes" })
     : checkTarget(current, target, { asked, changes, facts });
@@ -87,7 +91,7 @@ export function planChange(
  * Records the cause of each removal. Later configurations and snapshots inherit the record, because
  * a removed node may learn of its removal much later, and from any member.
  */
-function withRemovals(
+function withRemovalCauses(
   target: Configuration,
   ids: readonly NodeId[],
   { isAutomatic = false }: ChangeFacts,
@@ -106,7 +110,7 @@ function withRemovals(
 }
 
 /** `ANY_ID` is allowed only in a request that adds a single node with a known instance id. */
-function checkAnyId(
+function checkAnyIdAllowed(
   { format }: Configuration,
   changes: readonly MemberChange[],
   facts: ChangeFacts,
@@ -117,10 +121,10 @@ function checkAnyId(
     if (!isAdded || changes.length > 1) return refuse("invalid", { code: "any_id_not_alone" });
   } else if (!changes.some(({ action }) => action === "addSpare")) return null;
   if (format >= SPARE_FORMAT) return null;
-  return needsFormat(anyIdChange === undefined ? "spare" : "any_id", SPARE_FORMAT, facts);
+  return formatTooOldRefusal(anyIdChange === undefined ? "spare" : "any_id", SPARE_FORMAT, facts);
 }
 
-function needsFormat(feature: Feature, format: Format, facts: ChangeFacts): ChangeRefusal {
+function formatTooOldRefusal(feature: Feature, format: Format, facts: ChangeFacts): ChangeRefusal {
   const waits = facts.formatWaits ?? [];
   return refuse("in_progress", { code: "needs_format", feature, format, waits });
 }
@@ -132,7 +136,7 @@ function checkAssignedId(
   facts: ChangeFacts,
 ): ChangeRefusal | null {
   if (change?.id !== ANY_ID) return null;
-  const { id } = withId(current, change);
+  const { id } = withAssignedId(current, change);
   if (id > INTEGER_MAX) return refuse("refused", { code: "ids_exhausted" });
   // The requester has no node id yet, so it has never responded to a leader. If a member with the
   // same instance id is responding, the requester must be a copy.
@@ -141,14 +145,14 @@ function checkAssignedId(
   return refuse("refused", { code: "copied_directory", id, address: holder.address });
 }
 
-function withId(current: Configuration, change: MemberChange): MemberChange {
+function withAssignedId(current: Configuration, change: MemberChange): MemberChange {
   if (change.id !== ANY_ID) return change;
   const known = allMembers(current).find(({ instanceId }) => instanceId === change.instanceId);
-  return { ...change, id: known?.id ?? lastIdOf(current) + 1 };
+  return { ...change, id: known?.id ?? highestUsedId(current) + 1 };
 }
 
 /** Returns the highest node id used so far, including removed members. */
-function lastIdOf(configuration: Configuration): NodeId {
+function highestUsedId(configuration: Configuration): NodeId {
   return Math.max(configuration.lastId ?? 0, ...allMembers(configuration).map(({ id }) => id));
 }
 
@@ -177,9 +181,9 @@ export function withoutJoint({ witness, ...joint }: Configuration): Configuratio
 
 /** Demotes the voters `ids` to learners, which are promoted again after they have caught up. */
 export function withoutVotes(current: Configuration, ids: readonly NodeId[]): Configuration {
-  const drafts = draftsOf(current);
+  const drafts = toMemberDrafts(current);
   for (const id of ids) drafts.set(id, { ...drafts.get(id)!, voter: false, promote: true });
-  return configurationOf(drafts, current, false);
+  return configurationFromDrafts(drafts, current, false);
 }
 
 export function withPromoted(
@@ -187,14 +191,14 @@ export function withPromoted(
   ids: readonly NodeId[],
   isWitnessReady = false,
 ): Configuration {
-  const drafts = draftsOf(current);
+  const drafts = toMemberDrafts(current);
   for (const id of ids) {
     drafts.set(id, { ...drafts.get(id)!, voter: true, promote: false });
   }
-  return configurationOf(drafts, current, isWitnessReady);
+  return configurationFromDrafts(drafts, current, isWitnessReady);
 }
 
-function draftsOf(configuration: Configuration): Drafts {
+function toMemberDrafts(configuration: Configuration): Drafts {
   const { voters, learners, promotions, drained, witness, spares = [] } = configuration;
   const drafts: Drafts = new Map();
   for (const member of voters) {
@@ -214,7 +218,7 @@ function draftsOf(configuration: Configuration): Drafts {
  * The witness votes only if the number of voting servers is even (witness.ts, rule 9). A non-voting
  * witness also needs `isWitnessReady`: it has stored a configuration that includes it.
  */
-function configurationOf(
+function configurationFromDrafts(
   drafts: Drafts,
   before: Configuration,
   isWitnessReady: boolean,
@@ -228,7 +232,7 @@ function configurationOf(
   );
   const witness = all.find(({ isWitness }) => isWitness)?.member.id;
   const spares = all.filter(({ isSpare }) => isSpare).map(({ member }) => member.id);
-  const lastId = lastIdOf(before);
+  const lastId = highestUsedId(before);
   const isLastRemoved = current.format >= SPARE_FORMAT && lastId > (all.at(-1)?.member.id ?? 0);
   return {
     // Keep the data format and the state machine version.
@@ -268,7 +272,9 @@ function checkWitness(
     if (witness !== undefined) {
       return refuse("refused", { code: "second_witness", id, other: witness });
     }
-    if (current.format < WITNESS_FORMAT) return needsFormat("witness", WITNESS_FORMAT, facts);
+    if (current.format < WITNESS_FORMAT) {
+      return formatTooOldRefusal("witness", WITNESS_FORMAT, facts);
+    }
     witness = id;
   }
   return null;

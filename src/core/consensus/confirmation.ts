@@ -69,17 +69,17 @@ export function startRound(state: ConsensusState): void {
   }
   const { currentTerm: term, reads: { readSequence } } = state;
   state.outbox.record.roundStarted = { term, readSequence };
-  reportPromises(state);
+  reportLeasePromises(state);
 }
 
 export function roundAcknowledged(state: ConsensusState): void {
-  reportPromises(state);
+  reportLeasePromises(state);
   maybeFinishAgeProof(state);
   maybeFinishReadRound(state);
 }
 
 /** True if a quorum has acknowledged `round` or a later round. */
-function isConfirmed(state: ConsensusState, round: number): boolean {
+function isRoundConfirmed(state: ConsensusState, round: number): boolean {
   return hasQuorum(state.membership.latest.configuration, (id) => {
     return id === state.nodeId || (state.leader.progress.get(id)?.readSequence ?? 0) >= round;
   });
@@ -87,7 +87,7 @@ function isConfirmed(state: ConsensusState, round: number): boolean {
 
 /** A leader confirms the read itself. A follower requests the read index from the leader. */
 export function stepReadIndex(state: ConsensusState, readId: number): void {
-  if (state.isWitness) return respond(state, { from: 0, readId }, null);
+  if (state.isWitness) return respondToRead(state, { from: 0, readId }, null);
   if (state.role === "leader") {
     addLeaderRead(state, { from: 0, readId });
     return;
@@ -110,7 +110,7 @@ export function receiveReadIndexRequest(
   request: ReadIndexRequest,
 ): void {
   if (state.role !== "leader" || request.term !== state.currentTerm) {
-    respond(state, { from, readId: request.readId }, null);
+    respondToRead(state, { from, readId: request.readId }, null);
     return;
   }
   addLeaderRead(state, { from, readId: request.readId });
@@ -123,7 +123,7 @@ export function receiveReadIndexResponse(
   // Accept a failure from any term, because the leader's term may have changed since the request.
   if (response.readIndex !== null && response.term !== state.currentTerm) return;
   if (!state.reads.asked.delete(response.readId)) return;
-  respond(state, { from: 0, readId: response.readId }, response.readIndex);
+  respondToRead(state, { from: 0, readId: response.readId }, response.readIndex);
 }
 
 /**
@@ -147,22 +147,22 @@ export function maybeStartReadRound(state: ConsensusState): void {
 function maybeFinishReadRound(state: ConsensusState): void {
   const { round } = state.reads;
   if (round === null) return;
-  if (!isConfirmed(state, round.readSequence)) return;
+  if (!isRoundConfirmed(state, round.readSequence)) return;
   state.reads.round = null;
-  for (const read of round.reads) respond(state, read, round.readIndex);
+  for (const read of round.reads) respondToRead(state, read, round.readIndex);
   maybeStartReadRound(state);
 }
 
 /** Called if a leader change or a lost connection means that reads can no longer be confirmed. */
 export function failReads(state: ConsensusState): void {
-  for (const read of state.reads.drain()) respond(state, read, null);
-  for (const readId of state.reads.asked) respond(state, { from: 0, readId }, null);
+  for (const read of state.reads.drain()) respondToRead(state, read, null);
+  for (const readId of state.reads.asked) respondToRead(state, { from: 0, readId }, null);
   state.reads.asked.clear();
 }
 
 function addLeaderRead(state: ConsensusState, read: LeaderRead): void {
   if (state.isWitness || state.reads.waiting.length >= READS_WAITING_MAX) {
-    respond(state, read, null);
+    respondToRead(state, read, null);
     return;
   }
   state.reads.waiting.push(read);
@@ -170,7 +170,7 @@ function addLeaderRead(state: ConsensusState, read: LeaderRead): void {
 }
 
 /** Responds to the local driver or to a follower. A null `readIndex` means that the read failed. */
-function respond(
+function respondToRead(
   state: ConsensusState,
   { from, readId }: LeaderRead,
   readIndex: Index | null,
@@ -190,7 +190,7 @@ export function mayUseLease(state: ConsensusState): boolean {
 }
 
 /** Reports to the driver the latest round for which a quorum has promised not to vote. */
-function reportPromises(state: ConsensusState): void {
+function reportLeasePromises(state: ConsensusState): void {
   if (state.lease.promiseMs === 0) return;
   const readSequence = quorumIndex(state.membership.latest.configuration, (id) => {
     if (id === state.nodeId) return state.reads.readSequence;
@@ -222,7 +222,7 @@ export function startAgeProof(state: ConsensusState): void {
 function maybeFinishAgeProof(state: ConsensusState): void {
   const { round } = state.ageProof;
   if (round === 0) return;
-  if (!isConfirmed(state, round)) return;
+  if (!isRoundConfirmed(state, round)) return;
   state.ageProof.round = 0;
   state.ageProof.provenToken = state.ageProof.pendingToken;
   for (const progress of state.leader.progress.values()) {

@@ -59,7 +59,7 @@ export function stepLeaderSilent(state: ConsensusState): void {
 export function yieldTurn(state: ConsensusState, to: NodeId): void {
   if (state.follower.turn === "taken" && state.role === "preCandidate") {
     if (to > state.nodeId) return;
-    withdraw(state);
+    abandonCampaign(state);
     // Grants for the canceled pre-vote are still in flight, and would count for an immediate retry.
     state.outbox.arm("election");
   }
@@ -73,7 +73,7 @@ function startPreVote(state: ConsensusState): void {
 }
 
 /** Abandons the campaign. The term and the vote stay unchanged. */
-function withdraw(state: ConsensusState): void {
+function abandonCampaign(state: ConsensusState): void {
   state.role = "follower";
   state.candidate.votes = new Map();
   reportSoftState(state);
@@ -188,7 +188,7 @@ export function countVotes(state: ConsensusState): void {
   assert(role === "candidate" || role === "preCandidate", "a {} tried to count votes", role);
   const result = voteResult(state.membership.latest.configuration, state.candidate.votes);
   if (result === "pending") return;
-  if (result === "lost") return withdraw(state);
+  if (result === "lost") return abandonCampaign(state);
   if (role === "preCandidate") campaign(state, { leadershipTransfer: false });
   else becomeLeader(state);
 }

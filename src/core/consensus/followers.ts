@@ -40,7 +40,7 @@ export function dropRemovedMembers(state: ConsensusState): void {
   for (const [id, progress] of state.leader.progress) {
     const { removalIndex } = progress;
     if (removalIndex === null || state.commitIndex < removalIndex) continue;
-    if (progress.removalNotified || !progress.recentlyActive) drop(state, id);
+    if (progress.removalNotified || !progress.recentlyActive) dropFollower(state, id);
     else progress.removalNotified = progress.commitIndexSent >= removalIndex;
   }
 }
@@ -48,7 +48,7 @@ export function dropRemovedMembers(state: ConsensusState): void {
 /** Drops a removed member that has disconnected. If it still runs, it queries its membership. */
 export function dropIfRemoved(state: ConsensusState, id: NodeId): void {
   const removalIndex = state.leader.progress.get(id)?.removalIndex ?? null;
-  if (removalIndex !== null && state.commitIndex >= removalIndex) drop(state, id);
+  if (removalIndex !== null && state.commitIndex >= removalIndex) dropFollower(state, id);
 }
 
 /** Returns the index up to which the member has durably stored the leader's log. */
@@ -66,7 +66,7 @@ export function knownPeers(state: ConsensusState): Member[] {
   return [...peers.values()];
 }
 
-function drop(state: ConsensusState, id: NodeId): void {
+function dropFollower(state: ConsensusState, id: NodeId): void {
   state.leader.progress.delete(id);
   state.leader.removedMembers.delete(id);
   state.membership.version += 1;

@@ -23,12 +23,12 @@ import type { ConsensusState } from "./state.ts";
 
 export function nextFormat(state: ConsensusState): Format | null {
   const { configuration } = state.membership.latest;
-  let format = readyFormat(state.capabilities);
-  if (format <= configuration.format || hasFullMember(state)) return null;
+  let format = highestAllowedFormat(state.capabilities);
+  if (format <= configuration.format || isAnyMemberDiskFull(state)) return null;
   for (const member of allMembers(configuration)) {
     const capabilities = capabilitiesOf(state, member);
     if (capabilities === null) return null;
-    format = Math.min(format, readyFormat(capabilities));
+    format = Math.min(format, highestAllowedFormat(capabilities));
   }
   // A removed member receives entries until it learns of its removal, so it must support them.
   for (const [id, { removalIndex }] of state.leader.progress) {
@@ -62,11 +62,11 @@ export function capabilitiesOf(
 }
 
 /** A full disk blocks the upgrade, because each member must first store the new format. */
-function hasFullMember(state: ConsensusState): boolean {
+function isAnyMemberDiskFull(state: ConsensusState): boolean {
   return state.health.storageFull ||
     [...state.leader.progress.values()].some(({ storageFull }) => storageFull);
 }
 
-function readyFormat({ formatMax, holdsFormat }: Capabilities): Format {
+function highestAllowedFormat({ formatMax, holdsFormat }: Capabilities): Format {
   return holdsFormat ? FORMAT_MIN : formatMax;
 }

@@ -34,11 +34,11 @@ export function receiveInstallSnapshotRequest(
   followLeader(state, from, request);
   // Store the chunk only if the log lacks the snapshot's last entry. This check must come first:
   // after a crash, a witness would restart its log from any stored base and lose its entries.
-  if (!logCovers(state, request)) {
+  if (!logCoversSnapshot(state, request)) {
     state.outbox.record.snapshotChunks.push({ from, request });
     return;
   }
-  verify(state, request.lastIncludedIndex);
+  markVerifiedAndCommitted(state, request.lastIncludedIndex);
   const isDurable = state.log.durableIndex >= request.lastIncludedIndex;
   // If the entries are not durable yet, the next log sync acknowledges them.
   respond(state, from, request, isDurable ? "installed" : "refused");
@@ -60,8 +60,8 @@ export function stepSnapshotReceived(
   );
   // A leader's log already has all entries that were committed before its term.
   if (state.role === "leader") return;
-  if (logCovers(state, snapshot)) {
-    verify(state, snapshot.lastIncludedIndex);
+  if (logCoversSnapshot(state, snapshot)) {
+    markVerifiedAndCommitted(state, snapshot.lastIncludedIndex);
   } else {
     // Abandon any campaign, because the vote requests described the log that is being replaced.
     if (state.role !== "follower") becomeFollower(state, state.currentTerm, null);
@@ -119,7 +119,7 @@ export function stepCompacted(state: ConsensusState, index: Index): void {
  * "If existing log entry has same index and term as snapshot's last included entry, retain log
  * entries following it and reply" (Figure 13).
  */
-function logCovers(state: ConsensusState, snapshot: SnapshotEnd): boolean {
+function logCoversSnapshot(state: ConsensusState, snapshot: SnapshotEnd): boolean {
   const { lastIncludedIndex, lastIncludedTerm } = snapshot;
   // Committed entries always match, even if they are already compacted on this node.
   return lastIncludedIndex <= state.commitIndex ||
@@ -127,7 +127,7 @@ function logCovers(state: ConsensusState, snapshot: SnapshotEnd): boolean {
 }
 
 /** A snapshot covers only committed entries, so they match the log of any leader. */
-function verify(state: ConsensusState, lastIncludedIndex: Index): void {
+function markVerifiedAndCommitted(state: ConsensusState, lastIncludedIndex: Index): void {
   state.follower.verifiedIndex = Math.max(state.follower.verifiedIndex, lastIncludedIndex);
   advanceCommitIndex(state, lastIncludedIndex);
 }

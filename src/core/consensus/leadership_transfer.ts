@@ -21,20 +21,22 @@ export function stepTransferLeadership(
   input: InputOf<"transferLeadership">,
 ): void {
   const { source } = input;
-  if (state.role !== "leader" || state.isWitness) return refuse(state, source, "not_leader");
+  if (state.role !== "leader" || state.isWitness) {
+    return refuseTransfer(state, source, "not_leader");
+  }
   if (input.target === state.nodeId) {
     const { currentTerm: term, nodeId: leaderId } = state;
     state.outbox.record.transfers.push({ source, failure: null, leaderId, term });
     return;
   }
   const target = input.target ?? bestTransferTarget(state);
-  if (target === null) return refuse(state, source, "no_other_voter");
+  if (target === null) return refuseTransfer(state, source, "no_other_voter");
   const { witness } = state.membership.latest.configuration;
-  if (target === witness) return refuse(state, source, "is_witness");
-  if (!staysVoter(state, target)) return refuse(state, source, "not_a_voter");
+  if (target === witness) return refuseTransfer(state, source, "is_witness");
+  if (!staysVoter(state, target)) return refuseTransfer(state, source, "not_a_voter");
   // A transfer to an unreachable target would only block writes until it times out.
   if (state.leader.progress.get(target)?.isDown ?? false) {
-    return refuse(state, source, "target_down");
+    return refuseTransfer(state, source, "target_down");
   }
   beginTransfer(state, target, source);
 }
@@ -57,13 +59,13 @@ export function advanceTransfer(state: ConsensusState, transfer: Transfer): void
   const { lastIndex } = state.log;
   const matchIndex = state.leader.progress.get(transfer.target)?.matchIndex ?? 0;
   if (matchIndex < lastIndex || state.appliableIndex < lastIndex) return;
-  if (waitsForApply(state, transfer.target)) return;
+  if (mustWaitForTargetApply(state, transfer.target)) return;
   transfer.timeoutNowSent = true;
   sendTimeoutNow(state, transfer.target);
 }
 
 /** A leader that cannot serve writes itself does not wait for a lagging target. */
-function waitsForApply(state: ConsensusState, target: NodeId): boolean {
+function mustWaitForTargetApply(state: ConsensusState, target: NodeId): boolean {
   const isTargetBehind = state.leader.progress.get(target)?.isApplyBehind ?? false;
   return isTargetBehind && !state.health.isApplyBehind && !state.health.storageFull;
 }
@@ -86,7 +88,8 @@ export function sendTimeoutNow(state: ConsensusState, target: NodeId): void {
 export function stepTransferTimer(state: ConsensusState): void {
   const { role, transfer } = state;
   if (role !== "leader") return failTransfer(state, "leader_unknown");
-  const isBehind = transfer?.timeoutNowSent === false && waitsForApply(state, transfer.target);
+  const isBehind = transfer?.timeoutNowSent === false &&
+    mustWaitForTargetApply(state, transfer.target);
   failTransfer(state, isBehind ? "target_behind" : "timed_out");
 }
 
@@ -107,7 +110,7 @@ export function failTransfer(state: ConsensusState, failure: TransferFailure): v
   const { transfer } = state;
   if (transfer === null) return;
   endTransfer(state);
-  refuse(state, transfer.source, failure);
+  refuseTransfer(state, transfer.source, failure);
 }
 
 /**
@@ -132,7 +135,7 @@ function endTransfer(state: ConsensusState): void {
   state.outbox.cancel("transfer");
 }
 
-function refuse(state: ConsensusState, source: unknown, failure: TransferFailure): void {
+function refuseTransfer(state: ConsensusState, source: unknown, failure: TransferFailure): void {
   state.outbox.record.transfers.push({ source, failure });
 }
 

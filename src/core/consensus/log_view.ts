@@ -30,14 +30,14 @@ export class LogView {
   #baseTerm: Term;
   #lastIndex: Index;
   /** Invariant: `firstIndex` and `term` are both strictly increasing, and no run is empty. */
-  #runs: TermRun[];
+  #termRuns: TermRun[];
   readonly #durability: Durability;
 
   constructor(options: LogViewOptions) {
     this.#baseIndex = options.baseIndex;
     this.#baseTerm = options.baseTerm;
     this.#lastIndex = options.lastIndex;
-    this.#runs = [...options.termRuns];
+    this.#termRuns = [...options.termRuns];
     this.#durability = new Durability(options.lastIndex);
     const { baseIndex, lastIndex, termRuns: [first] } = options;
     if (first === undefined) {
@@ -68,14 +68,16 @@ export class LogView {
   }
 
   get lastTerm(): Term {
-    return this.#runs.length === 0 ? this.baseTerm : this.#runs[this.#runs.length - 1]!.term;
+    return this.#termRuns.length === 0
+      ? this.baseTerm
+      : this.#termRuns[this.#termRuns.length - 1]!.term;
   }
 
   term(index: Index): Term {
     assert(index >= this.baseIndex, "index {} is before the base {}", index, this.baseIndex);
     assert(index <= this.#lastIndex, "index {} is after the last {}", index, this.#lastIndex);
     if (index === this.baseIndex) return this.baseTerm;
-    return this.#runs[this.#runAt(index)]!.term;
+    return this.#termRuns[this.#findTermRun(index)]!.term;
   }
 
   /** Index 0 with term 0 always matches. */
@@ -90,7 +92,7 @@ export class LogView {
   lastIndexOfTermAtMost(index: Index, term: Term): Index {
     let candidate = Math.min(index, this.#lastIndex);
     while (candidate > this.baseIndex) {
-      const run = this.#runs[this.#runAt(candidate)]!;
+      const run = this.#termRuns[this.#findTermRun(candidate)]!;
       if (run.term <= term) return candidate;
       candidate = run.firstIndex - 1;
     }
@@ -100,22 +102,22 @@ export class LogView {
   /** The first run is trimmed to start at `firstIndex`. */
   runsFrom(firstIndex: Index): TermRun[] {
     if (firstIndex > this.#lastIndex) return [];
-    const start = this.#runAt(firstIndex);
-    const runs = this.#runs.slice(start);
+    const start = this.#findTermRun(firstIndex);
+    const runs = this.#termRuns.slice(start);
     runs[0] = { term: runs[0]!.term, firstIndex };
     return runs;
   }
 
   lastRuns(countMax: number): TermRun[] {
-    return this.#runs.slice(-countMax);
+    return this.#termRuns.slice(-countMax);
   }
 
   /** `sequence` identifies the `Effects` record that writes the entries. */
   append(term: Term, count: number, sequence: number): void {
     assert(count > 0, "cannot append {} entries", count);
     assert(term >= this.lastTerm, "term {} is below the last term {}", term, this.lastTerm);
-    if (this.#runs.length === 0 || term > this.lastTerm) {
-      this.#runs.push({ term, firstIndex: this.#lastIndex + 1 });
+    if (this.#termRuns.length === 0 || term > this.lastTerm) {
+      this.#termRuns.push({ term, firstIndex: this.#lastIndex + 1 });
     }
     this.#lastIndex += count;
     this.#durability.appended(sequence, this.#lastIndex);
@@ -135,8 +137,11 @@ export class LogView {
       () => `there are no entries to truncate after ${lastIndexKept}`,
     );
     this.#lastIndex = lastIndexKept;
-    while (this.#runs.length > 0 && this.#runs[this.#runs.length - 1]!.firstIndex > lastIndexKept) {
-      this.#runs.pop();
+    while (
+      this.#termRuns.length > 0 &&
+      this.#termRuns[this.#termRuns.length - 1]!.firstIndex > lastIndexKept
+    ) {
+      this.#termRuns.pop();
     }
     this.#durability.truncated(lastIndexKept);
   }
@@ -148,7 +153,7 @@ export class LogView {
       () => `the log base would decrease from ${this.#baseIndex} to ${index}`,
     );
     const term = this.term(index);
-    this.#runs = this.runsFrom(index + 1);
+    this.#termRuns = this.runsFrom(index + 1);
     this.#baseIndex = index;
     this.#baseTerm = term;
   }
@@ -159,7 +164,7 @@ export class LogView {
       index > this.#baseIndex,
       () => `the log base ${this.#baseIndex} is not before the new base ${index}`,
     );
-    this.#runs = [];
+    this.#termRuns = [];
     this.#baseIndex = index;
     this.#baseTerm = term;
     this.#lastIndex = index;
@@ -171,7 +176,7 @@ export class LogView {
       baseIndex: this.#baseIndex,
       baseTerm: this.#baseTerm,
       lastIndex: this.#lastIndex,
-      termRuns: this.#runs,
+      termRuns: this.#termRuns,
       durability: this.#durability.save(),
     };
   }
@@ -181,8 +186,8 @@ export class LogView {
     this.#durability.load(durability);
   }
 
-  #runAt(index: Index): number {
-    const runs = this.#runs;
+  #findTermRun(index: Index): number {
+    const runs = this.#termRuns;
     let high = runs.length - 1;
     // Fast path: nearly all lookups are for entries of the latest term.
     if (runs[high]!.firstIndex <= index) return high;
@@ -209,7 +214,7 @@ interface UnsyncedAppend {
 export class Durability {
   #durableIndex: Index;
   /** Sorted by `sequence` and by `lastIndex`. */
-  #unsynced: UnsyncedAppend[] = [];
+  #unsyncedAppends: UnsyncedAppend[] = [];
 
   /** All entries are durable when the log is opened. */
   constructor(durableIndex: Index) {
@@ -221,7 +226,7 @@ export class Durability {
   }
 
   appended(sequence: number, lastIndex: Index): void {
-    const last = this.#unsynced[this.#unsynced.length - 1];
+    const last = this.#unsyncedAppends[this.#unsyncedAppends.length - 1];
     assert(
       last === undefined || last.sequence <= sequence,
       "the sequence number decreased to {}",
@@ -229,12 +234,12 @@ export class Durability {
     );
     assert(lastIndex > this.#durableIndex, "index {} is already durable", lastIndex);
     if (last !== undefined && last.sequence === sequence) last.lastIndex = lastIndex;
-    else this.#unsynced.push({ sequence, lastIndex });
+    else this.#unsyncedAppends.push({ sequence, lastIndex });
   }
 
   truncated(lastIndexKept: Index): void {
     this.#durableIndex = Math.min(this.#durableIndex, lastIndexKept);
-    for (const append of this.#unsynced) {
+    for (const append of this.#unsyncedAppends) {
       append.lastIndex = Math.min(append.lastIndex, lastIndexKept);
     }
   }
@@ -243,25 +248,25 @@ export class Durability {
   installed(lastIncludedIndex: Index): void {
     this.#durableIndex = lastIncludedIndex;
     // Late completions for the discarded entries must have no effect.
-    this.#unsynced = [];
+    this.#unsyncedAppends = [];
   }
 
   completed(sequence: number): void {
     let done = 0;
-    for (const append of this.#unsynced) {
+    for (const append of this.#unsyncedAppends) {
       if (append.sequence > sequence) break;
       this.#durableIndex = Math.max(this.#durableIndex, append.lastIndex);
       done += 1;
     }
-    if (done > 0) this.#unsynced = this.#unsynced.slice(done);
+    if (done > 0) this.#unsyncedAppends = this.#unsyncedAppends.slice(done);
   }
 
   save(): SavedDurability {
-    return { durableIndex: this.#durableIndex, unsynced: this.#unsynced };
+    return { durableIndex: this.#durableIndex, unsynced: this.#unsyncedAppends };
   }
 
   load({ durableIndex, unsynced }: SavedDurability): void {
     this.#durableIndex = durableIndex;
-    this.#unsynced = [...unsynced];
+    this.#unsyncedAppends = [...unsynced];
   }
 }

@@ -33,7 +33,7 @@ export function applyChange(
   if (
     action === "add" || action === "addLearner" || action === "addWitness" || action === "addSpare"
   ) {
-    return add(drafts, change, facts);
+    return addOrUpdateMember(drafts, change, facts);
   }
   if (known === undefined) {
     const members = [...drafts.keys()].sort((a, b) => a - b);
@@ -61,9 +61,9 @@ export function applyChange(
       drafts.delete(id);
       return null;
     case "rejoin":
-      return rejoin(drafts, change, facts);
+      return rejoinMember(drafts, change, facts);
     case "suspend":
-      return suspend(drafts, change, facts);
+      return suspendVoter(drafts, change, facts);
     case "setAddress":
       drafts.set(id, { ...known, member: { ...member, address: change.address } });
       return null;
@@ -98,7 +98,11 @@ function checkDrainOfPair(drafts: Drafts, id: NodeId, facts: ChangeFacts): Chang
 }
 
 /** Adds a new member as a learner. For an existing member, sets its data directory and address. */
-function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRefusal | null {
+function addOrUpdateMember(
+  drafts: Drafts,
+  change: MemberChange,
+  facts: ChangeFacts,
+): ChangeRefusal | null {
   const { action, id, address, instanceId } = change;
   const known = drafts.get(id);
   if (known === undefined) {
@@ -121,14 +125,14 @@ function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRe
     if (member.address === address) return null;
     return refuse("refused", { code: "already_member", member, address });
   }
-  if (!isFree(known) && member.instanceId !== instanceId) {
-    return inUse(drafts, change, facts, null);
+  if (!isSlotUnclaimed(known) && member.instanceId !== instanceId) {
+    return idInUseRefusal(drafts, change, facts, null);
   }
   drafts.set(id, { ...known, member: { id, address, instanceId } });
   return null;
 }
 
-function inUse(
+function idInUseRefusal(
   drafts: Drafts,
   { id, address }: MemberChange,
   facts: ChangeFacts,
@@ -144,7 +148,7 @@ function inUse(
  * True if the slot has no data directory yet, so a new node may claim it. A voter's slot is never
  * free, because some node may already have voted under that id.
  */
-function isFree({ member, voter }: Draft): boolean {
+function isSlotUnclaimed({ member, voter }: Draft): boolean {
   return member.instanceId === "" && !voter;
 }
 
@@ -155,19 +159,23 @@ function isFree({ member, voter }: Draft): boolean {
  * The node starts listening only after the whole change is committed. By then, no candidate that
  * relies on the vote of the lost directory can win an election.
  */
-function rejoin(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRefusal | null {
+function rejoinMember(
+  drafts: Drafts,
+  change: MemberChange,
+  facts: ChangeFacts,
+): ChangeRefusal | null {
   const { id, address, instanceId } = change;
   const known = drafts.get(id)!;
   const { member, voter, promote, drained } = known;
   if (instanceId === "") return refuse("invalid", { code: "rejoin_unidentified", id });
-  if (member.instanceId === instanceId || isFree(known)) {
+  if (member.instanceId === instanceId || isSlotUnclaimed(known)) {
     // This is a retry, or the member was removed and its id was added again as an empty slot.
     drafts.set(id, { ...known, member: { id, address, instanceId } });
     return null;
   }
   const isAny = !voter && facts.replaces.includes(ANY_INSTANCE);
   if (!isAny && !facts.replaces.includes(member.instanceId)) {
-    return inUse(drafts, change, facts, facts.replaces);
+    return idInUseRefusal(drafts, change, facts, facts.replaces);
   }
   if (facts.isUp(id)) return refuse("in_progress", { code: "rejoin_still_up", id });
   drafts.set(id, {
@@ -187,7 +195,11 @@ function rejoin(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Chang
  *
  * A node that has lost its instance id identifies the member by its address.
  */
-function suspend(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRefusal | null {
+function suspendVoter(
+  drafts: Drafts,
+  change: MemberChange,
+  facts: ChangeFacts,
+): ChangeRefusal | null {
   const { id, address, instanceId } = change;
   const known = drafts.get(id)!;
   if (instanceId === "" && known.member.address !== address) {
@@ -201,7 +213,7 @@ function suspend(drafts: Drafts, change: MemberChange, facts: ChangeFacts): Chan
     return refuse("in_progress", { code: "suspend_still_up", id });
   }
   if (!known.voter) return null;
-  const other = [...drafts.values()].find((draft) => draft.promote && !isFree(draft));
+  const other = [...drafts.values()].find((draft) => draft.promote && !isSlotUnclaimed(draft));
   if (other !== undefined) {
     return refuse("in_progress", { code: "suspend_waits", id, other: other.member.id });
   }

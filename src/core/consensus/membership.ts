@@ -40,14 +40,14 @@ export class Membership {
   version = 0;
   #configurations: IndexedConfiguration[] = [];
   /** For each configuration, the `joinIndexOf` each member. */
-  readonly #joinedAt = new WeakMap<IndexedConfiguration, ReadonlyMap<NodeId, Index>>();
+  readonly #joinIndexes = new WeakMap<IndexedConfiguration, ReadonlyMap<NodeId, Index>>();
   #commitIndex: Index;
-  #formatSeen: Format = FORMAT_MIN;
+  #highestFormatSeen: Format = FORMAT_MIN;
 
   /** `configurations` are those of the snapshot and the log, in ascending order. */
   constructor(configurations: readonly IndexedConfiguration[], commitIndex: Index = 0) {
     assert(configurations.length > 0, "the node has no configuration");
-    for (const configuration of configurations) this.#push(configuration);
+    for (const configuration of configurations) this.#pushConfiguration(configuration);
     this.#commitIndex = commitIndex;
     this.committed(commitIndex);
   }
@@ -64,7 +64,7 @@ export class Membership {
 
   /** The highest data format that was ever in effect on this node, and may therefore be on disk. */
   get formatSeen(): Format {
-    return this.#formatSeen;
+    return this.#highestFormatSeen;
   }
 
   get isChanging(): boolean {
@@ -94,7 +94,7 @@ export class Membership {
       configuration.index > this.latest.index,
       () => `configuration index ${configuration.index} is not after the latest one`,
     );
-    this.#push(configuration);
+    this.#pushConfiguration(configuration);
     this.version += 1;
   }
 
@@ -109,12 +109,12 @@ export class Membership {
 
   /** Returns the oldest known index since which `id` has been a member with its data directory. */
   joinIndexOf(id: NodeId): Index {
-    const known = this.#configurations.findLast((entry) => this.#joinedAt.get(entry)!.has(id));
+    const known = this.#configurations.findLast((entry) => this.#joinIndexes.get(entry)!.has(id));
     assert(
       known !== undefined,
       () => `node ${id} is not in the configuration at index ${this.latest.index}`,
     );
-    return this.#joinedAt.get(known)!.get(id)!;
+    return this.#joinIndexes.get(known)!.get(id)!;
   }
 
   /** Replaces all configurations with the committed configuration of a snapshot. */
@@ -126,7 +126,7 @@ export class Membership {
     );
     // Drop the join indexes too, because the configurations before the snapshot are unknown.
     this.#configurations = [];
-    this.#push(configuration);
+    this.#pushConfiguration(configuration);
     this.#commitIndex = Math.max(this.#commitIndex, configuration.index);
     this.version += 1;
   }
@@ -152,30 +152,30 @@ export class Membership {
     return {
       version: this.version,
       configurations: this.#configurations,
-      joinedAt: this.#configurations.map((entry) => [...this.#joinedAt.get(entry)!]),
+      joinedAt: this.#configurations.map((entry) => [...this.#joinIndexes.get(entry)!]),
       commitIndex: this.#commitIndex,
-      formatSeen: this.#formatSeen,
+      formatSeen: this.#highestFormatSeen,
     };
   }
 
   load({ version, configurations, joinedAt, commitIndex, formatSeen }: SavedMembership): void {
     this.version = version;
     this.#configurations = [...configurations];
-    configurations.forEach((entry, at) => this.#joinedAt.set(entry, new Map(joinedAt[at])));
+    configurations.forEach((entry, at) => this.#joinIndexes.set(entry, new Map(joinedAt[at])));
     this.#commitIndex = commitIndex;
-    this.#formatSeen = formatSeen;
+    this.#highestFormatSeen = formatSeen;
   }
 
-  #push(entry: IndexedConfiguration): void {
+  #pushConfiguration(entry: IndexedConfiguration): void {
     const before = this.#configurations[this.#configurations.length - 1];
-    const rows = before === undefined ? undefined : this.#joinedAt.get(before);
+    const rows = before === undefined ? undefined : this.#joinIndexes.get(before);
     const joinedAt = new Map<NodeId, Index>();
     for (const { id, instanceId } of allMembers(entry.configuration)) {
       const was = before === undefined ? null : memberOf(before.configuration, id);
       joinedAt.set(id, was?.instanceId === instanceId ? rows!.get(id)! : entry.index);
     }
-    this.#joinedAt.set(entry, joinedAt);
-    this.#formatSeen = Math.max(this.#formatSeen, entry.configuration.format);
+    this.#joinIndexes.set(entry, joinedAt);
+    this.#highestFormatSeen = Math.max(this.#highestFormatSeen, entry.configuration.format);
     this.#configurations.push(entry);
   }
 }

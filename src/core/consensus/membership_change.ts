@@ -64,7 +64,7 @@ export function stepChangeMembership(
     respondsAtNewAddress: (id) => input.reached?.includes(id) ?? false,
     isFound: input.isFound ?? false,
     isAwaited: (id) => state.leader.progress.get(id)?.isAwaited ?? false,
-    isCaughtUp: (id) => isReplacement ? hasLog(state, id) : isCaughtUp(state, id),
+    isCaughtUp: (id) => isReplacement ? hasEntriesForPromotion(state, id) : isCaughtUp(state, id),
     replaces: input.replaces ?? [],
     joinIndex: input.joinIndex ?? 0,
     force: input.force,
@@ -80,18 +80,21 @@ export function stepChangeMembership(
     // The configuration already matches, for example because the request is a retry.
     state.outbox.record.changes.push({ source, type: "done", configurationIndex: latest.index });
   } else {
-    attempt(state, { target: plan.target, requester: { source } });
+    beginChangeOrWait(state, { target: plan.target, requester: { source } });
   }
 }
 
 /** Starts a change, unless it must wait for the servers to reach the commit index. */
-function attempt(state: ConsensusState, change: WaitingChange): void {
+function beginChangeOrWait(state: ConsensusState, change: WaitingChange): void {
   const { target, requester } = change;
   state.change.waiting = change;
   if (beginWaitingChange(state)) return;
-  const keepUp = hasQuorumOfServers(target, (id) => id === state.nodeId || keepsUp(state, id));
+  const keepUp = hasQuorumOfServers(
+    target,
+    (id) => id === state.nodeId || isUpAndCaughtUp(state, id),
+  );
   if (!keepUp || (requester === null && !state.change.mayAutomaticChangeWait)) {
-    return refuseWaitingChange(state, serversBehind(state, target));
+    return refuseWaitingChange(state, serversBehindRefusal(state, target));
   }
   state.change.waitHeartbeatsLeft = state.change.waitHeartbeats;
   state.leader.heartbeatDue = true;
@@ -107,7 +110,7 @@ export function beginWaitingChange(state: ConsensusState): boolean {
   if (!isBacked) return false;
   state.change.waiting = null;
   state.change.waitHeartbeats = 1;
-  const index = begin(state, target);
+  const index = beginChange(state, target);
   if (requester !== null) state.change.pending = { source: requester.source, index };
   return true;
 }
@@ -127,10 +130,10 @@ export function checkWaitingChange(state: ConsensusState): void {
     CHANGE_WAIT_HEARTBEATS_MAX,
   );
   state.change.mayAutomaticChangeWait = false;
-  refuseWaitingChange(state, serversBehind(state, target));
+  refuseWaitingChange(state, serversBehindRefusal(state, target));
 }
 
-function serversBehind(state: ConsensusState, target: Configuration): ChangeRefusal {
+function serversBehindRefusal(state: ConsensusState, target: Configuration): ChangeRefusal {
   const behind = votingServers(target).map(({ id }) => id)
     .filter((id) => storedIndex(state, id) < state.commitIndex);
   const isDown = behind.some((id) => state.leader.progress.get(id)?.isDown ?? false);
@@ -148,7 +151,7 @@ export function advanceMembership(state: ConsensusState): void {
   if (configuration.votersOld.length > 0) {
     // "Once C_old,new has been committed … it is now safe for the leader to create a log entry
     // describing C_new and replicate it to the cluster (§6)."
-    const index = append(state, withoutJoint(configuration));
+    const index = appendTracedConfiguration(state, withoutJoint(configuration));
     if (state.change.pending !== null) {
       state.change.pending = { source: state.change.pending.source, index };
     }
@@ -159,7 +162,7 @@ export function advanceMembership(state: ConsensusState): void {
     state.change.pending = null;
     state.outbox.record.changes.push({ source, type: "done", configurationIndex: latest.index });
   }
-  if (!isVoter(configuration, state.nodeId)) return handOver(state);
+  if (!isVoter(configuration, state.nodeId)) return handOverLeadership(state);
   maybePromote(state);
   maybeUpgrade(state);
 }
@@ -173,7 +176,10 @@ export function maybePromote(state: ConsensusState): void {
   const ready = promotions.filter((id) => isCaughtUp(state, id));
   const isWitnessReady = witness !== undefined && isCaughtUp(state, witness);
   if (ready.length === 0 && !(isWitnessDue && isWitnessReady)) return;
-  attempt(state, { target: withPromoted(configuration, ready, isWitnessReady), requester: null });
+  beginChangeOrWait(state, {
+    target: withPromoted(configuration, ready, isWitnessReady),
+    requester: null,
+  });
 }
 
 /** The demoted servers are promoted again after they have caught up. */
@@ -184,7 +190,7 @@ export function demoteLaggingServers(
   if (refusalOfAnyChange(state) !== null) return;
   const { configuration } = state.membership.latest;
   const lagging = votingServers(configuration).map(({ id }) => id).filter(isLagging);
-  attempt(state, { target: withoutVotes(configuration, lagging), requester: null });
+  beginChangeOrWait(state, { target: withoutVotes(configuration, lagging), requester: null });
 }
 
 export function maybeUpgrade(state: ConsensusState): void {
@@ -203,14 +209,17 @@ function refusalOfAnyChange(state: ConsensusState): ChangeRefusal | null {
   return refuse("in_progress", { code: "nothing_committed_in_term" });
 }
 
-function begin(state: ConsensusState, target: Configuration): Index {
+function beginChange(state: ConsensusState, target: Configuration): Index {
   assert(!state.membership.isChanging, "another membership change is in progress");
   assert(state.committedInTerm, () => `nothing is committed in term ${state.currentTerm}`);
   const current = state.membership.latest.configuration;
-  return append(state, hasSameVoters(current, target) ? target : jointOf(current, target));
+  return appendTracedConfiguration(
+    state,
+    hasSameVoters(current, target) ? target : jointOf(current, target),
+  );
 }
 
-function append(state: ConsensusState, configuration: Configuration): Index {
+function appendTracedConfiguration(state: ConsensusState, configuration: Configuration): Index {
   const before = state.membership.latest.configuration;
   const index = appendConfiguration(state, configuration);
   state.tracing?.changeConf(before);
@@ -223,7 +232,7 @@ function append(state: ConsensusState, configuration: Configuration): Index {
  * "The leader steps down (returns to follower state) once it has committed the C_new log entry"
  * (§6).
  */
-function handOver(state: ConsensusState): void {
+function handOverLeadership(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const candidates = votingServers(configuration).filter(({ id }) =>
     isUp(state, id) && state.leader.progress.get(id)?.matchIndex === state.log.lastIndex
@@ -239,7 +248,8 @@ export function isUp(state: ConsensusState, id: NodeId): boolean {
 }
 
 export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
-  return hasLog(state, id) && !delaysPromotion(state, state.leader.progress.get(id)!);
+  return hasEntriesForPromotion(state, id) &&
+    !delaysPromotion(state, state.leader.progress.get(id)!);
 }
 
 /**
@@ -250,16 +260,16 @@ export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
  * A witness needs only the configuration that added it, because an idle witness receives no
  * entries. Requiring more could leave it without a vote until the next change.
  */
-function hasLog(state: ConsensusState, id: NodeId): boolean {
+function hasEntriesForPromotion(state: ConsensusState, id: NodeId): boolean {
   const progress = state.leader.progress.get(id);
   if (progress === undefined || progress.removalIndex !== null || !progress.isUp) return false;
   // The slot has no data directory yet, so the responses may come from the wrong node.
   if (memberOf(state.membership.latest.configuration, id)?.instanceId === "") return false;
   if (progress.witness !== null) return progress.matchIndex >= state.membership.joinIndexOf(id);
-  return progress.matchIndex >= state.membership.latest.index && keepsUp(state, id);
+  return progress.matchIndex >= state.membership.latest.index && isUpAndCaughtUp(state, id);
 }
 
-function keepsUp(state: ConsensusState, id: NodeId): boolean {
+function isUpAndCaughtUp(state: ConsensusState, id: NodeId): boolean {
   return isUp(state, id) && storedIndex(state, id) >= state.leader.catchUpIndex;
 }
 

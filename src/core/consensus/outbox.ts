@@ -15,7 +15,7 @@ type Draft<T> = {
 
 export class Outbox {
   /** Callers modify this directly, unless the class has a method for the effect. */
-  record: Draft<Effects> = emptyRecord(1);
+  record: Draft<Effects> = emptyEffects(1);
   readonly #tracing: Tracing | null;
 
   constructor(tracing: Tracing | null = null) {
@@ -47,7 +47,7 @@ export class Outbox {
 
   take(): Effects {
     const { record } = this;
-    this.record = emptyRecord(record.sequence + 1);
+    this.record = emptyEffects(record.sequence + 1);
     return record;
   }
 
@@ -60,7 +60,7 @@ export class Outbox {
   }
 }
 
-function emptyRecord(sequence: number): Draft<Effects> {
+function emptyEffects(sequence: number): Draft<Effects> {
   return {
     sequence,
     hardState: null,

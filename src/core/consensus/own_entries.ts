@@ -31,7 +31,7 @@ export function stepPropose(state: ConsensusState, proposal: Proposal): void {
     "cannot propose entries of kind {}",
     kind,
   );
-  const reason = refusalOf(state, proposal);
+  const reason = proposalRefusalReason(state, proposal);
   if (reason !== null) {
     state.outbox.record.refusals.push({ source, reason });
     return;
@@ -42,7 +42,10 @@ export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   state.leader.uncommittedBytes += bytes;
 }
 
-function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["reason"] | null {
+function proposalRefusalReason(
+  state: ConsensusState,
+  { kind, bytes }: Proposal,
+): Refusal["reason"] | null {
   if (state.role !== "leader" || !state.hasStateMachine) return "not_leader";
   if (state.transfer !== null) return "transferring";
   // Ticks are accepted even if a disk is full. They are tiny, and expirations must not be delayed.
@@ -56,15 +59,15 @@ function refusalOf(state: ConsensusState, { kind, bytes }: Proposal): Refusal["r
 function isOutOfSpace(state: ConsensusState): boolean {
   if (state.health.storageFull) return true;
   const { configuration } = state.membership.latest;
-  if (!configuration.voters.some(({ id }) => isFull(state, id))) return false;
+  if (!configuration.voters.some(({ id }) => isFollowerOutOfSpace(state, id))) return false;
   // An unreachable voter cannot store entries either.
   return !hasQuorum(configuration, (id) => {
     if (id === state.nodeId) return true;
-    return !isFull(state, id) && !(state.leader.progress.get(id)?.isDown ?? false);
+    return !isFollowerOutOfSpace(state, id) && !(state.leader.progress.get(id)?.isDown ?? false);
   });
 }
 
-function isFull(state: ConsensusState, id: NodeId): boolean {
+function isFollowerOutOfSpace(state: ConsensusState, id: NodeId): boolean {
   return state.leader.progress.get(id)?.isOutOfSpace ?? false;
 }
 

@@ -55,13 +55,13 @@ export class Progress {
    */
   recentlyActive = true;
   /** True if the follower responded between the last two quorum checks. */
-  #activeBefore = false;
+  #wasActiveLastInterval = false;
   /** True if the follower has responded to this leader, and the connection was not lost since. */
   #hasResponded = false;
   /** True from a connection loss until the follower's next response. */
   #isDisconnected = false;
   /** The number of quorum checks for which the leader still awaits a first response. */
-  #awaitedChecks = 1;
+  #firstResponseChecksLeft = 1;
   /** The index of the configuration that removed the follower, or null if it is a member. */
   removalIndex: Index | null = null;
   /** True if the leader has sent the removed follower a commit index that includes its removal. */
@@ -123,7 +123,7 @@ export class Progress {
 
   /** True if the connected follower has responded within the last one or two election timeouts. */
   get isUp(): boolean {
-    return this.#hasResponded && (this.recentlyActive || this.#activeBefore);
+    return this.#hasResponded && (this.recentlyActive || this.#wasActiveLastInterval);
   }
 
   /**
@@ -131,12 +131,12 @@ export class Progress {
    * response.
    */
   get isAwaited(): boolean {
-    return !this.#hasResponded && this.#awaitedChecks > 0;
+    return !this.#hasResponded && this.#firstResponseChecksLeft > 0;
   }
 
   /** While a new leader waits for the first response, `isUp` and `isDown` are both false. */
   get isDown(): boolean {
-    return this.#isDisconnected || !(this.recentlyActive || this.#activeBefore);
+    return this.#isDisconnected || !(this.recentlyActive || this.#wasActiveLastInterval);
   }
 
   /** True if the follower is caught up or idle, so an acknowledgement would only prove liveness. */
@@ -157,13 +157,13 @@ export class Progress {
 
   /** The follower has two quorum checks to send its first response. */
   connected(): void {
-    this.#awaitedChecks = 2;
+    this.#firstResponseChecksLeft = 2;
   }
 
   disconnected(): void {
     this.#hasResponded = false;
     this.#isDisconnected = true;
-    this.#awaitedChecks = 0;
+    this.#firstResponseChecksLeft = 0;
     // The follower may have restarted, and tokens are only valid within one process.
     this.ageToken = 0;
     this.pendingToken = 0;
@@ -172,9 +172,9 @@ export class Progress {
 
   quorumChecked(): void {
     this.applyBehindChecks = this.isApplyBehind && this.isUp ? this.applyBehindChecks + 1 : 0;
-    this.#activeBefore = this.recentlyActive;
+    this.#wasActiveLastInterval = this.recentlyActive;
     this.recentlyActive = false;
-    this.#awaitedChecks = Math.max(0, this.#awaitedChecks - 1);
+    this.#firstResponseChecksLeft = Math.max(0, this.#firstResponseChecksLeft - 1);
   }
 
   get snapshotReady(): boolean {
@@ -277,10 +277,10 @@ export class Progress {
       sendingIsVoid: this.#isSendObsolete,
       isAsked: this.#probesWithoutEntries,
       asks: this.#emptyProbes,
-      activeBefore: this.#activeBefore,
+      activeBefore: this.#wasActiveLastInterval,
       heard: this.#hasResponded,
       lost: this.#isDisconnected,
-      awaitedChecks: this.#awaitedChecks,
+      awaitedChecks: this.#firstResponseChecksLeft,
       inflights: this.inflights.messages,
     };
   }
@@ -289,10 +289,10 @@ export class Progress {
     this.#isSendObsolete = saved.sendingIsVoid;
     this.#probesWithoutEntries = saved.isAsked;
     this.#emptyProbes = saved.asks;
-    this.#activeBefore = saved.activeBefore;
+    this.#wasActiveLastInterval = saved.activeBefore;
     this.#hasResponded = saved.heard;
     this.#isDisconnected = saved.lost;
-    this.#awaitedChecks = saved.awaitedChecks;
+    this.#firstResponseChecksLeft = saved.awaitedChecks;
     for (const { lastIndex, bytes } of saved.inflights) this.inflights.add(lastIndex, bytes);
   }
 

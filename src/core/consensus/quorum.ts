@@ -22,7 +22,10 @@ export function hasQuorum(
   test: (id: NodeId) => boolean,
 ): boolean {
   return voterSets(configuration).every((voters) =>
-    count(voters, (member) => !isLost(configuration, member) && test(member.id)) >=
+    countVoters(
+      voters,
+      (member) => !isReplacedOldVoter(configuration, member) && test(member.id),
+    ) >=
       majority(voters.length)
   );
 }
@@ -46,7 +49,7 @@ export function quorumIndex(
     // Insertion sort. This runs for every response, and is faster than `sort` for so few elements.
     const reached: Index[] = [];
     for (const member of voters) {
-      const own = isLost(configuration, member) ? -Infinity : indexOf(member.id);
+      const own = isReplacedOldVoter(configuration, member) ? -Infinity : indexOf(member.id);
       let at = reached.length;
       for (; at > 0 && reached[at - 1]! > own; at -= 1) reached[at] = reached[at - 1]!;
       reached[at] = own;
@@ -59,7 +62,7 @@ export function quorumIndex(
 /** In a joint configuration, the old voters count too. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return voterSets(configuration).some((voters) =>
-    voters.some((member) => member.id === id && !isLost(configuration, member))
+    voters.some((member) => member.id === id && !isReplacedOldVoter(configuration, member))
   );
 }
 
@@ -110,7 +113,10 @@ function voterSets(configuration: Configuration): (readonly Member[])[] {
  * node that now has its id lacks the old votes and entries, so it must not count towards the old
  * majority.
  */
-function isLost({ votersOld, voters, learners }: Configuration, voter: Member): boolean {
+function isReplacedOldVoter(
+  { votersOld, voters, learners }: Configuration,
+  voter: Member,
+): boolean {
   if (votersOld.length === 0) return false;
   const isOther = ({ id, instanceId }: Member) =>
     id === voter.id && instanceId !== voter.instanceId;
@@ -119,7 +125,7 @@ function isLost({ votersOld, voters, learners }: Configuration, voter: Member): 
     (learners.some(isOther) || voters.some(isOther));
 }
 
-function count(voters: readonly Member[], test: (member: Member) => boolean): number {
+function countVoters(voters: readonly Member[], test: (member: Member) => boolean): number {
   let total = 0;
   for (const member of voters) {
     if (test(member)) total += 1;

@@ -42,7 +42,7 @@ export function replicate(state: ConsensusState): void {
       const isNotice = maySkipResponse && progress.isFullyAcknowledged(state.log.lastIndex);
       progress.sentEmpty();
       progress.commitIndexSent = state.commitIndex;
-      state.outbox.send(to, request(state, progress, isNotice));
+      state.outbox.send(to, buildAppendRequest(state, progress, isNotice));
     }
   }
   state.leader.heartbeatDue = false;
@@ -203,7 +203,7 @@ function sendSnapshot(state: ConsensusState, to: NodeId, progress: Progress): vo
 function sendEntries(state: ConsensusState, to: NodeId, progress: Progress): void {
   progress.sending = true;
   progress.commitIndexSent = state.commitIndex;
-  const message = request(state, progress, false);
+  const message = buildAppendRequest(state, progress, false);
   state.tracing?.sending(to, message);
   state.outbox.record.messagesNow.push({
     type: "entries",
@@ -213,7 +213,7 @@ function sendEntries(state: ConsensusState, to: NodeId, progress: Progress): voi
   });
 }
 
-function request(
+function buildAppendRequest(
   state: ConsensusState,
   progress: Progress,
   isNotice: boolean,

@@ -37,7 +37,7 @@ export function receiveRequestVoteRequest(
     // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
     // follower (§5.1)."
     if (request.term > state.currentTerm) becomeFollower(state, request.term, null);
-    respond(state, from, { granted: maybeGrant(state, from, request), request });
+    respond(state, from, { granted: maybeGrantVote(state, from, request), request });
   }
   if (!hasLeaderContact(state) && !isUpToDate(state, request)) campaignIfWitness(state);
 }
@@ -62,7 +62,7 @@ export function receiveRequestVoteResponse(
   countVotes(state);
 }
 
-function maybeGrant(state: ConsensusState, from: NodeId, request: RequestVoteRequest): boolean {
+function maybeGrantVote(state: ConsensusState, from: NodeId, request: RequestVoteRequest): boolean {
   // 1. Reply false if term < currentTerm (§5.1).
   if (request.term < state.currentTerm) return false;
   assert(

@@ -137,7 +137,7 @@ export class ConsensusState {
     this.#joinIndex = options.joinIndex ?? 0;
     this.membership = new Membership(options.configurations, options.commitIndex);
     this.#hasJoined = options.hasJoined === true || this.#instanceId === "" ||
-      this.#hasOwn(options.configurations);
+      this.#isSelfInConfigurations(options.configurations);
     this.capabilities = {
       instanceId: this.#instanceId,
       formatMax: options.formatMax ?? FORMAT_MIN,
@@ -186,7 +186,7 @@ export class ConsensusState {
    * whether the getter was called before.
    */
   noteJoining(): void {
-    this.#hasJoined ||= this.#hasOwn(this.membership.held);
+    this.#hasJoined ||= this.#isSelfInConfigurations(this.membership.held);
   }
 
   /** A witness serves no clients, and becomes leader only to transfer leadership. */
@@ -219,7 +219,7 @@ export class ConsensusState {
     return { instanceId: this.#instanceId, joinIndex: this.#joinIndex, hasJoined: this.#hasJoined };
   }
 
-  #hasOwn(configurations: readonly IndexedConfiguration[]): boolean {
+  #isSelfInConfigurations(configurations: readonly IndexedConfiguration[]): boolean {
     return configurations.some(({ index, configuration }) =>
       index >= this.#joinIndex &&
       memberOf(configuration, this.nodeId)?.instanceId === this.#instanceId

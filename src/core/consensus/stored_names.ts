@@ -123,7 +123,7 @@ export function saveFields<Owner extends object, Table extends NameTable<Owner>>
   table: Table,
 ): Stored<Owner, Table> {
   const entries = Object.entries<string>(table).map(([name, path]) => {
-    const [holder, field] = locate(owner, path);
+    const [holder, field] = resolveFieldPath(owner, path);
     return [name, holder[field]];
   });
   return Object.fromEntries(entries);
@@ -136,13 +136,16 @@ export function loadFields<Owner extends object>(
   stored: Readonly<Record<string, unknown>>,
 ): Owner {
   for (const [name, path] of Object.entries<string>(table)) {
-    const [holder, field] = locate(owner, path);
+    const [holder, field] = resolveFieldPath(owner, path);
     if (name in stored) holder[field] = stored[name];
   }
   return owner;
 }
 
-function locate(owner: object, path: string): [holder: Record<string, unknown>, field: string] {
+function resolveFieldPath(
+  owner: object,
+  path: string,
+): [holder: Record<string, unknown>, field: string] {
   const [first, second] = path.split(".") as [string, string?];
   return second === undefined ? [owner as never, first] : [Reflect.get(owner, first), second];
 }

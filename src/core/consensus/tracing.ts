@@ -107,7 +107,7 @@ export class Tracing {
   readonly #tracer: Tracer;
   readonly #state: TracedState;
   /** For each peer, the AppendEntries request whose entries the driver is still reading. */
-  readonly #sending = new Map<NodeId, AppendEntriesRequest>();
+  readonly #pendingAppendRequests = new Map<NodeId, AppendEntriesRequest>();
   /** True if this node has voted for itself, and the driver has not yet taken that effect. */
   #ownVoteDue = false;
 
@@ -124,7 +124,7 @@ export class Tracing {
   becomeCandidate(): void {
     this.#emit("BecomeCandidate");
     this.#ownVoteDue = true;
-    this.#emitOwn("SendRequestVoteResponse", "MsgVoteResp");
+    this.#emitSelfMessage("SendRequestVoteResponse", "MsgVoteResp");
   }
 
   /** Traces that the leader appended `count` entries that do not change the members. */
@@ -136,14 +136,14 @@ export class Tracing {
   /** Traces the acknowledgement that the leader sends to itself after an append, as in etcd. */
   appendedOwn(): void {
     const index = this.#state.log.lastIndex;
-    this.#emitOwn("SendAppendEntriesResponse", "MsgAppResp", index);
+    this.#emitSelfMessage("SendAppendEntriesResponse", "MsgAppResp", index);
   }
 
   /** A leader traces a completed log sync as receiving its own acknowledgement. */
   synced(): void {
     const index = this.#state.log.durableIndex;
     if (this.#state.role === "leader") {
-      this.#emitOwn("ReceiveAppendEntriesResponse", "MsgAppResp", index);
+      this.#emitSelfMessage("ReceiveAppendEntriesResponse", "MsgAppResp", index);
     } else {
       this.#emit("Sync", { prop: { durable: index } });
     }
@@ -157,13 +157,15 @@ export class Tracing {
     const now = this.#state.membership.latest.configuration;
     const changes = [];
     for (const { id } of allMembers({ ...before, votersOld: [] })) {
-      if (!has(now.voters, id) && !has(now.learners, id)) changes.push(change(id, "RemoveServer"));
+      if (!hasMember(now.voters, id) && !hasMember(now.learners, id)) {
+        changes.push(tracedConfChange(id, "RemoveServer"));
+      }
     }
     for (const { id } of now.voters) {
-      if (!has(before.voters, id)) changes.push(change(id, "AddNewServer"));
+      if (!hasMember(before.voters, id)) changes.push(tracedConfChange(id, "AddNewServer"));
     }
     for (const { id } of now.learners) {
-      if (!has(before.learners, id)) changes.push(change(id, "AddLearner"));
+      if (!hasMember(before.learners, id)) changes.push(tracedConfChange(id, "AddLearner"));
     }
     if (changes.length > 0) this.#emit("ChangeConf", { prop: { cc: { changes } } });
   }
@@ -173,7 +175,7 @@ export class Tracing {
    * etcd, this happens when the entry is applied.
    */
   applyConfChange(): void {
-    const newconf = ids(this.#state.membership.latest.configuration.voters);
+    const newconf = memberIdStrings(this.#state.membership.latest.configuration.voters);
     this.#emit("ApplyConfChange", { prop: { cc: { changes: [], newconf } } });
   }
 
@@ -185,23 +187,23 @@ export class Tracing {
     if (!this.#ownVoteDue) return;
     this.#ownVoteDue = false;
     if (this.#state.role !== "candidate") return;
-    this.#emitOwn("ReceiveRequestVoteResponse", "MsgVoteResp");
+    this.#emitSelfMessage("ReceiveRequestVoteResponse", "MsgVoteResp");
   }
 
   sent(to: NodeId, message: Message): void {
-    const traced = toTraced(message, this.#state.nodeId, to);
+    const traced = toTracedMessage(message, this.#state.nodeId, to);
     if (traced !== null) this.#emit(`Send${RPC_NAMES[traced.type]}`, { msg: traced });
   }
 
   sending(to: NodeId, message: AppendEntriesRequest): void {
-    this.#sending.set(to, message);
+    this.#pendingAppendRequests.set(to, message);
   }
 
   /** Traces the request that was passed to `sending`, with the entries up to `lastIndex`. */
   sentEntries(to: NodeId, lastIndex: Index): void {
-    const message = this.#sending.get(to);
+    const message = this.#pendingAppendRequests.get(to);
     if (message === undefined) return;
-    this.#sending.delete(to);
+    this.#pendingAppendRequests.delete(to);
     const firstIndex = message.prevLogIndex + 1;
     const entries = { firstIndex, lastIndex, termRuns: [], configurations: [], source: null };
     this.sent(to, { ...message, entries });
@@ -218,12 +220,16 @@ export class Tracing {
 
   /** Call before the core processes the message. */
   received(from: NodeId, message: Message): void {
-    const traced = toTraced(message, from, this.#state.nodeId);
+    const traced = toTracedMessage(message, from, this.#state.nodeId);
     if (traced !== null) this.#emit(`Receive${RPC_NAMES[traced.type]}`, { msg: traced });
   }
 
   /** Traces a synthetic message that an etcd node would send to itself. */
-  #emitOwn(name: TransitionName, type: "MsgAppResp" | "MsgVoteResp", index: Index = 0): void {
+  #emitSelfMessage(
+    name: TransitionName,
+    type: "MsgAppResp" | "MsgVoteResp",
+    index: Index = 0,
+  ): void {
     const { nodeId, currentTerm: term } = this.#state;
     const id = String(nodeId);
     this.#emit(name, { msg: { ...MESSAGE_DEFAULTS, type, term, from: id, to: id, index } });
@@ -238,7 +244,7 @@ export class Tracing {
       state: { term: currentTerm, vote: String(votedFor), commit: commitIndex },
       role: ROLE_NAMES[role],
       log: log.lastIndex,
-      conf: [ids(voters), ids(votersOld)],
+      conf: [memberIdStrings(voters), memberIdStrings(votersOld)],
       ...more,
     });
   }
@@ -257,7 +263,7 @@ const MESSAGE_DEFAULTS = {
 type TracedMessage = TransitionMessage & { readonly type: keyof typeof RPC_NAMES };
 
 /** Returns null for messages that etcd does not trace. */
-function toTraced(message: Message, sender: NodeId, receiver: NodeId): TracedMessage | null {
+function toTracedMessage(message: Message, sender: NodeId, receiver: NodeId): TracedMessage | null {
   const from = String(sender);
   const to = String(receiver);
   const common = { ...MESSAGE_DEFAULTS, term: message.term, from, to };
@@ -291,14 +297,17 @@ function toTraced(message: Message, sender: NodeId, receiver: NodeId): TracedMes
   }
 }
 
-function change(id: NodeId, action: string): { readonly nid: string; readonly action: string } {
+function tracedConfChange(
+  id: NodeId,
+  action: string,
+): { readonly nid: string; readonly action: string } {
   return { nid: String(id), action };
 }
 
-function has(members: readonly Member[], id: NodeId): boolean {
+function hasMember(members: readonly Member[], id: NodeId): boolean {
   return members.some((member) => member.id === id);
 }
 
-function ids(members: readonly Member[]): string[] {
+function memberIdStrings(members: readonly Member[]): string[] {
   return members.map((member) => String(member.id));
 }

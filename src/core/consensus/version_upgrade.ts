@@ -70,7 +70,7 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
   const present = machineVersionOf(configuration);
   let version = readyVersion(state.capabilities);
   const { versionFormat = VERSIONED_FORMAT } = state.capabilities;
-  if (version <= present || format < versionFormat || hasFullServer(state)) return null;
+  if (version <= present || format < versionFormat || isAnyServerOutOfSpace(state)) return null;
   for (const member of allServers(configuration)) {
     const capabilities = capabilitiesOf(state, member);
     if (capabilities === null) return null;
@@ -80,7 +80,9 @@ function nextVersion(state: ConsensusState, format: Format): MachineVersion | nu
   // their version.
   for (const [id, { removalIndex }] of state.leader.progress) {
     const capabilities = removalIndex === null ? undefined : state.peerCapabilities.get(id);
-    if (capabilities !== undefined) version = Math.min(version, newestOf(capabilities));
+    if (capabilities !== undefined) {
+      version = Math.min(version, newestSupportedVersion(capabilities));
+    }
   }
   return version > present ? version : null;
 }
@@ -93,12 +95,16 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Upgra
     capabilities: capabilitiesOf(state, member),
   }));
   if (
-    !members.some(({ capabilities }) => capabilities !== null && newestOf(capabilities) >= next)
+    !members.some(({ capabilities }) =>
+      capabilities !== null && newestSupportedVersion(capabilities) >= next
+    )
   ) return [];
   const waits = members.flatMap(({ id, capabilities }): UpgradeWait[] => {
     if (capabilities === null) return [{ id, cause: "unreachable" }];
     if (capabilities.formatMax < VERSIONED_FORMAT) return [{ id, cause: "older_release" }];
-    if (newestOf(capabilities) < next) return [{ id, cause: "lacks_version", version: next }];
+    if (newestSupportedVersion(capabilities) < next) {
+      return [{ id, cause: "lacks_version", version: next }];
+    }
     if (readyVersion(capabilities) < next) return [{ id, cause: "holds_version" }];
     const isHeld = capabilities.holdsFormat && configuration.format < VERSIONED_FORMAT;
     return isHeld ? [{ id, cause: "holds_format" }] : [];
@@ -107,12 +113,14 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Upgra
   return waits.length === 0 && lacksFormat ? formatWaits(state) : waits;
 }
 
-function hasFullServer({ health, leader }: ConsensusState): boolean {
+function isAnyServerOutOfSpace({ health, leader }: ConsensusState): boolean {
   return health.storageFull ||
     [...leader.progress.values()].some(({ isOutOfSpace }) => isOutOfSpace);
 }
 
-function newestOf({ machineVersions = ONE_MACHINE_VERSION }: Capabilities): MachineVersion {
+function newestSupportedVersion(
+  { machineVersions = ONE_MACHINE_VERSION }: Capabilities,
+): MachineVersion {
   return machineVersions.newest;
 }
 

@@ -97,11 +97,11 @@ function sendBase(state: ConsensusState, to: NodeId, progress: WitnessFollower):
  */
 export function checkWitnessNeed(state: ConsensusState): void {
   for (const [id, progress] of state.leader.progress) {
-    if (isWitnessFollower(progress)) checkNeed(state, id, progress);
+    if (isWitnessFollower(progress)) checkWitnessNeeded(state, id, progress);
   }
 }
 
-function checkNeed(state: ConsensusState, id: NodeId, progress: WitnessFollower): void {
+function checkWitnessNeeded(state: ConsensusState, id: NodeId, progress: WitnessFollower): void {
   const { witness } = progress;
   // Ignore the no-op that `deactivate` appended, because no client waits for it. Otherwise a slow
   // server would reactivate the witness in a loop.
@@ -110,9 +110,9 @@ function checkNeed(state: ConsensusState, id: NodeId, progress: WitnessFollower)
   witness.heartbeatIndex = state.log.lastIndex;
   witness.sentIndex = 0;
   witness.isHeartbeatDue = true;
-  if (!isVoter(state.membership.latest.configuration, id)) deactivate(state, witness);
+  if (!isVoter(state.membership.latest.configuration, id)) deactivateWitness(state, witness);
   else if (progress.storageFull) handleFullWitness(state, progress);
-  else if (!serversHaveEntry(state, heartbeatIndex)) activate(state, progress);
+  else if (!serversHaveEntry(state, heartbeatIndex)) activateWitness(state, progress);
 }
 
 /** Called after a connection is lost, so that activation need not wait for the next heartbeat. */
@@ -123,7 +123,7 @@ export function activateWitnessIfNeeded(state: ConsensusState): void {
     return;
   }
   const progress = state.leader.progress.get(witness);
-  if (progress !== undefined && isWitnessFollower(progress)) activate(state, progress);
+  if (progress !== undefined && isWitnessFollower(progress)) activateWitness(state, progress);
 }
 
 /**
@@ -133,7 +133,7 @@ export function checkWitnessIdle(state: ConsensusState): void {
   for (const { witness } of state.leader.progress.values()) {
     if (witness === null) continue;
     witness.idleNoopIndex = 0;
-    if (!witness.wasNeeded) deactivate(state, witness);
+    if (!witness.wasNeeded) deactivateWitness(state, witness);
     witness.wasNeeded = false;
     witness.checkedIndex = state.leader.catchUpIndex;
   }
@@ -153,12 +153,12 @@ export function checkWitnessSpace(state: ConsensusState, progress: Progress): vo
  */
 function handleFullWitness(state: ConsensusState, progress: WitnessFollower): void {
   const { witness } = progress;
-  if (serversHaveEntry(state, witness.checkedIndex)) return deactivate(state, witness);
-  activate(state, progress);
+  if (serversHaveEntry(state, witness.checkedIndex)) return deactivateWitness(state, witness);
+  activateWitness(state, progress);
   demoteLaggingServers(state, (id) => !serverHasEntry(state, id, witness.checkedIndex));
 }
 
-function activate(state: ConsensusState, progress: WitnessFollower): void {
+function activateWitness(state: ConsensusState, progress: WitnessFollower): void {
   const { witness } = progress;
   const isFarBehind = progress.mode === "replicate" && progress.nextIndex <= state.commitIndex;
   if (!witness.isActive || isFarBehind) skipCommitted(state, progress);
@@ -170,7 +170,7 @@ function activate(state: ConsensusState, progress: WitnessFollower): void {
  * Appends a no-op that the witness lacks. The base for that entry clears the witness's log even if
  * no client writes.
  */
-function deactivate(state: ConsensusState, witness: WitnessProgress): void {
+function deactivateWitness(state: ConsensusState, witness: WitnessProgress): void {
   if (!witness.isActive || state.transfer !== null) return;
   assert(state.role === "leader", "a {} tried to make the witness idle", state.role);
   witness.isActive = false;

@@ -72,12 +72,12 @@ type Timed<Value> = Value & { readonly atMs: number };
 /** Recording starts in the constructor. */
 export class ActivityRecorder implements SendWatcher {
   readonly #sources: ActivitySources;
-  #readAtMs = 0;
+  #lastReadAtMs = 0;
   #messageCount = 0;
   readonly #messages: Timed<Omit<ShownMessage, "ageMs">>[] = [];
   /** For each peer, the time at which each kind of message was last recorded. */
   readonly #sampledAtMs = new Map<NodeId, Partial<Record<ShownMessageKind, number>>>();
-  readonly #commits: Timed<{ readonly tookMs: number }>[] = [];
+  readonly #commitLatencies: Timed<{ readonly tookMs: number }>[] = [];
   /** The entry whose commit latency is being measured. */
   #timedEntry: Timed<{ readonly index: Index }> | null = null;
   #lastIndex: Index;
@@ -100,7 +100,7 @@ export class ActivityRecorder implements SendWatcher {
     // Record every vote message. An election has only a few messages, and each one matters.
     if (kind !== "vote" && atMs - (sampled[kind] ?? -Infinity) < SAMPLE_MS) return;
     sampled[kind] = atMs;
-    const agrees = agreement(message);
+    const agrees = isPositiveResponse(message);
     const number = this.#messageCount;
     const firstIndex = carried?.firstIndex ?? 0;
     this.#messages.push({ number, kind, to, entries, firstIndex, agrees, atMs });
@@ -114,15 +114,15 @@ export class ActivityRecorder implements SendWatcher {
   afterTurn(): boolean {
     const { clock, transport, consensus: { isLeader, lastIndex, commitIndex } } = this.#sources;
     const atMs = clock.nowMs();
-    if (atMs - this.#readAtMs > IDLE_MS) {
+    if (atMs - this.#lastReadAtMs > IDLE_MS) {
       transport.watcher = null;
       return false;
     }
     const awaited = this.#timedEntry;
     if (!isLeader) this.#timedEntry = null;
     else if (awaited !== null && commitIndex >= awaited.index) {
-      this.#commits.push({ tookMs: atMs - awaited.atMs, atMs });
-      if (this.#commits.length > COMMITS_MAX) this.#commits.shift();
+      this.#commitLatencies.push({ tookMs: atMs - awaited.atMs, atMs });
+      if (this.#commitLatencies.length > COMMITS_MAX) this.#commitLatencies.shift();
       this.#timedEntry = null;
     }
     if (isLeader && this.#timedEntry === null && lastIndex > this.#lastIndex) {
@@ -136,7 +136,7 @@ export class ActivityRecorder implements SendWatcher {
   read(): NodeActivity {
     const { clock, consensus, timers } = this.#sources;
     const nowMs = clock.nowMs();
-    this.#readAtMs = nowMs;
+    this.#lastReadAtMs = nowMs;
     const isRecent = ({ atMs }: Timed<unknown>): boolean => nowMs - atMs <= RECENT_MS;
     return {
       votedFor: consensus.status().votedFor,
@@ -146,12 +146,12 @@ export class ActivityRecorder implements SendWatcher {
         return { ...message, ageMs: nowMs - atMs };
       }),
       messageCount: this.#messageCount,
-      commitMs: this.#commits.filter(isRecent).map(({ tookMs }) => tookMs),
+      commitMs: this.#commitLatencies.filter(isRecent).map(({ tookMs }) => tookMs),
     };
   }
 }
 
-function agreement(message: PeerPayload): boolean | null {
+function isPositiveResponse(message: PeerPayload): boolean | null {
   if (message.type === "requestVoteResponse") return message.voteGranted;
   if (message.type === "appendEntriesResponse") return message.accepted;
   return message.type === "installSnapshotResponse" ? message.status !== "refused" : null;

@@ -25,7 +25,7 @@ export class ClusterClock {
   readonly #options: ClusterClockOptions;
   /** Each member's wall clock minus this node's monotonic clock. Includes this node. */
   readonly #offsetsMs = new Map<NodeId, number>();
-  #timer: TimerHandle | null = null;
+  #exchangeTimer: TimerHandle | null = null;
   /** True if this node or a peer uses the date. */
   #isActive = false;
   #isClosed = false;
@@ -38,7 +38,7 @@ export class ClusterClock {
   start(): void {
     if (this.#options.gate.stamping === null) return;
     this.#isActive = true;
-    this.#exchange();
+    this.#exchangeWallClocks();
   }
 
   /**
@@ -50,11 +50,13 @@ export class ClusterClock {
     const nowMs = clock.nowMs();
     const ownMs = clock.wallMs();
     this.#offsetsMs.set(nodeId, ownMs - nowMs);
-    if (this.#isAgreed(ownMs - nowMs)) return { wallMs: Math.floor(ownMs), isAgreed: true };
+    if (this.#quorumAgreesWithOffset(ownMs - nowMs)) {
+      return { wallMs: Math.floor(ownMs), isAgreed: true };
+    }
     const known = [...this.#offsetsMs]
       .filter(([id]) => id === nodeId || isVoter(configuration, id))
       .map(([, offsetMs]) => offsetMs);
-    const agreed = known.filter((offsetMs) => this.#isAgreed(offsetMs));
+    const agreed = known.filter((offsetMs) => this.#quorumAgreesWithOffset(offsetMs));
     const isAgreed = agreed.length > 0;
     return { wallMs: Math.round(nowMs + lowerMedian(isAgreed ? agreed : known)), isAgreed };
   }
@@ -65,18 +67,21 @@ export class ClusterClock {
     const { clock, consensus } = this.#options;
     const offsetMs = clock.wallMs() - clock.nowMs();
     this.#offsetsMs.set(consensus.nodeId, offsetMs);
-    return this.#hasQuorum((id) => this.#offsetsMs.has(id)) && !this.#isAgreed(offsetMs);
+    return this.#hasQuorum((id) => this.#offsetsMs.has(id)) &&
+      !this.#quorumAgreesWithOffset(offsetMs);
   }
 
   connected(peer: NodeId): void {
     // The connection accepts messages only after the handshake callback has returned.
-    if (this.#isActive) this.#options.clock.defer(() => this.#send(peer, { isResponse: false }));
+    if (this.#isActive) {
+      this.#options.clock.defer(() => this.#sendWallClock(peer, { isResponse: false }));
+    }
   }
 
   receive(from: NodeId, { wallMs, isResponse }: WallClockMessage): void {
     this.#isActive = true;
     this.#offsetsMs.set(from, wallMs - this.#options.clock.nowMs());
-    if (!isResponse) this.#send(from, { isResponse: true });
+    if (!isResponse) this.#sendWallClock(from, { isResponse: true });
   }
 
   membersChanged(): void {
@@ -88,18 +93,18 @@ export class ClusterClock {
 
   close(): void {
     this.#isClosed = true;
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
+    if (this.#exchangeTimer !== null) this.#options.clock.clearTimer(this.#exchangeTimer);
   }
 
-  #exchange(): void {
+  #exchangeWallClocks(): void {
     const { clock, consensus } = this.#options;
-    this.#timer = clock.setTimer(() => this.#exchange(), CLOCK_EXCHANGE_MS);
+    this.#exchangeTimer = clock.setTimer(() => this.#exchangeWallClocks(), CLOCK_EXCHANGE_MS);
     for (const { id } of allMembers(consensus.configuration)) {
-      if (id !== consensus.nodeId) this.#send(id, { isResponse: false });
+      if (id !== consensus.nodeId) this.#sendWallClock(id, { isResponse: false });
     }
   }
 
-  #send(peer: NodeId, { isResponse }: Pick<WallClockMessage, "isResponse">): void {
+  #sendWallClock(peer: NodeId, { isResponse }: Pick<WallClockMessage, "isResponse">): void {
     const { clock, consensus: { term }, transport } = this.#options;
     const protocol = transport.peerReply(peer)?.protocol ?? 0;
     if (this.#isClosed || protocol < WALL_CLOCK_PROTOCOL || !transport.isConnected(peer)) return;
@@ -108,7 +113,7 @@ export class ClusterClock {
     transport.flush();
   }
 
-  #isAgreed(offsetMs: number): boolean {
+  #quorumAgreesWithOffset(offsetMs: number): boolean {
     return this.#hasQuorum((id) =>
       Math.abs((this.#offsetsMs.get(id) ?? Infinity) - offsetMs) <= CLOCK_SKEW_MS_MAX
     );

@@ -56,21 +56,23 @@ export const SEE_STATUS_FIX: Words = {
 };
 
 export function divergenceMessage(id: NodeId, index: Index, details = ""): string {
-  return `${divergence(id, index)}${details}. If the other voters have a quorum, stop it, ` +
+  return `${divergenceSummary(id, index)}${details}. If the other voters have a quorum, stop it, ` +
     'run "raft recover rejoin --data DIR" on its data directory, and start it again';
 }
 
 export function divergedRead(id: NodeId, index: Index): Words {
   return {
     program:
-      `Cannot serve the read: ${divergence(id, index)}. If the other voters have a quorum, ` +
+      `Cannot serve the read: ${
+        divergenceSummary(id, index)
+      }. If the other voters have a quorum, ` +
       "stop it, repair its data directory from the other members, and start it again; with the " +
       "command line: raft recover rejoin --data DIR",
     command: `Cannot serve the read: ${divergenceMessage(id, index)}`,
   };
 }
 
-function divergence(id: NodeId, index: Index): string {
+function divergenceSummary(id: NodeId, index: Index): string {
   return `The state of node ${id} has diverged from the majority of the voters since entry ` +
     `${index}, so the node rejects client requests`;
 }

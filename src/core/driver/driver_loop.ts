@@ -106,20 +106,20 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   /** Null unless the state machine keeps its files across restarts. */
   readonly #stateKeeper: StateKeeper | null;
   /** The index of the last snapshot from a leader that replaced the log. */
-  #installedIndex: Index = 0;
+  #installedSnapshotIndex: Index = 0;
   #membershipVersion: number;
   /** The term in which this node leads, according to the latest soft state. */
   #leadingTerm: Term | null = null;
   #inputs: Input[] = [];
   #isInTurn = false;
   /** True while the hard state is being saved to disk. Inputs stay queued during that time. */
-  #blocked = false;
+  #isSavingHardState = false;
   #stopped = false;
   /** Null while the loop runs and after a normal shutdown. */
   #failure: Error | null = null;
-  #readTimer: TimerHandle | null = null;
+  #readExpiryTimer: TimerHandle | null = null;
   /** Null unless a caller has recently requested the node's activity. */
-  #activity: ActivityRecorder | null = null;
+  #activityRecorder: ActivityRecorder | null = null;
   /** Resolves the promise returned by `drain`. While this is set, new requests are rejected. */
   #resolveDrained: (() => void) | null = null;
 
@@ -127,7 +127,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   constructor(options: DriverOptions) {
     this.#options = options;
     this.#membershipVersion = options.consensus.membershipVersion;
-    this.#turnSchedule = new TurnSchedule(options.clock, () => this.#turn());
+    this.#turnSchedule = new TurnSchedule(options.clock, () => this.#runTurn());
     this.#backlog = new Backlog(options.clock, this.proposals);
     const { clock, lastTimestampMs, tailCacheBytesMax = TAIL_CACHE_BYTES_MAX } = options;
     this.timers = new Timers(options, this);
@@ -230,17 +230,17 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#stateKeeper?.start();
     this.stateComparison.start();
     this.clusterClock.start();
-    this.#options.log.watchShortage?.(() => this.#spaceChanged());
+    this.#options.log.watchShortage?.(() => this.#onDiskSpaceChanged());
     if (this.witness !== null) {
       this.snapshotTaker.stop();
       void this.witness.watchDisk().then(() => this.logWriter.reportSpace());
     }
-    if (this.logWriter.isFull) this.#spaceChanged();
+    if (this.logWriter.isFull) this.#onDiskSpaceChanged();
     this.wake();
   }
 
-  #turn(): void {
-    if (this.#blocked || this.#stopped) return;
+  #runTurn(): void {
+    if (this.#isSavingHardState || this.#stopped) return;
     this.#isInTurn = true;
     try {
       do {
@@ -248,8 +248,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
         const effects = this.#options.consensus.takeEffects();
         assert(!this.#stopped, "a stopped node tried to perform effects");
         const saving = this.logWriter.save(effects);
-        if (saving !== null) return this.#performAfter(saving, effects);
-        this.#perform(effects);
+        if (saving !== null) return this.#performEffectsAfterSave(saving, effects);
+        this.#performEffects(effects);
       } while (this.#inputs.length > 0 && !this.#stopped);
       this.#options.transport.flush();
       this.#reportMembership();
@@ -274,7 +274,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       if (input.type === "timer" && timers.takeObsolete(input.timer)) continue;
       applyLag?.beforeStep(input);
       leaderContact.step(input);
-      this.#trackSnapshots(input);
+      this.#notifySnapshotSender(input);
     }
     // More client requests may be about to arrive. Wait, so that they join the same batch.
     if (this.#turnSchedule.isBatching) return;
@@ -294,10 +294,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   #stepProposals(): void {
     const { proposals, logWriter } = this;
     const stamper = this.isLeader ? this.#stamper : null;
-    if (stamper === null) this.#stepBatch(proposals.takeBatch(UNIT_BYTES_MAX));
+    if (stamper === null) this.#stepProposalBatch(proposals.takeBatch(UNIT_BYTES_MAX));
     else if (stamper.isReady) {
       const { accepted, refused } = stamper.stampCommands(proposals.takeWaiting(UNIT_BYTES_MAX));
-      if (accepted.length > 0) this.#stepBatch(proposals.startBatch(accepted));
+      if (accepted.length > 0) this.#stepProposalBatch(proposals.startBatch(accepted));
       for (const [{ sink, correlationId }, refusal] of refused) {
         sink.proposalFailed(correlationId, this.admission.stampError(refusal));
       }
@@ -309,7 +309,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (proposals.isWaiting) this.wake();
   }
 
-  #stepBatch(batch: ProposalBatch): void {
+  #stepProposalBatch(batch: ProposalBatch): void {
     const { consensus } = this.#options;
     consensus.step({
       type: "propose",
@@ -322,28 +322,29 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   /** Performs the effects after their hard state is durable. */
-  #performAfter(saving: Promise<void>, effects: Effects): void {
-    this.#blocked = true;
+  #performEffectsAfterSave(saving: Promise<void>, effects: Effects): void {
+    this.#isSavingHardState = true;
     // The save may hang. Arm the timer so that queued queries can still time out.
     if (!this.reads.isEmpty) this.#armReadTimer();
     saving.then(() => {
-      if (!this.#stopped) this.#perform(effects);
+      if (!this.#stopped) this.#performEffects(effects);
     }).then(() => {
-      this.#blocked = false;
-      this.#turn();
+      this.#isSavingHardState = false;
+      this.#runTurn();
     }).catch((error) => this.fail(error));
   }
 
   /** Follows the order that consensus/effects.ts specifies. The hard state must be durable. */
-  #perform(effects: Effects): void {
+  #performEffects(effects: Effects): void {
     const { logWriter, applyLoop, proposals, lease, timers } = this;
     const { observer, transport } = this.#options;
-    if (this.#activity?.afterTurn() === false) this.#activity = null;
+    if (this.#activityRecorder?.afterTurn() === false) this.#activityRecorder = null;
     const lostLeadership = this.#trackLeadership(effects.softState);
     let appended = false;
     for (const change of effects.logChanges) {
-      if (change.type === "installSnapshot") this.#install(change.source as ReceivedSnapshot);
-      else appended = logWriter.change(change) || appended;
+      if (change.type === "installSnapshot") {
+        this.#installSnapshot(change.source as ReceivedSnapshot);
+      } else appended = logWriter.change(change) || appended;
     }
     if (effects.roundStarted !== null) lease.roundStarted(effects.roundStarted);
     for (const send of effects.messagesNow) this.#send(send);
@@ -362,7 +363,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     }
     if (effects.roundPromised !== null) lease.roundPromised(effects.roundPromised);
     for (const read of effects.reads) this.reads.outcome(read);
-    for (const refusal of effects.refusals) this.#refuse(refusal);
+    for (const refusal of effects.refusals) this.#refuseProposals(refusal);
     for (const change of effects.changes) this.leaderRequests.changed(change);
     for (const transfer of effects.transfers) this.leaderRequests.transferred(transfer);
     for (const timer of effects.timers) timers.change(timer);
@@ -406,7 +407,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       const error = this.isLeader ? rebuildingError() : this.leaderContact.notLeader();
       return proposal.sink.proposalFailed(proposal.correlationId, error);
     }
-    const admitted = this.#isClosed ? this.#shutdown() : this.admission.check(proposal);
+    const admitted = this.#isClosed ? this.#shutdownError() : this.admission.check(proposal);
     if (admitted instanceof RaftError) {
       return proposal.sink.proposalFailed(proposal.correlationId, admitted);
     }
@@ -416,7 +417,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   /** Resolves to the log index of the resulting configuration. */
   changeMembership(request: MembershipRequest): Promise<Index> {
-    if (this.#stopped) return Promise.reject(this.#shutdown());
+    if (this.#stopped) return Promise.reject(this.#shutdownError());
     const { consensus, transport } = this.#options;
     const unconnected = consensus.peers.map(({ id }) => id).filter((id) =>
       !transport.isConnected(id)
@@ -428,14 +429,14 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   query(query: Query, { consistency, maxAgeMs }: QueryFreshness): void {
     const { reads } = this;
     const refusal = this.witness === null ? reads.refusal : this.leaderContact.notLeader();
-    const error = refusal ?? (this.#stopped ? this.#shutdown() : null);
+    const error = refusal ?? (this.#stopped ? this.#shutdownError() : null);
     if (error !== null) query.sink.queryFailed(query.correlationId, error);
     else if (consistency === "stale") reads.addStale(query, maxAgeMs);
     else if (consistency === "lease" && this.#holdsLease) {
       // The leader lease is valid, so the query needs no round trip to a quorum.
       reads.addConfirmed(query, this.commitIndex);
       if (!reads.isEmpty) this.#armReadTimer();
-    } else this.#confirm(query);
+    } else this.#confirmRead(query);
   }
 
   get #holdsLease(): boolean {
@@ -455,26 +456,26 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.watches.open(request, freshness, sink, correlationId);
   }
 
-  #confirm(query: Query): void {
+  #confirmRead(query: Query): void {
     const { logWriter, reads, leaderContact } = this;
     // A follower with a full disk may never reach the read index, so redirect the client.
     const isStuck = logWriter.isFull && !this.isLeader;
     if (this.#isClosed || isStuck) {
       query.sink.queryFailed(
         query.correlationId,
-        isStuck ? leaderContact.notLeader() : this.#shutdown(),
+        isStuck ? leaderContact.notLeader() : this.#shutdownError(),
       );
       return;
     }
     reads.add(query);
     // A hard state save may hang. Arm the timer so that the query can still time out.
-    if (this.#blocked) this.#armReadTimer();
+    if (this.#isSavingHardState) this.#armReadTimer();
     this.wake();
   }
 
   /** If `target` is null, chooses the most up-to-date voter. Rejects with a `RaftError`. */
   transferLeadership(target: NodeId | null): Promise<TransferResult> {
-    if (this.#stopped) return Promise.reject(this.#shutdown());
+    if (this.#stopped) return Promise.reject(this.#shutdownError());
     return this.leaderRequests.transfer(target);
   }
 
@@ -485,8 +486,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   /** The first call starts the recording, which continues as long as calls keep coming. */
   activity(): NodeActivity {
     const { timers } = this;
-    this.#activity ??= new ActivityRecorder({ ...this.#options, timers });
-    return this.#activity.read();
+    this.#activityRecorder ??= new ActivityRecorder({ ...this.#options, timers });
+    return this.#activityRecorder.read();
   }
 
   /** Stops accepting requests. Resolves after all accepted ones have received a response. */
@@ -505,7 +506,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#failure = failure;
-    const shutdown = this.#shutdown;
+    const shutdown = this.#shutdownError;
     const { proposals, leaderRequests, reads } = this;
     this.applyLoop.stop();
     this.#stateKeeper?.stop(failure);
@@ -520,7 +521,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.tickTimer.close();
     this.logWriter.close();
     this.witness?.close();
-    if (this.#readTimer !== null) this.#options.clock.clearTimer(this.#readTimer);
+    if (this.#readExpiryTimer !== null) this.#options.clock.clearTimer(this.#readExpiryTimer);
     proposals.failWaiting(shutdown);
     proposals.failLogged(
       this.appliedIndex,
@@ -570,7 +571,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
-    this.push({ type: "snapshotRestored", index: this.#installedIndex });
+    this.push({ type: "snapshotRestored", index: this.#installedSnapshotIndex });
   }
 
   /**
@@ -595,7 +596,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#checkDrained();
   }
 
-  readonly #shutdown = (): RaftError => {
+  readonly #shutdownError = (): RaftError => {
     const failure = this.#failure;
     const prefix = "Cannot accept the request because the node";
     if (failure === null) return new ShutdownError(`${prefix} is stopping`);
@@ -619,7 +620,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (loss === null) this.snapshotTaker.reclaim();
   }
 
-  #spaceChanged(): void {
+  #onDiskSpaceChanged(): void {
     if (this.#stopped) return;
     const { logWriter, snapshotTaker } = this;
     logWriter.spaceChanged();
@@ -651,7 +652,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   /** Replaces the log with the leader's snapshot, and schedules the state machine's restore. */
-  #install(received: ReceivedSnapshot): void {
+  #installSnapshot(received: ReceivedSnapshot): void {
     const { logWriter, applyLoop, proposals } = this;
     const { meta } = received.stored;
     proposals.failLogged(
@@ -665,11 +666,16 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       // Do not touch a stuck state machine. The node restores the snapshot at its next start.
       return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });
     }
-    this.#installedIndex = meta.lastIncludedIndex;
-    applyLoop.restore({ position: positionOf(meta), run: () => this.#restore(received) });
+    this.#installedSnapshotIndex = meta.lastIncludedIndex;
+    applyLoop.restore({
+      position: positionOf(meta),
+      run: () => this.#restoreFromSnapshot(received),
+    });
   }
 
-  async #restore({ stored, from, startMs }: ReceivedSnapshot): Promise<AppliedPosition | void> {
+  async #restoreFromSnapshot(
+    { stored, from, startMs }: ReceivedSnapshot,
+  ): Promise<AppliedPosition | void> {
     const { clock, logger, snapshots, gate } = this.#options;
     const restoreStartMs = clock.nowMs();
     const reached = await (this.#stateKeeper?.rebuild() ??
@@ -689,7 +695,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   #send(send: Send): void {
     if (send.type === "snapshot") return this.snapshotSender.send(send);
     if (send.type === "base") return sendBase(send, { ...this.#options, logTime: this.logTime });
-    this.#assertDurable(send.message);
+    this.#assertHardStateDurable(send.message);
     this.#options.observer?.said?.(send.message, send.to);
     if (send.type === "entries") this.sender.send(send);
     else this.#options.transport.send(send.to, send.message, []);
@@ -699,7 +705,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
    * A node may send messages in a term only after it has saved that term and its vote. Pre-vote
    * messages are exempt.
    */
-  #assertDurable(message: Message): void {
+  #assertHardStateDurable(message: Message): void {
     const isPreVote = (message.type === "requestVoteRequest" ||
       message.type === "requestVoteResponse") && message.preVote;
     if (isPreVote) return;
@@ -713,7 +719,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     );
   }
 
-  #refuse({ source, reason }: Refusal): void {
+  #refuseProposals({ source, reason }: Refusal): void {
     // Only a tick has no source. No client waits for a tick, and the next one is due soon.
     if (source === null || this.#stopped) return;
     this.proposals.refuse(source as ProposalBatch, () => this.#refusalError(reason));
@@ -745,7 +751,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   /** The core tracks a follower's progress only by index, but the snapshot sender tracks bytes. */
-  #trackSnapshots(input: Input): void {
+  #notifySnapshotSender(input: Input): void {
     if (input.type === "connectionLost") this.snapshotSender.connectionLost(input.peer);
     if (input.type !== "message" || input.message.type !== "installSnapshotResponse") return;
     this.snapshotSender.onResponse(input.from, input.message);
@@ -764,9 +770,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   #armReadTimer(): void {
-    if (this.#readTimer !== null) return;
-    this.#readTimer = this.#options.clock.setTimer(() => {
-      this.#readTimer = null;
+    if (this.#readExpiryTimer !== null) return;
+    this.#readExpiryTimer = this.#options.clock.setTimer(() => {
+      this.#readExpiryTimer = null;
       this.reads.expire();
       if (!this.reads.isEmpty) this.#armReadTimer();
       this.#checkDrained();

@@ -19,12 +19,12 @@ type EntrySenderOptions = Pick<
 export class EntrySender {
   readonly #options: EntrySenderOptions;
   readonly #driver: Inbox & DriverView;
-  readonly #cache: TailCache;
+  readonly #tailCache: TailCache;
 
   constructor(options: EntrySenderOptions, driver: Inbox & DriverView, cache: TailCache) {
     this.#options = options;
     this.#driver = driver;
-    this.#cache = cache;
+    this.#tailCache = cache;
   }
 
   send(effect: SendEntries): void {
@@ -32,23 +32,23 @@ export class EntrySender {
     const firstIndex = effect.message.prevLogIndex + 1;
     if (!transport.isConnected(effect.to)) {
       // The transport would drop the message. The core is notified when the peer reconnects.
-      this.#report(effect, firstIndex - 1, 0);
+      this.#reportSent(effect, firstIndex - 1, 0);
       return;
     }
-    const cached = this.#cache.range(firstIndex, effect.lastIndex, appendBytesMax);
+    const cached = this.#tailCache.range(firstIndex, effect.lastIndex, appendBytesMax);
     if (cached !== null) {
-      this.#sendParts(effect, cached);
+      this.#sendRecordParts(effect, cached);
       return;
     }
     // A newer leader may have truncated this log since the core produced the effect.
     const lastIndex = Math.min(effect.lastIndex, log.lastIndex);
     if (firstIndex < log.firstIndex || firstIndex > lastIndex) {
-      this.#report(effect, firstIndex - 1, 0);
+      this.#reportSent(effect, firstIndex - 1, 0);
       return;
     }
     log.read({ firstIndex, lastIndex, bytesMax: appendBytesMax }).then((batch) => {
       const { bytes } = batch;
-      this.#sendParts(effect, {
+      this.#sendRecordParts(effect, {
         parts: [bytes],
         lastIndex: batch.lastIndex,
         bytes: bytes.length,
@@ -57,14 +57,14 @@ export class EntrySender {
     }, (error) => {
       // If this node no longer leads in that term, a newer leader may have replaced the log during
       // the read, so the error is not fatal.
-      if (this.#isLeaderIn(effect.message.term)) this.#driver.fail(error);
-      else this.#report(effect, firstIndex - 1, 0);
+      if (this.#isLeaderInTerm(effect.message.term)) this.#driver.fail(error);
+      else this.#reportSent(effect, firstIndex - 1, 0);
     });
   }
 
-  #sendParts(effect: SendEntries, records: RecordParts): void {
+  #sendRecordParts(effect: SendEntries, records: RecordParts): void {
     const { message, to } = effect;
-    if (this.#isLeaderIn(message.term)) {
+    if (this.#isLeaderInTerm(message.term)) {
       const entries = {
         firstIndex: message.prevLogIndex + 1,
         lastIndex: records.lastIndex,
@@ -75,15 +75,15 @@ export class EntrySender {
       this.#options.observer?.sentEntries?.(message);
       this.#options.transport.send(to, { ...message, entries }, records.parts);
     }
-    this.#report(effect, records.lastIndex, records.bytes);
+    this.#reportSent(effect, records.lastIndex, records.bytes);
   }
 
-  #report(effect: SendEntries, lastIndex: Index, bytes: number): void {
+  #reportSent(effect: SendEntries, lastIndex: Index, bytes: number): void {
     const { to: peer, message: { term } } = effect;
     this.#driver.push({ type: "sent", peer, term, lastIndex, bytes });
   }
 
-  #isLeaderIn(term: Term): boolean {
+  #isLeaderInTerm(term: Term): boolean {
     return this.#driver.isLeader && this.#driver.term === term;
   }
 }

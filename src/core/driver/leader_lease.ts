@@ -35,8 +35,8 @@ export class LeaderLease {
   readonly #clock: Clock;
   #term: Term = 0;
   /** The message rounds that a quorum has not acknowledged yet, oldest first. */
-  #rounds: Round[] = [];
-  #promised: { readonly round: Round; readonly durationMs: number } | null = null;
+  #unackedRounds: Round[] = [];
+  #quorumPromise: { readonly round: Round; readonly durationMs: number } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -46,29 +46,29 @@ export class LeaderLease {
   roundStarted({ term, readSequence }: RoundStarted): void {
     if (term !== this.#term) {
       this.#term = term;
-      this.#rounds = [];
-      this.#promised = null;
+      this.#unackedRounds = [];
+      this.#quorumPromise = null;
     }
     const clock = this.#clock;
-    this.#rounds.push({ readSequence, atMs: clock.nowMs(), wallMs: clock.wallMs() });
+    this.#unackedRounds.push({ readSequence, atMs: clock.nowMs(), wallMs: clock.wallMs() });
     // Dropping the oldest round is safe: the lease then relies on an even older round, or is not
     // held.
-    if (this.#rounds.length > LEASE_ROUNDS_MAX) this.#rounds.shift();
+    if (this.#unackedRounds.length > LEASE_ROUNDS_MAX) this.#unackedRounds.shift();
   }
 
   /** Extends the lease after a quorum has acknowledged this round and all earlier rounds. */
   roundPromised({ term, readSequence, promiseMs }: RoundPromised): void {
     if (term !== this.#term) return;
     let acked: Round | null = null;
-    while (this.#rounds.length > 0 && this.#rounds[0]!.readSequence <= readSequence) {
-      acked = this.#rounds.shift()!;
+    while (this.#unackedRounds.length > 0 && this.#unackedRounds[0]!.readSequence <= readSequence) {
+      acked = this.#unackedRounds.shift()!;
     }
     if (acked === null) return;
-    this.#promised = { round: acked, durationMs: leaseDurationMs(promiseMs) };
+    this.#quorumPromise = { round: acked, durationMs: leaseDurationMs(promiseMs) };
   }
 
   isHeldIn(term: Term): boolean {
-    const promised = this.#promised;
+    const promised = this.#quorumPromise;
     if (promised === null || term !== this.#term) return false;
     const { round, durationMs } = promised;
     return this.#clock.nowMs() - round.atMs < durationMs &&

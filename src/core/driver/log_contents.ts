@@ -54,9 +54,9 @@ export function logContents(
   },
 ): LogContents {
   const { lastIndex } = log;
-  const base = baseOf(log, snapshot);
+  const base = findLogBase(log, snapshot);
   const isEmpty = lastIndex < log.firstIndex;
-  const configurations = configurationsOf(log, snapshot);
+  const configurations = recoverConfigurations(log, snapshot);
   if (isJoining && configurations.length === 0) configurations.push(NO_MEMBERS);
   if (configurations.length === 0) {
     throw new BadDataError(
@@ -103,7 +103,7 @@ export function lastUnsentIndex({ configuration, configurationIndex }: SnapshotM
  * Returns the entry that precedes the core's first entry. If the term of the entry before the log
  * is unknown, the first entry in the log becomes the base.
  */
-function baseOf(log: Log, snapshot: SnapshotMeta | null): Base {
+function findLogBase(log: Log, snapshot: SnapshotMeta | null): Base {
   const { firstIndex } = log;
   const unsent = snapshot === null ? 0 : lastUnsentIndex(snapshot);
   if (unsent >= firstIndex) return { baseIndex: unsent, baseTerm: termAt(log, unsent) };
@@ -123,7 +123,7 @@ function termRunsAfter(log: Log, baseIndex: Index): TermRun[] {
   return [{ term: termAt(log, firstIndex), firstIndex }, ...later];
 }
 
-function configurationsOf(log: Log, snapshot: SnapshotMeta | null): IndexedConfiguration[] {
+function recoverConfigurations(log: Log, snapshot: SnapshotMeta | null): IndexedConfiguration[] {
   const isEmpty = log.lastIndex < log.firstIndex;
   const covered = snapshot?.lastIncludedIndex ?? 0;
   const inLog = (isEmpty ? [] : log.recovery.configurations)

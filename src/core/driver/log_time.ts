@@ -42,7 +42,7 @@ export class LogTime {
   #lastEntryMs: LogTimeMs;
   /** Monotonic time. Null if this node is not the leader. */
   #electedAtMs: number | null = null;
-  #atElectionMs: LogTimeMs = 0;
+  #logTimeAtElectionMs: LogTimeMs = 0;
 
   /** `lastEntryMs` is 0 if the log is empty. */
   constructor(clock: Clock, lastEntryMs: LogTimeMs) {
@@ -54,7 +54,7 @@ export class LogTime {
   now(): LogTimeMs {
     if (this.#electedAtMs === null) return Math.max(1, this.#lastEntryMs);
     const sinceElectionMs = Math.floor(this.#clock.nowMs() - this.#electedAtMs);
-    return Math.max(1, this.#lastEntryMs, this.#atElectionMs + sinceElectionMs);
+    return Math.max(1, this.#lastEntryMs, this.#logTimeAtElectionMs + sinceElectionMs);
   }
 
   /** A new leader would continue from this value. */
@@ -63,7 +63,7 @@ export class LogTime {
   }
 
   get atElectionMs(): LogTimeMs {
-    return this.#atElectionMs;
+    return this.#logTimeAtElectionMs;
   }
 
   /** Called for every appended entry, including those from another leader. */
@@ -73,7 +73,7 @@ export class LogTime {
 
   elected(): void {
     assert(this.#electedAtMs === null, "the node was elected while it was already the leader");
-    this.#atElectionMs = this.#lastEntryMs;
+    this.#logTimeAtElectionMs = this.#lastEntryMs;
     this.#electedAtMs = this.#clock.nowMs();
   }
 
@@ -99,7 +99,7 @@ export class TickTimer {
   readonly #options: TickTimerOptions;
   readonly #driver: Inbox & DriverView;
   readonly #logTime: LogTime;
-  #handle: TimerHandle | null = null;
+  #timerHandle: TimerHandle | null = null;
   /** The monotonic time at which the pending runtime timer fires. */
   #firesAtMs = Infinity;
   #lastTickMs = -Infinity;
@@ -122,10 +122,10 @@ export class TickTimer {
     const atMs = Math.max(dueMs, this.#lastTickMs + TICK_INTERVAL_MS_MIN);
     // Keep a timer that would fire early, because it reschedules itself. That is cheaper than
     // cancelling it after every entry.
-    if (this.#handle !== null && this.#firesAtMs <= atMs) return;
-    if (this.#handle !== null) clock.clearTimer(this.#handle);
+    if (this.#timerHandle !== null && this.#firesAtMs <= atMs) return;
+    if (this.#timerHandle !== null) clock.clearTimer(this.#timerHandle);
     this.#firesAtMs = atMs;
-    this.#handle = clock.setTimer(() => this.#fire(), atMs - nowMs);
+    this.#timerHandle = clock.setTimer(() => this.#fire(), atMs - nowMs);
   }
 
   /** If overdue items remain after a tick, the next tick skips the minimum interval. */
@@ -136,8 +136,8 @@ export class TickTimer {
 
   close(): void {
     this.#closed = true;
-    if (this.#handle !== null) this.#options.clock.clearTimer(this.#handle);
-    this.#handle = null;
+    if (this.#timerHandle !== null) this.#options.clock.clearTimer(this.#timerHandle);
+    this.#timerHandle = null;
   }
 
   /** Returns the log time at which the next tick is due, unless another entry is appended first. */
@@ -152,7 +152,7 @@ export class TickTimer {
   }
 
   #fire(): void {
-    this.#handle = null;
+    this.#timerHandle = null;
     if (!this.#driver.isLeader) return;
     const deadlineMs = this.#nextDeadlineMs();
     if (deadlineMs !== null && this.#tickDueMs(deadlineMs) <= this.#logTime.now()) {

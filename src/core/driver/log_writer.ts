@@ -69,54 +69,57 @@ export class LogWriter {
   readonly #options: LogWriterOptions;
   readonly #driver: Inbox;
   readonly #parts: WriterParts;
-  readonly #failed = (error: unknown): void => this.#driver.fail(error);
-  #durable: HardState;
-  readonly #stallMs: number;
-  #syncCount = 0;
+  readonly #onStorageError = (error: unknown): void => this.#driver.fail(error);
+  #durableHardState: HardState;
+  readonly #stallTimeoutMs: number;
+  #pendingSyncCount = 0;
   /** The start of the first pending fsync, or the latest completion if that is later. */
-  #sinceMs = 0;
-  #timer: TimerHandle | null = null;
+  #syncWaitStartMs = 0;
+  #stallTimer: TimerHandle | null = null;
   /** Describes how the data directory disappeared. Null while it exists. */
-  #directoryLoss: string | null = null;
+  #directoryLossReason: string | null = null;
   /** The sequence number of the latest sync while the data directory was missing, or 0. */
-  #heldSequence = 0;
+  #heldSyncSequence = 0;
 
   constructor(options: LogWriterOptions, driver: Inbox, parts: WriterParts) {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
-    this.#durable = options.hardState.state;
-    this.#stallMs = 2 * options.electionTimeoutMs;
+    this.#durableHardState = options.hardState.state;
+    this.#stallTimeoutMs = 2 * options.electionTimeoutMs;
   }
 
   get isFull(): boolean {
-    return this.#directoryLoss !== null || this.#shortage !== null;
+    return this.#directoryLossReason !== null || this.#storageShortage !== null;
   }
 
   get isDirectoryGone(): boolean {
-    return this.#directoryLoss !== null;
+    return this.#directoryLossReason !== null;
   }
 
   get isSyncing(): boolean {
-    return this.#syncCount > 0;
+    return this.#pendingSyncCount > 0;
   }
 
   /** A full disk does not count as stalled, because an fsync then waits for free space. */
   get isStalled(): boolean {
-    const stalledMs = this.#sinceMs + this.#stallMs;
-    return this.#syncCount > 0 && this.#options.clock.nowMs() >= stalledMs && !this.isFull;
+    const stalledMs = this.#syncWaitStartMs + this.#stallTimeoutMs;
+    return this.#pendingSyncCount > 0 && this.#options.clock.nowMs() >= stalledMs && !this.isFull;
   }
 
   get notes(): Note[] {
-    if (this.#directoryLoss !== null) {
+    if (this.#directoryLossReason !== null) {
       return [{
         code: "data_directory_lost",
-        message: `${this.#directoryLoss}: ${DIR_MISSING_FIX}`,
+        message: `${this.#directoryLossReason}: ${DIR_MISSING_FIX}`,
       }];
     }
-    const shortage = this.#shortage;
+    const shortage = this.#storageShortage;
     if (shortage !== null) {
-      return [{ code: "disk_full", message: `no room for more of the log: ${describe(shortage)}` }];
+      return [{
+        code: "disk_full",
+        message: `no room for more of the log: ${describeShortage(shortage)}`,
+      }];
     }
     if (!this.isStalled) return [];
     return [{
@@ -127,7 +130,7 @@ export class LogWriter {
 
   /** The term that is saved on disk. The node must not send messages with a higher term. */
   get durableTerm(): Term {
-    return this.#durable.currentTerm;
+    return this.#durableHardState.currentTerm;
   }
 
   /**
@@ -136,15 +139,18 @@ export class LogWriter {
    */
   save(effects: Effects): Promise<void> | null {
     if (effects.hardState === null && effects.format === null) return null;
-    return this.#save(effects);
+    return this.#saveFormatAndHardState(effects);
   }
 
-  async #save({ hardState, format }: Effects): Promise<void> {
+  async #saveFormatAndHardState({ hardState, format }: Effects): Promise<void> {
     if (format !== null) await this.#options.node.saveFormat(format);
     if (hardState === null) return;
-    assert(hardState.currentTerm >= this.#durable.currentTerm, "the durable term would decrease");
+    assert(
+      hardState.currentTerm >= this.#durableHardState.currentTerm,
+      "the durable term would decrease",
+    );
     await this.#options.hardState.save(hardState);
-    this.#durable = hardState;
+    this.#durableHardState = hardState;
   }
 
   /** Returns true for an append, which the caller must then sync. */
@@ -152,13 +158,13 @@ export class LogWriter {
     const { log, node, observer } = this.#options;
     const { cache } = this.#parts;
     if (change.type === "truncateSuffix") {
-      log.truncateSuffix(change.lastIndexKept).catch(this.#failed);
+      log.truncateSuffix(change.lastIndexKept).catch(this.#onStorageError);
       cache.truncateSuffix(change.lastIndexKept);
       observer?.truncated(change.lastIndexKept);
       node.truncated?.(change.lastIndexKept);
       return false;
     }
-    const batch = this.#batch(change.append);
+    const batch = this.#buildRecordBatch(change.append);
     log.append(batch);
     cache.push(batch);
     observer?.appended(batch);
@@ -172,7 +178,7 @@ export class LogWriter {
    * already durable, and crash recovery discards a log that lacks the snapshot's last entry.
    */
   restart(meta: SnapshotMeta): void {
-    restartLogAfter(this.#options.log, meta).catch(this.#failed);
+    restartLogAfter(this.#options.log, meta).catch(this.#onStorageError);
     this.#parts.cache.truncateSuffix(0);
     this.#parts.logTime.appended(meta.logTimeMs);
     this.#options.observer?.installed(meta);
@@ -190,15 +196,15 @@ export class LogWriter {
   sync(sequence: number): void {
     const { clock, log, observer } = this.#options;
     const synced = observer?.syncing?.();
-    if (this.#syncCount === 0) this.#sinceMs = clock.nowMs();
-    this.#syncCount += 1;
-    if (this.#timer === null) this.#arm(this.#stallMs);
+    if (this.#pendingSyncCount === 0) this.#syncWaitStartMs = clock.nowMs();
+    this.#pendingSyncCount += 1;
+    if (this.#stallTimer === null) this.#armStallTimer(this.#stallTimeoutMs);
     log.sync((error) => {
-      this.#completed();
+      this.#onSyncCompleted();
       if (error !== null) return this.#driver.fail(error);
       synced?.();
-      if (this.#directoryLoss === null) this.#driver.push({ type: "durable", sequence });
-      else this.#heldSequence = sequence;
+      if (this.#directoryLossReason === null) this.#driver.push({ type: "durable", sequence });
+      else this.#heldSyncSequence = sequence;
     });
   }
 
@@ -208,7 +214,7 @@ export class LogWriter {
    */
   directoryChanged(loss: string | null): void {
     const { logger, consensus } = this.#options;
-    this.#directoryLoss = loss;
+    this.#directoryLossReason = loss;
     this.reportSpace();
     if (loss !== null) {
       logger.error("The data directory is missing: this node rejects writes", {
@@ -219,18 +225,18 @@ export class LogWriter {
       return;
     }
     logger.info("The data directory is available again", { event: "directory_back" });
-    if (this.#heldSequence > 0) {
-      this.#driver.push({ type: "durable", sequence: this.#heldSequence });
+    if (this.#heldSyncSequence > 0) {
+      this.#driver.push({ type: "durable", sequence: this.#heldSyncSequence });
     }
-    this.#heldSequence = 0;
+    this.#heldSyncSequence = 0;
   }
 
   close(): void {
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
-    this.#timer = null;
+    if (this.#stallTimer !== null) this.#options.clock.clearTimer(this.#stallTimer);
+    this.#stallTimer = null;
   }
 
-  #batch(append: Append): RecordBatch {
+  #buildRecordBatch(append: Append): RecordBatch {
     const { logTime, proposals } = this.#parts;
     if (append.kind === null) {
       const received = append.source as ReceivedRecords;
@@ -253,44 +259,44 @@ export class LogWriter {
     return encodeProposals(batch.proposals, header);
   }
 
-  #completed(): void {
-    assert(this.#syncCount > 0, "a sync completed, but none was in progress");
-    this.#syncCount -= 1;
+  #onSyncCompleted(): void {
+    assert(this.#pendingSyncCount > 0, "a sync completed, but none was in progress");
+    this.#pendingSyncCount -= 1;
     const nowMs = this.#options.clock.nowMs();
-    this.durations.add(nowMs - this.#sinceMs);
-    this.#sinceMs = nowMs;
+    this.durations.add(nowMs - this.#syncWaitStartMs);
+    this.#syncWaitStartMs = nowMs;
   }
 
   /** To keep each fsync cheap, the stall timer is not cancelled when an fsync completes. */
-  #arm(delayMs: number): void {
+  #armStallTimer(delayMs: number): void {
     const { clock } = this.#options;
     const dueMs = clock.nowMs() + delayMs;
-    this.#timer = clock.setTimer(() => this.#fire(dueMs), delayMs);
+    this.#stallTimer = clock.setTimer(() => this.#onStallTimer(dueMs), delayMs);
   }
 
-  #fire(dueMs: number): void {
-    const stallMs = this.#stallMs;
-    this.#timer = null;
-    if (this.#syncCount === 0) return;
+  #onStallTimer(dueMs: number): void {
+    const stallMs = this.#stallTimeoutMs;
+    this.#stallTimer = null;
+    if (this.#pendingSyncCount === 0) return;
     const nowMs = this.#options.clock.nowMs();
     // If the process was paused, the fsync may have completed without its callback having run yet.
     const wasPaused = nowMs - dueMs > stallMs / 2;
-    if (wasPaused) this.#sinceMs = nowMs;
-    const stalledMs = this.#sinceMs + stallMs;
+    if (wasPaused) this.#syncWaitStartMs = nowMs;
+    const stalledMs = this.#syncWaitStartMs + stallMs;
     // Compare timestamps rather than durations. Rounding can leave a duration smaller than the
     // clock's resolution, and such a timer would fire at the same instant forever.
-    if (nowMs < stalledMs) return this.#arm(stalledMs - nowMs);
+    if (nowMs < stalledMs) return this.#armStallTimer(stalledMs - nowMs);
     this.#driver.push({ type: "storageStalled" });
-    this.#arm(stallMs);
+    this.#armStallTimer(stallMs);
   }
 
   /** Called when the log runs out of space or has space again. */
   spaceChanged(): void {
-    const shortage = this.#shortage;
+    const shortage = this.#storageShortage;
     const { logger, consensus } = this.#options;
     this.reportSpace();
     // A missing data directory causes this shortage too, and has already been logged.
-    if (this.#directoryLoss !== null) return;
+    if (this.#directoryLossReason !== null) return;
     if (shortage === null) {
       const fields = { event: "disk_has_room" };
       logger.info("Space for the log is available again: this node accepts writes", fields);
@@ -302,41 +308,46 @@ export class LogWriter {
       ...(shortage.lacksInodes === true ? { lacks: "inodes" } : {}),
       neededBytes: shortage.neededBytes,
       ...(shortage.freeBytes === null ? {} : { freeBytes: shortage.freeBytes }),
-      fix: cliText(fixOf(shortage, consensus.nodeId)[0]!),
+      fix: cliText(shortageFix(shortage, consensus.nodeId)[0]!),
     });
   }
 
   /** Returns the error for a command that this leader, or too many voters, cannot store. */
   refusal(): RefusedError {
-    const shortage = this.#shortage;
+    const shortage = this.#storageShortage;
     const { nodeId, withoutRoom, configuration } = this.#options.consensus.status();
-    if (this.#directoryLoss !== null) {
+    if (this.#directoryLossReason !== null) {
       const message = "The command was not applied because the node cannot store it durably";
-      return new RefusedError(message, [this.#directoryLoss], { fix: directoryGoneFix(nodeId) });
+      return new RefusedError(message, [this.#directoryLossReason], {
+        fix: directoryGoneFix(nodeId),
+      });
     }
     if (shortage !== null) {
       return new RefusedError(
         `The command was not applied because node ${nodeId} has no space for its log`,
-        [describe(shortage)],
-        { fix: fixOf(shortage, nodeId), lacks: "room" },
+        [describeShortage(shortage)],
+        { fix: shortageFix(shortage, nodeId), lacks: "room" },
       );
     }
     const { voters } = configuration;
     const full = voters.filter(({ id }) => withoutRoom.includes(id)).map(({ id }) => id);
     const message = "The command was not applied because too few voters have space to store it";
     const count = `${full.length} of ${counted(voters.length, "voter")}`;
-    const why = `${count} cannot store more entries: ${nodes(full)}`;
-    const fix = `free space (bytes or inodes) on ${nodes(full)}, or put a missing data directory ` +
+    const why = `${count} cannot store more entries: ${formatNodeList(full)}`;
+    const fix =
+      `free space (bytes or inodes) on ${formatNodeList(full)}, or put a missing data directory ` +
       "back: writes resume automatically within seconds";
     return new RefusedError(message, [why], { fix: [SEE_STATUS_FIX, fix], lacks: "room" });
   }
 
-  get #shortage(): LogShortage | null {
+  get #storageShortage(): LogShortage | null {
     return this.#options.log.shortage ?? this.stateShortage;
   }
 }
 
-function describe({ reason, neededBytes, freeBytes, isDisk, lacksInodes }: LogShortage): string {
+function describeShortage(
+  { reason, neededBytes, freeBytes, isDisk, lacksInodes }: LogShortage,
+): string {
   assert(neededBytes > 0, () => `the shortage of ${neededBytes} bytes is not positive`);
   if (!isDisk) return reason;
   if (lacksInodes === true) {
@@ -347,7 +358,7 @@ function describe({ reason, neededBytes, freeBytes, isDisk, lacksInodes }: LogSh
   return `${reason}: ${free}writes resume when ${formatSize(neededBytes)} are free`;
 }
 
-function fixOf({ isDisk, lacksInodes }: LogShortage, nodeId: NodeId): readonly Words[] {
+function shortageFix({ isDisk, lacksInodes }: LogShortage, nodeId: NodeId): readonly Words[] {
   if (!isDisk) {
     return [
       `raise the open file limit of node ${nodeId} (ulimit -n), or close some files or ` +
@@ -357,6 +368,6 @@ function fixOf({ isDisk, lacksInodes }: LogShortage, nodeId: NodeId): readonly W
   return lacksInodes === true ? [noInodesFix(nodeId)] : diskFullFix(nodeId);
 }
 
-function nodes(ids: readonly NodeId[]): string {
+function formatNodeList(ids: readonly NodeId[]): string {
   return ids.map((id) => `node ${id}`).join(", ");
 }

@@ -50,70 +50,70 @@ export function rebuildingError(): OverloadedError {
 export class StateKeeper {
   readonly #options: DriverOptions;
   readonly #driver: StateKeeperDriver;
-  readonly #state: PersistentState;
-  readonly #stopping = new AbortController();
-  #timer: TimerHandle | null = null;
+  readonly #persistentState: PersistentState;
+  readonly #stopController = new AbortController();
+  #saveTimer: TimerHandle | null = null;
   /** The times of the recent rebuilds that damage caused. */
   #damagedAtMs: number[] = [];
-  #releaseSnapshots: () => void = () => {};
+  #resumeSnapshots: () => void = () => {};
 
   constructor(options: DriverOptions, driver: StateKeeperDriver) {
     this.#options = options;
     this.#driver = driver;
-    this.#state = options.persistent!;
+    this.#persistentState = options.persistent!;
   }
 
   start(): void {
     const { applyLoop, snapshotTaker } = this.#driver;
-    this.#state.source = () =>
+    this.#persistentState.source = () =>
       applyLoop.isReadable ? { ...applyLoop.position, ...snapshotTaker.growth } : null;
-    this.#state.onDamage = () => this.repairIfDamaged();
-    void this.#watchSpace();
+    this.#persistentState.onDamage = () => this.repairIfDamaged();
+    void this.#monitorDiskSpace();
     let firstCheck: Promise<void> | null = null;
     if (!this.repairIfDamaged()) {
-      if (this.#state.resumed === null) this.#save();
-      else firstCheck = this.#verify();
+      if (this.#persistentState.resumed === null) this.#saveIfDirty();
+      else firstCheck = this.#verifyFilesAndSnapshot();
     }
     void this.#verifyPeriodically(firstCheck);
   }
 
   /** Schedules a save. Call it after entries were applied. */
   applied(): void {
-    if (this.#timer !== null || this.#stopping.signal.aborted) return;
-    this.#timer = this.#options.clock.setTimer(() => {
-      this.#timer = null;
-      this.#save();
+    if (this.#saveTimer !== null || this.#stopController.signal.aborted) return;
+    this.#saveTimer = this.#options.clock.setTimer(() => {
+      this.#saveTimer = null;
+      this.#saveIfDirty();
     }, STATE_SAVE_INTERVAL_MS);
   }
 
   restored({ index }: AppliedPosition): void {
     this.#options.observer?.rebuilt?.(index);
-    this.#save();
+    this.#saveIfDirty();
   }
 
-  #save(): void {
-    if (this.#state.hasUnsaved) this.#state.save().catch(() => this.applied());
+  #saveIfDirty(): void {
+    if (this.#persistentState.hasUnsaved) this.#persistentState.save().catch(() => this.applied());
   }
 
   /** After a failure, an entry may be partly applied, so no further mark is taken. */
   stop(failure: Error | null): void {
-    this.#stopping.abort();
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
-    if (failure !== null) this.#state.source = () => null;
+    this.#stopController.abort();
+    if (this.#saveTimer !== null) this.#options.clock.clearTimer(this.#saveTimer);
+    if (failure !== null) this.#persistentState.source = () => null;
   }
 
   /**
    * The log preallocates its space, so it notices a full disk much later than the state machine's
    * files do. A leader would keep its role although it cannot write.
    */
-  async #watchSpace(): Promise<void> {
+  async #monitorDiskSpace(): Promise<void> {
     const { clock } = this.#options;
     const { logWriter, snapshotTaker } = this.#driver;
-    const { signal } = this.#stopping;
+    const { signal } = this.#stopController;
     const reason = "the disk of the state machine's files is full";
     const neededBytes = STATE_FREE_BYTES_MIN;
     for (; !signal.aborted; await pause(STATE_SPACE_CHECK_MS, { clock, signal })) {
-      const freeBytes = await this.#state.freeBytes();
+      const freeBytes = await this.#persistentState.freeBytes();
       const isShort = freeBytes !== null && freeBytes < neededBytes;
       if (signal.aborted || isShort === (logWriter.stateShortage !== null)) continue;
       logWriter.stateShortage = isShort ? { reason, isDisk: true, neededBytes, freeBytes } : null;
@@ -123,29 +123,33 @@ export class StateKeeper {
   }
 
   /** A resumed start has read neither the files nor the snapshot. */
-  async #verify(): Promise<void> {
+  async #verifyFilesAndSnapshot(): Promise<void> {
     const { snapshotFaults, snapshotTaker } = this.#driver;
     // A snapshot of unverified files could replace the only intact copy.
-    snapshotTaker.postpone(new Promise((resolve) => this.#releaseSnapshots = resolve));
-    await this.#state.verify();
-    this.#releaseSnapshots();
-    const { signal } = this.#stopping;
-    if (!signal.aborted && this.#state.damage === null) await snapshotFaults.verifyNewest(signal);
+    snapshotTaker.postpone(new Promise((resolve) => this.#resumeSnapshots = resolve));
+    await this.#persistentState.verify();
+    this.#resumeSnapshots();
+    const { signal } = this.#stopController;
+    if (!signal.aborted && this.#persistentState.damage === null) {
+      await snapshotFaults.verifyNewest(signal);
+    }
   }
 
   /** With few writes, months can pass before a snapshot reads the files. */
   async #verifyPeriodically(firstCheck: Promise<void> | null): Promise<void> {
-    const { signal } = this.#stopping;
+    const { signal } = this.#stopController;
     await firstCheck;
     while (!signal.aborted) {
       await pause(STATE_VERIFY_INTERVAL_MS, { clock: this.#options.clock, signal });
-      if (!signal.aborted && this.#driver.applyLoop.isReadable) await this.#state.verify();
+      if (!signal.aborted && this.#driver.applyLoop.isReadable) {
+        await this.#persistentState.verify();
+      }
     }
   }
 
   /** If the files are damaged, makes the state unreadable immediately, and returns true. */
   repairIfDamaged(): boolean {
-    if (this.#state.damage === null) return false;
+    if (this.#persistentState.damage === null) return false;
     this.#driver.applyLoop.rebuild(async () => {
       // Leave the state machine's call first.
       await Promise.resolve();
@@ -166,23 +170,25 @@ export class StateKeeper {
   /** Creates new files from the newest snapshot and the log. Waits if the disk is full. */
   async rebuild(): Promise<AppliedPosition> {
     const { clock, heartbeatMs, logger, snapshots } = this.#options;
-    const { signal } = this.#stopping;
-    this.#releaseSnapshots();
-    let failure: unknown = this.#state.damage;
+    const { signal } = this.#stopController;
+    this.#resumeSnapshots();
+    let failure: unknown = this.#persistentState.damage;
     for (let waitMs = SPACE_RETRY_MS;; waitMs = Math.min(2 * waitMs, SPACE_RETRY_MS_MAX)) {
       if (lacksSpace(failure)) {
         const fields = { event: "state_save_failed", reason: String(failure) };
         logger.warn("Could not write the state machine's files: the node will retry", fields);
         await pause(waitMs, { clock, signal });
-      } else if (failure !== null && failure === this.#state.damage) this.#countDamage();
+      } else if (failure !== null && failure === this.#persistentState.damage) {
+        this.#recordDamageOrThrow();
+      }
       // The core may not have accepted a snapshot that has just arrived.
       while (this.#isSnapshotAhead && !signal.aborted) await pause(heartbeatMs, { clock, signal });
       const snapshot = snapshots.latest;
-      const earlier = this.#state.damage;
+      const earlier = this.#persistentState.damage;
       try {
         return await this.#rebuildFrom(snapshot);
       } catch (error) {
-        const { damage } = this.#state;
+        const { damage } = this.#persistentState;
         failure = damage !== null && damage !== earlier ? damage : error;
         // A newer snapshot deletes the one that was being read, and the entries after it.
         const mayRetry = failure === damage || lacksSpace(failure) || snapshots.latest !== snapshot;
@@ -197,8 +203,8 @@ export class StateKeeper {
   }
 
   /** Throws if rebuilding does not help. */
-  #countDamage(): void {
-    const damage = this.#state.damage!;
+  #recordDamageOrThrow(): void {
+    const damage = this.#persistentState.damage!;
     const { clock, logger } = this.#options;
     const nowMs = clock.nowMs();
     this.#damagedAtMs = this.#damagedAtMs.filter((atMs) => nowMs - atMs < STATE_REBUILD_WINDOW_MS);
@@ -211,13 +217,13 @@ export class StateKeeper {
 
   async #rebuildFrom(snapshot: StoredSnapshot | null): Promise<AppliedPosition> {
     const { gate, snapshots } = this.#options;
-    const { signal } = this.#stopping;
-    if (snapshot !== null && this.#state.damage !== null) {
+    const { signal } = this.#stopController;
+    if (snapshot !== null && this.#persistentState.damage !== null) {
       // If the snapshot is damaged too, keep the files, which may be the last copy of the data.
       for await (const _ of snapshots.state(snapshot)) signal.throwIfAborted();
     }
     signal.throwIfAborted();
-    await this.#state.reset();
+    await this.#persistentState.reset();
     if (snapshot === null) gate.clear();
     else await gate.restoreSnapshot(snapshots.state(snapshot), snapshot.meta.configuration);
     return await replayLog(this.#options, {

@@ -49,7 +49,9 @@ export class TailCache {
     );
     this.#batches.push(batch);
     this.#bytes += batch.bytes.length;
-    while (this.#bytes > this.#bytesMax && this.#head < this.#batches.length - 1) this.#drop();
+    while (this.#bytes > this.#bytesMax && this.#head < this.#batches.length - 1) {
+      this.#evictOldestBatch();
+    }
     if (this.#head > 1024) {
       this.#batches = this.#batches.slice(this.#head);
       this.#head = 0;
@@ -64,7 +66,7 @@ export class TailCache {
     while (this.#head < this.#batches.length - 1) {
       const { lastIndex, bytes } = this.#batches[this.#head]!;
       if (lastIndex > index || this.#bytes - bytes.length < TAIL_CACHE_BYTES_KEPT) return;
-      this.#drop();
+      this.#evictOldestBatch();
     }
   }
 
@@ -115,7 +117,11 @@ export class TailCache {
     while (index <= lastIndex) {
       const batch = this.batchAt(index);
       if (batch === null) break;
-      const chunk = cut(batch, { index, lastIndex, bytesMax: bytesMax - bytes }, bytes === 0);
+      const chunk = sliceBatchToRange(
+        batch,
+        { index, lastIndex, bytesMax: bytesMax - bytes },
+        bytes === 0,
+      );
       if (chunk === null) break;
       parts.push(chunk.bytes);
       bytes += chunk.bytes.length;
@@ -125,7 +131,7 @@ export class TailCache {
     return parts.length === 0 ? null : { parts, lastIndex: index - 1, bytes };
   }
 
-  #drop(): void {
+  #evictOldestBatch(): void {
     this.#bytes -= this.#batches[this.#head]!.bytes.length;
     this.#batches[this.#head] = DROPPED;
     this.#head += 1;
@@ -139,7 +145,7 @@ export function offsetOf(batch: RecordBatch, index: Index): number {
   return offset;
 }
 
-function cut(
+function sliceBatchToRange(
   batch: RecordBatch,
   range: { readonly index: Index; readonly lastIndex: Index; readonly bytesMax: number },
   atLeastOne: boolean,

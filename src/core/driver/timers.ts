@@ -82,14 +82,14 @@ export class Timers {
   readonly #startupPromiseEndMs: number;
   readonly #timers = new Map<Timer, ArmedTimer>();
   /** Timers that have expired, but whose expiry the core has not processed yet. */
-  readonly #due = new Set<Timer>();
+  readonly #expiredTimers = new Set<Timer>();
   /** Timers that were re-armed or cancelled before the core processed their expiry. */
-  readonly #obsolete = new Set<Timer>();
+  readonly #obsoleteExpiries = new Set<Timer>();
   /** The time and term of the last message from a leader. */
-  #contactMs = 0;
-  #contactTerm: Term = 0;
+  #leaderContactAtMs = 0;
+  #leaderContactTerm: Term = 0;
   /** The last time that a message from the leader arrived late. */
-  #lateAtMs = -Infinity;
+  #lateContactAtMs = -Infinity;
   /** The timer for this node's turn to campaign after the leader has timed out. */
   #campaignTimer: TimerHandle | null = null;
 
@@ -101,8 +101,8 @@ export class Timers {
   }
 
   change(change: TimerChange): void {
-    const timer = this.#timer(change.timer);
-    if (this.#due.delete(change.timer)) this.#obsolete.add(change.timer);
+    const timer = this.#getOrCreateTimer(change.timer);
+    if (this.#expiredTimers.delete(change.timer)) this.#obsoleteExpiries.add(change.timer);
     if (!change.armed) {
       timer.deadlineMs = Infinity;
       return;
@@ -110,25 +110,25 @@ export class Timers {
     timer.durationMs = this.#delayMs(change.timer);
     const nowMs = this.#options.clock.nowMs();
     timer.deadlineMs = nowMs + timer.durationMs;
-    if (change.timer === "leaderContact") this.#onContact(nowMs);
+    if (change.timer === "leaderContact") this.#onLeaderContact(nowMs);
     // A new, shorter promise not to vote must not cut short a promise made before the restart.
     if (change.timer === "promise" && timer.deadlineMs < this.#startupPromiseEndMs) {
       timer.deadlineMs = this.#startupPromiseEndMs;
     }
     if (timer.handle !== null && timer.firesAtMs <= timer.deadlineMs) return;
-    this.#set(change.timer, timer);
+    this.#setRuntimeTimer(change.timer, timer);
   }
 
   /** True if a queued expiry is obsolete, because a message has re-armed the timer meanwhile. */
   takeObsolete(timer: Timer): boolean {
-    if (this.#obsolete.delete(timer)) return true;
-    this.#due.delete(timer);
+    if (this.#obsoleteExpiries.delete(timer)) return true;
+    this.#expiredTimers.delete(timer);
     return false;
   }
 
   /** The remaining and total time of the election timer, for display. Null if it is not armed. */
   get election(): { readonly leftMs: number; readonly durationMs: number } | null {
-    const { deadlineMs, durationMs } = this.#timer("election");
+    const { deadlineMs, durationMs } = this.#getOrCreateTimer("election");
     if (deadlineMs === Infinity) return null;
     return { leftMs: Math.max(0, deadlineMs - this.#options.clock.nowMs()), durationMs };
   }
@@ -139,10 +139,10 @@ export class Timers {
       if (timer.handle !== null) this.#options.clock.clearTimer(timer.handle);
       timer.handle = null;
     }
-    this.#cancelTurn();
+    this.#cancelCampaignTurn();
   }
 
-  #timer(name: Timer): ArmedTimer {
+  #getOrCreateTimer(name: Timer): ArmedTimer {
     let timer = this.#timers.get(name);
     if (timer === undefined) {
       timer = { deadlineMs: Infinity, durationMs: 0, handle: null, firesAtMs: Infinity };
@@ -151,7 +151,7 @@ export class Timers {
     return timer;
   }
 
-  #set(name: Timer, timer: ArmedTimer): void {
+  #setRuntimeTimer(name: Timer, timer: ArmedTimer): void {
     if (timer.handle !== null) this.#options.clock.clearTimer(timer.handle);
     timer.firesAtMs = timer.deadlineMs;
     const delayMs = Math.max(0, timer.deadlineMs - this.#options.clock.nowMs());
@@ -163,7 +163,7 @@ export class Timers {
     if (timer.deadlineMs === Infinity) return;
     const lateMs = this.#options.clock.nowMs() - timer.deadlineMs;
     if (lateMs < -EARLY_MS_MAX) {
-      this.#set(name, timer);
+      this.#setRuntimeTimer(name, timer);
       return;
     }
     if (name === "election" && lateMs > this.#options.electionTimeoutMs) {
@@ -174,47 +174,47 @@ export class Timers {
     }
     timer.deadlineMs = Infinity;
     if (name === "succession") this.#succession.backOff();
-    if (name === "leaderContact") this.#awaitTurn(lateMs);
-    this.#due.add(name);
+    if (name === "leaderContact") this.#scheduleCampaignTurn(lateMs);
+    this.#expiredTimers.add(name);
     this.#driver.push({ type: "timer", timer: name });
   }
 
-  #onContact(nowMs: number): void {
+  #onLeaderContact(nowMs: number): void {
     const { heartbeatMs, consensus: { term } } = this.#options;
-    const isLate = nowMs - this.#contactMs > LATE_HEARTBEATS * heartbeatMs;
-    if (isLate && term === this.#contactTerm) this.#lateAtMs = nowMs;
-    this.#contactMs = nowMs;
-    this.#contactTerm = term;
-    this.#cancelTurn();
+    const isLate = nowMs - this.#leaderContactAtMs > LATE_HEARTBEATS * heartbeatMs;
+    if (isLate && term === this.#leaderContactTerm) this.#lateContactAtMs = nowMs;
+    this.#leaderContactAtMs = nowMs;
+    this.#leaderContactTerm = term;
+    this.#cancelCampaignTurn();
   }
 
   /** Called after no message has arrived from the leader for an election timeout plus `lateMs`. */
-  #awaitTurn(lateMs: number): void {
+  #scheduleCampaignTurn(lateMs: number): void {
     const { clock, random, heartbeatMs, electionTimeoutMs, consensus } = this.#options;
     const { nodeId, leaderId, configuration } = consensus;
-    const election = this.#timer("election");
+    const election = this.#getOrCreateTimer("election");
     if (leaderId === null || configuration.witness === nodeId) return;
     if (election.deadlineMs === Infinity) return;
-    const turnMs = turnMsOf(heartbeatMs);
+    const turnMs = campaignTurnMs(heartbeatMs);
     const turnsMs = turnMs * votingServers(configuration).length;
     if (electionTimeoutMs < TURNS_TIMEOUT_MS_MIN || turnsMs >= electionTimeoutMs) return;
     const nowMs = clock.nowMs();
     const isSteady = lateMs <= heartbeatMs &&
-      nowMs - this.#lateAtMs >= LATE_ELECTION_TIMEOUTS * electionTimeoutMs;
+      nowMs - this.#lateContactAtMs >= LATE_ELECTION_TIMEOUTS * electionTimeoutMs;
     const leastMs = isSteady ? turnsMs : electionTimeoutMs / 2;
     const leftMs = leastMs + (electionTimeoutMs - leastMs) * random.uint32() / TWO_POW_32;
     election.deadlineMs = nowMs + leftMs;
-    election.durationMs = election.deadlineMs - this.#contactMs;
-    this.#set("election", election);
+    election.durationMs = election.deadlineMs - this.#leaderContactAtMs;
+    this.#setRuntimeTimer("election", election);
     if (!isSteady) return;
-    const dueMs = nowMs - lateMs + turnMs * (1 + rankOf(consensus));
+    const dueMs = nowMs - lateMs + turnMs * (1 + campaignRank(consensus));
     this.#campaignTimer = clock.setTimer(() => {
       this.#campaignTimer = null;
       if (clock.nowMs() - dueMs <= heartbeatMs) this.#driver.push({ type: "leaderSilent" });
     }, Math.max(0, dueMs - nowMs));
   }
 
-  #cancelTurn(): void {
+  #cancelCampaignTurn(): void {
     if (this.#campaignTimer === null) return;
     this.#options.clock.clearTimer(this.#campaignTimer);
     this.#campaignTimer = null;
@@ -252,12 +252,12 @@ const TURN_MS_MAX = 50;
 /** The cap on the backoff exponent. At this value the delay exceeds any election timeout. */
 const TRIES_MAX = 24;
 
-function turnMsOf(heartbeatMs: number): number {
+function campaignTurnMs(heartbeatMs: number): number {
   return Math.min(TURN_MS_MAX, Math.max(TURN_MS_MIN, heartbeatMs / 2));
 }
 
 /** Returns the number of voters that campaign before this node. */
-function rankOf({ nodeId, leaderId, configuration }: SuccessionOptions["consensus"]): number {
+function campaignRank({ nodeId, leaderId, configuration }: SuccessionOptions["consensus"]): number {
   return votingServers(configuration).filter(({ id }) => id < nodeId && id !== leaderId).length;
 }
 
@@ -265,7 +265,7 @@ function rankOf({ nodeId, leaderId, configuration }: SuccessionOptions["consensu
 export class SuccessionTurns {
   readonly #options: SuccessionOptions;
   /** The number of turns that this node has had since it last knew a leader. */
-  #tries = 0;
+  #turnsWithoutLeader = 0;
 
   constructor(options: SuccessionOptions) {
     this.#options = options;
@@ -275,15 +275,15 @@ export class SuccessionTurns {
   delayMs(): number {
     const { random, heartbeatMs, consensus } = this.#options;
     // The failed leader is still recorded, so this is the first turn. Reset the backoff.
-    if (consensus.leaderId !== null) this.#tries = 0;
-    const rank = rankOf(consensus);
-    const turnMs = turnMsOf(heartbeatMs);
-    const before = this.#tries === 0 ? rank : rank + 1;
+    if (consensus.leaderId !== null) this.#turnsWithoutLeader = 0;
+    const rank = campaignRank(consensus);
+    const turnMs = campaignTurnMs(heartbeatMs);
+    const before = this.#turnsWithoutLeader === 0 ? rank : rank + 1;
     // Add jitter in case the nodes disagree about their order.
-    return turnMs * 2 ** this.#tries * (before + random.uint32() / TWO_POW_32 / 4);
+    return turnMs * 2 ** this.#turnsWithoutLeader * (before + random.uint32() / TWO_POW_32 / 4);
   }
 
   backOff(): void {
-    this.#tries = Math.min(TRIES_MAX, this.#tries + 1);
+    this.#turnsWithoutLeader = Math.min(TRIES_MAX, this.#turnsWithoutLeader + 1);
   }
 }

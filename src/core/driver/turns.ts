@@ -50,13 +50,13 @@ export class BatchDelay {
   /**
    * The peak number of concurrent requests since the last batch, and in the interval before that.
    */
-  #peak = 0;
-  #peakBefore = 0;
+  #peakConcurrency = 0;
+  #previousPeakConcurrency = 0;
   #timer: TimerHandle | null = null;
   /** True if the current batch has reached its maximum wait. */
-  #isLate = false;
-  #skips = 0;
-  #skipsNext = 1;
+  #hasWaitExpired = false;
+  #delaysToSkip = 0;
+  #nextSkipCount = 1;
 
   constructor(clock: Clock, driver: Pick<Inbox, "wake">) {
     this.#clock = clock;
@@ -65,46 +65,46 @@ export class BatchDelay {
 
   /** If this returns false, the caller must start the batch now. */
   mayGrow({ waitingCount, pendingCount }: RequestCounts): boolean {
-    this.#peak = Math.max(this.#peak, pendingCount);
-    const peak = Math.max(this.#peak, this.#peakBefore);
+    this.#peakConcurrency = Math.max(this.#peakConcurrency, pendingCount);
+    const peak = Math.max(this.#peakConcurrency, this.#previousPeakConcurrency);
     const isLarge = peak < PENDING_MIN || waitingCount >= Math.min(BATCH_TARGET, SHARE * peak);
-    if (isLarge || this.#isLate || this.#skips > 0) {
-      this.#begin(isLarge);
+    if (isLarge || this.#hasWaitExpired || this.#delaysToSkip > 0) {
+      this.#beginBatch(isLarge);
       return false;
     }
     this.#timer ??= this.#clock.setTimer(() => {
       this.#timer = null;
-      this.#isLate = true;
+      this.#hasWaitExpired = true;
       this.#driver.wake();
     }, WAIT_MS);
     return true;
   }
 
-  #begin(isLarge: boolean): void {
-    if (this.#isLate) {
-      this.#skips = this.#skipsNext;
-      this.#skipsNext = Math.min(SKIPS_MAX, 2 * this.#skipsNext);
-    } else if (this.#skips > 0) this.#skips -= 1;
-    else if (isLarge && this.#timer !== null) this.#skipsNext = 1;
+  #beginBatch(isLarge: boolean): void {
+    if (this.#hasWaitExpired) {
+      this.#delaysToSkip = this.#nextSkipCount;
+      this.#nextSkipCount = Math.min(SKIPS_MAX, 2 * this.#nextSkipCount);
+    } else if (this.#delaysToSkip > 0) this.#delaysToSkip -= 1;
+    else if (isLarge && this.#timer !== null) this.#nextSkipCount = 1;
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
     this.#timer = null;
-    this.#isLate = false;
-    this.#peakBefore = this.#peak;
-    this.#peak = 0;
+    this.#hasWaitExpired = false;
+    this.#previousPeakConcurrency = this.#peakConcurrency;
+    this.#peakConcurrency = 0;
   }
 }
 
 export class TurnSchedule {
   readonly #clock: Clock;
-  readonly #turn: () => void;
+  readonly #runTurn: () => void;
   readonly commands: BatchDelay;
   readonly queries: BatchDelay;
   #isBatching = false;
-  #isQueued = false;
+  #isTurnQueued = false;
 
   constructor(clock: Clock, turn: () => void) {
     this.#clock = clock;
-    this.#turn = turn;
+    this.#runTurn = turn;
     this.commands = new BatchDelay(clock, this);
     this.queries = new BatchDelay(clock, this);
   }
@@ -120,17 +120,17 @@ export class TurnSchedule {
     this.#isBatching = true;
     this.#clock.defer(() => {
       this.#isBatching = false;
-      this.#turn();
+      this.#runTurn();
     });
   }
 
   /** Schedules an iteration as a microtask. */
   wakeNow(): void {
-    if (this.#isQueued) return;
-    this.#isQueued = true;
+    if (this.#isTurnQueued) return;
+    this.#isTurnQueued = true;
     Promise.resolve().then(() => {
-      this.#isQueued = false;
-      this.#turn();
+      this.#isTurnQueued = false;
+      this.#runTurn();
     });
   }
 }

@@ -37,27 +37,27 @@ export interface WriteFault {
 export class WitnessStore {
   readonly #options: WitnessStoreOptions;
   readonly #logTime: LogTime;
-  readonly #limitBytes: number;
+  readonly #configuredLimitBytes: number;
   /** The free disk space in bytes, as it would be if the witness stored no entries. */
   #freeBytes = Infinity;
   #timer: TimerHandle | null = null;
   #isClosed = false;
   #writeFault: WriteFault | null = null;
   /** Entries that a leader has overwritten still count until a base replaces the log. */
-  #bytes = 0;
+  #storedBytes = 0;
   /** The log time of the first stored entry. */
-  #sinceMs: LogTimeMs = 0;
+  #firstEntryLogTimeMs: LogTimeMs = 0;
 
   constructor(options: WitnessStoreOptions, logTime: LogTime) {
     const { log, snapshots, witnessStoreBytes = WITNESS_STORE_BYTES_DEFAULT } = options;
     this.#options = options;
     this.#logTime = logTime;
-    this.#limitBytes = witnessStoreBytes;
+    this.#configuredLimitBytes = witnessStoreBytes;
     if (log.lastIndex < log.firstIndex) return;
     // A log supplied by the application may provide only an estimate.
     const { held } = log.recovery;
-    this.#bytes = held?.bytes ?? log.usage?.bytes ?? 0;
-    this.#sinceMs = held?.firstTimestampMs ?? snapshots.latest?.meta.logTimeMs ?? 0;
+    this.#storedBytes = held?.bytes ?? log.usage?.bytes ?? 0;
+    this.#firstEntryLogTimeMs = held?.firstTimestampMs ?? snapshots.latest?.meta.logTimeMs ?? 0;
   }
 
   /** Measures the free disk space now, and then periodically. */
@@ -66,10 +66,10 @@ export class WitnessStore {
     const freeBytes = await snapshots.freeBytes();
     if (this.#isClosed) return;
     const wasShort = this.isDiskShort;
-    // Update the free disk space only at the first poll, or while no entries are stored. `#bytes`
+    // Update the free disk space only at the first poll, or while no entries are stored. `#storedBytes`
     // already accounts for the space that stored entries use.
-    const isDue = this.#bytes === 0 || this.#timer === null;
-    if (isDue && freeBytes !== null) this.#freeBytes = freeBytes + 2 * this.#bytes;
+    const isDue = this.#storedBytes === 0 || this.#timer === null;
+    if (isDue && freeBytes !== null) this.#freeBytes = freeBytes + 2 * this.#storedBytes;
     if (this.isDiskShort && !wasShort) {
       const fields = { event: "disk_full", freeBytes: this.#freeBytes };
       logger.error(
@@ -118,12 +118,12 @@ export class WitnessStore {
     return [{ code: "witness_disk", message }];
   }
 
-  get #bytesMax(): number {
-    return Math.min(this.#limitBytes, Math.max(1, Math.floor(this.#freeBytes / 2)));
+  get #effectiveLimitBytes(): number {
+    return Math.min(this.#configuredLimitBytes, Math.max(1, Math.floor(this.#freeBytes / 2)));
   }
 
   get isFull(): boolean {
-    return this.#bytes >= this.#bytesMax;
+    return this.#storedBytes >= this.#effectiveLimitBytes;
   }
 
   get status(): Pick<
@@ -131,13 +131,13 @@ export class WitnessStore {
     "isCalled" | "isFull" | "storedBytes" | "storeBytesMax" | "storingMs" | "diskFault"
   > {
     const diskFault = this.#writeFault?.code ?? (this.isDiskShort ? "full" : null);
-    const isCalled = this.#bytes > 0;
+    const isCalled = this.#storedBytes > 0;
     return {
       isCalled,
       isFull: this.isFull,
-      storedBytes: this.#bytes,
-      storeBytesMax: this.#bytesMax,
-      storingMs: isCalled ? Math.max(0, this.#logTime.lastEntryMs - this.#sinceMs) : 0,
+      storedBytes: this.#storedBytes,
+      storeBytesMax: this.#effectiveLimitBytes,
+      storingMs: isCalled ? Math.max(0, this.#logTime.lastEntryMs - this.#firstEntryLogTimeMs) : 0,
       ...(diskFault !== null && { diskFault }),
     };
   }
@@ -145,14 +145,14 @@ export class WitnessStore {
   /** Returns true if these entries made the store full. */
   appended({ bytes }: RecordBatch): boolean {
     const wasFull = this.isFull;
-    if (this.#bytes === 0) this.#sinceMs = recordHeader(bytes, 0).timestampMs;
-    this.#bytes += bytes.length;
+    if (this.#storedBytes === 0) this.#firstEntryLogTimeMs = recordHeader(bytes, 0).timestampMs;
+    this.#storedBytes += bytes.length;
     if (wasFull || !this.isFull) return false;
     this.#options.logger.warn(
       "The witness store is full: the unreachable server will lose its vote",
       {
         event: "witness_full",
-        room: formatSize(this.#bytesMax),
+        room: formatSize(this.#effectiveLimitBytes),
       },
     );
     return true;
@@ -161,7 +161,7 @@ export class WitnessStore {
   /** Called after a base has replaced the log. Returns true if the store was full. */
   cleared(): boolean {
     const wasFull = this.isFull;
-    this.#bytes = 0;
+    this.#storedBytes = 0;
     return wasFull;
   }
 }

@@ -35,7 +35,7 @@ const ETCD_ALIASES = {
 };
 
 /** Produces one sample per peer, labeled with the peer's id in hexadecimal, as in etcd. */
-function perPeer<Key extends keyof PeerReadings>(label: "To" | "From", key: Key): {
+function perPeerSamples<Key extends keyof PeerReadings>(label: "To" | "From", key: Key): {
   readonly labels: readonly string[];
   readonly read: (readings: MetricReadings) => readonly Sample<PeerReadings[Key]>[];
 } {
@@ -46,7 +46,7 @@ function perPeer<Key extends keyof PeerReadings>(label: "To" | "From", key: Key)
   };
 }
 
-function clientTraffic(direction: "sent" | "received"): Metric {
+function clientTrafficCounter(direction: "sent" | "received"): Metric {
   return counter(`etcd_network_client_grpc_${direction}_bytes_total`, {
     help: `Bytes of gRPC messages ${direction} on etcd client connections`,
     alert: "the rate is near the network bandwidth",
@@ -69,25 +69,25 @@ export const etcdMetrics: readonly Metric[] = [
     name: "etcd_network_peer_round_trip_time_seconds",
     help: "Time from a heartbeat to the peer's response, measured while this node is the leader",
     alert: "the 99th percentile is near the heartbeat interval",
-    ...perPeer("To", "roundTrips"),
+    ...perPeerSamples("To", "roundTrips"),
   },
   labeled("counter", "etcd_network_peer_sent_failures_total", {
     help: "Messages that were dropped because the peer was not connected",
     alert: "it increases for longer than a restart takes",
-    ...perPeer("To", "droppedCount"),
+    ...perPeerSamples("To", "droppedCount"),
   }),
   labeled("counter", "etcd_network_peer_sent_bytes_total", {
     help: "Bytes of Raft messages sent to the peer",
     alert: "the rate is near the network bandwidth",
-    ...perPeer("To", "sentBytes"),
+    ...perPeerSamples("To", "sentBytes"),
   }),
   labeled("counter", "etcd_network_peer_received_bytes_total", {
     help: "Bytes of Raft messages received from the peer",
     alert: "the rate is near the network bandwidth",
-    ...perPeer("From", "receivedBytes"),
+    ...perPeerSamples("From", "receivedBytes"),
   }),
-  clientTraffic("sent"),
-  clientTraffic("received"),
+  clientTrafficCounter("sent"),
+  clientTrafficCounter("received"),
   {
     type: "histogram",
     name: "grpc_server_handling_seconds",

@@ -80,14 +80,14 @@ export class Journal implements Logger {
   readonly #logger: Logger;
   readonly #clock: Clock;
   #events: StoredEvent[] = [];
-  readonly #lasting = new Map<string, StoredEvent>();
-  #last = 0;
-  readonly #urgent: Set<string>;
+  readonly #pinnedEvents = new Map<string, StoredEvent>();
+  #lastEventNumber = 0;
+  readonly #unprintedUrgentEvents: Set<string>;
   readonly #waiters = new Set<() => void>();
 
   constructor(logger: Logger | undefined, clock: Clock) {
     this.#logger = logger ?? silentLogger;
-    this.#urgent = new Set(logger === undefined ? URGENT_EVENTS : []);
+    this.#unprintedUrgentEvents = new Set(logger === undefined ? URGENT_EVENTS : []);
     this.#clock = clock;
   }
 
@@ -96,15 +96,15 @@ export class Journal implements Logger {
   }
 
   info(message: string, fields?: LogFields): void {
-    this.#logger.info(message, this.#record(message, fields));
+    this.#logger.info(message, this.#recordIfListed(message, fields));
   }
 
   warn(message: string, fields?: LogFields): void {
-    this.#logger.warn(message, this.#record(message, fields));
+    this.#logger.warn(message, this.#recordIfListed(message, fields));
   }
 
   error(message: string, fields?: LogFields): void {
-    this.#logger.error(message, this.#record(message, fields));
+    this.#logger.error(message, this.#recordIfListed(message, fields));
   }
 
   /** Records an event without logging it. */
@@ -113,7 +113,7 @@ export class Journal implements Logger {
     const details = JSON.stringify(fields);
     const isLarge = details.length > EVENT_CHARACTERS_MAX;
     this.#events.push({
-      number: this.#nextNumber(),
+      number: this.#nextEventNumber(),
       atMs: this.#clock.nowMs(),
       name,
       message: message.slice(0, EVENT_CHARACTERS_MAX),
@@ -121,7 +121,7 @@ export class Journal implements Logger {
     });
     // Drop half of the events at once to amortize the cost of copying.
     if (this.#events.length >= 2 * EVENTS_KEPT) this.#events = this.#events.slice(-EVENTS_KEPT);
-    this.#wake();
+    this.#wakeWaiters();
   }
 
   /** Records an event of any age that is never evicted. It replaces the one with the same `key`. */
@@ -132,35 +132,38 @@ export class Journal implements Logger {
     const { name, message, fields, wallMs } = event;
     const atMs = this.#clock.nowMs() - (this.#clock.wallMs() - wallMs);
     const details = JSON.stringify(fields);
-    this.#lasting.set(key, { number: this.#nextNumber(), atMs, name, message, details });
-    this.#wake();
+    this.#pinnedEvents.set(key, { number: this.#nextEventNumber(), atMs, name, message, details });
+    this.#wakeWaiters();
   }
 
   /** If there are no events after `after`, waits up to `waitMs` for one. */
   async since(after: number, waitMs = 0): Promise<WireEvent[]> {
     // A cursor in the future comes from before a restart, when this node's clock was ahead.
-    const cursor = (): number => after > this.#last ? 0 : after;
-    if (this.#last <= cursor() && waitMs > 0) await this.#next(waitMs);
+    const cursor = (): number => after > this.#lastEventNumber ? 0 : after;
+    if (this.#lastEventNumber <= cursor() && waitMs > 0) await this.#waitForEvent(waitMs);
     const from = cursor();
     const nowMs = this.#clock.nowMs();
-    return [...this.#lasting.values(), ...this.#events.slice(-EVENTS_KEPT)]
+    return [...this.#pinnedEvents.values(), ...this.#events.slice(-EVENTS_KEPT)]
       .filter(({ number }) => number > from).sort((a, b) => a.number - b.number)
       .map(({ atMs, ...event }) => ({ ...event, ageMs: Math.max(0, Math.round(nowMs - atMs)) }));
   }
 
   close(): void {
-    this.#wake();
+    this.#wakeWaiters();
   }
 
   /**
    * Uses the wall clock so that event numbers keep increasing across restarts. Adds 1 if two events
    * occur in the same millisecond.
    */
-  #nextNumber(): number {
-    return this.#last = Math.max(this.#last + 1, Math.floor(this.#clock.wallMs()));
+  #nextEventNumber(): number {
+    return this.#lastEventNumber = Math.max(
+      this.#lastEventNumber + 1,
+      Math.floor(this.#clock.wallMs()),
+    );
   }
 
-  #next(waitMs: number): Promise<void> {
+  #waitForEvent(waitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
         this.#clock.clearTimer(timer);
@@ -172,16 +175,16 @@ export class Journal implements Logger {
     });
   }
 
-  #wake(): void {
+  #wakeWaiters(): void {
     for (const end of [...this.#waiters]) end();
   }
 
   /** Records the line if its event is listed. Returns `fields`. */
-  #record(message: string, fields: LogFields = {}): LogFields {
+  #recordIfListed(message: string, fields: LogFields = {}): LogFields {
     const { event, ...rest } = fields;
     if (typeof event !== "string" || !RECORDED_EVENTS.has(event)) return fields;
     this.note(event, message, rest);
-    if (this.#urgent.delete(event)) console.error(`${message}:`, rest);
+    if (this.#unprintedUrgentEvents.delete(event)) console.error(`${message}:`, rest);
     return fields;
   }
 }

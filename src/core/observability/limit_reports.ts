@@ -40,9 +40,12 @@ export class LimitReports {
   /** Initially the logger of the listening port. It is replaced after the node has been created. */
   logger: Logger;
   readonly #clock: Clock;
-  readonly #counts = { ...NO_REFUSALS };
+  readonly #rejectionCounts = { ...NO_REFUSALS };
   /** The last logged report for each limit, with the rejection count at that time. */
-  readonly #logged = new Map<LimitName, { client: string; atMs: number; count: number }>();
+  readonly #lastLoggedReports = new Map<
+    LimitName,
+    { client: string; atMs: number; count: number }
+  >();
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
@@ -50,23 +53,23 @@ export class LimitReports {
   }
 
   get counts(): Readonly<Record<LimitName, number>> {
-    return this.#counts;
+    return this.#rejectionCounts;
   }
 
   /** Counts a rejection without logging it, for callers that log it themselves. */
   count(limit: LimitName): void {
-    this.#counts[limit] += 1;
+    this.#rejectionCounts[limit] += 1;
   }
 
   /** Counts a rejection, and logs it unless this limit was logged recently. */
   refused(limit: LimitName, { client, reason, fix }: LimitReport): void {
     this.count(limit);
-    const count = this.#counts[limit];
+    const count = this.#rejectionCounts[limit];
     const atMs = this.#clock.nowMs();
-    const last = this.#logged.get(limit);
+    const last = this.#lastLoggedReports.get(limit);
     const quietMs = last?.client === client ? SAME_CLIENT_MS : OTHER_CLIENT_MS;
     if (last !== undefined && atMs - last.atMs < quietMs) return;
-    this.#logged.set(limit, { client, atMs, count });
+    this.#lastLoggedReports.set(limit, { client, atMs, count });
     const refusedCount = count - (last?.count ?? 0);
     this.logger.warn("A client reached a limit: requests beyond the limit are rejected", {
       event: "limit",

@@ -35,14 +35,14 @@ const levelNames: Readonly<Record<LogRecord["level"], LogLevel>> = {
 const levelColors: Readonly<Record<LogLevel, number>> = { debug: 2, info: 36, warn: 33, error: 31 };
 
 /** Converts bigints and errors, which JSON cannot represent, to numbers and messages. */
-function plain(value: unknown): unknown {
+function toJsonValue(value: unknown): unknown {
   if (typeof value === "bigint") return Number(value);
   if (value instanceof Error) return value.message;
   return value;
 }
 
 function formatField([name, value]: readonly [string, unknown]): string {
-  const simple = plain(value);
+  const simple = toJsonValue(value);
   if (typeof simple === "string") {
     return `${name}=${/^[^\s"=]+$/.test(simple) ? simple : JSON.stringify(simple)}`;
   }
@@ -69,7 +69,9 @@ function formatJson(record: LogRecord): string {
     message: String(record.rawMessage),
   };
   const fields = Object.entries(record.properties)
-    .map(([name, value]) => [Object.hasOwn(own, name) ? `fields.${name}` : name, plain(value)]);
+    .map((
+      [name, value],
+    ) => [Object.hasOwn(own, name) ? `fields.${name}` : name, toJsonValue(value)]);
   return `${JSON.stringify({ ...own, ...Object.fromEntries(fields) })}\n`;
 }
 
@@ -116,7 +118,7 @@ export interface LogOutputOptions {
 export class LogOutput {
   readonly #options: LogOutputOptions;
   #waitingCharacters = 0;
-  #lostCount = 0;
+  #droppedLineCount = 0;
 
   constructor(options: LogOutputOptions) {
     this.#options = options;
@@ -126,21 +128,21 @@ export class LogOutput {
   write(line: string): void {
     // After the first drop, keep dropping until the buffer has drained, so that the loss is
     // reported before any newer line.
-    if (this.#lostCount > 0 || this.#waitingCharacters >= LOG_CHARACTERS_WAITING_MAX) {
-      this.#lostCount += 1;
+    if (this.#droppedLineCount > 0 || this.#waitingCharacters >= LOG_CHARACTERS_WAITING_MAX) {
+      this.#droppedLineCount += 1;
       return;
     }
     this.#waitingCharacters += line.length;
-    const taken = (): void => this.#taken(line.length);
+    const taken = (): void => this.#onOutputWritten(line.length);
     // Ignore write errors. A logging failure must not stop the node.
     this.#options.write(line).then(taken, taken);
   }
 
-  #taken(characters: number): void {
+  #onOutputWritten(characters: number): void {
     this.#waitingCharacters -= characters;
-    if (this.#lostCount === 0 || this.#waitingCharacters > 0) return;
-    const count = this.#lostCount;
-    this.#lostCount = 0;
+    if (this.#droppedLineCount === 0 || this.#waitingCharacters > 0) return;
+    const count = this.#droppedLineCount;
+    this.#droppedLineCount = 0;
     this.#options.lost(count);
   }
 }

@@ -146,7 +146,7 @@ export const alarms: readonly Alarm[] = [
   }),
 ];
 
-function samples(value: Value): Sample[] {
+function unlabeledSamples(value: Value): Sample[] {
   return value === null ? [] : [{ labels: {}, value: Number(value) }];
 }
 
@@ -163,31 +163,34 @@ export function labeled(
 }
 
 /** Defines metrics without labels. They have no sample if `select` or `value` returns null. */
-function unlabeled<Part>(type: ValueMetric["type"], select: (all: MetricReadings) => Part | null) {
+function unlabeledMetricBuilder<Part>(
+  type: ValueMetric["type"],
+  select: (all: MetricReadings) => Part | null,
+) {
   return (name: string, { value, ...docs }: Reader<[Part]>): Metric => {
     const read = (all: MetricReadings): Sample[] => {
       const part = select(all);
-      return part === null ? [] : samples(value(part));
+      return part === null ? [] : unlabeledSamples(value(part));
     };
     return { type, name, ...docs, labels: [], read };
   };
 }
 
-export const gauge = unlabeled("gauge", (all) => all);
-export const counter = unlabeled("counter", (all) => all);
+export const gauge = unlabeledMetricBuilder("gauge", (all) => all);
+export const counter = unlabeledMetricBuilder("counter", (all) => all);
 // These metrics have a sample only after the node has become part of a cluster.
-const raftGauge = unlabeled("gauge", ({ raft }) => raft);
-const raftCounter = unlabeled("counter", ({ raft }) => raft);
+const raftGauge = unlabeledMetricBuilder("gauge", ({ raft }) => raft);
+const raftCounter = unlabeledMetricBuilder("counter", ({ raft }) => raft);
 
 /** A gauge with one sample per peer. */
-function ofPeers(
+function perPeerGauge(
   name: string,
   { value, ...docs }: Reader<[MetricReadings["status"]["members"][number], MetricReadings]>,
 ): Metric {
   const read: ValueMetric["read"] = (readings) =>
     readings.status.members.filter(({ id }) => id !== readings.status.nodeId).flatMap((peer) => {
       const labels = { peer: String(peer.id) };
-      return samples(value(peer, readings)).map((sample) => ({ ...sample, labels }));
+      return unlabeledSamples(value(peer, readings)).map((sample) => ({ ...sample, labels }));
     });
   return { type: "gauge", name, ...docs, labels: ["peer"], read };
 }
@@ -426,17 +429,17 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "nodes keep reporting different values",
     value: ({ status }) => status.configurationIndex,
   }),
-  ofPeers("raft_peer_connected", {
+  perPeerGauge("raft_peer_connected", {
     help: "1 if this node is connected to the peer, otherwise 0",
     alert: "0 for longer than a restart takes",
     value: ({ reachable }) => reachable,
   }),
-  ofPeers("raft_peer_match_index", {
+  perPeerGauge("raft_peer_match_index", {
     help: "Index of the last log entry that the peer is known to have; leader only",
     alert: "it stops increasing while it increases for other peers",
     value: ({ matchIndex }, readings) => isLeader(readings) ? matchIndex : null,
   }),
-  ofPeers("raft_peer_lag_entries", {
+  perPeerGauge("raft_peer_lag_entries", {
     help: "Number of log entries by which the peer is behind; leader only",
     alert: "above 100,000, or continuously growing",
     value: (peer, readings) => isLeader(readings) ? lagOf(readings.status, peer) : null,

@@ -159,24 +159,24 @@ export interface DurationReadings {
 /** An observation costs an addition and a few comparisons, so it can run once per batch. */
 export class DurationHistogram {
   /** One counter per bucket, plus one for durations above the last bound. */
-  readonly #counts = BOUNDS_SECONDS.map(() => 0).concat(0);
+  readonly #bucketCounts = BOUNDS_SECONDS.map(() => 0).concat(0);
   #totalMs = 0;
 
   add(durationMs: number): void {
     const seconds = durationMs / 1000;
     let bucket = 0;
     while (bucket < BOUNDS_SECONDS.length && seconds > BOUNDS_SECONDS[bucket]!) bucket += 1;
-    this.#counts[bucket]! += 1;
+    this.#bucketCounts[bucket]! += 1;
     this.#totalMs += durationMs;
   }
 
   read(): DurationReadings {
     let count = 0;
     const buckets = BOUNDS_SECONDS.map((seconds, bucket) => {
-      count += this.#counts[bucket]!;
+      count += this.#bucketCounts[bucket]!;
       return { seconds, count };
     });
-    const total = count + this.#counts.at(-1)!;
+    const total = count + this.#bucketCounts.at(-1)!;
     return { buckets, count: total, totalSeconds: this.#totalMs / 1000 };
   }
 }

@@ -34,7 +34,7 @@ export async function loadPrometheusMetrics(
       help,
       type,
       aggregator: "sum",
-      values: values(metric, latest),
+      values: metricLines(metric, latest),
     });
     // prom-client's metric classes keep their own counters, but the node already has the values.
     registry.registerMetric({ name, get } as unknown as PrometheusClient.Metric);
@@ -52,7 +52,7 @@ interface Line extends Sample {
   readonly metricName?: string;
 }
 
-function values(metric: Metric, latest: MetricReadings | null): readonly Line[] {
+function metricLines(metric: Metric, latest: MetricReadings | null): readonly Line[] {
   if (latest === null) return [];
   if (metric.type !== "histogram") return metric.read(latest);
   return metric.read(latest).flatMap((sample) => histogramLines(metric.name, sample));

@@ -28,14 +28,14 @@ export class TraceWriter {
   readonly #file: File;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #position: number;
-  #pending = "";
-  #scheduled = false;
+  #fileOffset: number;
+  #pendingText = "";
+  #isFlushScheduled = false;
   #failed = false;
 
   private constructor(file: File, position: number, options: { clock: Clock; logger: Logger }) {
     this.#file = file;
-    this.#position = position;
+    this.#fileOffset = position;
     this.#clock = options.clock;
     this.#logger = options.logger;
   }
@@ -57,12 +57,12 @@ export class TraceWriter {
   readonly tracer: Tracer = (transition) => {
     if (this.#failed) return;
     // The trace is pure ASCII, so string lengths equal byte offsets.
-    this.#pending += `${traceLine(transition, this.#position + this.#pending.length)}\n`;
-    if (this.#pending.length >= PENDING_CHARACTERS_MAX) this.#flush();
-    if (this.#scheduled) return;
-    this.#scheduled = true;
+    this.#pendingText += `${traceLine(transition, this.#fileOffset + this.#pendingText.length)}\n`;
+    if (this.#pendingText.length >= PENDING_CHARACTERS_MAX) this.#flush();
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#clock.defer(() => {
-      this.#scheduled = false;
+      this.#isFlushScheduled = false;
       this.#flush();
     });
   };
@@ -75,12 +75,12 @@ export class TraceWriter {
 
   /** A write error only disables tracing. The node keeps running. */
   #flush(): void {
-    if (this.#failed || this.#pending === "") return;
-    const bytes = utf8.encode(this.#pending);
-    this.#pending = "";
+    if (this.#failed || this.#pendingText === "") return;
+    const bytes = utf8.encode(this.#pendingText);
+    this.#pendingText = "";
     try {
-      this.#file.write([bytes], this.#position);
-      this.#position += bytes.length;
+      this.#file.write([bytes], this.#fileOffset);
+      this.#fileOffset += bytes.length;
     } catch (error) {
       this.#failed = true;
       const reason = error instanceof Error ? error.message : String(error);

@@ -27,7 +27,7 @@ export class ActiveVersion {
   readonly versions: MachineVersions;
   readonly #machine: Partial<VersionedStateMachine>;
   #version: MachineVersion = MACHINE_VERSION_MIN;
-  #first: MachineVersion = MACHINE_VERSION_MIN;
+  #firstVersion: MachineVersion = MACHINE_VERSION_MIN;
 
   constructor(machine: StateMachine) {
     const versions = versionsOf(machine);
@@ -43,7 +43,7 @@ export class ActiveVersion {
 
   /** The version that a state machine must support to replay the log from the beginning. */
   get first(): MachineVersion {
-    return this.#first;
+    return this.#firstVersion;
   }
 
   /**
@@ -65,12 +65,12 @@ export class ActiveVersion {
 
   applyContext({ index, term, logTimeMs }: ApplyContext): Versioned<ApplyContext> {
     const version = this.#version;
-    if (this.isTooOld) this.#check(`apply entry ${index}`, version);
+    if (this.isTooOld) this.#checkVersionSupported(`apply entry ${index}`, version);
     return { index, term, logTimeMs, version };
   }
 
   snapshotArgs(): VersionArgs {
-    this.#check("take a snapshot", this.#version);
+    this.#checkVersionSupported("take a snapshot", this.#version);
     return this.args;
   }
 
@@ -91,8 +91,8 @@ export class ActiveVersion {
   follow(configuration: Configuration, context: ApplyContext): void {
     const version = machineVersionOf(configuration);
     if (this.#version === MACHINE_VERSION_MIN && version > MACHINE_VERSION_MIN) {
-      this.#first = configuration.firstMachineVersion ?? MACHINE_VERSION_MIN;
-      const needed = { oldest: this.#first, newest: version };
+      this.#firstVersion = configuration.firstMachineVersion ?? MACHINE_VERSION_MIN;
+      const needed = { oldest: this.#firstVersion, newest: version };
       checkVersions(`apply entry ${context.index}`, { needed, own: this.versions });
     }
     this.upgradeTo(version, context);
@@ -109,7 +109,9 @@ export class ActiveVersion {
       version >= this.#version,
       () => `the version would decrease from ${this.#version} to ${version}`,
     );
-    if (version > this.versions.newest) this.#check(`apply entry ${index}`, version);
+    if (version > this.versions.newest) {
+      this.#checkVersionSupported(`apply entry ${index}`, version);
+    }
     for (let next = Math.max(this.#version, this.versions.oldest) + 1; next <= version; next += 1) {
       this.#machine.upgrade?.({ index, term, logTimeMs, version: next });
     }
@@ -117,17 +119,17 @@ export class ActiveVersion {
   }
 
   restore(version: MachineVersion): void {
-    this.#check("restore the snapshot", version);
+    this.#checkVersionSupported("restore the snapshot", version);
     this.#version = version;
   }
 
   /** Returns to the start of the log. */
   reset(first: MachineVersion = MACHINE_VERSION_MIN): void {
     this.#version = MACHINE_VERSION_MIN;
-    this.#first = first;
+    this.#firstVersion = first;
   }
 
-  #check(what: string, version: MachineVersion): void {
+  #checkVersionSupported(what: string, version: MachineVersion): void {
     checkVersions(what, { needed: { oldest: version, newest: version }, own: this.versions });
   }
 }

@@ -23,11 +23,13 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
    * with a chunk.
    */
   async read(length: number): Promise<Uint8Array> {
-    if (this.#chunk.length - this.#offset >= length) return this.#take(length);
+    if (this.#chunk.length - this.#offset >= length) return this.#takeFromChunk(length);
     const bytes = new Uint8Array(length);
     let filled = 0;
-    while (filled < length && await this.#advance()) {
-      const part = this.#take(Math.min(length - filled, this.#chunk.length - this.#offset));
+    while (filled < length && await this.#ensureUnreadBytes()) {
+      const part = this.#takeFromChunk(
+        Math.min(length - filled, this.#chunk.length - this.#offset),
+      );
       bytes.set(part, filled);
       filled += part.length;
     }
@@ -43,12 +45,12 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
   }
 
   async isAtEnd(): Promise<boolean> {
-    return !await this.#advance();
+    return !await this.#ensureUnreadBytes();
   }
 
   /** Discards the rest of the stream, which may report corruption only at its end. */
   async finish(): Promise<void> {
-    while (await this.#advance()) this.#offset = this.#chunk.length;
+    while (await this.#ensureUnreadBytes()) this.#offset = this.#chunk.length;
   }
 
   async close(): Promise<void> {
@@ -57,17 +59,19 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
 
   /** Leaving the loop early does not close this reader. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
-    while (await this.#advance()) yield this.#take(this.#chunk.length - this.#offset);
+    while (await this.#ensureUnreadBytes()) {
+      yield this.#takeFromChunk(this.#chunk.length - this.#offset);
+    }
   }
 
-  #take(length: number): Uint8Array {
+  #takeFromChunk(length: number): Uint8Array {
     const start = this.#offset;
     this.#offset += length;
     return this.#chunk.subarray(start, this.#offset);
   }
 
   /** Fetches chunks until one has unread bytes. Returns false at the end of the stream. */
-  async #advance(): Promise<boolean> {
+  async #ensureUnreadBytes(): Promise<boolean> {
     while (this.#offset === this.#chunk.length) {
       if (this.#failure !== null) throw this.#failure.error;
       const next = await this.#iterator.next().catch((error) => {

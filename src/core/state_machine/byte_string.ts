@@ -10,10 +10,10 @@ import type { Bytes } from "../../base/types.ts";
 const CHARACTERS_PER_CALL = 4096;
 
 export function toByteString(bytes: Uint8Array): string {
-  if (bytes.length <= CHARACTERS_PER_CALL) return charactersOf(bytes);
+  if (bytes.length <= CHARACTERS_PER_CALL) return bytesToCharacters(bytes);
   let text = "";
   for (let start = 0; start < bytes.length; start += CHARACTERS_PER_CALL) {
-    text += charactersOf(bytes.subarray(start, start + CHARACTERS_PER_CALL));
+    text += bytesToCharacters(bytes.subarray(start, start + CHARACTERS_PER_CALL));
   }
   return text;
 }
@@ -35,6 +35,6 @@ export function comesBefore(one: Uint8Array, other: Uint8Array): boolean {
   return one.length < other.length;
 }
 
-function charactersOf(bytes: Uint8Array): string {
+function bytesToCharacters(bytes: Uint8Array): string {
   return String.fromCharCode.apply(null, bytes as unknown as number[]);
 }

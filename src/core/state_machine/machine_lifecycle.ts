@@ -20,7 +20,7 @@ export function hasLifecycle(machine: Lifecycle): boolean {
  */
 export function openMachine(machine: Lifecycle, dataPath: string): void {
   try {
-    call("openState", () => machine.openState?.({ dataPath }));
+    callLifecycleMethod("openState", () => machine.openState?.({ dataPath }));
   } catch (error) {
     try {
       closeMachine(machine);
@@ -33,10 +33,10 @@ export function openMachine(machine: Lifecycle, dataPath: string): void {
 
 /** Calls `closeState`. Throws like {@linkcode openMachine}. */
 export function closeMachine(machine: Lifecycle): void {
-  call("closeState", () => machine.closeState?.());
+  callLifecycleMethod("closeState", () => machine.closeState?.());
 }
 
-function call(name: keyof Lifecycle, method: () => unknown): void {
+function callLifecycleMethod(name: keyof Lifecycle, method: () => unknown): void {
   let result: unknown;
   try {
     result = method();
@@ -57,10 +57,10 @@ function call(name: keyof Lifecycle, method: () => unknown): void {
  * end before `closeState`, because they still use the state machine's resources.
  */
 export class UnfinishedCalls {
-  readonly #snapshots = new Set<Iterator<Uint8Array, void>>();
-  #restore: Promise<unknown> | null = null;
+  readonly #openSnapshots = new Set<Iterator<Uint8Array, void>>();
+  #runningRestore: Promise<unknown> | null = null;
   /** Rejects the restore's pending read. */
-  #interrupt: (error: Error) => void = () => {};
+  #interruptRestore: (error: Error) => void = () => {};
   #isEnded = false;
 
   /** After `end`, the returned iterator throws, so that a partial snapshot never looks complete. */
@@ -68,17 +68,17 @@ export class UnfinishedCalls {
     if (this.#isEnded) throw closedError();
     const chunks = begin();
     if (this.#isEnded) chunks.return?.();
-    this.#snapshots.add(chunks);
+    this.#openSnapshots.add(chunks);
     return {
       next: () => {
         if (this.#isEnded) throw closedError();
         const next = chunks.next();
         if (this.#isEnded) throw closedError();
-        if (next.done === true) this.#snapshots.delete(chunks);
+        if (next.done === true) this.#openSnapshots.delete(chunks);
         return next;
       },
       return: () => {
-        if (this.#snapshots.delete(chunks)) chunks.return?.();
+        if (this.#openSnapshots.delete(chunks)) chunks.return?.();
         return { done: true, value: undefined };
       },
     };
@@ -94,26 +94,26 @@ export class UnfinishedCalls {
     const next = () =>
       new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
         if (this.#isEnded) return reject(closedError());
-        this.#interrupt = reject;
+        this.#interruptRestore = reject;
         source.next().then(resolve, reject);
       });
-    const restore = this.#restore = run({ [Symbol.asyncIterator]: () => ({ next }) });
+    const restore = this.#runningRestore = run({ [Symbol.asyncIterator]: () => ({ next }) });
     await restore;
   }
 
   /** Abandons the snapshots, fails the restore, and waits until the restore has returned. */
   async end(): Promise<void> {
     this.#isEnded = true;
-    this.#interrupt(closedError());
-    for (const chunks of this.#snapshots) {
+    this.#interruptRestore(closedError());
+    for (const chunks of this.#openSnapshots) {
       try {
         chunks.return?.();
       } catch {
         // The snapshot is discarded in any case.
       }
     }
-    this.#snapshots.clear();
-    await Promise.allSettled([this.#restore]);
+    this.#openSnapshots.clear();
+    await Promise.allSettled([this.#runningRestore]);
   }
 }
 

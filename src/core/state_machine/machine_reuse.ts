@@ -30,7 +30,7 @@ export function initialStateOf(machine: HookedStateMachine): readonly Uint8Array
   if (isPersistent(machine)) return null;
   const known = usages.get(machine)?.initialState;
   if (known !== undefined) return known;
-  if (!initialStates.has(machine)) initialStates.set(machine, stateOf(machine));
+  if (!initialStates.has(machine)) initialStates.set(machine, snapshotIfSmall(machine));
   return initialStates.get(machine) ?? null;
 }
 
@@ -68,7 +68,7 @@ export async function acquireMachine(
   if (!initialState) return end;
   try {
     machine.useFormat?.(FORMAT_MIN);
-    await machine.restoreSnapshot(each(initialState), ...firstVersion(machine));
+    await machine.restoreSnapshot(streamChunkCopies(initialState), ...oldestVersionArgs(machine));
     return end;
   } catch (cause) {
     end();
@@ -93,11 +93,11 @@ export function inheritInitialState(
 }
 
 /** Returns null if the state is too large to keep a copy. Such a state machine is not reset. */
-function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
+function snapshotIfSmall(machine: HookedStateMachine): Uint8Array[] | null {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   try {
-    const snapshot = beginSnapshot(machine, ...firstVersion(machine));
+    const snapshot = beginSnapshot(machine, ...oldestVersionArgs(machine));
     for (let next = snapshot.next(); next.done !== true; next = snapshot.next()) {
       bytes += next.value.length;
       if (bytes > FIRST_STATE_BYTES_MAX) {
@@ -113,11 +113,11 @@ function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
   }
 }
 
-function firstVersion(machine: HookedStateMachine): VersionArgs {
+function oldestVersionArgs(machine: HookedStateMachine): VersionArgs {
   const versions = versionsOf(machine);
   return versions === null ? [] : [{ version: versions.oldest }];
 }
 
-async function* each(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+async function* streamChunkCopies(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) yield chunk.slice();
 }

@@ -102,27 +102,27 @@ const KEPT_FRAMES_MAX = 3;
  * buffer is optional.
  */
 export class SnapshotFrameMemory {
-  readonly #free: Uint8Array[] = [];
+  readonly #freeBuffers: Uint8Array[] = [];
   /**
    * Only these buffers are recycled, because other chunks may be the state machine's own memory.
    */
-  readonly #lent = new WeakSet<ArrayBufferLike>();
+  readonly #lentBuffers = new WeakSet<ArrayBufferLike>();
 
   /** The buffer is not zeroed. */
   take(): Uint8Array {
-    const frame = this.#free.pop() ?? new Uint8Array(SNAPSHOT_FRAME_BYTES_MAX);
-    this.#lent.add(frame.buffer);
+    const frame = this.#freeBuffers.pop() ?? new Uint8Array(SNAPSHOT_FRAME_BYTES_MAX);
+    this.#lentBuffers.add(frame.buffer);
     return frame;
   }
 
   /** Returns a chunk's buffer to the pool. The chunk must not be read afterwards. */
   giveBack({ buffer }: Uint8Array): void {
-    if (this.#lent.delete(buffer)) this.#free.push(new Uint8Array(buffer));
+    if (this.#lentBuffers.delete(buffer)) this.#freeBuffers.push(new Uint8Array(buffer));
   }
 
   /** Frees surplus buffers. Call it after a snapshot. */
   trim(): void {
-    this.#free.length = Math.min(this.#free.length, KEPT_FRAMES_MAX);
+    this.#freeBuffers.length = Math.min(this.#freeBuffers.length, KEPT_FRAMES_MAX);
   }
 }
 
@@ -133,11 +133,11 @@ const FIRST_FRAME_BYTES = 512;
 export class SnapshotFrameWriter {
   readonly #format: SnapshotFormat;
   readonly #memory: SnapshotFrameMemory;
-  readonly #ready: Uint8Array[] = [];
+  readonly #sealedFrames: Uint8Array[] = [];
   #frame: Uint8Array = new Uint8Array(FIRST_FRAME_BYTES);
   #view: DataView = new DataView(this.#frame.buffer);
   #end = SNAPSHOT_FRAME_HEADER_BYTES;
-  #number = 0;
+  #frameNumber = 0;
 
   constructor(format: SnapshotFormat, memory: SnapshotFrameMemory = new SnapshotFrameMemory()) {
     this.#format = format;
@@ -168,7 +168,7 @@ export class SnapshotFrameWriter {
     for (let at = start; at < end;) {
       if (this.#end === this.#frame.length) this.#makeSpace();
       const stop = Math.min(end, at + this.#frame.length - this.#end);
-      if (stop - at <= SHORT_BYTES) this.#copyShort(bytes, at, stop);
+      if (stop - at <= SHORT_BYTES) this.#copyShortRange(bytes, at, stop);
       else {
         const isAll = stop - at === bytes.length;
         this.#frame.set(isAll ? bytes : bytes.subarray(at, stop), this.#end);
@@ -209,14 +209,14 @@ export class SnapshotFrameWriter {
   }
 
   finish(): void {
-    this.#seal(true);
+    this.#sealFrame(true);
   }
 
   takeReady(): Uint8Array | undefined {
-    return this.#ready.length === 0 ? undefined : this.#ready.shift();
+    return this.#sealedFrames.length === 0 ? undefined : this.#sealedFrames.shift();
   }
 
-  #copyShort(bytes: Uint8Array, start: number, end: number): void {
+  #copyShortRange(bytes: Uint8Array, start: number, end: number): void {
     const frame = this.#frame;
     const shift = this.#end - start;
     for (let at = start; at < end; at += 1) frame[at + shift] = bytes[at]!;
@@ -230,7 +230,7 @@ export class SnapshotFrameWriter {
 
   /** Starts the next frame, or grows the first frame's small buffer to the maximum size. */
   #makeSpace(): void {
-    if (this.#end === SNAPSHOT_FRAME_BYTES_MAX) return this.#seal(false);
+    if (this.#end === SNAPSHOT_FRAME_BYTES_MAX) return this.#sealFrame(false);
     const larger = this.#memory.take();
     larger.set(this.#frame);
     this.#useFrame(larger);
@@ -241,18 +241,18 @@ export class SnapshotFrameWriter {
     this.#view = new DataView(frame.buffer, frame.byteOffset, frame.length);
   }
 
-  #seal(last: boolean): void {
+  #sealFrame(last: boolean): void {
     const frame = this.#frame.subarray(0, this.#end);
     const view = this.#view;
-    assert(this.#number < 2 ** 32, "a snapshot has too many frames");
+    assert(this.#frameNumber < 2 ** 32, "a snapshot has too many frames");
     view.setUint32(0, frame.length - SNAPSHOT_FRAME_HEADER_BYTES, true);
-    view.setUint32(8, this.#number, true);
+    view.setUint32(8, this.#frameNumber, true);
     view.setUint8(12, last ? 1 : 0);
     view.setUint8(13, this.#format.kind);
     view.setUint16(14, this.#format.version, true);
     view.setUint32(4, crc32(frame.subarray(8)), true);
-    this.#ready.push(frame);
-    this.#number += 1;
+    this.#sealedFrames.push(frame);
+    this.#frameNumber += 1;
     this.#useFrame(last ? new Uint8Array(0) : this.#memory.take());
     this.#end = SNAPSHOT_FRAME_HEADER_BYTES;
   }

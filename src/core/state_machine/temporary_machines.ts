@@ -14,9 +14,9 @@ export class TemporaryMachines {
   readonly #files: TemporaryFiles;
   readonly #loadRuntime: () => Promise<Runtime>;
   /** The directory of each open state machine, or null if it needs none. */
-  readonly #open = new Map<StateMachine, string | null>();
+  readonly #openMachineDirectories = new Map<StateMachine, string | null>();
   /** The last save of each open persistent state machine. */
-  readonly #saves = new Map<StateMachine, Promise<unknown>>();
+  readonly #lastSaves = new Map<StateMachine, Promise<unknown>>();
   /** The persistent state machines that use `context.files`, and so can run on a simulated disk. */
   readonly fileUsers: WeakSet<StateMachine> = new WeakSet();
 
@@ -28,11 +28,13 @@ export class TemporaryMachines {
 
   /** Does nothing if the state machine is already open. Returns its argument. */
   async open<Machine extends StateMachine>(machine: Machine): Promise<Machine> {
-    if (!isPersistent(machine) || this.#open.has(machine)) return this.openNow(machine);
+    if (!isPersistent(machine) || this.#openMachineDirectories.has(machine)) {
+      return this.openNow(machine);
+    }
     const { files, clock } = await this.#loadRuntime();
     const { fileUsers } = this;
     const dataPath = this.#files.makeDirectory();
-    this.#open.set(machine, dataPath);
+    this.#openMachineDirectories.set(machine, dataPath);
     await machine.openFiles({
       dataPath,
       get files() {
@@ -45,23 +47,23 @@ export class TemporaryMachines {
         throw error;
       },
     });
-    this.#saves.set(machine, Promise.resolve());
+    this.#lastSaves.set(machine, Promise.resolve());
     return machine;
   }
 
   /** The files are never opened again, but a state machine may need saves to limit its memory. */
   #save(machine: PersistentStateMachine): Promise<void> {
-    const previous = this.#saves.get(machine);
+    const previous = this.#lastSaves.get(machine);
     const saved = previous?.then(() => machine.saveState(Uint8Array.of(0))) ??
       Promise.reject(new Error("Cannot save a state machine that is not open"));
     const settled = saved.catch(() => {});
-    if (previous !== undefined) this.#saves.set(machine, settled);
+    if (previous !== undefined) this.#lastSaves.set(machine, settled);
     return saved;
   }
 
   /** Like `open`, for a state machine that is not persistent. */
   openNow<Machine extends StateMachine>(machine: Machine): Machine {
-    if (!hasLifecycle(machine) || this.#open.has(machine)) return machine;
+    if (!hasLifecycle(machine) || this.#openMachineDirectories.has(machine)) return machine;
     const path = machine.openState === undefined ? null : this.#files.makeDirectory();
     try {
       if (path !== null) openMachine(machine, path);
@@ -69,19 +71,19 @@ export class TemporaryMachines {
       this.#files.removeDirectory(path!);
       throw error;
     }
-    this.#open.set(machine, path);
+    this.#openMachineDirectories.set(machine, path);
     return machine;
   }
 
   /** Closes the state machine if it is open, and deletes its directory. */
   async close(machine: StateMachine): Promise<void> {
-    const path = this.#open.get(machine);
+    const path = this.#openMachineDirectories.get(machine);
     if (path === undefined) return;
-    this.#open.delete(machine);
+    this.#openMachineDirectories.delete(machine);
     try {
       if (!isPersistent(machine)) return closeMachine(machine);
-      const saving = this.#saves.get(machine);
-      this.#saves.delete(machine);
+      const saving = this.#lastSaves.get(machine);
+      this.#lastSaves.delete(machine);
       await saving;
       await machine.closeFiles();
     } finally {
@@ -92,7 +94,7 @@ export class TemporaryMachines {
   /** Closes every open state machine, and then throws the first error. */
   async closeAll(): Promise<void> {
     const errors: unknown[] = [];
-    for (const machine of this.#open.keys()) {
+    for (const machine of this.#openMachineDirectories.keys()) {
       try {
         await this.close(machine);
       } catch (error) {

@@ -65,7 +65,7 @@ export const SECOND_START_FIX: readonly string[] = [
 
 type Interruption = [message: string, fix: Words[]];
 
-function interruption(path: string, command: string, args: string): Interruption {
+function interruptedCommandAdvice(path: string, command: string, args: string): Interruption {
   const state = command === "recover apply"
     ? "the directory may be partly converted"
     : "the directory is incomplete";
@@ -76,15 +76,23 @@ function interruption(path: string, command: string, args: string): Interruption
 }
 
 export function recoveryInterrupted(path: string, id: NodeId, clusterId: ClusterId): Interruption {
-  return interruption(path, "recover apply", `--data ${path} --id ${id} --confirm ${clusterId}`);
+  return interruptedCommandAdvice(
+    path,
+    "recover apply",
+    `--data ${path} --id ${id} --confirm ${clusterId}`,
+  );
 }
 
 export function rejoinInterrupted(path: string): Interruption {
-  return interruption(path, "recover rejoin", `--data ${path}`);
+  return interruptedCommandAdvice(path, "recover rejoin", `--data ${path}`);
 }
 
 export function restoreInterrupted(path: string): Interruption {
-  const [message, fix] = interruption(path, "snapshot restore", `FILE --data ${path} --id N`);
+  const [message, fix] = interruptedCommandAdvice(
+    path,
+    "snapshot restore",
+    `FILE --data ${path} --id N`,
+  );
   const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${path} --id N`;
   return [message, [...fix, cliOnlyAdvice("or, for a backup destination", fromBackups)]];
 }

@@ -20,7 +20,7 @@ export function syncFile(file: Pick<File, "sync">): Promise<void> {
 
 type FileRange = { readonly start: number; readonly end: number };
 
-function bufferFor({ start, end }: FileRange): Uint8Array {
+function allocateSliceBuffer({ start, end }: FileRange): Uint8Array {
   assert(start >= 0, () => `position ${start} is negative`);
   assert(end >= start, () => `the range ends at ${end}, before ${start}`);
   return new Uint8Array(Math.min(ZERO_SLICE_BYTES, end - start));
@@ -28,7 +28,7 @@ function bufferFor({ start, end }: FileRange): Uint8Array {
 
 /** Writes a range back and syncs it, because its data may exist only in the page cache. */
 export async function rewriteFile(file: File, range: FileRange): Promise<void> {
-  const slice = bufferFor(range);
+  const slice = allocateSliceBuffer(range);
   for (let at = range.start; at < range.end; at += slice.length) {
     const wanted = slice.subarray(0, range.end - at);
     const count = await file.read(wanted, at);
@@ -39,7 +39,7 @@ export async function rewriteFile(file: File, range: FileRange): Promise<void> {
 }
 
 export async function zeroFile(file: File, range: FileRange): Promise<void> {
-  const zeros = bufferFor(range);
+  const zeros = allocateSliceBuffer(range);
   for (let at = range.start; at < range.end; at += zeros.length) {
     file.write([zeros.subarray(0, range.end - at)], at);
     await syncFile(file);

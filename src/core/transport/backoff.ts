@@ -21,7 +21,7 @@ export class Backoff {
   readonly #random: Random;
   readonly #options: BackoffOptions;
   /** The upper bound of the next delay. */
-  #nextMs = 0;
+  #nextDelayMsMax = 0;
 
   constructor(random: Random, options: BackoffOptions) {
     assert(options.firstMs > 0, () => `the first delay ${options.firstMs} is not positive`);
@@ -36,13 +36,13 @@ export class Backoff {
 
   /** Returns a random delay between 50% and 100% of a bound that doubles with each call. */
   nextMs(): number {
-    const boundMs = this.#nextMs;
+    const boundMs = this.#nextDelayMsMax;
     const { firstMs, maxMs } = this.#options;
-    this.#nextMs = boundMs === 0 ? firstMs : Math.min(boundMs * 2, maxMs);
+    this.#nextDelayMsMax = boundMs === 0 ? firstMs : Math.min(boundMs * 2, maxMs);
     return boundMs * (0.5 + this.#random.uint32() / TWO_POW_32 / 2);
   }
 
   reset(): void {
-    this.#nextMs = this.#options.isFirstImmediate === true ? 0 : this.#options.firstMs;
+    this.#nextDelayMsMax = this.#options.isFirstImmediate === true ? 0 : this.#options.firstMs;
   }
 }

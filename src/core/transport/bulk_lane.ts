@@ -54,9 +54,10 @@ export class BulkLane implements PeerConnectionOwner {
   readonly #options: BulkLaneOptions;
   #connection: PeerConnection | null = null;
   /** Messages that are waiting for the bulk connection to be established. */
-  #held: { readonly message: OrderedMessage; readonly records: readonly Uint8Array[] }[] = [];
+  #heldMessages: { readonly message: OrderedMessage; readonly records: readonly Uint8Array[] }[] =
+    [];
   /** Held messages are sent here if the bulk connection cannot be established. */
-  #main: PeerConnection | null = null;
+  #mainConnection: PeerConnection | null = null;
   #retryAtMs = -Infinity;
   #usedAtMs = 0;
   #failure: Error | null = null;
@@ -64,10 +65,11 @@ export class BulkLane implements PeerConnectionOwner {
    * The log position just before the entries in flight on the bulk lane, and the term of the leader
    * that sent them. Null if no entries are in flight.
    */
-  #start: { readonly leaderTerm: Term; readonly index: Index; readonly term: Term } | null = null;
+  #inFlightStart: { readonly leaderTerm: Term; readonly index: Index; readonly term: Term } | null =
+    null;
   /** The `readSequence` and the send time of the last heartbeat that was sent ahead of entries. */
-  #aheadRound = 0;
-  #aheadAtMs = -Infinity;
+  #lastHeartbeatRound = 0;
+  #lastHeartbeatAtMs = -Infinity;
 
   constructor(options: BulkLaneOptions) {
     this.#options = options;
@@ -75,29 +77,29 @@ export class BulkLane implements PeerConnectionOwner {
 
   /** True if the message should use the bulk lane. `bytes` is the size of its entries. */
   accepts(main: PeerConnection, message: OrderedMessage, bytes: number): boolean {
-    if (this.#start !== null && this.#isDrained) this.#start = null;
+    if (this.#inFlightStart !== null && this.#isDrained) this.#inFlightStart = null;
     const { livenessMs, unreceivedBytesMax } = this.#options;
     // Raise the limit on a fast network, which delivers more in-flight bytes within the same delay.
     const quickBytes = main.bytesPerMs * livenessMs / DELAYS_PER_TIMEOUT;
     const isLarge = (message.type === "installSnapshotRequest" && !isSmallSnapshot(message)) ||
       (bytes > 0 && main.unreceivedBytes + bytes > Math.max(unreceivedBytesMax, quickBytes));
-    if (this.#start === null && !isLarge) return false;
+    if (this.#inFlightStart === null && !isLarge) return false;
     if (this.#connection !== null) return true;
     return main.hasKeepalives && this.#nowMs >= this.#retryAtMs;
   }
 
   send(main: PeerConnection, message: OrderedMessage, records: readonly Uint8Array[]): void {
-    this.#main = main;
+    this.#mainConnection = main;
     const nowMs = this.#nowMs;
     if (this.#isDrained && nowMs - this.#usedAtMs > this.#options.livenessMs / 3) {
       this.#connection?.resetWindow();
     }
     this.#usedAtMs = nowMs;
-    if (message.type === "appendEntriesRequest") this.#sendAhead(main, message);
+    if (message.type === "appendEntriesRequest") this.#sendHeartbeatAhead(main, message);
     this.#connection ??= this.#dial();
-    const isOpen = this.#connection.isOpen && this.#held.length === 0;
+    const isOpen = this.#connection.isOpen && this.#heldMessages.length === 0;
     if (isOpen) this.#connection.send(message, records);
-    else this.#held.push({ message, records });
+    else this.#heldMessages.push({ message, records });
   }
 
   flush(): void {
@@ -110,25 +112,25 @@ export class BulkLane implements PeerConnectionOwner {
     const connection = this.#connection;
     if (connection !== null && !connection.isOpen && connection.ageMs > livenessMs / 3) {
       connection.abandon();
-      this.#fallBack();
+      this.#fallBackToMain();
     }
     connection?.checkLiveness(livenessMs);
     if (!this.#isDrained || this.#nowMs - this.#usedAtMs < IDLE_TIMEOUTS * livenessMs) return;
     this.#connection?.close();
-    this.#clear();
+    this.#resetLane();
   }
 
   /** Drops the bulk connection and all held messages, after the main connection has ended. */
   reset(): void {
     this.#connection?.abandon();
-    this.#clear();
+    this.#resetLane();
     this.#retryAtMs = -Infinity;
   }
 
   /** Closes the lane permanently, after sending the data that was already flushed. */
   close(): void {
     this.#connection?.close();
-    this.#clear();
+    this.#resetLane();
   }
 
   socketConnected(): Hello {
@@ -139,7 +141,7 @@ export class BulkLane implements PeerConnectionOwner {
   replyReceived(connection: PeerConnection): void {
     // The connection counts as established only after this callback returns.
     this.#options.runtime.clock.defer(() => {
-      if (connection === this.#connection && connection.isOpen) this.#release(connection);
+      if (connection === this.#connection && connection.isOpen) this.#sendHeldMessages(connection);
     });
   }
 
@@ -150,11 +152,11 @@ export class BulkLane implements PeerConnectionOwner {
   connectionEnded(connection: PeerConnection): void {
     const failure = this.#failure ?? new Error("The connection for large messages was closed");
     if (connection.wasAccepted) {
-      this.#clear();
+      this.#resetLane();
       this.#options.onBroken(failure);
       return;
     }
-    this.#fallBack();
+    this.#fallBackToMain();
   }
 
   get #nowMs(): number {
@@ -164,7 +166,7 @@ export class BulkLane implements PeerConnectionOwner {
   /** True if the peer has acknowledged all bytes sent on the bulk connection. */
   get #isDrained(): boolean {
     const connection = this.#connection;
-    return connection !== null && connection.isOpen && this.#held.length === 0 &&
+    return connection !== null && connection.isOpen && this.#heldMessages.length === 0 &&
       connection.unreceivedBytes <= 0;
   }
 
@@ -175,42 +177,42 @@ export class BulkLane implements PeerConnectionOwner {
   }
 
   /** If a heartbeat is due, sends it on the main connection, where it overtakes the entries. */
-  #sendAhead(main: PeerConnection, message: AppendEntriesRequest): void {
+  #sendHeartbeatAhead(main: PeerConnection, message: AppendEntriesRequest): void {
     // The saved position is valid only within one term, because the log may change between terms.
-    if (this.#start?.leaderTerm !== message.term) {
+    if (this.#inFlightStart?.leaderTerm !== message.term) {
       const { term: leaderTerm, prevLogIndex: index, prevLogTerm: term } = message;
-      this.#start = { leaderTerm, index, term };
+      this.#inFlightStart = { leaderTerm, index, term };
     }
     const { livenessMs, handler, peer } = this.#options;
-    const isDue = message.entries === null || message.readSequence !== this.#aheadRound ||
-      this.#nowMs - this.#aheadAtMs >= livenessMs / AHEAD_PER_TIMEOUT;
+    const isDue = message.entries === null || message.readSequence !== this.#lastHeartbeatRound ||
+      this.#nowMs - this.#lastHeartbeatAtMs >= livenessMs / AHEAD_PER_TIMEOUT;
     if (!isDue) return;
-    this.#aheadRound = message.readSequence;
-    this.#aheadAtMs = this.#nowMs;
-    const { index: prevLogIndex, term: prevLogTerm } = this.#start;
+    this.#lastHeartbeatRound = message.readSequence;
+    this.#lastHeartbeatAtMs = this.#nowMs;
+    const { index: prevLogIndex, term: prevLogTerm } = this.#inFlightStart;
     const heartbeat = { ...message, prevLogIndex, prevLogTerm, entries: null };
     handler.sentAhead?.(peer.id, heartbeat);
     main.send(heartbeat, []);
   }
 
   /** Sends the held messages on the main connection, after the bulk dial has failed. */
-  #fallBack(): void {
+  #fallBackToMain(): void {
     this.#retryAtMs = this.#nowMs + this.#options.livenessMs;
-    this.#release(this.#main);
-    this.#clear();
+    this.#sendHeldMessages(this.#mainConnection);
+    this.#resetLane();
   }
 
-  #release(connection: PeerConnection | null): void {
-    const held = this.#held;
-    this.#held = [];
+  #sendHeldMessages(connection: PeerConnection | null): void {
+    const held = this.#heldMessages;
+    this.#heldMessages = [];
     for (const { message, records } of held) connection?.send(message, records);
     connection?.flush();
   }
 
-  #clear(): void {
+  #resetLane(): void {
     this.#connection = null;
-    this.#held = [];
-    this.#start = null;
+    this.#heldMessages = [];
+    this.#inFlightStart = null;
     this.#failure = null;
   }
 }

@@ -48,13 +48,13 @@ export async function callNode(
     timeoutMs: connectTimeoutMs,
     handshake: () => {
       timer = runtime.clock.setTimer(expire, timeoutMs);
-      return bytesOf({ type: "hello", hello: { ...hello, isAdministrative: true } });
+      return encodeMessage({ type: "hello", hello: { ...hello, isAdministrative: true } });
     },
   });
   const pending = dial.result.then(async (connection) => {
     const { reply } = connection;
     const message = request(reply);
-    return { reply, answer: message === null ? null : await exchange(connection, message) };
+    return { reply, answer: message === null ? null : await sendAndReceive(connection, message) };
   });
   signal?.addEventListener("abort", expire);
   // Destroy the socket on failure. An unresponsive node may never close its side, and a graceful
@@ -72,7 +72,7 @@ export async function callNode(
 }
 
 /** Sends a message and returns the next message received. */
-function exchange(
+function sendAndReceive(
   { stream, decoder, handOver }: DialedConnection,
   message: ClientMessage,
 ): Promise<ClientMessage> {
@@ -90,11 +90,11 @@ function exchange(
       },
       closed: (error) => reject(error ?? new ProtocolError("the connection was closed")),
     });
-    stream.write(bytesOf(message));
+    stream.write(encodeMessage(message));
   });
 }
 
-function bytesOf(message: ClientMessage): Uint8Array {
+function encodeMessage(message: ClientMessage): Uint8Array {
   const builder = new ByteBuilder();
   writeClientMessage(builder, message);
   return builder.take();

@@ -89,9 +89,9 @@ export class Credentials {
   readonly #source: TlsSource;
   readonly #options: CredentialsOptions;
   readonly #listeners = new Set<(current: TlsOptions) => void>();
-  #current: TlsOptions | null = null;
-  #revoked: ReadonlySet<string> = new Set();
-  #reading: Promise<boolean> | null = null;
+  #currentTls: TlsOptions | null = null;
+  #revokedIds: ReadonlySet<string> = new Set();
+  #reloadInProgress: Promise<boolean> | null = null;
 
   /** Does not read any file. Call `read` or `latest` to load the credentials. */
   constructor(source: TlsSource, options: CredentialsOptions) {
@@ -107,12 +107,12 @@ export class Credentials {
 
   /** The credentials in use. Null before the first read. */
   get current(): TlsOptions | null {
-    return this.#current;
+    return this.#currentTls;
   }
 
   /** The ids on the revocation list. */
   get revoked(): ReadonlySet<string> {
-    return this.#revoked;
+    return this.#revokedIds;
   }
 
   /**
@@ -122,13 +122,15 @@ export class Credentials {
    * @throws {InvalidRequestError} If they are unusable. The previous credentials then stay in use.
    */
   read(): Promise<boolean> {
-    this.#reading ??= this.#read().finally(() => this.#reading = null);
-    return this.#reading;
+    this.#reloadInProgress ??= this.#reloadCredentials().finally(() =>
+      this.#reloadInProgress = null
+    );
+    return this.#reloadInProgress;
   }
 
   /** Like `read`, but never shares a read in progress, which may have missed a recent change. */
   async reload(): Promise<boolean> {
-    const wasNew = await this.#reading?.catch(() => false) ?? false;
+    const wasNew = await this.#reloadInProgress?.catch(() => false) ?? false;
     return await this.read() || wasNew;
   }
 
@@ -137,9 +139,9 @@ export class Credentials {
     try {
       await this.read();
     } catch (error) {
-      if (this.#current === null) throw error;
+      if (this.#currentTls === null) throw error;
     }
-    return this.#current!;
+    return this.#currentTls!;
   }
 
   subscribe(listener: (current: TlsOptions) => void): () => void {
@@ -148,23 +150,23 @@ export class Credentials {
   }
 
   #distrustReason(peer: PeerCertificate): string | null {
-    if (peer.ids?.some((id) => this.#revoked.has(id))) return "has been revoked";
+    if (peer.ids?.some((id) => this.#revokedIds.has(id))) return "has been revoked";
     return this.facts?.trusts?.(peer) === false ? "comes from a CA that was removed" : null;
   }
 
-  async #read(): Promise<boolean> {
-    const before = this.#current;
-    const set = await settle(this.#readSet());
-    const list = await settle(this.#readRevoked());
+  async #reloadCredentials(): Promise<boolean> {
+    const before = this.#currentTls;
+    const set = await valueOrFailure(this.#readTlsIfChanged());
+    const list = await valueOrFailure(this.#readRevoked());
     const failure = set.failure ?? list.failure;
     if (failure !== undefined && before === null) throw failure;
-    const revoked = list.value ?? this.#revoked;
-    const isNew = Boolean(set.value) || revoked.size !== this.#revoked.size ||
-      [...revoked].some((id) => !this.#revoked.has(id));
+    const revoked = list.value ?? this.#revokedIds;
+    const isNew = Boolean(set.value) || revoked.size !== this.#revokedIds.size ||
+      [...revoked].some((id) => !this.#revokedIds.has(id));
     if (isNew) {
-      const current = this.#current = { ...set.value?.tls ?? before!, revoked: [...revoked] };
+      const current = this.#currentTls = { ...set.value?.tls ?? before!, revoked: [...revoked] };
       if (set.value) this.facts = set.value.facts;
-      this.#revoked = revoked;
+      this.#revokedIds = revoked;
       this.connections.recheckAll();
       for (const listener of this.#listeners) listener(current);
     }
@@ -173,13 +175,13 @@ export class Credentials {
   }
 
   /** Returns null if the CAs, the certificate and the key have not changed. */
-  async #readSet(): Promise<{ tls: TlsOptions; facts: TlsFacts | null } | null> {
+  async #readTlsIfChanged(): Promise<{ tls: TlsOptions; facts: TlsFacts | null } | null> {
     const { clock, check } = this.#options;
     for (let attempt = 1;; attempt += 1) {
       const tls = isPem(this.#source) ? this.#source : await this.#readFiles(this.#source);
-      if (this.#current !== null && isSame(this.#current, tls)) return null;
+      if (this.#currentTls !== null && isSameTls(this.#currentTls, tls)) return null;
       try {
-        const facts = await this.#examine(tls);
+        const facts = await this.#examineTls(tls);
         if (facts !== null) check?.(facts);
         return { tls, facts };
       } catch (error) {
@@ -198,7 +200,7 @@ export class Credentials {
       return new Set(readRevocationList(await (await this.#files()).read(path), path).keys());
     } catch (cause) {
       if (!(cause instanceof FileError)) throw cause;
-      const isOptional = source.revokedFile === undefined && this.#revoked.size === 0;
+      const isOptional = source.revokedFile === undefined && this.#revokedIds.size === 0;
       if (isOptional && cause.code === "ENOENT") return new Set();
       throw new RevocationListError(path, cause.message, { cause });
     }
@@ -209,7 +211,7 @@ export class Credentials {
     return typeof files === "function" ? await files() : readableFiles(files);
   }
 
-  async #examine(tls: TlsOptions): Promise<TlsFacts | null> {
+  async #examineTls(tls: TlsOptions): Promise<TlsFacts | null> {
     try {
       return await this.#options.network.examineTls?.(tls, this.#options.holder) ?? null;
     } catch (cause) {
@@ -234,7 +236,7 @@ export class Credentials {
     const caFile = source.caFile ?? inDirectory("ca.crt", "the certificate authority");
     const ownFile = source.certificateFile ?? inDirectory(`${pair}.crt`, "the certificate");
     const keyFile = source.keyFile ?? inDirectory(`${pair}.key`, "the private key");
-    const before = this.#current;
+    const before = this.#currentTls;
     const wanted = "certificate";
     const ca = await readFile(files, { path: caFile, wanted, before: before?.ca });
     const certificate = await readFile(files, {
@@ -249,7 +251,7 @@ export class Credentials {
   async #findKeyPair(files: ReadableFiles, directory: string): Promise<string> {
     const pairs = PAIRS[this.#options.holder];
     const names = await files.readDirectory(directory).catch((cause) => {
-      throw unreadable(cause);
+      throw unreadableFileError(cause);
     });
     return pairs.find((name) => names.includes(`${name}.crt`)) ?? pairs[0];
   }
@@ -285,7 +287,9 @@ export function revokedFileOf({ revokedFile, directory, caFile = "" }: TlsFiles)
   return revokedFile ?? `${folder}${REVOKED_FILE}`;
 }
 
-function settle<Value>(result: Promise<Value>): Promise<{ value?: Value; failure?: unknown }> {
+function valueOrFailure<Value>(
+  result: Promise<Value>,
+): Promise<{ value?: Value; failure?: unknown }> {
   return result.then((value) => ({ value }), (failure) => ({ failure }));
 }
 
@@ -296,7 +300,7 @@ function isPem(source: TlsSource): source is TlsOptions {
   return "ca" in source;
 }
 
-function isSame(one: TlsOptions, other: TlsOptions): boolean {
+function isSameTls(one: TlsOptions, other: TlsOptions): boolean {
   return one.ca === other.ca && one.certificate === other.certificate && one.key === other.key;
 }
 
@@ -329,12 +333,12 @@ async function readFile(files: ReadableFiles, { path, wanted, before }: PemFile)
     if (text === (before ?? text) || !isTruncated(content)) return text;
     throw new InvalidRequestError(`Cannot use "${path}" as a ${wanted}: it is truncated`);
   } catch (cause) {
-    throw unreadable(cause);
+    throw unreadableFileError(cause);
   }
 }
 
 /** Reports a file error as an invalid option. Returns other errors unchanged. */
-function unreadable(cause: unknown): unknown {
+function unreadableFileError(cause: unknown): unknown {
   if (!(cause instanceof FileError)) return cause;
   return new InvalidRequestError(cause.message, { cause, fix: [FILES_FIX, MAKE_CERTIFICATES_FIX] });
 }

@@ -76,7 +76,7 @@ export function helloOfClient(
  * id in the reply. With TLS 1.3, the peer checks our certificate only after our side of the TLS
  * handshake has completed, so its rejection arrives in the reply.
  */
-function checkPeer({ certificate = null }: ByteStream, reply: HelloReply): void {
+function checkPeerTls({ certificate = null }: ByteStream, reply: HelloReply): void {
   if (isTlsRefusal(reply)) {
     const { reason, reasonCode } = reply;
     const message = reasonCode === "tls_required" ? REMOTE_TLS_ONLY : reason;
@@ -101,13 +101,13 @@ export class Dial {
   readonly #runtime: DialingRuntime;
   readonly #options: DialOptions;
   /** Set to null after the connection attempt ends, because a needless abort costs microseconds. */
-  #connecting: AbortController | null = new AbortController();
+  #connectAborter: AbortController | null = new AbortController();
   #isAbandoned = false;
   readonly #decoder = new FrameDecoder();
   #stream: ByteStream | null = null;
   #timer: TimerHandle | null = null;
   #hasReply = false;
-  #resolve: (connection: DialedConnection) => void = () => {};
+  #resolveConnection: (connection: DialedConnection) => void = () => {};
   /** The error for which this side is closing the connection. */
   #failure: unknown = null;
   #handler: ByteStreamHandler | null = null;
@@ -117,7 +117,7 @@ export class Dial {
     this.#options = options;
     this.#decoder.frameBytesMax = HELLO_FRAME_BYTES_MAX;
     this.result = new Promise((resolve, reject) => {
-      this.#resolve = resolve;
+      this.#resolveConnection = resolve;
       const fail = (error: unknown): void => {
         if (!this.#isAbandoned) reject(error);
       };
@@ -132,7 +132,7 @@ export class Dial {
   /** Cancels the dial and closes its connection, if any. */
   abandon(how: "close" | "destroy" = "destroy"): void {
     this.#isAbandoned = true;
-    this.#connecting?.abort();
+    this.#connectAborter?.abort();
     this.#stream?.[how]();
   }
 
@@ -140,12 +140,12 @@ export class Dial {
     const { address, timeoutMs } = this.#options;
     const target = splitAddress(address);
     if (target === null) throw new InvalidRequestError(`"${address}" is not HOST:PORT`);
-    const { signal } = this.#connecting!;
+    const { signal } = this.#connectAborter!;
     try {
       const { network } = this.#runtime;
       return await network.connect({ ...target, timeoutMs, signal, refusal: writeTlsRefusal });
     } finally {
-      this.#connecting = null;
+      this.#connectAborter = null;
     }
   }
 
@@ -182,11 +182,11 @@ export class Dial {
       const frame = this.#hasReply ? null : decoder.next();
       if (frame === null) return;
       const reply = decodeHelloReplyFrame(frame);
-      checkPeer(stream, reply);
+      checkPeerTls(stream, reply);
       this.#hasReply = true;
       this.#stopTimer();
       const handOver = (next: ByteStreamHandler): void => void (this.#handler = next);
-      this.#resolve({ stream, reply, decoder, handOver });
+      this.#resolveConnection({ stream, reply, decoder, handOver });
     } catch (error) {
       this.#failure = error;
       stream.destroy();

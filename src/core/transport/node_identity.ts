@@ -55,7 +55,7 @@ export function hostProblem(
   address: Address | "",
 ): string | null {
   const host = splitAddress(address)?.host ?? "";
-  if (hosts.some((pattern) => isHostOf(pattern, host))) return null;
+  if (hosts.some((pattern) => patternMatchesHost(pattern, host))) return null;
   return `the certificate of "${commonName}" is valid for ${hosts.join(", ") || "no host"}, ` +
     `not for "${host}"`;
 }
@@ -70,16 +70,16 @@ export function clusterProblem(own: PeerCertificate, other: PeerCertificate): st
 }
 
 /** A leading `*` matches exactly one DNS label. */
-function isHostOf(pattern: string, host: string): boolean {
+function patternMatchesHost(pattern: string, host: string): boolean {
   const [name, wanted] = [pattern.toLowerCase(), host.toLowerCase().replace(/\.$/, "")];
   if (name === wanted) return true;
-  if (!name.startsWith("*.")) return canonical(name) === canonical(wanted);
+  if (!name.startsWith("*.")) return normalizeIpv6(name) === normalizeIpv6(wanted);
   const dot = wanted.indexOf(".");
   return dot > 0 && wanted.slice(dot) === name.slice(1);
 }
 
 /** Normalizes an IPv6 address for comparison. Returns other names unchanged. */
-function canonical(host: string): string {
+function normalizeIpv6(host: string): string {
   if (!host.includes(":")) return host;
   const [head = "", tail] = host.split("::");
   const [first, last] = [head, tail ?? ""].map((part) => part === "" ? [] : part.split(":"));

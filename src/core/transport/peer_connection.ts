@@ -98,16 +98,16 @@ export class PeerConnection {
   /** The time at which the peer accepted the handshake. */
   #acceptedAtMs: number | null = null;
   /** True after the connection has ended or was closed by this side. */
-  #isOver = false;
+  #hasEnded = false;
   /** Batches small frames at the end of the send queue, so that a flush needs one system call. */
-  readonly #builder = new ByteBuilder();
-  /** Buffers that are sent before the contents of `#builder`. */
-  #queue: Uint8Array[] = [];
+  readonly #frameBuilder = new ByteBuilder();
+  /** Buffers that are sent before the contents of `#frameBuilder`. */
+  #sendQueue: Uint8Array[] = [];
   #queuedBytes = 0;
-  /** The bytes written since the hello. The peer has acknowledged `#receivedBytes` of them. */
+  /** The bytes written since the hello. The peer has acknowledged `#ackedBytes` of them. */
   #sentBytes = 0;
-  #receivedBytes = 0;
-  /** The value of `#receivedBytes`, and the time, at the last throughput measurement. */
+  #ackedBytes = 0;
+  /** The value of `#ackedBytes`, and the time, at the last throughput measurement. */
   #rateSampleBytes = 0;
   #rateSampleAtMs = 0;
   #bytesPerMs = 0;
@@ -133,17 +133,20 @@ export class PeerConnection {
       timeoutMs: HANDSHAKE_TIMEOUT_MS,
       replyTimeoutMs: HANDSHAKE_TIMEOUT_MS,
       handshake: () => {
-        if (this.#isOver) return null;
+        if (this.#hasEnded) return null;
         return encodePeerMessage({ type: "hello", hello: owner.socketConnected(this) });
       },
     });
     const { result } = this.#dial;
-    result.then((connection) => this.#takeOver(connection), (error) => this.#closed(error));
+    result.then(
+      (connection) => this.#adoptConnection(connection),
+      (error) => this.#onClosed(error),
+    );
   }
 
   /** True if the peer has accepted the handshake and the connection is still open. */
   get isOpen(): boolean {
-    return this.#acceptedAtMs !== null && !this.#isOver;
+    return this.#acceptedAtMs !== null && !this.#hasEnded;
   }
 
   get isHelloSent(): boolean {
@@ -170,7 +173,7 @@ export class PeerConnection {
   }
 
   get unreceivedBytes(): number {
-    return this.#sentBytes + this.#queuedBytes + this.#builder.length - this.#receivedBytes;
+    return this.#sentBytes + this.#queuedBytes + this.#frameBuilder.length - this.#ackedBytes;
   }
 
   /** The recent throughput, measured from the peer's keepalives. */
@@ -191,19 +194,19 @@ export class PeerConnection {
     let bytes = 0;
     for (const chunk of records) bytes += chunk.length;
     if (message.type !== "appendEntriesRequest" || bytes < LARGE_RECORDS_BYTES) {
-      writePeerMessage(this.#builder, message, records);
+      writePeerMessage(this.#frameBuilder, message, records);
       return;
     }
-    if (this.#builder.length > 0) this.#enqueue(this.#builder.take());
+    if (this.#frameBuilder.length > 0) this.#enqueue(this.#frameBuilder.take());
     for (const part of encodeAppendEntries({ message, records })) this.#enqueue(part);
   }
 
   flush(): void {
-    const builder = this.#builder;
-    if (this.#queue.length === 0 && builder.length === 0) return;
-    if (this.#window !== null) return this.#sendWindow(this.#window);
-    const queue = this.#queue;
-    this.#queue = [];
+    const builder = this.#frameBuilder;
+    if (this.#sendQueue.length === 0 && builder.length === 0) return;
+    if (this.#window !== null) return this.#sendWithinWindow(this.#window);
+    const queue = this.#sendQueue;
+    this.#sendQueue = [];
     const bytes = this.#queuedBytes + builder.length;
     this.#sentBytes += bytes;
     this.#options.counts.sentBytes += bytes;
@@ -253,35 +256,35 @@ export class PeerConnection {
 
   /** Closes gracefully, after sending the flushed data. The owner gets no further callbacks. */
   close(): void {
-    this.#isOver = true;
+    this.#hasEnded = true;
     this.#dial.abandon("close");
   }
 
   /** Closes immediately. The owner gets no further callbacks. */
   abandon(): void {
-    this.#isOver = true;
+    this.#hasEnded = true;
     this.#dial.abandon();
   }
 
-  #takeOver({ stream, reply, decoder, handOver }: DialedConnection): void {
+  #adoptConnection({ stream, reply, decoder, handOver }: DialedConnection): void {
     this.#stream = stream;
     handOver({
       data: (chunk) => {
         decoder.push(chunk);
-        this.#receive(decoder);
+        this.#receiveFrames(decoder);
       },
-      closed: (error) => this.#closed(error),
+      closed: (error) => this.#onClosed(error),
     });
     try {
-      this.#handleReply(reply);
+      this.#handleHelloReply(reply);
     } catch (error) {
       this.fail(error as Error);
       return;
     }
-    this.#receive(decoder);
+    this.#receiveFrames(decoder);
   }
 
-  #receive(decoder: FrameDecoder): void {
+  #receiveFrames(decoder: FrameDecoder): void {
     if (!this.isOpen) return;
     try {
       for (let frame = decoder.next(); frame !== null; frame = decoder.next()) {
@@ -294,7 +297,7 @@ export class PeerConnection {
     }
   }
 
-  #handleReply(reply: HelloReply): void {
+  #handleHelloReply(reply: HelloReply): void {
     const { owner, runtime } = this.#options;
     if (reply.refusal !== "none") {
       owner.connectionFailed(this, new HelloRefusedError(reply));
@@ -318,24 +321,24 @@ export class PeerConnection {
   #handleKeepalive({ receivedBytes, intervalMs, acceptance = "open" }: Keepalive): void {
     this.acceptance = acceptance;
     this.#keepaliveMs = intervalMs;
-    const isProgress = receivedBytes > this.#receivedBytes || receivedBytes >= this.#sentBytes;
+    const isProgress = receivedBytes > this.#ackedBytes || receivedBytes >= this.#sentBytes;
     // Count a keepalive only if sent data is arriving, because a link can fail in one direction.
     if (isProgress) this.#waitingSinceMs = this.#options.runtime.clock.nowMs();
-    this.#receivedBytes = receivedBytes;
-    this.#measureRate();
+    this.#ackedBytes = receivedBytes;
+    this.#measureThroughput();
     if (this.#window === null) return;
     this.#window.received(receivedBytes, this.#queuedBytes > 0);
     this.flush();
   }
 
   /** The estimate drops by at most half each time, because a briefly idle link is not slower. */
-  #measureRate(): void {
+  #measureThroughput(): void {
     const nowMs = this.#options.runtime.clock.nowMs();
     const passedMs = nowMs - this.#rateSampleAtMs;
     if (passedMs < RATE_MS_MIN) return;
-    const measured = (this.#receivedBytes - this.#rateSampleBytes) / passedMs;
+    const measured = (this.#ackedBytes - this.#rateSampleBytes) / passedMs;
     this.#bytesPerMs = Math.max(measured, this.#bytesPerMs / 2);
-    this.#rateSampleBytes = this.#receivedBytes;
+    this.#rateSampleBytes = this.#ackedBytes;
     this.#rateSampleAtMs = nowMs;
   }
 
@@ -345,13 +348,13 @@ export class PeerConnection {
     this.fail(new Error(`Peer ${id} reads too slowly: closing the connection`));
   }
 
-  #sendWindow(window: SendWindow): void {
-    if (this.#builder.length > 0) this.#enqueue(this.#builder.take());
-    const queue = this.#queue;
+  #sendWithinWindow(window: SendWindow): void {
+    if (this.#frameBuilder.length > 0) this.#enqueue(this.#frameBuilder.take());
+    const queue = this.#sendQueue;
     const sentBytes = this.#sentBytes;
     let taken = 0;
     for (; taken < queue.length; taken += 1) {
-      const free = window.bytes - (this.#sentBytes - this.#receivedBytes);
+      const free = window.bytes - (this.#sentBytes - this.#ackedBytes);
       const chunk = queue[taken]!;
       // Split a buffer only if it is larger than the whole window. Otherwise wait until it fits.
       const wanted = chunk.length <= window.bytes ? chunk.length : window.bytes / 2;
@@ -367,20 +370,20 @@ export class PeerConnection {
     queue.splice(0, taken);
     if (this.#sentBytes > sentBytes) {
       this.#options.counts.sentBytes += this.#sentBytes - sentBytes;
-      window.sent(this.#sentBytes, this.#sentBytes - this.#receivedBytes);
+      window.sent(this.#sentBytes, this.#sentBytes - this.#ackedBytes);
     }
     this.#checkBacklog(this.#queuedBytes);
   }
 
   #enqueue(chunk: Uint8Array): void {
-    this.#queue.push(chunk);
+    this.#sendQueue.push(chunk);
     this.#queuedBytes += chunk.length;
   }
 
-  #closed(error: Error | null): void {
-    if (this.#isOver) return;
+  #onClosed(error: Error | null): void {
+    if (this.#hasEnded) return;
     const { owner } = this.#options;
-    this.#isOver = true;
+    this.#hasEnded = true;
     if (error !== null) owner.connectionFailed(this, error);
     owner.connectionEnded(this);
   }

@@ -36,15 +36,15 @@ export class PeerLink implements PeerConnectionOwner {
   #connection: PeerConnection | null = null;
   /** An earlier dial that is still pending. It races with `#connection`. */
   #earlierDial: PeerConnection | null = null;
-  readonly #bulk: BulkLane;
+  readonly #bulkLane: BulkLane;
   #closed = false;
   #redialTimer: TimerHandle | null = null;
   /** The latest `readSequence` (leadership confirmation round) sent to the peer, and its term. */
-  #round = 0;
-  #roundTerm = 0;
+  #lastReadSequence = 0;
+  #readSequenceTerm = 0;
   /** The round whose round-trip time is being measured (0 if none), and its send time. */
-  #timedRound = 0;
-  #timedAtMs = 0;
+  #rttReadSequence = 0;
+  #rttStartMs = 0;
   reply: HelloReply | null = null;
 
   constructor(options: PeerLinkOptions) {
@@ -53,7 +53,7 @@ export class PeerLink implements PeerConnectionOwner {
       firstMs: REDIAL_FIRST_MS,
       maxMs: REDIAL_MAX_MS,
     });
-    this.#bulk = new BulkLane({
+    this.#bulkLane = new BulkLane({
       ...options,
       onBroken: (error) => this.#connection?.fail(error),
     });
@@ -79,12 +79,12 @@ export class PeerLink implements PeerConnectionOwner {
       this.#options.counts.droppedCount += 1;
       return;
     }
-    if (message.type === "appendEntriesRequest") this.#timeRound(message);
+    if (message.type === "appendEntriesRequest") this.#startRttMeasurement(message);
     if (message.type === "appendEntriesRequest" || message.type === "installSnapshotRequest") {
       let bytes = 0;
       for (const chunk of records) bytes += chunk.length;
-      if (this.#bulk.accepts(connection, message, bytes)) {
-        this.#bulk.send(connection, message, records);
+      if (this.#bulkLane.accepts(connection, message, bytes)) {
+        this.#bulkLane.send(connection, message, records);
         return;
       }
     }
@@ -93,7 +93,7 @@ export class PeerLink implements PeerConnectionOwner {
 
   flush(): void {
     this.#connection?.flush();
-    this.#bulk.flush();
+    this.#bulkLane.flush();
   }
 
   /** Records that `bytes` bytes arrived on a connection that the peer dialed. */
@@ -104,11 +104,11 @@ export class PeerLink implements PeerConnectionOwner {
 
   /** Records the round-trip time if this response acknowledges the heartbeat being timed. */
   responded({ term, readSequence }: AppendEntriesResponse): void {
-    if (this.#timedRound === 0 || term !== this.#roundTerm) return;
-    if (readSequence < this.#timedRound) return;
-    this.#timedRound = 0;
+    if (this.#rttReadSequence === 0 || term !== this.#readSequenceTerm) return;
+    if (readSequence < this.#rttReadSequence) return;
+    this.#rttReadSequence = 0;
     const { counts, runtime } = this.#options;
-    counts.roundTrips.add(runtime.clock.nowMs() - this.#timedAtMs);
+    counts.roundTrips.add(runtime.clock.nowMs() - this.#rttStartMs);
   }
 
   /**
@@ -149,14 +149,14 @@ export class PeerLink implements PeerConnectionOwner {
 
   checkLiveness(): void {
     this.#connection?.checkLiveness(this.#options.livenessMs);
-    this.#bulk.checkLiveness();
+    this.#bulkLane.checkLiveness();
   }
 
   close(): void {
     this.#closed = true;
     this.#cancelRedial();
     this.#earlierDial?.abandon();
-    this.#bulk.close();
+    this.#bulkLane.close();
     this.#connection?.close();
   }
 
@@ -190,12 +190,12 @@ export class PeerLink implements PeerConnectionOwner {
     }
     assert(connection === this.#connection, "received an event from an abandoned connection");
     this.#connection = null;
-    this.#timedRound = 0;
-    this.#bulk.reset();
+    this.#rttReadSequence = 0;
+    this.#bulkLane.reset();
     if (connection.wasAccepted) this.#options.handler.lost(this.#options.peer.id);
     // Redial immediately after a long-lived connection ends, to find out quickly whether the peer
     // is down or only the connection broke.
-    this.#redial(connection.openMs > REDIAL_MAX_MS ? 0 : this.#backoff.nextMs());
+    this.#scheduleRedial(connection.openMs > REDIAL_MAX_MS ? 0 : this.#backoff.nextMs());
   }
 
   /**
@@ -203,14 +203,14 @@ export class PeerLink implements PeerConnectionOwner {
    * timed, so that a response to an earlier message cannot be mistaken for its response. Requests
    * with entries are not timed, because their response waits for the peer's disk.
    */
-  #timeRound({ term, readSequence, entries, isNotice }: AppendEntriesRequest): void {
-    if (term !== this.#roundTerm) this.#timedRound = 0;
-    else if (readSequence <= this.#round) return;
-    this.#roundTerm = term;
-    this.#round = readSequence;
-    if (this.#timedRound !== 0 || entries !== null || isNotice) return;
-    this.#timedRound = readSequence;
-    this.#timedAtMs = this.#options.runtime.clock.nowMs();
+  #startRttMeasurement({ term, readSequence, entries, isNotice }: AppendEntriesRequest): void {
+    if (term !== this.#readSequenceTerm) this.#rttReadSequence = 0;
+    else if (readSequence <= this.#lastReadSequence) return;
+    this.#readSequenceTerm = term;
+    this.#lastReadSequence = readSequence;
+    if (this.#rttReadSequence !== 0 || entries !== null || isNotice) return;
+    this.#rttReadSequence = readSequence;
+    this.#rttStartMs = this.#options.runtime.clock.nowMs();
   }
 
   #dial(): void {
@@ -218,7 +218,7 @@ export class PeerLink implements PeerConnectionOwner {
     this.#connection = new PeerConnection({ runtime, peer, counts, owner: this });
   }
 
-  #redial(delayMs: number): void {
+  #scheduleRedial(delayMs: number): void {
     if (this.#closed) return;
     assert(this.#redialTimer === null, "a redial is already scheduled");
     this.#redialTimer = this.#options.runtime.clock.setTimer(() => {

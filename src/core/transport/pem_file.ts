@@ -76,14 +76,14 @@ export function readPem(
       fix: [fix.replace("PATH", path)],
     });
   const text = decodeText(content);
-  const parts = content[0] === DER_SEQUENCE ? [derPart(content)] : partsOf(text);
+  const parts = content[0] === DER_SEQUENCE ? [derToPemBlock(content)] : parsePemBlocks(text);
   const pattern = wanted === "certificate" ? CERTIFICATE : PRIVATE_KEY;
   const found = parts.filter(({ label, isEncrypted }) => pattern.test(label) && !isEncrypted);
   if (found.some(({ base64 }) => !isBase64(base64))) {
     throw refuse("it is damaged between BEGIN and END", "copy the file again, byte for byte");
   }
   if (found.length > 0) {
-    return (wanted === "certificate" ? found : found.slice(0, 1)).map(formatPart).join("");
+    return (wanted === "certificate" ? found : found.slice(0, 1)).map(formatPemBlock).join("");
   }
   if (wanted === "private key" && parts.some(({ isEncrypted }) => isEncrypted)) {
     throw refuse(
@@ -125,7 +125,7 @@ export function decodeText(content: Uint8Array): string {
   return new TextDecoder(encoding).decode(content);
 }
 
-function partsOf(text: string): Part[] {
+function parsePemBlocks(text: string): Part[] {
   return Array.from(text.matchAll(BLOCK), ([, label = "", body = ""]) => {
     // Legacy keys have header lines, followed by an empty line.
     const headers = /^\s*(?:[\w-]+:.*\r?\n)+\s*\n/.exec(body)?.[0] ?? "";
@@ -137,7 +137,7 @@ function partsOf(text: string): Part[] {
   });
 }
 
-function derPart(content: Uint8Array): Part {
+function derToPemBlock(content: Uint8Array): Part {
   const tags = derTags(content);
   const label = DER_FORMS.find(([form]) => form.test(tags))?.[1] ?? "";
   const characters = Array.from(content, (byte) => String.fromCharCode(byte));
@@ -147,18 +147,18 @@ function derPart(content: Uint8Array): Part {
 /** Returns the tags of the elements in the outermost sequence. Tolerates a truncated file. */
 function derTags(content: Uint8Array): string {
   const tags: string[] = [];
-  let { start, end } = derElement(content, 0);
+  let { start, end } = derContentRange(content, 0);
   const outerEnd = Math.min(end, content.length);
   while (start < outerEnd) {
     tags.push(content[start]!.toString(16).padStart(2, "0"));
-    ({ end } = derElement(content, start));
+    ({ end } = derContentRange(content, start));
     start = end;
   }
   return tags.join(" ");
 }
 
 /** Returns the start and end offsets of the contents of the DER element at `position`. */
-function derElement(content: Uint8Array, position: number): { start: number; end: number } {
+function derContentRange(content: Uint8Array, position: number): { start: number; end: number } {
   const first = content[position + 1] ?? 0;
   const lengthBytes = first < 0x80 ? 0 : first - 0x80;
   const start = position + 2 + lengthBytes;
@@ -170,7 +170,7 @@ function isBase64(text: string): boolean {
   return text !== "" && text.length % 4 === 0 && /^[A-Za-z0-9+/]+={0,2}$/.test(text);
 }
 
-function formatPart({ label, base64 }: Part): string {
+function formatPemBlock({ label, base64 }: Part): string {
   const name = CERTIFICATE.test(label) ? "CERTIFICATE" : label;
   return `-----BEGIN ${name}-----\n${base64.match(LINE)!.join("\n")}\n-----END ${name}-----\n`;
 }

@@ -25,7 +25,7 @@ export function securedNetwork(
   return {
     connect: (options) =>
       isOptional
-        ? connectEither(network, credentials, options)
+        ? connectTlsOrPlaintext(network, credentials, options)
         : connectSecured(network, credentials, options),
     listen: (options) =>
       listenSecured(network, credentials, { ...options, isTlsOptional: isOptional }),
@@ -58,7 +58,7 @@ const FINAL_CODES = ["ECANCELED", "ECONNREFUSED", "ENOTFOUND", "ETIMEDOUT", "ETL
  * Tries TLS first, and falls back to plaintext if the peer does not support it. An older release
  * without TLS simply closes the connection.
  */
-async function connectEither(
+async function connectTlsOrPlaintext(
   network: Network,
   credentials: Credentials,
   options: ConnectOptions,

@@ -25,8 +25,8 @@ export class SendWindow {
   readonly #rttMs: number;
   readonly #delayMsMax: number;
   /** The writes that the peer has not acknowledged yet, oldest first. */
-  #marks: Mark[] = [];
-  #bytes = SEND_WINDOW_BYTES_FIRST;
+  #unackedWrites: Mark[] = [];
+  #windowBytes = SEND_WINDOW_BYTES_FIRST;
 
   /** `rttMs` is the round-trip time without queueing. Queueing may add `delayMsMax`. */
   constructor(clock: Clock, options: { readonly rttMs: number; readonly delayMsMax: number }) {
@@ -37,11 +37,11 @@ export class SendWindow {
 
   /** The maximum number of bytes in flight. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#windowBytes;
   }
 
   sent(endBytes: number, inFlightBytes: number): void {
-    this.#marks.push({ endBytes, sentAtMs: this.#clock.nowMs(), inFlightBytes });
+    this.#unackedWrites.push({ endBytes, sentAtMs: this.#clock.nowMs(), inFlightBytes });
   }
 
   /**
@@ -50,20 +50,20 @@ export class SendWindow {
    */
   received(endBytes: number, isBlocked: boolean): void {
     let last: Mark | null = null;
-    while (this.#marks.length > 0 && this.#marks[0]!.endBytes <= endBytes) {
-      last = this.#marks.shift()!;
+    while (this.#unackedWrites.length > 0 && this.#unackedWrites[0]!.endBytes <= endBytes) {
+      last = this.#unackedWrites.shift()!;
     }
     if (last === null) return;
     const takenMs = this.#clock.nowMs() - last.sentAtMs;
     const takenMsMax = this.#rttMs + this.#delayMsMax;
     if (takenMs > takenMsMax) {
       const wanted = Math.floor(last.inFlightBytes * takenMsMax / takenMs);
-      this.#bytes = Math.max(SEND_WINDOW_BYTES_MIN, Math.min(this.#bytes, wanted));
-    } else if (isBlocked && takenMs <= this.#rttMs + this.#delayMsMax / 2) this.#bytes *= 2;
+      this.#windowBytes = Math.max(SEND_WINDOW_BYTES_MIN, Math.min(this.#windowBytes, wanted));
+    } else if (isBlocked && takenMs <= this.#rttMs + this.#delayMsMax / 2) this.#windowBytes *= 2;
   }
 
   /** Shrinks the window after an idle period, because network conditions may have changed. */
   reset(): void {
-    this.#bytes = Math.min(this.#bytes, SEND_WINDOW_BYTES_FIRST);
+    this.#windowBytes = Math.min(this.#windowBytes, SEND_WINDOW_BYTES_FIRST);
   }
 }

@@ -85,18 +85,18 @@ export class TcpTransport implements Transport {
   readonly #inboundBulk = new Map<NodeId, Inbound>();
   #keepaliveTimer: TimerHandle | null = null;
   /** The time at which keepalives were last sent. */
-  #sentAtMs: number;
-  /** The earliest and the latest time for the next keepalives, relative to `#sentAtMs`. */
-  readonly #dueMs: number;
-  readonly #latestMs: number;
+  #keepaliveSentAtMs: number;
+  /** The earliest and the latest time for the next keepalives, relative to `#keepaliveSentAtMs`. */
+  readonly #keepaliveMsMin: number;
+  readonly #keepaliveMsMax: number;
   #closed = false;
 
   constructor(options: TcpTransportOptions) {
     this.#options = options;
-    this.#sentAtMs = options.runtime.clock.nowMs();
-    this.#dueMs = options.livenessMs * KEEPALIVE_DUE_SHARE;
-    this.#latestMs = options.livenessMs * KEEPALIVE_LATEST_SHARE;
-    this.#armTimer();
+    this.#keepaliveSentAtMs = options.runtime.clock.nowMs();
+    this.#keepaliveMsMin = options.livenessMs * KEEPALIVE_DUE_SHARE;
+    this.#keepaliveMsMax = options.livenessMs * KEEPALIVE_LATEST_SHARE;
+    this.#armKeepaliveTimer();
   }
 
   /**
@@ -113,12 +113,14 @@ export class TcpTransport implements Transport {
       if (!wanted.has(id)) this.endAccepted(id);
     }
     for (const peer of wanted.values()) {
-      if (!this.#links.has(peer.id)) this.#links.set(peer.id, this.#link(peer));
+      if (!this.#links.has(peer.id)) this.#links.set(peer.id, this.#createLink(peer));
     }
   }
 
   send(to: NodeId, message: PeerPayload, records: readonly Uint8Array[]): void {
-    if (message.type === "appendEntriesRequest" && message.entries === null) this.#heartbeat();
+    if (message.type === "appendEntriesRequest" && message.entries === null) {
+      this.#sendKeepalivesIfDue();
+    }
     if (this.watcher !== null && this.isConnected(to)) this.watcher.sent(to, message);
     this.#links.get(to)?.send(message, records);
   }
@@ -176,15 +178,15 @@ export class TcpTransport implements Transport {
     kind.set(from, inbound);
     stream.write(encodePeerMessage({ type: "helloReply", reply }));
     // Send a keepalive now to announce our interval, because the peer may use shorter timeouts.
-    this.#keepAlive(inbound);
+    this.#sendKeepalive(inbound);
     decoder.frameBytesMax = FRAME_BYTES_MAX;
     connection.handOver({
       data: (chunk) => {
         inbound.receivedBytes += chunk.length;
         decoder.push(chunk);
         if (!inbound.isReplaced) this.#links.get(from)?.received(chunk.length);
-        this.#receive(from, inbound, decoder);
-        if (inbound.receivedBytes - inbound.ackedBytes >= ACK_BYTES) this.#keepAlive(inbound);
+        this.#receiveFrames(from, inbound, decoder);
+        if (inbound.receivedBytes - inbound.ackedBytes >= ACK_BYTES) this.#sendKeepalive(inbound);
         else if (isBulk) this.#scheduleAck(inbound);
       },
       closed: () => {
@@ -193,7 +195,7 @@ export class TcpTransport implements Transport {
     });
     if (!isBulk) this.#links.get(from)?.redialNow();
     this.#links.get(from)?.received(inbound.receivedBytes);
-    this.#receive(from, inbound, decoder);
+    this.#receiveFrames(from, inbound, decoder);
   }
 
   close(): void {
@@ -207,7 +209,7 @@ export class TcpTransport implements Transport {
     }
   }
 
-  #link(peer: PeerAddress): PeerLink {
+  #createLink(peer: PeerAddress): PeerLink {
     const { handler, unreceivedBytesMax = UNRECEIVED_BYTES_MAX } = this.#options;
     const failed = (error: Error): void => {
       handler.failed(peer.id, error);
@@ -221,7 +223,7 @@ export class TcpTransport implements Transport {
     return new PeerLink({ ...this.#options, unreceivedBytesMax, peer, counts, failed });
   }
 
-  #receive(from: NodeId, inbound: Inbound, decoder: FrameDecoder): void {
+  #receiveFrames(from: NodeId, inbound: Inbound, decoder: FrameDecoder): void {
     if (this.#closed || inbound.isReplaced) return;
     try {
       for (let frame = decoder.next(); frame !== null; frame = decoder.next()) {
@@ -234,7 +236,9 @@ export class TcpTransport implements Transport {
             `Peer ${from} sent an unexpected keepalive on a connection that it opened`,
           );
         }
-        if (message.type === "appendEntriesRequest" && message.entryCount === 0) this.#heartbeat();
+        if (message.type === "appendEntriesRequest" && message.entryCount === 0) {
+          this.#sendKeepalivesIfDue();
+        }
         if (message.type === "appendEntriesResponse") this.#links.get(from)?.responded(message);
         this.#options.handler.message(from, message);
       }
@@ -246,28 +250,28 @@ export class TcpTransport implements Transport {
   }
 
   /** Sends keepalives if they are due. Called whenever a heartbeat is sent or received. */
-  #heartbeat(): void {
-    const sinceMs = this.#options.runtime.clock.nowMs() - this.#sentAtMs;
-    if (sinceMs >= this.#dueMs && !this.#closed) this.#keepAliveAll(sinceMs);
+  #sendKeepalivesIfDue(): void {
+    const sinceMs = this.#options.runtime.clock.nowMs() - this.#keepaliveSentAtMs;
+    if (sinceMs >= this.#keepaliveMsMin && !this.#closed) this.#sendAllKeepalives(sinceMs);
   }
 
-  #armTimer(): void {
+  #armKeepaliveTimer(): void {
     const { clock } = this.#options.runtime;
     if (this.#keepaliveTimer !== null) clock.clearTimer(this.#keepaliveTimer);
     this.#keepaliveTimer = clock.setTimer(
-      () => this.#keepAliveAll(clock.nowMs() - this.#sentAtMs),
-      this.#latestMs,
+      () => this.#sendAllKeepalives(clock.nowMs() - this.#keepaliveSentAtMs),
+      this.#keepaliveMsMax,
     );
   }
 
   /** Also checks the liveness of the outgoing connections. */
-  #keepAliveAll(sinceMs: number): void {
-    this.#sentAtMs += sinceMs;
-    this.#armTimer();
-    for (const inbound of this.#inbound.values()) this.#keepAlive(inbound);
-    for (const inbound of this.#inboundBulk.values()) this.#keepAlive(inbound);
+  #sendAllKeepalives(sinceMs: number): void {
+    this.#keepaliveSentAtMs += sinceMs;
+    this.#armKeepaliveTimer();
+    for (const inbound of this.#inbound.values()) this.#sendKeepalive(inbound);
+    for (const inbound of this.#inboundBulk.values()) this.#sendKeepalive(inbound);
     // Skip the check if this process was paused, because the peers' keepalives may still be unread.
-    if (sinceMs > 2 * this.#latestMs) return;
+    if (sinceMs > 2 * this.#keepaliveMsMax) return;
     for (const link of this.#links.values()) link.checkLiveness();
   }
 
@@ -277,15 +281,15 @@ export class TcpTransport implements Transport {
     inbound.isAckDue = true;
     this.#options.runtime.clock.setTimer(() => {
       inbound.isAckDue = false;
-      if (inbound.receivedBytes > inbound.ackedBytes) this.#keepAlive(inbound);
+      if (inbound.receivedBytes > inbound.ackedBytes) this.#sendKeepalive(inbound);
     }, ACK_MS_MAX);
   }
 
-  #keepAlive(inbound: Inbound): void {
+  #sendKeepalive(inbound: Inbound): void {
     if (!inbound.hasKeepalives) return;
     const { receivedBytes } = inbound;
     inbound.ackedBytes = receivedBytes;
-    const intervalMs = Math.ceil(this.#latestMs);
+    const intervalMs = Math.ceil(this.#keepaliveMsMax);
     const acceptance = this.#options.acceptance?.() ?? "open";
     const keepalive = { type: "signOfLife", receivedBytes, intervalMs, acceptance } as const;
     inbound.stream.write(encodePeerMessage(keepalive));

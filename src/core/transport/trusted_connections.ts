@@ -40,9 +40,9 @@ export interface TrustedConnectionsOptions {
 
 export class TrustedConnections {
   readonly #options: TrustedConnectionsOptions;
-  readonly #open = new Set<ByteStream>();
+  readonly #openStreams = new Set<ByteStream>();
   /** The dismissed streams, each with the timer that ends its grace period. */
-  readonly #dismissed = new Map<ByteStream, TimerHandle>();
+  readonly #graceTimers = new Map<ByteStream, TimerHandle>();
   #reloadTimer: TimerHandle | null = null;
 
   constructor(options: TrustedConnectionsOptions) {
@@ -53,38 +53,38 @@ export class TrustedConnections {
   track(stream: ByteStream): ByteStream {
     const start = stream.start.bind(stream);
     stream.start = (handler) => {
-      this.#open.add(stream);
+      this.#openStreams.add(stream);
       this.#scheduleReload();
-      start(this.#handlerFor(stream, handler));
+      start(this.#trustCheckingHandler(stream, handler));
     };
     return stream;
   }
 
   /** Call this after the trusted CAs or the revocation list have changed. */
   recheckAll(): void {
-    for (const stream of this.#open) this.#check(stream);
+    for (const stream of this.#openStreams) this.#checkTrust(stream);
   }
 
-  #handlerFor(stream: ByteStream, handler: ByteStreamHandler): ByteStreamHandler {
+  #trustCheckingHandler(stream: ByteStream, handler: ByteStreamHandler): ByteStreamHandler {
     let isChecked = false;
     return {
       data: (chunk) => {
         // The handshake may have started before the last review, with the previous files.
-        if (!isChecked && !this.#check(stream)) return;
+        if (!isChecked && !this.#checkTrust(stream)) return;
         isChecked = true;
         handler.data(chunk);
       },
       ...handler.halfClosed && { halfClosed: () => handler.halfClosed!() },
       closed: (error) => {
-        this.#forget(stream);
+        this.#untrackStream(stream);
         handler.closed(error);
       },
     };
   }
 
   /** Returns false if the connection is being closed. */
-  #check(stream: ByteStream): boolean {
-    if (this.#dismissed.has(stream)) return false;
+  #checkTrust(stream: ByteStream): boolean {
+    if (this.#graceTimers.has(stream)) return false;
     const { clock, logger, distrustReason } = this.#options;
     const { certificate, remoteAddress } = stream;
     const objection = certificate ? distrustReason(certificate) : null;
@@ -95,20 +95,20 @@ export class TrustedConnections {
       remoteAddress,
       reason,
     });
-    this.#dismissed.set(stream, clock.setTimer(() => stream.destroy(), DISTRUSTED_GRACE_MS));
+    this.#graceTimers.set(stream, clock.setTimer(() => stream.destroy(), DISTRUSTED_GRACE_MS));
     const dismiss = dismissals.get(stream);
     if (dismiss === undefined) stream.destroy();
     else dismiss(reason);
     return false;
   }
 
-  #forget(stream: ByteStream): void {
+  #untrackStream(stream: ByteStream): void {
     const { clock } = this.#options;
-    const timer = this.#dismissed.get(stream);
+    const timer = this.#graceTimers.get(stream);
     if (timer !== undefined) clock.clearTimer(timer);
-    this.#dismissed.delete(stream);
-    this.#open.delete(stream);
-    if (this.#open.size > 0 || this.#reloadTimer === null) return;
+    this.#graceTimers.delete(stream);
+    this.#openStreams.delete(stream);
+    if (this.#openStreams.size > 0 || this.#reloadTimer === null) return;
     clock.clearTimer(this.#reloadTimer);
     this.#reloadTimer = null;
   }

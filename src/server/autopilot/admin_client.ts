@@ -104,7 +104,8 @@ export class AdminClient {
     return Promise.all([...new Set(addresses)].map(async (address): Promise<ProbeOutcome> => {
       try {
         const { reply, answer } = await this.#request(address, {
-          request: (reply) => this.#isOwn(reply) ? { type: "status", correlationId: 1 } : null,
+          request: (reply) =>
+            this.#isOwnCluster(reply) ? { type: "status", correlationId: 1 } : null,
           timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
         });
         return { address, reply, status: answer?.type === "statusAnswer" ? answer : null };
@@ -150,7 +151,7 @@ export class AdminClient {
   ): Promise<ChangeAttempt> {
     const request = { type: "changeMembership", correlationId: 1, force: false } as const;
     const isOwn = (reply: HelloReply): boolean =>
-      this.#isOwn(reply) && reply.clusterId === (clusterId ?? reply.clusterId);
+      this.#isOwnCluster(reply) && reply.clusterId === (clusterId ?? reply.clusterId);
     const lacksStore = ({ formatMax }: HelloReply): boolean =>
       formatMax < oldestFormatOf(this.#options.program?.machineKind);
     const result = await this.#request(address, {
@@ -180,7 +181,7 @@ export class AdminClient {
     throw new DeniedError(`The cluster rejected this node: ${message}`, { fix, reasonCode });
   }
 
-  #isOwn({ refusal, clusterName }: HelloReply): boolean {
+  #isOwnCluster({ refusal, clusterName }: HelloReply): boolean {
     return refusal === "none" &&
       (this.#clusterId !== "" || clusterName === this.#options.clusterName);
   }

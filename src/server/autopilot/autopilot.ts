@@ -59,7 +59,7 @@ export function runAutopilot(options: AutopilotOptions): Promise<void> {
 class Autopilot {
   readonly #options: AutopilotOptions;
   /** Events that occurred while no node was running. The next node to start reports them. */
-  readonly #events: NonNullable<NodeOverrides["earlierEvents"]>[number][] = [];
+  readonly #pendingEvents: NonNullable<NodeOverrides["earlierEvents"]>[number][] = [];
 
   constructor(options: AutopilotOptions) {
     this.#options = options;
@@ -71,19 +71,19 @@ class Autopilot {
     if (tls === undefined) await checkPlaintextAllowed(runtime.files, dataPath);
     while (!signal.aborted) {
       try {
-        if (discovery === null) return await this.#runNamed();
-        if (await this.#step(discovery) === "stopped") return;
+        if (discovery === null) return await this.#runWithFixedId();
+        if (await this.#provisionOrRun(discovery) === "stopped") return;
       } catch (error) {
         const repair = canSelfRepair && !signal.aborted
           ? await selfRepair(this.#options, error)
           : null;
         if (repair === null) throw error;
-        this.#report("self_repair", "Repaired the data directory", { ...repair });
+        this.#reportEvent("self_repair", "Repaired the data directory", { ...repair });
       }
     }
   }
 
-  async #runNamed(): Promise<void> {
+  async #runWithFixedId(): Promise<void> {
     const { named, backups } = this.#options;
     if (named === undefined) return await this.#runNode({}, () => {});
     const formation = backups ? await provisionNamed(this.#options, named) : named.formation;
@@ -91,7 +91,7 @@ class Autopilot {
   }
 
   /** Initializes the directory, runs its node, or quarantines the data of a removed member. */
-  async #step(discovery: DiscoverySettings): Promise<"stopped" | "again"> {
+  async #provisionOrRun(discovery: DiscoverySettings): Promise<"stopped" | "again"> {
     const { runtime, dataPath } = this.#options;
     if (await runtime.files.size(identityPath(dataPath)) === null) {
       await provision(this.#options);
@@ -102,9 +102,9 @@ class Autopilot {
     // bootstrapped by mistake. Start the node instead, which rejects such a directory.
     const isOwn = identity.clusterName === this.#options.clusterName && !identity.earlierCluster;
     if (identity.isRemovedByOperator && isOwn) throw removedError({ identity, path: dataPath });
-    const ending = identity.removed && isOwn || await this.#serve(identity, discovery);
+    const ending = identity.removed && isOwn || await this.#runWithDiscovery(identity, discovery);
     if (ending === false) return "stopped";
-    if (ending !== true) return await this.#follow(ending.restoredId);
+    if (ending !== true) return await this.#resetForRestoredCluster(ending.restoredId);
     const { nodeId, clusterId, deviatesSince } = await readIdentity(runtime, dataPath);
     if (deviatesSince > 0) {
       throw new DeniedError(
@@ -121,7 +121,7 @@ class Autopilot {
     }
     const aside = await resetToJoiner(runtime, dataPath, { clusterId, reason: "removed" });
     const reason = `node ${nodeId} is no longer a member`;
-    this.#report("came_back", "Moved the old data aside, requesting a new node id", {
+    this.#reportEvent("came_back", "Moved the old data aside, requesting a new node id", {
       reason,
       aside,
     });
@@ -129,10 +129,10 @@ class Autopilot {
   }
 
   /** The witness's files may hold the last acknowledged writes of the lost cluster. */
-  async #follow(clusterId: ClusterId): Promise<"again"> {
+  async #resetForRestoredCluster(clusterId: ClusterId): Promise<"again"> {
     const { runtime, dataPath } = this.#options;
     const aside = await resetToJoiner(runtime, dataPath, { clusterId, reason: "removed" });
-    this.#report("came_back", "Moved the old data aside, joining the restored cluster", {
+    this.#reportEvent("came_back", "Moved the old data aside, joining the restored cluster", {
       reason: `cluster ${clusterId} was restored from this witness's cluster`,
       aside,
     });
@@ -143,7 +143,7 @@ class Autopilot {
    * Runs the node until it stops. Returns true if the cluster has replaced the node, and the id of
    * the restored cluster if a witness must join that.
    */
-  async #serve(
+  async #runWithDiscovery(
     identity: Identity,
     discovery: DiscoverySettings,
   ): Promise<boolean | { readonly restoredId: ClusterId }> {
@@ -250,7 +250,7 @@ class Autopilot {
     try {
       await run({
         ...overrides,
-        earlierEvents: this.#events.splice(0),
+        earlierEvents: this.#pendingEvents.splice(0),
         ...(schedule && { backups: (node) => schedule.keep(node) }),
       }, started);
     } finally {
@@ -302,11 +302,11 @@ class Autopilot {
       : "this node had no data, and no member of the cluster responded";
     const fields = { clusterId, revision, formerClusterIds, place: destination.name, reason };
     logger.info(message, { event: "restored", ...fields });
-    this.#events.push({ name: "restored", message, fields });
+    this.#pendingEvents.push({ name: "restored", message, fields });
   }
 
-  #report(name: string, message: string, fields: LogFields): void {
+  #reportEvent(name: string, message: string, fields: LogFields): void {
     this.#options.logger.warn(message, { event: name, ...fields });
-    this.#events.push({ name, message, fields });
+    this.#pendingEvents.push({ name, message, fields });
   }
 }

@@ -150,7 +150,7 @@ export function discoverBy(source: string, options: DiscoveryOptions): Discovery
   const ownAddress = async (stored: Address | null): Promise<Address | null> => {
     if (advertise !== undefined) return advertise;
     const found = await addresses().catch((): Address[] => []);
-    const areOwn = await Promise.all(found.map((address) => isOwn(address, options)));
+    const areOwn = await Promise.all(found.map((address) => isOwnAddress(address, options)));
     const own = found.filter((_, at) => areOwn[at]);
     if (own.length > 0) return own.find((address) => address === stored) ?? own[0]!;
     const isNamed = stored !== null && !isIpAddress(hostOf(stored));
@@ -166,7 +166,10 @@ export function discoverBy(source: string, options: DiscoveryOptions): Discovery
 }
 
 /** True if `address` resolves to this node's listen address. */
-async function isOwn(address: Address, { listen, routes }: DiscoveryOptions): Promise<boolean> {
+async function isOwnAddress(
+  address: Address,
+  { listen, routes }: DiscoveryOptions,
+): Promise<boolean> {
   const { host, port } = splitAtPort(address)!;
   if (port !== listen.port) return false;
   if (host === listen.host) return true;

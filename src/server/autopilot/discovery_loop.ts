@@ -46,13 +46,13 @@ export class DiscoveryLoop {
   readonly #identity: Identity;
   readonly #admin: AdminClient;
   /** The index of a configuration that is known to include this node, or 0. */
-  #memberIndex: Index;
+  #knownMembershipIndex: Index;
   readonly #pollMs: number;
-  #polledMs = -Infinity;
+  #lastPollAtMs = -Infinity;
   /** Since when the node has been a member in contact with a leader, or null. */
   #leaderContactSinceMs: number | null = null;
   /** The value of `#leaderContactSinceMs` when the leader last confirmed reaching this node. */
-  #confirmedMs: number | null = null;
+  #confirmedContactSinceMs: number | null = null;
   #isConfirming = false;
   #warnAtMs: number | null = null;
 
@@ -68,7 +68,7 @@ export class DiscoveryLoop {
     this.#resolver = resolver;
     this.#identity = identity;
     // An initial member belongs to the first configuration, at index 1.
-    this.#memberIndex = identity.joinIndex || (identity.isAgreed ? 1 : 0);
+    this.#knownMembershipIndex = identity.joinIndex || (identity.isAgreed ? 1 : 0);
     this.#pollMs = Math.min(DISCOVERY_MS, (replaceAfterMs ?? Infinity) / POLLS_PER_TIMEOUT);
     this.#admin = new AdminClient(options, identity);
     this.#admin.address = address;
@@ -80,7 +80,8 @@ export class DiscoveryLoop {
    * with an older release did not record the cause.
    */
   get hadContact(): boolean {
-    return this.#isSettled && this.#options.runtime.clock.nowMs() - this.#polledMs < this.#gapMs;
+    return this.#isLeaderContactStable &&
+      this.#options.runtime.clock.nowMs() - this.#lastPollAtMs < this.#outageThresholdMs;
   }
 
   /** Runs until the loop is closed. Stops the node if it was removed from the cluster. */
@@ -129,7 +130,8 @@ export class DiscoveryLoop {
       if (reply.clusterId !== clusterId || reply.nodeId === nodeId) continue;
       this.members.set(reply.nodeId, address);
       if (remote === null || remote.configurationIndex > remote.commitIndex) continue;
-      const isNewer = this.#memberIndex > 0 && remote.configurationIndex > this.#memberIndex;
+      const isNewer = this.#knownMembershipIndex > 0 &&
+        remote.configurationIndex > this.#knownMembershipIndex;
       if (isNewer && !remote.members.some(({ id }) => id === nodeId)) this.isRemoved = true;
     }
   }
@@ -142,9 +144,11 @@ export class DiscoveryLoop {
     const { clock } = this.#options.runtime;
     while (!signal.aborted) {
       const status = node.status();
-      this.#track(status);
-      if (this.#leaderContactSinceMs !== null && !this.#isSettled) void this.#confirm(status);
-      const pollMs = Math.min(this.#pollMs, this.#isSettled ? Infinity : FAST_POLL_MS);
+      this.#trackLeaderContact(status);
+      if (this.#leaderContactSinceMs !== null && !this.#isLeaderContactStable) {
+        void this.#confirmLeaderContact(status);
+      }
+      const pollMs = Math.min(this.#pollMs, this.#isLeaderContactStable ? Infinity : FAST_POLL_MS);
       await pause(pollMs, { clock, signal });
     }
   }
@@ -153,7 +157,7 @@ export class DiscoveryLoop {
    * Confirms the contact early. If the leader can reach this node and has no membership change in
    * progress, it is not replacing this node.
    */
-  async #confirm({ nodeId, leaderAddress }: RaftStatus): Promise<void> {
+  async #confirmLeaderContact({ nodeId, leaderAddress }: RaftStatus): Promise<void> {
     if (this.#isConfirming) return;
     const sinceMs = this.#leaderContactSinceMs;
     this.#isConfirming = true;
@@ -164,30 +168,34 @@ export class DiscoveryLoop {
       remote?.role !== "leader" || remote.joint || remote.configurationIndex > remote.commitIndex
     ) return;
     const own = remote.members.find(({ id }) => id === nodeId);
-    if (own?.reachable && own.matchIndex >= remote.configurationIndex) this.#confirmedMs = sinceMs;
+    if (own?.reachable && own.matchIndex >= remote.configurationIndex) {
+      this.#confirmedContactSinceMs = sinceMs;
+    }
   }
 
-  get #isSettled(): boolean {
+  get #isLeaderContactStable(): boolean {
     const sinceMs = this.#leaderContactSinceMs;
     if (sinceMs === null) return false;
-    return sinceMs === this.#confirmedMs ||
+    return sinceMs === this.#confirmedContactSinceMs ||
       this.#options.runtime.clock.nowMs() - sinceMs >= SETTLE_MS;
   }
 
-  #track(status: RaftStatus): void {
+  #trackLeaderContact(status: RaftStatus): void {
     const { nodeId, leaderId, leaderContactAgeMs, members, configurationIndex, joint } = status;
     const { logger, runtime } = this.#options;
     const isMember = members.some(({ id }) => id === nodeId);
-    if (isMember && this.#memberIndex === 0) this.#memberIndex = configurationIndex;
+    if (isMember && this.#knownMembershipIndex === 0) {
+      this.#knownMembershipIndex = configurationIndex;
+    }
     const nowMs = runtime.clock.nowMs();
     // A learner keeps its `leaderId` even without messages, so check the contact's age too.
-    const isLed = leaderId !== 0 && leaderContactAgeMs < this.#gapMs;
+    const isLed = leaderId !== 0 && leaderContactAgeMs < this.#outageThresholdMs;
     const isReachable = members.some(({ id, reachable }) => id === leaderId && reachable);
     // A long gap between polls means that the process was paused, which counts as lost contact.
-    if (!isLed || !isReachable || nowMs - this.#polledMs >= this.#gapMs) {
+    if (!isLed || !isReachable || nowMs - this.#lastPollAtMs >= this.#outageThresholdMs) {
       this.#leaderContactSinceMs = null;
     } else if (isMember && !joint) this.#leaderContactSinceMs ??= nowMs;
-    this.#polledMs = nowMs;
+    this.#lastPollAtMs = nowMs;
     if (isLed) this.#warnAtMs = null;
     else if (nowMs >= (this.#warnAtMs ??= nowMs + WARN_AFTER_MS)) {
       this.#warnAtMs = Infinity;
@@ -203,7 +211,7 @@ export class DiscoveryLoop {
   /**
    * The shortest loss of contact that could be the start of an outage that gets the node replaced.
    */
-  get #gapMs(): number {
+  get #outageThresholdMs(): number {
     return 2 * this.#pollMs;
   }
 }

@@ -30,7 +30,7 @@ export function removeComments(text: string): string {
 function removeTrailingComment(line: string): string {
   const parts = line.split(";");
   const start = parts.findIndex((part, at) =>
-    at > 0 && /\s$/.test(parts[at - 1]!) && part.split(",").some(isPhrase)
+    at > 0 && /\s$/.test(parts[at - 1]!) && part.split(",").some(looksLikeProse)
   );
   return start < 0 ? line : parts.slice(0, start).join(";");
 }
@@ -41,7 +41,7 @@ function removeLabel(line: string): string {
   return PLAIN_WORD.test(word) && word.toLowerCase() !== "localhost" ? entry : line;
 }
 
-function isPhrase(text: string): boolean {
+function looksLikeProse(text: string): boolean {
   const words = text.trim().split(/\s+/);
   return words.length > 1 && words.some((word) => PLAIN_WORD.test(word));
 }

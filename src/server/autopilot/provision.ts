@@ -37,8 +37,8 @@ import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
  */
 export async function provision(options: AutopilotOptions): Promise<void> {
   const { clusterName, logger } = options;
-  await withOutcome(options, null, async (outcome) => {
-    if (outcome.action === "enroll") return await create(options, outcome);
+  await withStartupOutcome(options, null, async (outcome) => {
+    if (outcome.action === "enroll") return await initializeDataDirectory(options, outcome);
     if (outcome.action === "join") {
       throw new Error('Unexpected startup action "join" for a node that uses resolver');
     }
@@ -55,7 +55,7 @@ export async function provision(options: AutopilotOptions): Promise<void> {
     const clusterId = clusterIdOf(clusterName, members);
     const formatVersion = firstFormat ?? FORMAT_MIN;
     const first = { instanceId, clusterId, members, isAgreed: true, formatVersion } as const;
-    await create(options, { nodeId, first });
+    await initializeDataDirectory(options, { nodeId, first });
   });
 }
 
@@ -73,11 +73,11 @@ export async function provisionNamed(
   if (formation.kind !== "bootstrap" && formation.kind !== "peers") return formation;
   const hasIdentity = await runtime.files.size(identityPath(dataPath)) !== null;
   const begun = hasIdentity ? await readIdentity(runtime, dataPath) : null;
-  if (begun !== null && !isUnused(begun, { nodeId, clusterName })) return formation;
+  if (begun !== null && !isUnusedIdentity(begun, { nodeId, clusterName })) return formation;
   const peers = formation.kind === "peers" ? formation.peers : [];
   const wasForming = begun?.clusterId === deriveClusterId(clusterName, peers) &&
     begun.joinIndex === 0;
-  return await withOutcome(options, wasForming ? begun : null, async (outcome) => {
+  return await withStartupOutcome(options, wasForming ? begun : null, async (outcome) => {
     if (outcome.action === "enroll") {
       throw new Error('Unexpected startup action "enroll" for a node that already has an id');
     }
@@ -106,7 +106,10 @@ export async function provisionNamed(
 }
 
 /** True if an earlier start wrote the identity file, but the node never took part in a cluster. */
-function isUnused(identity: Identity, expected: Pick<Identity, "nodeId" | "clusterName">): boolean {
+function isUnusedIdentity(
+  identity: Identity,
+  expected: Pick<Identity, "nodeId" | "clusterName">,
+): boolean {
   const { born, removed, replaces, isWitness, nodeId, clusterName } = identity;
   return !born && !removed && replaces.length === 0 && isWitness !== true &&
     nodeId === expected.nodeId && ["", expected.clusterName].includes(clusterName);
@@ -116,7 +119,7 @@ function isUnused(identity: Identity, expected: Pick<Identity, "nodeId" | "clust
  * Runs the startup loop while holding the directory lock, then calls `act` with the outcome. The
  * port stays open until `act` finishes. Returns null if the process is stopped first.
  */
-async function withOutcome<Result>(
+async function withStartupOutcome<Result>(
   options: AutopilotOptions,
   forming: Identity | null,
   act: (outcome: StartupOutcome) => Promise<Result>,
@@ -156,7 +159,7 @@ async function restore(
   await restoreBackup({ ...options, destination }, { backup, nodeId, ...drill });
 }
 
-async function create(
+async function initializeDataDirectory(
   options: AutopilotOptions,
   { nodeId, first }: { readonly nodeId: NodeId; readonly first: Partial<Identity> },
 ): Promise<void> {

@@ -32,7 +32,7 @@ export class RestoreFollower {
   /** For how long no server has responded. */
   #unreachableMs = 0;
   #wasUnreachable = false;
-  #logged = "";
+  #lastLoggedReason = "";
 
   constructor(
     options: AutopilotOptions,
@@ -54,7 +54,7 @@ export class RestoreFollower {
     const { clock } = this.#options.runtime;
     for (let lastMs = clock.nowMs(); this.move === null;) {
       await pause(DISCOVERY_MS, { clock, signal });
-      const others = signal.aborted ? null : await this.#probe(node);
+      const others = signal.aborted ? null : await this.#probeOtherClusters(node);
       if (signal.aborted) return;
       const roundMs = Math.min(clock.nowMs() - lastMs, ROUND_MS_MAX);
       lastMs = clock.nowMs();
@@ -63,16 +63,16 @@ export class RestoreFollower {
       const isCounting = others !== null && this.#wasUnreachable;
       this.#unreachableMs = isCounting ? Math.min(this.#unreachableMs + roundMs, contactAgeMs) : 0;
       this.#wasUnreachable = others !== null;
-      const restoredId = this.#choose(others ?? []);
+      const restoredId = this.#chooseClusterToJoin(others ?? []);
       if (restoredId !== null) this.move = { restoredId };
     }
     await node.stop({ handOver: false });
   }
 
   /** Returns the status of other clusters' nodes, or null if a server of this cluster responds. */
-  async #probe(node: PilotedNode): Promise<StatusResponse[] | null> {
+  async #probeOtherClusters(node: PilotedNode): Promise<StatusResponse[] | null> {
     const { nodeId, clusterId } = this.#identity;
-    if (isConnected(node)) return null;
+    if (reachesAnyPeer(node)) return null;
     const found = await this.#discovery.resolver.addresses().catch((): Address[] => []);
     const members = node.status().members.map(({ address }) => address);
     const outcomes = (await this.#admin.probe([...found, ...members].filter(Boolean)))
@@ -80,18 +80,18 @@ export class RestoreFollower {
     const responds = outcomes.some(({ reply }) =>
       reply.clusterId === clusterId && reply.nodeId !== nodeId
     );
-    if (responds || isConnected(node)) return null;
+    if (responds || reachesAnyPeer(node)) return null;
     // The admin client requests a status only from nodes with this node's cluster name.
     return outcomes.filter(({ address, reply }) =>
       found.includes(address) && reply.clusterId !== clusterId && !isDrillId(reply.clusterId)
     ).flatMap(({ status }) => status ?? []);
   }
 
-  #choose(others: readonly StatusResponse[]): ClusterId | null {
+  #chooseClusterToJoin(others: readonly StatusResponse[]): ClusterId | null {
     const [first] = others;
     const reason = first === undefined ? "" : this.#reasonToStay(others);
     if (reason === null) return first!.clusterId;
-    if (reason !== "" && reason !== this.#logged) {
+    if (reason !== "" && reason !== this.#lastLoggedReason) {
       this.#options.logger.warn(
         "The servers of this witness are unreachable, and it will not join the other cluster " +
           "that it found",
@@ -102,7 +102,7 @@ export class RestoreFollower {
         },
       );
     }
-    this.#logged = reason;
+    this.#lastLoggedReason = reason;
     return null;
   }
 
@@ -125,7 +125,7 @@ export class RestoreFollower {
   }
 }
 
-function isConnected(node: PilotedNode): boolean {
+function reachesAnyPeer(node: PilotedNode): boolean {
   const { nodeId, members } = node.status();
   return members.some(({ id, reachable }) => id !== nodeId && reachable);
 }

@@ -113,7 +113,7 @@ async function reasonNotToRepair(
   { identity, problems }: DirectoryReport,
 ): Promise<string | null> {
   const other = problems.find(({ kind }) => NEEDS_OPERATOR.has(kind));
-  if (other !== undefined) return `this problem needs an operator: ${describe(other)}`;
+  if (other !== undefined) return `this problem needs an operator: ${describeProblem(other)}`;
   if ((identity?.deviatesSince ?? 0) > 0) {
     return "this node's state has diverged from the other nodes, but it may be the correct state";
   }
@@ -153,7 +153,7 @@ async function repair(
   { identity, damage }: { readonly identity: Identity | null; readonly damage: Problem },
 ): Promise<SelfRepair | string> {
   const { runtime, dataPath: path, logger, discovery } = options;
-  const reason = describe(damage);
+  const reason = describeProblem(damage);
   logger.warn("Data directory is damaged, repairing it from the other members", {
     event: "self_repair",
     reason,
@@ -207,10 +207,10 @@ async function giveUpVote(
     refuseClone(options, { identity, outcomes });
     const leader = await admin.findLeader(outcomes);
     if (leader === null) {
-      return (identity === null ? otherName(options, outcomes) : null) ??
+      return (identity === null ? clusterNameMismatch(options, outcomes) : null) ??
         "the other members have no leader, and this directory may contain data that they lack";
     }
-    if (identity === null) return await suspendCandidates(options, { admin, leader });
+    if (identity === null) return await suspendPossibleOwners(options, { admin, leader });
     const { clusterId } = leader.reply;
     // The original node's address may have changed since this directory was copied.
     const current = leader.status.members.filter(({ id }) => id === identity.nodeId);
@@ -225,7 +225,7 @@ async function giveUpVote(
     // A node that has not yet rejoined after its previous repair has no vote to give up.
     if (!identity.born) return { clusterId };
     const own = { id: identity.nodeId, address: "", instanceId: identity.instanceId };
-    return await suspend(admin, { leader, member: own }) ?? { clusterId };
+    return await suspendVote(admin, { leader, member: own }) ?? { clusterId };
   };
   try {
     for (; !signal.aborted; await pause(DISCOVERY_MS, { clock, signal })) {
@@ -261,7 +261,7 @@ function refuseClone(
  * Returns a reason to wait if the probes found only clusters with a different name. The name may
  * have been stored only in the lost identity file.
  */
-function otherName(
+function clusterNameMismatch(
   { clusterName }: AutopilotOptions,
   outcomes: readonly ProbeOutcome[],
 ): string | null {
@@ -277,7 +277,7 @@ function otherName(
  * Removes the vote of each member that the directory may have belonged to, or returns the reason to
  * wait.
  */
-async function suspendCandidates(
+async function suspendPossibleOwners(
   { runtime, discovery }: AutopilotOptions,
   { admin, leader }: { readonly admin: AdminClient; readonly leader: LeaderProbe },
 ): Promise<WithoutVote | string> {
@@ -291,7 +291,7 @@ async function suspendCandidates(
   if (typeof candidates === "string") return candidates;
   const { unreachable, own, others } = candidates;
   for (const { id, address } of unreachable) {
-    const waits = await suspend(admin, { leader, member: { id, address, instanceId: "" } })
+    const waits = await suspendVote(admin, { leader, member: { id, address, instanceId: "" } })
       .catch((error) => error instanceof NoMemberError ? error.message : Promise.reject(error));
     if (waits !== null) return waits;
   }
@@ -314,7 +314,7 @@ async function suspendCandidates(
 }
 
 /** Removes the member's vote. Returns null after the commit, or the reason for the failure. */
-async function suspend(
+async function suspendVote(
   admin: AdminClient,
   { leader, member }: { readonly leader: LeaderProbe; readonly member: Member },
 ): Promise<string | null> {
@@ -339,6 +339,6 @@ async function rejoin({ runtime, dataPath, segmentBytes }: AutopilotOptions): Pr
   return asidePath;
 }
 
-function describe({ segment, message }: Problem): string {
+function describeProblem({ segment, message }: Problem): string {
   return `${segment}: ${message}`;
 }

@@ -24,24 +24,24 @@ export class StartupListing {
   readonly #backups: BackupOptions;
   readonly #cache = new ScanCache();
   readonly #closing = new AbortController();
-  #listed: Listed;
+  #lastListing: Listed;
   /** The earliest time for the next listing. Infinity while a listing is in progress. */
-  #nextMs = -Infinity;
+  #nextListingAtMs = -Infinity;
   /** The backups in the last successful listing. */
-  #files: ReadonlySet<string> | null = null;
+  #knownBackupFiles: ReadonlySet<string> | null = null;
   #newBackupAtMs: number | null = null;
 
   constructor(options: AutopilotOptions, backups: BackupOptions) {
     this.#options = options;
     this.#backups = backups;
-    this.#listed = this.#listedAs({ kind: "pending" });
+    this.#lastListing = this.#buildListingResult({ kind: "pending" });
   }
 
   /** Returns the most recent listing. If a refresh is due, starts it and waits briefly. */
   async read(): Promise<Listed> {
     const { clock } = this.#options.runtime;
-    if (clock.nowMs() >= this.#nextMs) await this.#refresh();
-    const listed = this.#listed;
+    if (clock.nowMs() >= this.#nextListingAtMs) await this.#refresh();
+    const listed = this.#lastListing;
     if (this.#newBackupAtMs === null) return listed;
     const newBackupAgeMs = clock.nowMs() - this.#newBackupAtMs;
     return { ...listed, facts: { ...listed.facts, newBackupAgeMs } };
@@ -53,12 +53,14 @@ export class StartupListing {
 
   async #refresh(): Promise<void> {
     const { clock } = this.#options.runtime;
-    this.#nextMs = Infinity;
+    this.#nextListingAtMs = Infinity;
     const done = new AbortController();
-    void this.#survey().catch((error: Error) => this.#listedAs({ kind: "unreadable" }, { error }))
+    void this.#listDestination().catch((error: Error) =>
+      this.#buildListingResult({ kind: "unreadable" }, { error })
+    )
       .then((listed) => {
-        this.#listed = listed;
-        this.#nextMs = clock.nowMs() + DISCOVERY_MS;
+        this.#lastListing = listed;
+        this.#nextListingAtMs = clock.nowMs() + DISCOVERY_MS;
         done.abort();
       });
     await pause(ADDRESS_CHECK_TIMEOUT_MS, { clock, signal: done.signal });
@@ -67,8 +69,8 @@ export class StartupListing {
   /** Backups with another cluster name are no sign that this node's cluster is running. */
   #noteNewBackups(backups: readonly Backup[]): void {
     const { runtime, clusterName, logger } = this.#options;
-    const before = this.#files;
-    this.#files = new Set(backups.map(({ file }) => file));
+    const before = this.#knownBackupFiles;
+    this.#knownBackupFiles = new Set(backups.map(({ file }) => file));
     const added = backups.findLast((one) =>
       one.clusterName === clusterName && before?.has(one.file) === false
     );
@@ -85,7 +87,7 @@ export class StartupListing {
     );
   }
 
-  async #survey(): Promise<Listed> {
+  async #listDestination(): Promise<Listed> {
     const { runtime, clusterName } = this.#options;
     const visit = this.#backups.destination.open(this.#closing.signal);
     const { backups, latest, clusters } = await scanDestination(visit, {
@@ -94,7 +96,7 @@ export class StartupListing {
       cache: this.#cache,
     });
     this.#noteNewBackups(backups);
-    return this.#listedAs({
+    return this.#buildListingResult({
       kind: "listed",
       latest: latest.kind,
       backupClusterIds: [...new Set(backups.map(({ clusterId }) => clusterId))],
@@ -106,7 +108,10 @@ export class StartupListing {
     }, { latest: latest.kind === "backup" ? latest.backup : null });
   }
 
-  #listedAs(listing: BackupListing, { latest = null, error = null }: Partial<Listed> = {}): Listed {
+  #buildListingResult(
+    listing: BackupListing,
+    { latest = null, error = null }: Partial<Listed> = {},
+  ): Listed {
     const { restoreLatest, allowNew, restoreAfterMs, restoreFrom } = this.#backups;
     const facts = { restoreLatest, allowNew, restoreAfterMs, restoreFrom, listing };
     return { facts, latest, error };

@@ -77,15 +77,15 @@ export class StartupLoop {
   readonly #formingClusterId: ClusterId | null;
   readonly #port: Port;
   readonly #probes: StartupProbes;
-  readonly #listing: StartupListing | null;
-  readonly #waiting: WaitReporter;
-  #own!: BootstrapState;
+  readonly #backupListing: StartupListing | null;
+  readonly #waitReporter: WaitReporter;
+  #bootstrapState!: BootstrapState;
   #address: Address | null;
   /**
    * True after the node has decided between restoring a backup and starting empty. Until then, a
    * node with a configured id hides its startup state.
    */
-  #knowsOrigin = false;
+  #hasChosenRestoreOrEmpty = false;
   /** Since when all initial members have proposed the same member list, or null. */
   #agreedSinceMs: number | null = null;
 
@@ -98,8 +98,8 @@ export class StartupLoop {
     // `insecure` suppresses the warning about a port without TLS, which the node logs later.
     this.#port = new Port(runtime, { ...options, nodeId: named?.nodeId ?? ANY_ID, insecure: true });
     this.#probes = new StartupProbes(options);
-    this.#listing = backups === undefined ? null : new StartupListing(options, backups);
-    this.#waiting = new WaitReporter(options, "Waiting to join or create a cluster");
+    this.#backupListing = backups === undefined ? null : new StartupListing(options, backups);
+    this.#waitReporter = new WaitReporter(options, "Waiting to join or create a cluster");
   }
 
   /**
@@ -111,11 +111,11 @@ export class StartupLoop {
     const stored = discovery && await readBootstrap(runtime, dataPath);
     // Fsync first, because files left by a killed process may be visible but not yet durable.
     await syncAncestors(runtime.files, dataPath);
-    await this.#store(stored ?? this.#newState());
-    this.#port.offer({ take: (connection) => this.#take(connection) });
-    await this.#port.listen(() => this.#reply);
+    await this.#saveBootstrapState(stored ?? this.#newState());
+    this.#port.offer({ take: (connection) => this.#replyToHello(connection) });
+    await this.#port.listen(() => this.#helloReply);
     while (!signal.aborted) {
-      const outcome = await this.#round();
+      const outcome = await this.#runRound();
       if (signal.aborted) break;
       if (outcome === "again") continue;
       if (outcome !== null) return outcome;
@@ -127,7 +127,7 @@ export class StartupLoop {
   /** During a restore the caller delays this call, so that other nodes can see the restore. */
   async close(): Promise<void> {
     this.#probes.close();
-    this.#listing?.close();
+    this.#backupListing?.close();
     await this.#port.close();
   }
 
@@ -138,10 +138,10 @@ export class StartupLoop {
   }
 
   /** Returns null if the node must wait, or "again" to start the next round immediately. */
-  async #round(): Promise<StartupOutcome | "again" | null> {
+  async #runRound(): Promise<StartupOutcome | "again" | null> {
     const { clusterName, named, signal, program: { machineKind } } = this.#options;
     const { configured, discoveryFailure } = await this.#discover();
-    const listed = await this.#listing?.read() ?? null;
+    const listed = await this.#backupListing?.read() ?? null;
     const backups = listed?.facts ?? null;
     const address = this.#address;
     if (address !== null) this.#port.advertise(address);
@@ -154,14 +154,16 @@ export class StartupLoop {
       formation: this.#formation,
     };
     const origin = chooseOrigin({ options, backups });
-    this.#knowsOrigin = typeof origin === "string";
-    if (!this.#own.isWritten) this.#own = { ...this.#own, restores: origin === "backup" };
+    this.#hasChosenRestoreOrEmpty = typeof origin === "string";
+    if (!this.#bootstrapState.isWritten) {
+      this.#bootstrapState = { ...this.#bootstrapState, restores: origin === "backup" };
+    }
     const { probes, outcomes } = await this.#probes.run(
-      { ...options, instanceId: this.#own.instanceId },
+      { ...options, instanceId: this.#bootstrapState.instanceId },
       { configured, recorded: recordedClusters(backups).flatMap(({ addresses }) => addresses) },
     );
     if (signal.aborted) return null;
-    const own = this.#own;
+    const own = this.#bootstrapState;
     const directory: DirectoryState = {
       kind: "empty",
       own,
@@ -170,22 +172,22 @@ export class StartupLoop {
     const decision = decideStartup({ options, directory, probes, discoveryFailure, backups });
     switch (decision.action) {
       case "propose":
-        return await this.#propose(decision);
+        return await this.#proposeInitialMembers(decision);
       case "bootstrap":
         return { ...decision, own };
       case "restore":
         return { action: "restore", backup: listed!.latest!, own };
       case "withdraw":
-        await this.#store({ ...own, founders: [], isWritten: false, restores: false });
+        await this.#saveBootstrapState({ ...own, founders: [], isWritten: false, restores: false });
         return null;
       case "join":
         this.#stopProposing();
         return await this.#join(decision.clusterId!, { outcomes, configured });
       case "wait":
         this.#stopProposing();
-        return this.#report(decision.reason, listed);
+        return this.#reportStartupReason(decision.reason, listed);
       case "refuse":
-        throw listed?.error ?? refusalOf(decision.reason, this.#advise(decision.reason));
+        throw listed?.error ?? cannotCreateError(decision.reason, this.#advise(decision.reason));
       case "resume":
         throw new Error('Unexpected startup action "resume" for an empty data directory');
     }
@@ -207,7 +209,9 @@ export class StartupLoop {
     }
     this.#address = await discovery.resolver.ownAddress(null);
     if (this.#address !== null) this.#port.certificate?.reachedAt(this.#address);
-    const committed = this.#own.isWritten ? this.#own.founders.map(({ address }) => address) : [];
+    const committed = this.#bootstrapState.isWritten
+      ? this.#bootstrapState.founders.map(({ address }) => address)
+      : [];
     try {
       const found = await discovery.resolver.addresses();
       return { configured: [...found, ...committed], discoveryFailure: null };
@@ -216,25 +220,25 @@ export class StartupLoop {
     }
   }
 
-  async #propose(
+  async #proposeInitialMembers(
     proposal: StartupDecision & { readonly action: "propose" },
   ): Promise<"again" | null> {
     const { members: founders, lacking, restores, firstFormat } = proposal;
     if (this.#options.discovery === null) {
-      this.#own = { ...this.#own, founders, restores, isWritten: true };
+      this.#bootstrapState = { ...this.#bootstrapState, founders, restores, isWritten: true };
       return "again";
     }
     const nowMs = this.#options.runtime.clock.nowMs();
-    const isNew = !isSameMembers(founders, this.#own.founders);
-    this.#own = { ...this.#own, founders, restores };
+    const isNew = !isSameMembers(founders, this.#bootstrapState.founders);
+    this.#bootstrapState = { ...this.#bootstrapState, founders, restores };
     if (isNew || lacking.length > 0) this.#agreedSinceMs = null;
     else if (nowMs - (this.#agreedSinceMs ??= nowMs) >= BOOTSTRAP_DELAY_MS) {
-      await this.#store({ ...this.#own, firstFormat, isWritten: true });
+      await this.#saveBootstrapState({ ...this.#bootstrapState, firstFormat, isWritten: true });
     }
     const addresses = (lacking.length > 0 ? lacking : founders).map((one) => one.address).join(
       ", ",
     );
-    this.#waiting.report(
+    this.#waitReporter.report(
       lacking.length > 0
         ? `${addresses} does not propose the same initial members and backup yet`
         : `this node is about to create the cluster with ${addresses}`,
@@ -246,8 +250,8 @@ export class StartupLoop {
   /** Withdraws the proposed initial members, unless the node has already written them to disk. */
   #stopProposing(): void {
     this.#agreedSinceMs = null;
-    if (this.#own.isWritten && this.#options.discovery !== null) return;
-    this.#own = { ...this.#own, founders: [], isWritten: false };
+    if (this.#bootstrapState.isWritten && this.#options.discovery !== null) return;
+    this.#bootstrapState = { ...this.#bootstrapState, founders: [], isWritten: false };
   }
 
   async #join(
@@ -262,24 +266,24 @@ export class StartupLoop {
     }
     // Persist that a cluster exists, so that this directory never bootstraps an empty cluster
     // afterwards.
-    if (this.#own.knownClusterId === "") {
-      await this.#store({ ...this.#own, knownClusterId: clusterId });
+    if (this.#bootstrapState.knownClusterId === "") {
+      await this.#saveBootstrapState({ ...this.#bootstrapState, knownClusterId: clusterId });
     }
     const address = this.#address;
-    if (address === null) return this.#wait(this.#text({ code: "no_address" }));
+    if (address === null) return this.#reportWaiting(this.#formatReason({ code: "no_address" }));
     const { admin } = this.#probes;
     const leader = await admin.findLeader(outcomes);
     // A node of another cluster may have taken over the leader's address.
     if (leader?.reply.clusterId !== clusterId) {
-      return this.#wait(`the cluster has no leader; if this persists, ${NO_QUORUM_FIX}`);
+      return this.#reportWaiting(`the cluster has no leader; if this persists, ${NO_QUORUM_FIX}`);
     }
-    const { instanceId } = this.#own;
+    const { instanceId } = this.#bootstrapState;
     const change = { action: discovery.joinsAs, id: ANY_ID, address, instanceId };
     const attempt = await admin.change(leader.address, change, clusterId);
-    if (attempt.answer === null) return this.#wait(attempt.reason);
+    if (attempt.answer === null) return this.#reportWaiting(attempt.reason);
     const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
     if (nodeId === undefined) {
-      return this.#wait("the leader has not assigned an id to this node yet");
+      return this.#reportWaiting("the leader has not assigned an id to this node yet");
     }
     logger.info("Node id assigned by the cluster", {
       event: "id_assigned",
@@ -293,22 +297,24 @@ export class StartupLoop {
     return { action: "enroll", nodeId, first: { instanceId, clusterId, joinIndex, members } };
   }
 
-  #report(reason: StartupReason, listed: Listed | null): null {
+  #reportStartupReason(reason: StartupReason, listed: Listed | null): null {
     const { code } = reason;
     const { startCommand } = this.#options;
-    const isUninitialized = !CLUSTER_EXISTS.has(code) && this.#own.knownClusterId === "";
-    const text = code === "destination_unreadable" ? listed!.error!.message : this.#text(reason);
+    const isUninitialized = !CLUSTER_EXISTS.has(code) && this.#bootstrapState.knownClusterId === "";
+    const text = code === "destination_unreadable"
+      ? listed!.error!.message
+      : this.#formatReason(reason);
     const command = code === "may_be_alive" ? startCommand?.concat(" ", SKIP_WAIT_FLAG) : undefined;
-    this.#waiting.report(text, { isUninitialized, code, command });
+    this.#waitReporter.report(text, { isUninitialized, code, command });
     return null;
   }
 
-  #wait(reason: string): null {
-    this.#waiting.report(reason);
+  #reportWaiting(reason: string): null {
+    this.#waitReporter.report(reason);
     return null;
   }
 
-  #text(reason: StartupReason): string {
+  #formatReason(reason: StartupReason): string {
     const { message, fix } = this.#advise(reason);
     return fix.length === 0 ? message : `${message}: ${fix.join("; ")}`;
   }
@@ -325,23 +331,23 @@ export class StartupLoop {
     return namesOptions ? withOptionNames(advice) : advice;
   }
 
-  async #store(own: BootstrapState): Promise<void> {
+  async #saveBootstrapState(own: BootstrapState): Promise<void> {
     const { runtime, dataPath, discovery } = this.#options;
     if (discovery !== null) await writeBootstrap(runtime.files, dataPath, own);
-    this.#own = own;
+    this.#bootstrapState = own;
   }
 
-  get #reply(): HelloReply {
+  get #helloReply(): HelloReply {
     const { clusterName, program, discovery, named } = this.#options;
-    const own = this.#own;
+    const own = this.#bootstrapState;
     // A learner or witness never bootstraps, so other nodes need its state only if it knows of an
     // existing cluster.
     const showsState = discovery === null
-      ? this.#knowsOrigin
+      ? this.#hasChosenRestoreOrEmpty
       : discovery.joinsAs === "addSpare" || own.knownClusterId !== "";
     const reason = discovery === null
-      ? this.#waiting.reason
-      : withUninitializedPrefix(this.#waiting.reason);
+      ? this.#waitReporter.reason
+      : withUninitializedPrefix(this.#waitReporter.reason);
     return {
       ...refuseHello("notReady", reason.slice(0, REASON_LENGTH_MAX)),
       ...(discovery !== null && { reasonCode: "uninitialized" }),
@@ -354,15 +360,15 @@ export class StartupLoop {
     };
   }
 
-  #take({ hello, stream }: InboundConnection): boolean {
+  #replyToHello({ hello, stream }: InboundConnection): boolean {
     if (hello.clusterName === this.#options.clusterName) this.#probes.noteDial(hello);
-    stream.write(encodeHandshake({ type: "helloReply", reply: this.#reply }));
+    stream.write(encodeHandshake({ type: "helloReply", reply: this.#helloReply }));
     stream.close();
     return true;
   }
 }
 
-function refusalOf({ code }: StartupReason, { message, fix }: StartupAdvice): Error {
+function cannotCreateError({ code }: StartupReason, { message, fix }: StartupAdvice): Error {
   const text = `Cannot create a cluster: ${message}`;
   if (code === "untrusted") return new DeniedError(text, { fix });
   const isMissing = code === "no_backup" || code === "backups_unusable";

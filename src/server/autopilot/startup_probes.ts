@@ -36,10 +36,10 @@ export class StartupProbes {
    * for configured addresses. Otherwise two nodes would probe each other forever after discovery
    * stopped listing them.
    */
-  readonly #announcer: AdminClient;
+  readonly #announcingClient: AdminClient;
   readonly #clock: Clock;
   readonly #inboundAtMs = new Map<Address, number>();
-  #configured: readonly Address[] = [];
+  #configuredAddresses: readonly Address[] = [];
   #firstMemberDialMs: number | null = null;
   #inconclusiveSinceMs = new Map<Address, number>();
 
@@ -47,7 +47,7 @@ export class StartupProbes {
     // Use the configured node id, because the certificate may be valid only for that id.
     const principal = { nodeId: options.named?.nodeId ?? ANY_ID, clusterId: "" };
     this.admin = new AdminClient(options, principal);
-    this.#announcer = new AdminClient(options, principal);
+    this.#announcingClient = new AdminClient(options, principal);
     this.#clock = options.runtime.clock;
   }
 
@@ -69,10 +69,10 @@ export class StartupProbes {
 
   /** True if the connection was meant for another host name, whose DNS record is stale. */
   #isForAnotherHost(dialed: Address): boolean {
-    const own = this.#announcer.address;
+    const own = this.#announcingClient.address;
     if (own === "" || splitAddress(dialed) === null) return false;
     if (isIpAddress(hostOf(own)) || isIpAddress(hostOf(dialed))) return false;
-    return dialed !== own && !this.#configured.includes(dialed);
+    return dialed !== own && !this.#configuredAddresses.includes(dialed);
   }
 
   #noteInbound(address: Address): void {
@@ -86,18 +86,19 @@ export class StartupProbes {
     targets: ProbeTargets,
   ): Promise<ProbeRound> {
     // Let a bad local certificate throw here. Otherwise every address would appear unreachable.
-    await Promise.all([this.admin.open(), this.#announcer.open()]);
+    await Promise.all([this.admin.open(), this.#announcingClient.open()]);
     const isOther = (address: Address): boolean => address !== prober.address;
     const configured = targets.configured.filter(isOther);
     // Probe even this node's own address if the backup destination records it. The host name may
     // still resolve to the old host.
-    const others = [...targets.recorded, ...this.#inbound().filter(isOther)]
+    const others = [...targets.recorded, ...this.#recentInboundAddresses().filter(isOther)]
       .filter((address) => !configured.includes(address));
-    this.#configured = configured;
-    this.#announcer.address = prober.address ?? "";
+    this.#configuredAddresses = configured;
+    this.#announcingClient.address = prober.address ?? "";
     const startMs = this.#clock.nowMs();
     const outcomes =
-      (await Promise.all([this.#announcer.probe(configured), this.admin.probe(others)])).flat();
+      (await Promise.all([this.#announcingClient.probe(configured), this.admin.probe(others)]))
+        .flat();
     const leaders = reportedLeaders(outcomes, { prober, configured, recorded: targets.recorded });
     const added = leaders.map(({ address }) => address)
       .filter((address) => !configured.includes(address) && !others.includes(address));
@@ -122,7 +123,7 @@ export class StartupProbes {
     this.#inconclusiveSinceMs = new Map();
     const probes = outcomes.map((outcome): Probe => {
       const { address } = outcome;
-      const result = resultOf(outcome, prober);
+      const result = classifyProbeOutcome(outcome, prober);
       const source = sourceOf(address, result);
       if (result.kind === "empty" && source === "configured") {
         for (const member of result.state.founders) this.#noteInbound(member.address);
@@ -137,10 +138,10 @@ export class StartupProbes {
 
   close(): void {
     this.admin.close();
-    this.#announcer.close();
+    this.#announcingClient.close();
   }
 
-  #inbound(): Address[] {
+  #recentInboundAddresses(): Address[] {
     const oldestMs = this.#clock.nowMs() - INBOUND_PEER_TTL_MS;
     for (const [address, atMs] of this.#inboundAtMs) {
       if (atMs < oldestMs) this.#inboundAtMs.delete(address);
@@ -176,7 +177,7 @@ function reportedLeaders(
   });
 }
 
-function resultOf(outcome: ProbeOutcome, prober: Prober): ProbeResult {
+function classifyProbeOutcome(outcome: ProbeOutcome, prober: Prober): ProbeResult {
   if (outcome.reply !== null) return classifyReply(outcome, prober);
   // A host cannot always reach itself at its advertised address, for example behind NAT.
   if (outcome.address === prober.address) return { kind: "self" };

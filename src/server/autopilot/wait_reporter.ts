@@ -14,14 +14,14 @@ const REMIND_MS = 60_000;
 export class WaitReporter {
   reason = "discovering the other nodes";
   readonly #options: AutopilotOptions;
-  readonly #what: string;
+  readonly #waitMessage: string;
   #warnAtMs: number;
   #isUninitialized = false;
 
   /** `what` is the log message, such as "Waiting to join or create a cluster". */
   constructor(options: AutopilotOptions, what: string) {
     this.#options = options;
-    this.#what = what;
+    this.#waitMessage = what;
     this.#warnAtMs = options.runtime.clock.nowMs() + WARN_AFTER_MS;
     options.onWaiting?.(this.reason);
   }
@@ -35,8 +35,8 @@ export class WaitReporter {
     const isNew = reason !== this.reason;
     if (nowMs >= this.#warnAtMs || (isNew && command !== undefined)) {
       this.#warnAtMs = nowMs + REMIND_MS;
-      logger.warn(this.#what, { event: "startup_waiting", ...fields });
-    } else if (isNew) logger.info(this.#what, { event: "startup_waiting", ...fields });
+      logger.warn(this.#waitMessage, { event: "startup_waiting", ...fields });
+    } else if (isNew) logger.info(this.#waitMessage, { event: "startup_waiting", ...fields });
     if (isNew || isUninitialized !== this.#isUninitialized) onWaiting?.(reason, details);
     this.#isUninitialized = isUninitialized;
     this.reason = reason;

@@ -17,7 +17,7 @@ export function withBackupFile(
   runtime: Runtime,
   { io, backup, path }: { io: DestinationIo; backup: Backup; path: string },
 ): Runtime {
-  return withFile(runtime, bufferedFile(io, backup, path));
+  return withVirtualFile(runtime, bufferedFile(io, backup, path));
 }
 
 export function matchesName(meta: SnapshotMeta, backup: Backup): boolean {
@@ -41,7 +41,7 @@ function bufferedFile(io: DestinationIo, backup: Backup, path: string): ReadFile
   return { path, read, size: () => Promise.resolve(backup.bytes), close: () => Promise.resolve() };
 }
 
-function withFile(runtime: Runtime, file: ReadFile): Runtime {
+function withVirtualFile(runtime: Runtime, file: ReadFile): Runtime {
   const { name, version, network, clock, random } = runtime;
   const files = new Proxy(runtime.files, {
     get: (real, key) => {

@@ -66,7 +66,7 @@ const RETENTION_IGNORED = "The retention rule is ignored";
 export class BackupKeeper {
   readonly #options: KeeperOptions;
   /** The cluster's newest verified backup, as of the last listing or write. */
-  #last: Backup | null = null;
+  #lastBackup: Backup | null = null;
   /** When the pending backup became due, by the monotonic clock. Null if no backup is due. */
   #dueSinceMs: number | null = null;
   #nextAttemptMs = 0;
@@ -77,11 +77,11 @@ export class BackupKeeper {
   #isLate = false;
   #isWriter = false;
   /** True if the current attempt has begun a backup. */
-  #hasBegun = false;
+  #hasBegunBackup = false;
   /** True if backups have been up to date since this node last waited for a predecessor. */
-  #trustsPredecessor = false;
+  #mayWaitForPreviousLeader = false;
   /** The end of the wait for the previous leader's backup, by the monotonic clock. */
-  #takeoverMs = 0;
+  #takeoverAtMs = 0;
 
   constructor(options: KeeperOptions) {
     this.#options = options;
@@ -93,12 +93,12 @@ export class BackupKeeper {
   }
 
   get readings(): BackupReadings {
-    return { ageMs: this.#ageMs, isLate: this.#isLate, failedCount: this.#failedCount };
+    return { ageMs: this.#lastBackupAgeMs, isLate: this.#isLate, failedCount: this.#failedCount };
   }
 
   /** Makes a backup due now, unless the next listing finds the last one. */
   forgetLast(): void {
-    this.#last = null;
+    this.#lastBackup = null;
   }
 
   /** Runs until `signal` is aborted, then cancels the current attempt and waits for its cleanup. */
@@ -117,24 +117,25 @@ export class BackupKeeper {
     return Math.min(BACKUP_TICK_MS, this.#options.everyMs / 10);
   }
 
-  get #ageMs(): number | null {
-    return this.#last && Math.max(0, this.#options.runtime.clock.wallMs() - this.#last.timeMs);
+  get #lastBackupAgeMs(): number | null {
+    return this.#lastBackup &&
+      Math.max(0, this.#options.runtime.clock.wallMs() - this.#lastBackup.timeMs);
   }
 
   get #isDue(): boolean {
     const { everyMs, runtime } = this.#options;
-    if (this.#last === null) return true;
+    if (this.#lastBackup === null) return true;
     const nowMs = runtime.clock.wallMs();
-    const { timeMs } = this.#last;
+    const { timeMs } = this.#lastBackup;
     // A backup dated in the future means that a clock is wrong. Do not wait for that date.
     return Math.floor(nowMs / everyMs) > Math.floor(timeMs / everyMs) || timeMs > nowMs + everyMs;
   }
 
   #tick(): void {
     const nowMs = this.#options.runtime.clock.nowMs();
-    if (this.#isWriter !== this.#options.isWriter()) this.#changeRole(nowMs);
+    if (this.#isWriter !== this.#options.isWriter()) this.#toggleWriterRole(nowMs);
     this.#dueSinceMs = this.#isDue ? this.#dueSinceMs ?? nowMs : null;
-    this.#trustsPredecessor ||= this.#dueSinceMs === null;
+    this.#mayWaitForPreviousLeader ||= this.#dueSinceMs === null;
     this.#updateAlarm();
     if (this.#dueSinceMs === null || this.#attempt !== null || nowMs < this.#nextAttemptMs) return;
     const controller = new AbortController();
@@ -144,15 +145,15 @@ export class BackupKeeper {
     };
   }
 
-  #changeRole(nowMs: number): void {
+  #toggleWriterRole(nowMs: number): void {
     this.#isWriter = !this.#isWriter;
-    if (!this.#hasBegun) this.#attempt?.controller.abort();
+    if (!this.#hasBegunBackup) this.#attempt?.controller.abort();
     this.#consecutiveFailures = 0;
     this.#nextAttemptMs = nowMs + this.#tickMs;
-    if (!this.#isWriter || !this.#trustsPredecessor) return;
+    if (!this.#isWriter || !this.#mayWaitForPreviousLeader) return;
     // Wait only once for each backup, so that frequent elections cannot postpone it forever.
-    this.#trustsPredecessor = false;
-    this.#takeoverMs = nowMs + Math.min(this.#options.everyMs / 4, TAKEOVER_MS_MAX);
+    this.#mayWaitForPreviousLeader = false;
+    this.#takeoverAtMs = nowMs + Math.min(this.#options.everyMs / 4, TAKEOVER_MS_MAX);
   }
 
   /** If the next backup is already due, it gets its own grace period. */
@@ -178,12 +179,12 @@ export class BackupKeeper {
 
   get #latenessReason(): string {
     const { destination, everyMs } = this.#options;
-    const ageMs = this.#ageMs;
+    const ageMs = this.#lastBackupAgeMs;
     const last = ageMs === null
       ? `no verified backup was found at ${destination.name}`
       : `the last verified backup at ${destination.name} is ${formatDuration(ageMs)} old`;
     const why = this.#failure ??
-      (this.#isWriter || this.#hasBegun
+      (this.#isWriter || this.#hasBegunBackup
         ? "the current backup is still being written"
         : "the leader writes the backups: check its log, check that it has the same --backup " +
           "setting, and check that this setting points to the same storage on every node");
@@ -199,19 +200,19 @@ export class BackupKeeper {
       const io = destination.open(signal);
       const earlier = await listBackups(io, source.clusterName);
       const isOwn = (one: Backup): boolean => one.isVerified && one.clusterId === source.clusterId;
-      const known = this.#last;
-      this.#last = earlier.findLast(isOwn) ?? null;
-      if (known !== null && (this.#last?.number ?? 0) > known.number) this.#onNewBackup();
+      const known = this.#lastBackup;
+      this.#lastBackup = earlier.findLast(isOwn) ?? null;
+      if (known !== null && (this.#lastBackup?.number ?? 0) > known.number) this.#onNewBackup();
       // Do not wait for a predecessor while the cluster has no backup at all.
-      const waits = this.#last !== null && clock.nowMs() < this.#takeoverMs;
-      this.#hasBegun = this.#isWriter && this.#isDue && !waits && !signal.aborted;
-      if (this.#hasBegun) await this.#write(io, { source, earlier, signal });
+      const waits = this.#lastBackup !== null && clock.nowMs() < this.#takeoverAtMs;
+      this.#hasBegunBackup = this.#isWriter && this.#isDue && !waits && !signal.aborted;
+      if (this.#hasBegunBackup) await this.#write(io, { source, earlier, signal });
       this.#failure = null;
       this.#consecutiveFailures = 0;
     } catch (error) {
       if (signal.aborted) return;
       const reason = reasonOf(error);
-      const message = this.#isWriter || this.#hasBegun
+      const message = this.#isWriter || this.#hasBegunBackup
         ? "Backup failed"
         : "Cannot read the backup destination";
       // Only a new reason is recorded in the journal. Ignore hex digits, because file names and
@@ -225,14 +226,14 @@ export class BackupKeeper {
       const longestMs = Math.min(everyMs, this.#isWriter ? BACKUP_RETRY_MS_MAX : BACKUP_POLL_MS);
       pauseMs = Math.min(longestMs, pauseMs * 2 ** this.#consecutiveFailures++);
     } finally {
-      this.#hasBegun = false;
+      this.#hasBegunBackup = false;
     }
     this.#nextAttemptMs = clock.nowMs() + pauseMs;
   }
 
   async #write(io: DestinationIo, attempt: Attempt): Promise<void> {
     const { runtime, destination, logger, everyMs, onBackup } = this.#options;
-    const reason = this.#last === null
+    const reason = this.#lastBackup === null
       ? "first backup of this cluster at the destination"
       : `scheduled every ${formatDuration(everyMs)}`;
     const startMs = runtime.clock.nowMs();
@@ -240,7 +241,7 @@ export class BackupKeeper {
       ...attempt,
       runtime,
       verified: (backup) => {
-        this.#last = backup;
+        this.#lastBackup = backup;
         this.#onNewBackup();
         const { file, index, bytes } = backup;
         const tookMs = Math.round(runtime.clock.nowMs() - startMs);

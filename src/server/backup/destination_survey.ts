@@ -97,7 +97,7 @@ export async function readHistories(
     const files = await io.list(prefixOf(clusterName));
     cache.retain(files);
     try {
-      return await historiesIn(io, files, cache);
+      return await loadClusterHistories(io, files, cache);
     } catch (error) {
       // A leader may have replaced its membership record after the listing.
       if (!isMissing(error) || relistings === RELISTINGS_MAX) throw error;
@@ -113,7 +113,7 @@ export async function membersOf(
 ): Promise<readonly RecordedMember[]> {
   const newer = backups.filter(({ index }) => index > (record?.index ?? -1));
   for (const backup of newer.sort((a, b) => b.index - a.index)) {
-    const members = cache.members.get(backup.file) ?? await membersIn(io, backup);
+    const members = cache.members.get(backup.file) ?? await readBackupMembers(io, backup);
     if (members.length === 0) continue;
     cache.members.set(backup.file, members);
     return members;
@@ -153,7 +153,7 @@ export async function verifyUnmarked(
   return result;
 }
 
-async function historiesIn(
+async function loadClusterHistories(
   io: DestinationIo,
   files: readonly StoredFile[],
   cache: ScanCache,
@@ -185,7 +185,7 @@ async function historiesIn(
   return histories;
 }
 
-async function membersIn(io: DestinationIo, backup: Backup): Promise<RecordedMember[]> {
+async function readBackupMembers(io: DestinationIo, backup: Backup): Promise<RecordedMember[]> {
   const header = await readHeader(io, backup);
   if (header === null) return [];
   const { voters, votersOld, learners, witness } = header.configuration;

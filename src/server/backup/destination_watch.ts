@@ -70,17 +70,17 @@ export class DestinationWatch {
    */
   #lineage: Lineage | null = null;
   /** When each other cluster's newest file appeared, by the monotonic clock. */
-  readonly #evidenceMs = new Map<ClusterId, number>();
-  #others: readonly Omit<ClusterAtDestination, "isWriting">[] = [];
+  readonly #lastWriteSeenAtMs = new Map<ClusterId, number>();
+  #otherClusters: readonly Omit<ClusterAtDestination, "isWriting">[] = [];
   /** True if a new record must be written even if its content is unchanged. */
   #needsRecord = true;
   /** True if any listing so far has contained no backups of other clusters. */
-  #sawNoBackups = false;
-  #foreign: Backup | null = null;
+  #sawNoOtherBackups = false;
+  #foreignBackup: Backup | null = null;
   #alarm: string | null = null;
-  #reported: string | null = null;
+  #lastLoggedConflict: string | null = null;
   #isFailing = false;
-  #queue: Promise<unknown> = Promise.resolve();
+  #pollQueue: Promise<unknown> = Promise.resolve();
 
   constructor(node: BackedUpNode, options: WatchOptions) {
     this.#node = node;
@@ -101,12 +101,15 @@ export class DestinationWatch {
   }
 
   get forkRevision(): Index {
-    const own = this.#own;
+    const own = this.#ownHistory;
     return own === undefined ? 0 : forkRevisionOf(own, this.#histories);
   }
 
   get otherClusters(): ClusterAtDestination[] {
-    return this.#others.map((one) => ({ ...one, isWriting: this.#isWriting(one.clusterId) }));
+    return this.#otherClusters.map((one) => ({
+      ...one,
+      isWriting: this.#hasWrittenRecently(one.clusterId),
+    }));
   }
 
   /** Runs until the node stops. Never rejects. */
@@ -122,7 +125,7 @@ export class DestinationWatch {
       // Clear a finding soon after it is fixed.
       if (this.#restoreCheck.note !== null) nextMs = Math.min(nextMs, polledMs + BUSY_POLL_MS);
       if (clock.nowMs() < nextMs && (ledIndex === null || ledIndex === before)) continue;
-      await this.#enqueue().catch(() => {});
+      await this.#enqueuePoll().catch(() => {});
       const isBusy = this.#isFailing || this.otherClusters.some(({ isWriting }) => isWriting);
       nextMs = clock.nowMs() + Math.min(everyMs, isBusy ? BUSY_POLL_MS : BACKUP_POLL_MS);
       polledMs = clock.nowMs();
@@ -135,11 +138,11 @@ export class DestinationWatch {
    * backups. Also rejects if another cluster with the same id has written a backup.
    */
   async beforeBackup(): Promise<void> {
-    await this.#enqueue().catch((error) => {
-      const isAlone = this.#histories.every((one) => one === this.#own || one.isRetired);
-      if (!isAlone && !this.#own?.record) throw error;
+    await this.#enqueuePoll().catch((error) => {
+      const isAlone = this.#histories.every((one) => one === this.#ownHistory || one.isRetired);
+      if (!isAlone && !this.#ownHistory?.record) throw error;
     });
-    if (this.#foreign !== null) throw new ForeignBackupError(this.#foreign);
+    if (this.#foreignBackup !== null) throw new ForeignBackupError(this.#foreignBackup);
   }
 
   /**
@@ -149,7 +152,7 @@ export class DestinationWatch {
   async beforeBackupEnds(): Promise<void> {
     const { leads, cluster: { clusterId } } = this.#node;
     if (leads()) return;
-    await this.#enqueue().catch(() => {});
+    await this.#enqueuePoll().catch(() => {});
     const successor = this.#histories.find(({ isRetired, record }) =>
       !isRetired && record?.lineage.supersedes.some((one) => one.clusterId === clusterId)
     );
@@ -165,18 +168,18 @@ export class DestinationWatch {
     return this.#alarm ?? (note?.code === "backup_conflict" ? note.message : null);
   }
 
-  get #own(): History | undefined {
+  get #ownHistory(): History | undefined {
     return this.#histories.find(({ clusterId }) => clusterId === this.#node.cluster.clusterId);
   }
 
-  #isWriting(clusterId: ClusterId): boolean {
-    const seenMs = this.#evidenceMs.get(clusterId) ?? -Infinity;
+  #hasWrittenRecently(clusterId: ClusterId): boolean {
+    const seenMs = this.#lastWriteSeenAtMs.get(clusterId) ?? -Infinity;
     return this.#options.runtime.clock.nowMs() - seenMs < EVIDENCE_MS;
   }
 
-  #enqueue(): Promise<void> {
-    const polled = this.#queue.then(() => this.#poll());
-    this.#queue = polled.then(() => this.#isFailing = false, (error) => {
+  #enqueuePoll(): Promise<void> {
+    const polled = this.#pollQueue.then(() => this.#poll());
+    this.#pollQueue = polled.then(() => this.#isFailing = false, (error) => {
       if (this.#isFailing || this.#node.stopping.aborted) return;
       this.#isFailing = true;
       const fields = { place: this.#options.destination.name, reason: reasonOf(error) };
@@ -194,24 +197,26 @@ export class DestinationWatch {
         this.#restoreCheck.listingFailed(error);
         throw error;
       });
-    this.#noteEvidence(histories);
+    this.#detectOtherWriters(histories);
     this.#histories = histories;
-    this.#sawNoBackups ||= histories.every((one) => one === this.#own || one.backups.length === 0);
+    this.#sawNoOtherBackups ||= histories.every((one) =>
+      one === this.#ownHistory || one.backups.length === 0
+    );
     try {
-      await this.#checkBackups();
+      await this.#detectForeignBackup();
       // Leave the record unchanged if it describes another cluster with the same id.
-      if (this.#foreign === null) await this.#updateRecord();
+      if (this.#foreignBackup === null) await this.#updateRecord();
     } finally {
       this.#updateAlarm();
-      void this.#restoreCheck.listed(this.#histories, this.#cache).then(() => this.#report());
+      void this.#restoreCheck.listed(this.#histories, this.#cache).then(() => this.#logConflict());
     }
-    for (const { clusterId, lastBackup } of this.#others) {
+    for (const { clusterId, lastBackup } of this.#otherClusters) {
       const isRetired = histories.some((one) => one.clusterId === clusterId && one.isRetired);
       if (isRetired) this.#node.onRetired?.(clusterId, lastBackup?.index ?? 0);
     }
     const others = [];
     for (const history of this.#histories) {
-      if (history === this.#own || history.isRetired) continue;
+      if (history === this.#ownHistory || history.isRetired) continue;
       const members = await membersOf(this.#io, history, this.#cache);
       const last = history.backups.findLast(({ isVerified }) => isVerified);
       others.push({
@@ -220,21 +225,21 @@ export class DestinationWatch {
         lastBackup: last === undefined ? null : { timeMs: last.timeMs, index: last.index },
       });
     }
-    this.#others = others;
+    this.#otherClusters = others;
   }
 
   /** Keeps the previous result while this node cannot confirm its membership. */
-  async #checkBackups(): Promise<void> {
-    const backups = this.#own?.backups ?? [];
+  async #detectForeignBackup(): Promise<void> {
+    const backups = this.#ownHistory?.backups ?? [];
     const known = this.#node.confirmedMembership();
     if (known === null) return;
     const { headers } = this.#cache;
-    this.#foreign = await findForeignBackup(this.#io, { backups, known, headers });
+    this.#foreignBackup = await findForeignBackup(this.#io, { backups, known, headers });
   }
 
   /** Detects the other clusters that have written since the previous listing. */
-  #noteEvidence(histories: readonly History[]): void {
-    const ownBefore = this.#own;
+  #detectOtherWriters(histories: readonly History[]): void {
+    const ownBefore = this.#ownHistory;
     const own = histories.find(({ clusterId }) => clusterId === ownBefore?.clusterId);
     if (ownBefore === undefined || own === undefined) return;
     // Ignore files that are older than this cluster's own files. They may have appeared only
@@ -248,14 +253,14 @@ export class DestinationWatch {
       const hasWritten = (sequence > before.sequence && sequence >= floor.sequence) ||
         (backupNumber > before.backupNumber && backupNumber >= floor.backupNumber);
       if (!hasWritten) continue;
-      this.#evidenceMs.set(clusterId, this.#options.runtime.clock.nowMs());
+      this.#lastWriteSeenAtMs.set(clusterId, this.#options.runtime.clock.nowMs());
       this.#needsRecord = true;
     }
   }
 
   async #updateRecord(): Promise<void> {
     const { leads, membership, formerClusterIds } = this.#node;
-    const own = this.#own;
+    const own = this.#ownHistory;
     const stored = own?.record ?? null;
     // Only the node that ran the restore knows the source cluster, so it writes the record even as
     // a follower.
@@ -268,7 +273,7 @@ export class DestinationWatch {
     const record = { ...membership(), lineage };
     if (record.members.length === 0) return;
     if (!this.#needsRecord && JSON.stringify(record) === JSON.stringify(stored)) return;
-    await this.#write(record);
+    await this.#writeMembershipRecord(record);
   }
 
   #firstLineage(): Lineage {
@@ -276,12 +281,12 @@ export class DestinationWatch {
     const known = this.#lineage;
     const sources = formerClusterIds.length > 0 ? formerClusterIds : known?.sources ?? [];
     const sinceMs = known?.sinceMs ?? Math.floor(this.#options.runtime.clock.wallMs());
-    const origin = this.#origin(sources.length > 0);
+    const origin = this.#inferClusterOrigin(sources.length > 0);
     return firstLineage({ clusterId, origin, sinceMs, sources }, this.#histories);
   }
 
-  #origin(hasSources: boolean): Lineage["origin"] {
-    const own = this.#own;
+  #inferClusterOrigin(hasSources: boolean): Lineage["origin"] {
+    const own = this.#ownHistory;
     const hasBackups = own?.backups.some(({ isVerified }) => isVerified) ?? false;
     const known = this.#lineage?.origin;
     if (hasSources) return hasBackups && known !== "restored" ? "existing" : "restored";
@@ -291,9 +296,9 @@ export class DestinationWatch {
     return this.#options.allowNew && !this.#options.restoreLatest ? "new" : "empty";
   }
 
-  async #write(record: MembershipRecord): Promise<void> {
+  async #writeMembershipRecord(record: MembershipRecord): Promise<void> {
     const { clusterName, clusterId } = this.#node.cluster;
-    const own = this.#own;
+    const own = this.#ownHistory;
     // A record may refer to a cluster whose files were deleted by hand, so count those numbers too.
     const positions = this.#histories.flatMap((one) => [
       positionOf(one),
@@ -331,33 +336,33 @@ export class DestinationWatch {
     }
   }
 
-  #holderIds(): readonly ClusterId[] {
-    const own = this.#own;
+  #blockingClusterIds(): readonly ClusterId[] {
+    const own = this.#ownHistory;
     if (own?.record) return holdersOf(own, this.#histories).map(({ clusterId }) => clusterId);
     // This cluster has no record, perhaps because the share is read-only or not yet mounted on the
     // leader. Use the lineage that its first record would have.
-    return this.#sawNoBackups ? this.#firstLineage().yieldsTo : [];
+    return this.#sawNoOtherBackups ? this.#firstLineage().yieldsTo : [];
   }
 
-  #report(): void {
+  #logConflict(): void {
     const reason = this.#conflict;
-    if (reason !== null && reason !== this.#reported) {
+    if (reason !== null && reason !== this.#lastLoggedConflict) {
       this.#node.logger.error(
         "Backup conflict: an automatic restore would not use this cluster's backups",
         { event: "backup_conflict", reason },
       );
     }
-    this.#reported = reason;
+    this.#lastLoggedConflict = reason;
   }
 
   #updateAlarm(): void {
     const { clusterName, clusterId } = this.#node.cluster;
     const destination = this.#options.destination.name;
-    const own = this.#own;
-    const holderIds = this.#holderIds();
+    const own = this.#ownHistory;
+    const holderIds = this.#blockingClusterIds();
     let alarm = holderIds.length > 0 ? emptyStartAdvice(destination, holderIds) : null;
     if (own?.isRetired) alarm = retiredAdvice(destination, retiredFileOf(clusterName, clusterId));
-    if (this.#foreign !== null) alarm = foreignBackupAdvice(destination, this.#foreign);
+    if (this.#foreignBackup !== null) alarm = foreignBackupAdvice(destination, this.#foreignBackup);
     this.#alarm = alarm;
   }
 }

@@ -38,16 +38,18 @@ export class FolderDestination implements Destination {
 
   open(signal: AbortSignal): DestinationIo {
     const remove = (name: string): Promise<void> =>
-      this.#call(signal, () => this.#runtime.files.remove(this.#pathOf(name))).catch((error) => {
-        if (!isMissing(error)) throw error;
-      });
+      this.#callWithTimeout(signal, () => this.#runtime.files.remove(this.#pathOf(name))).catch(
+        (error) => {
+          if (!isMissing(error)) throw error;
+        },
+      );
     return {
       list: (prefix) => this.#list(prefix, signal),
       listUnfinished: async (prefix) =>
-        (await this.#names(prefix, signal)).filter((name) => PARTIAL.test(name))
+        (await this.#listFileNames(prefix, signal)).filter((name) => PARTIAL.test(name))
           .map((name) => ({ name: name.replace(PARTIAL, ""), discard: () => remove(name) })),
       write: (name, content) => this.#write(name, content, signal),
-      read: (name, range) => this.#call(signal, () => this.#read(name, range)),
+      read: (name, range) => this.#callWithTimeout(signal, () => this.#read(name, range)),
       remove,
     };
   }
@@ -56,9 +58,12 @@ export class FolderDestination implements Destination {
     return `${this.name}/${name}`;
   }
 
-  async #names(prefix: string, signal: AbortSignal): Promise<string[]> {
+  async #listFileNames(prefix: string, signal: AbortSignal): Promise<string[]> {
     try {
-      const names = await this.#call(signal, () => this.#runtime.files.readDirectory(this.name));
+      const names = await this.#callWithTimeout(
+        signal,
+        () => this.#runtime.files.readDirectory(this.name),
+      );
       return names.filter((name) => name.startsWith(prefix));
     } catch (cause) {
       if (!isMissing(cause)) throw cause;
@@ -71,9 +76,12 @@ export class FolderDestination implements Destination {
 
   async #list(prefix: string, signal: AbortSignal): Promise<StoredFile[]> {
     const found: StoredFile[] = [];
-    for (const name of await this.#names(prefix, signal)) {
+    for (const name of await this.#listFileNames(prefix, signal)) {
       if (!/\.(?:snapshot|verified|restored|members|retired)$/.test(name)) continue;
-      const bytes = await this.#call(signal, () => this.#runtime.files.size(this.#pathOf(name)));
+      const bytes = await this.#callWithTimeout(
+        signal,
+        () => this.#runtime.files.size(this.#pathOf(name)),
+      );
       if (bytes !== null) found.push({ name, bytes });
     }
     return found;
@@ -84,13 +92,18 @@ export class FolderDestination implements Destination {
     const options = { path: this.#pathOf(name), overwrite: true, isForDirectoryOwner: true };
     let file: SavedFile | undefined;
     try {
-      await this.#call(signal, async () => file = await SavedFile.create(this.#runtime, options));
-      for await (const chunk of chunks) await this.#call(signal, () => file!.write(chunk));
-      await this.#call(signal, () => file!.finish());
+      await this.#callWithTimeout(
+        signal,
+        async () => file = await SavedFile.create(this.#runtime, options),
+      );
+      for await (const chunk of chunks) {
+        await this.#callWithTimeout(signal, () => file!.write(chunk));
+      }
+      await this.#callWithTimeout(signal, () => file!.finish());
     } catch (error) {
       // If the partial file cannot be removed now, the cleanup after a later backup removes it.
       const discard = (): Promise<void> =>
-        this.#call(null, async () => await file?.discard()).catch(() => {});
+        this.#callWithTimeout(null, async () => await file?.discard()).catch(() => {});
       if (this.#timedOutCall === null) await discard();
       else void this.#timedOutCall.then(discard);
       throw error;
@@ -109,7 +122,10 @@ export class FolderDestination implements Destination {
     }
   }
 
-  async #call<Result>(signal: AbortSignal | null, call: () => Promise<Result>): Promise<Result> {
+  async #callWithTimeout<Result>(
+    signal: AbortSignal | null,
+    call: () => Promise<Result>,
+  ): Promise<Result> {
     if (signal !== null) throwIfAborted(signal);
     if (this.#timedOutCall !== null) throw this.#timeoutError();
     const { clock } = this.#runtime;

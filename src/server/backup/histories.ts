@@ -73,7 +73,7 @@ export function resolveHistories(all: readonly History[]): Resolution {
   const remaining = candidates.filter((one) => !isSuperseded(one, candidates));
   const heads = remaining.length > 0 ? remaining : candidates;
   const currentIds = heads.map(({ clusterId }) => clusterId);
-  const newest = latestIn(candidates);
+  const newest = latestBackupIn(candidates);
   if (newest === null) {
     const files = candidates.flatMap(({ backups }) => backups.map(({ file }) => file));
     return {
@@ -82,14 +82,14 @@ export function resolveHistories(all: readonly History[]): Resolution {
     };
   }
   // A cluster that started empty and has no backups does not compete for the latest backup.
-  const rivals = heads.filter((one) => one.backups.length > 0 || sourcesOf(one).length > 0);
+  const rivals = heads.filter((one) => one.backups.length > 0 || sourceClusterIds(one).length > 0);
   if (rivals.length > 1) {
     const clusterIds = rivals.map(({ clusterId }) => clusterId);
     return { currentIds, latest: { kind: "ambiguous", clusterIds } };
   }
-  const sources = rivals.flatMap(sourcesOf);
-  const backup = latestIn(rivals) ??
-    latestIn(candidates.filter(({ clusterId }) => sources.includes(clusterId))) ?? newest;
+  const sources = rivals.flatMap(sourceClusterIds);
+  const backup = latestBackupIn(rivals) ??
+    latestBackupIn(candidates.filter(({ clusterId }) => sources.includes(clusterId))) ?? newest;
   return {
     currentIds: [...new Set([...currentIds, backup.clusterId])],
     latest: { kind: "backup", backup },
@@ -100,7 +100,7 @@ export function resolveHistories(all: readonly History[]): Resolution {
 export function firstLineage(start: ClusterStart, all: readonly History[]): Lineage {
   const { clusterId, origin, sinceMs, sources } = start;
   const own = all.find((one) => one.clusterId === clusterId);
-  const others = unrelatedTo(clusterId, all);
+  const others = unrelatedHistories(clusterId, all);
   const { currentIds } = resolveHistories(all.filter((one) => one !== own));
   const isCurrent = (one: History): boolean => currentIds.includes(one.clusterId);
   const lineage = (superseded: readonly History[], yieldsTo: readonly ClusterId[]): Lineage => {
@@ -138,7 +138,7 @@ export function rivalsOfRestore(
   all: readonly History[],
 ): ClusterId[] {
   const { supersedes } = firstLineage({ ...start, origin: "restored" }, all);
-  return unrelatedTo(start.clusterId, all)
+  return unrelatedHistories(start.clusterId, all)
     .filter(({ backups }) => backups.length > 0)
     .map(({ clusterId }) => clusterId)
     .filter((id) => !supersedes.some(({ clusterId }) => clusterId === id));
@@ -151,7 +151,7 @@ export function rivalsOfRestore(
 export function nextLineage(own: History, lineage: Lineage, all: readonly History[]): Lineage {
   if (lineage.origin !== "empty") return lineage;
   const known = [...lineage.yieldsTo, ...lineage.supersedes.map(({ clusterId }) => clusterId)];
-  const found = unrelatedTo(own.clusterId, all).filter(({ clusterId, backups }) =>
+  const found = unrelatedHistories(own.clusterId, all).filter(({ clusterId, backups }) =>
     !known.includes(clusterId) && backups.some(({ timeMs }) => timeMs < lineage.sinceMs)
   );
   if (found.length === 0) return lineage;
@@ -162,7 +162,7 @@ export function nextLineage(own: History, lineage: Lineage, all: readonly Histor
 export function ancestorsOf(clusterId: ClusterId, all: readonly History[]): ClusterId[] {
   const ids = new Set([clusterId]);
   for (const id of ids) {
-    for (const source of all.filter((one) => one.clusterId === id).flatMap(sourcesOf)) {
+    for (const source of all.filter((one) => one.clusterId === id).flatMap(sourceClusterIds)) {
       ids.add(source);
     }
   }
@@ -195,7 +195,7 @@ export function forkRevisionOf(own: History, all: readonly History[]): Index {
  * Returns the other clusters that are not retired and whose lineage does not mention the given
  * cluster, either as a predecessor (`supersedes`) or as having priority (`yieldsTo`).
  */
-function unrelatedTo(clusterId: ClusterId, all: readonly History[]): History[] {
+function unrelatedHistories(clusterId: ClusterId, all: readonly History[]): History[] {
   return all.filter((one) => {
     if (one.clusterId === clusterId || one.isRetired) return false;
     const { supersedes = [], yieldsTo = [] } = one.record?.lineage ?? {};
@@ -219,20 +219,20 @@ function isSuperseded(history: History, candidates: readonly History[]): boolean
     const beganLater = backupNumber > 0 && (other.backups[0]?.number ?? 0) > backupNumber;
     const comparesNumbers = history.record === null || beganLater ||
       positionOf(other).sequence > sequence;
-    return comparesNumbers && latestIn([history, other])?.clusterId === other.clusterId;
+    return comparesNumbers && latestBackupIn([history, other])?.clusterId === other.clusterId;
   });
 }
 
-function sourcesOf({ record }: History): readonly ClusterId[] {
+function sourceClusterIds({ record }: History): readonly ClusterId[] {
   return record?.lineage.sources ?? [];
 }
 
 function predecessorsOf(history: History): ClusterId[] {
   const superseded = history.record?.lineage.supersedes ?? [];
-  return [...sourcesOf(history), ...superseded.map(({ clusterId }) => clusterId)];
+  return [...sourceClusterIds(history), ...superseded.map(({ clusterId }) => clusterId)];
 }
 
-function latestIn(histories: readonly History[]): Backup | null {
+function latestBackupIn(histories: readonly History[]): Backup | null {
   return latestOf(histories.flatMap(({ backups }) => backups));
 }
 

@@ -35,14 +35,14 @@ export async function issuedRevisions(
   const saved = contents?.keyValue?.revision ?? 0;
   if (log === null) return saved + INDEX_LEAP / 2;
   const entryCount = log.lastIndex - log.firstIndex + 1;
-  return Math.max(saved, await highestRaise(log)) + entryCount + INDEX_LEAP / 2;
+  return Math.max(saved, await highestRaisedRevision(log)) + entryCount + INDEX_LEAP / 2;
 }
 
 /**
  * Only the key-value store knows which `raiseRevision` commands took effect, but overestimating is
  * harmless.
  */
-async function highestRaise(log: Log): Promise<Index> {
+async function highestRaisedRevision(log: Log): Promise<Index> {
   const { lastIndex } = log;
   let highest = 0;
   for (let { firstIndex } = log; firstIndex <= lastIndex;) {
@@ -50,14 +50,17 @@ async function highestRaise(log: Log): Promise<Index> {
     const { bytes } = batch;
     for (let offset = 0; offset < bytes.length; offset = recordEnd(bytes, offset)) {
       if (recordKind(bytes, offset) !== EntryKind.command) continue;
-      highest = Math.max(highest, raiseBy(recordPayload(bytes, offset).subarray(COMMAND_ID_BYTES)));
+      highest = Math.max(
+        highest,
+        revisionAfterRaise(recordPayload(bytes, offset).subarray(COMMAND_ID_BYTES)),
+      );
     }
     firstIndex = batch.lastIndex + 1;
   }
   return highest;
 }
 
-function raiseBy(bytes: Uint8Array): Index {
+function revisionAfterRaise(bytes: Uint8Array): Index {
   try {
     const command = decodeKvCommand(bytes);
     const isRaise = command.type === "raiseRevision" && command.above <= REVISION_ABOVE_MAX;

@@ -30,7 +30,7 @@ export interface ScheduleOptions
 export class BackupSchedule {
   readonly #options: ScheduleOptions;
   /** Resolves when the backup tasks of the most recently started node have finished. */
-  #tasks: Promise<unknown> = Promise.resolve();
+  #tasksFinished: Promise<unknown> = Promise.resolve();
 
   constructor(options: ScheduleOptions) {
     this.#options = options;
@@ -45,7 +45,7 @@ export class BackupSchedule {
     });
     const openSnapshot = async (): Promise<OpenedSnapshot> => {
       await watch.beforeBackup();
-      return await snapshotOf(node, watch);
+      return await openNodeSnapshot(node, watch);
     };
     const keeper: BackupKeeper = new BackupKeeper({
       ...this.#options,
@@ -53,7 +53,7 @@ export class BackupSchedule {
       isWriter: node.leads,
       source: () => Promise.resolve({ ...node.cluster, openSnapshot }),
     });
-    this.#tasks = Promise.all([keeper.run(node.stopping), watch.run()]);
+    this.#tasksFinished = Promise.all([keeper.run(node.stopping), watch.run()]);
     return {
       everyMs,
       get notes() {
@@ -82,12 +82,15 @@ export class BackupSchedule {
   /** Resolves when unfinished writes are cleaned up, or after a short timeout. */
   async cleanedUp(): Promise<void> {
     const done = new AbortController();
-    void this.#tasks.finally(() => done.abort());
+    void this.#tasksFinished.finally(() => done.abort());
     await pause(CLEANUP_MS, { clock: this.#options.runtime.clock, signal: done.signal });
   }
 }
 
-async function snapshotOf(node: BackedUpNode, watch: DestinationWatch): Promise<OpenedSnapshot> {
+async function openNodeSnapshot(
+  node: BackedUpNode,
+  watch: DestinationWatch,
+): Promise<OpenedSnapshot> {
   const reader = await node.openSnapshot();
   const { meta, totalBytes } = reader.snapshot;
   return {

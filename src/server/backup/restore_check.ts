@@ -38,11 +38,11 @@ export class RestoreCheck {
   readonly #options: RestoreCheckOptions;
   readonly #io: DestinationIo;
   /** The name and size of the backup that was last opened successfully. */
-  #opened = "";
+  #lastOpenedBackupKey = "";
   #failedListings = 0;
   #isChecking = false;
   /** True after the destination has shown that a leader of this cluster writes to it. */
-  #isInUse = false;
+  #isDestinationInUse = false;
 
   constructor(node: BackedUpNode, options: RestoreCheckOptions) {
     this.#node = node;
@@ -52,7 +52,9 @@ export class RestoreCheck {
 
   listingFailed(error: unknown): void {
     this.#failedListings += 1;
-    if (this.#failedListings >= FAILED_LISTINGS_MIN) this.note = this.#refusal(reasonOf(error));
+    if (this.#failedListings >= FAILED_LISTINGS_MIN) {
+      this.note = this.#unrestorableNote(reasonOf(error));
+    }
   }
 
   /** Never rejects. It may read a whole backup, so the caller should not wait for it. */
@@ -66,7 +68,7 @@ export class RestoreCheck {
     } catch (error) {
       // The leader may have deleted a file after the listing.
       const isStale = isMissing(error) || isMissing((error as Error).cause);
-      if (!isStale) this.note = this.#refusal(reasonOf(error));
+      if (!isStale) this.note = this.#unrestorableNote(reasonOf(error));
     } finally {
       this.#isChecking = false;
     }
@@ -76,36 +78,38 @@ export class RestoreCheck {
     const { clusterId } = this.#node.cluster;
     const { latest, currentIds } = resolveHistories(histories);
     const own = histories.find((one) => one.clusterId === clusterId);
-    this.#isInUse ||= own !== undefined;
-    if (latest.kind === "ambiguous") return this.#conflict(latest.clusterIds);
+    this.#isDestinationInUse ||= own !== undefined;
+    if (latest.kind === "ambiguous") return this.#conflictNote(latest.clusterIds);
     if (latest.kind === "backup") {
-      if (own !== undefined && !currentIds.includes(clusterId)) return this.#conflict(currentIds);
-      await this.#open(latest.backup);
+      if (own !== undefined && !currentIds.includes(clusterId)) {
+        return this.#conflictNote(currentIds);
+      }
+      await this.#checkBackupOpens(latest.backup);
       return null;
     }
     // While backups are being enabled node by node, the leader may have no destination yet.
-    if (!this.#isInUse) return null;
+    if (!this.#isDestinationInUse) return null;
     this.#options.onNoBackup();
     if (!this.#options.refusesRestore(latest.kind)) return null;
-    return this.#refusal("it has no intact backup of this cluster");
+    return this.#unrestorableNote("it has no intact backup of this cluster");
   }
 
-  async #open(backup: Backup): Promise<void> {
+  async #checkBackupOpens(backup: Backup): Promise<void> {
     const key = `${backup.file} ${backup.bytes}`;
-    if (key === this.#opened || !this.#options.restoreLatest) return;
+    if (key === this.#lastOpenedBackupKey || !this.#options.restoreLatest) return;
     await openBackup({ ...this.#options, io: this.#io }, { backup, damageFix: null });
-    this.#opened = key;
+    this.#lastOpenedBackupKey = key;
   }
 
   /** Also applies without `--restore latest`, because a manual restore makes the same choice. */
-  #conflict(clusterIds: readonly ClusterId[]): Note {
+  #conflictNote(clusterIds: readonly ClusterId[]): Note {
     const otherIds = clusterIds.filter((id) => id !== this.#node.cluster.clusterId)
       .sort((a, b) => a < b ? -1 : 1);
     const message = competitorsAdvice(this.#options.destination.name, otherIds);
     return { code: "backup_conflict", message };
   }
 
-  #refusal(reason: string): Note | null {
+  #unrestorableNote(reason: string): Note | null {
     const { restoreLatest, destination } = this.#options;
     if (!restoreLatest) return null;
     return { code: "backup_late", message: unrestorableAdvice(destination.name, reason) };

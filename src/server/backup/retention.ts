@@ -34,7 +34,9 @@ export function expiredBackups(
   const newestFirst = own.toReversed();
   const kept = new Set([
     latestOf(own),
-    ...keep.flatMap((term, at) => (at === 0 ? allWithin : oneOfEach)(newestFirst, term)),
+    ...keep.flatMap((term, at) =>
+      (at === 0 ? backupsWithinPeriod : newestBackupPerPeriod)(newestFirst, term)
+    ),
   ]);
   return own.filter((backup) => !kept.has(backup));
 }
@@ -68,7 +70,10 @@ export function expiredUnmarked(
 }
 
 /** Implements rule 2. */
-function allWithin(newestFirst: readonly Backup[], { count, unitMs }: RetentionPeriod): Backup[] {
+function backupsWithinPeriod(
+  newestFirst: readonly Backup[],
+  { count, unitMs }: RetentionPeriod,
+): Backup[] {
   const spanMs = count * unitMs;
   const pauseBefore = (at: number): number => {
     const older = newestFirst[at + 1];
@@ -82,7 +87,10 @@ function allWithin(newestFirst: readonly Backup[], { count, unitMs }: RetentionP
 }
 
 /** Implements rule 3. The newest period is kept in addition to `count` earlier periods. */
-function oneOfEach(newestFirst: readonly Backup[], { count, unitMs }: RetentionPeriod): Backup[] {
+function newestBackupPerPeriod(
+  newestFirst: readonly Backup[],
+  { count, unitMs }: RetentionPeriod,
+): Backup[] {
   const lastOf = new Map<number, Backup>();
   for (const backup of newestFirst) {
     const period = Math.floor((backup.timeMs - MONDAY_MS) / unitMs);

@@ -67,7 +67,7 @@ export class S3Client {
   async call(call: S3Call): Promise<S3Response> {
     const { clock, random } = this.#options;
     const { signal } = call;
-    const headers = await this.#headersOf(call);
+    const headers = await this.#unsignedHeaders(call);
     let failures = 0;
     let throttledMs = 0;
     for (let attempt = 0;; attempt += 1) {
@@ -127,7 +127,9 @@ export class S3Client {
   }
 
   /** Returns the headers that are the same in every attempt. */
-  async #headersOf({ method, body = new Uint8Array(), range }: S3Call): Promise<HeaderValues> {
+  async #unsignedHeaders(
+    { method, body = new Uint8Array(), range }: S3Call,
+  ): Promise<HeaderValues> {
     const [sum, md5] = await Promise.all([
       crypto.subtle.digest("SHA-256", body as BufferSource),
       // S3 Object Lock requires Content-MD5 or an x-amz-checksum-* header. More servers support
@@ -151,8 +153,8 @@ export class S3Client {
   ): Promise<{ readonly url: URL; readonly headers: Headers }> {
     const { bucketUrl, region, clock } = this.#options;
     const { AwsV4Signer } = await import("aws4fetch");
-    const path = key.split("/").map(escaped).join("/");
-    const search = Object.entries(query).map(([name, value]) => `${name}=${escaped(value)}`);
+    const path = key.split("/").map(percentEncode).join("/");
+    const search = Object.entries(query).map(([name, value]) => `${name}=${percentEncode(value)}`);
     return await new AwsV4Signer({
       ...credentials,
       method,
@@ -175,7 +177,7 @@ function retryAfterMsOf({ headers }: S3Response, wallMs: number): number {
 }
 
 /** Percent-encodes text as AWS Signature Version 4 requires. */
-function escaped(text: string): string {
+function percentEncode(text: string): string {
   return encodeURIComponent(text)
     .replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
 }

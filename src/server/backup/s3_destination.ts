@@ -53,31 +53,34 @@ class S3Io implements DestinationIo {
   }
 
   async list(prefix: string): Promise<StoredFile[]> {
-    const items = await this.#items({
+    const items = await this.#listAllItems({
       query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/" },
       root: "ListBucketResult",
       item: "Contents",
       next: { "continuation-token": "NextContinuationToken" },
     });
-    return items.map((item) => ({ name: this.#nameIn(item), bytes: +valueOf(item, "Size") }));
+    return items.map((item) => ({
+      name: this.#fileNameOfItem(item),
+      bytes: +valueOf(item, "Size"),
+    }));
   }
 
   async listUnfinished(prefix: string): Promise<UnfinishedFile[]> {
-    const items = await this.#items({
+    const items = await this.#listAllItems({
       query: { uploads: "", prefix: this.#options.prefix + prefix },
       root: "ListMultipartUploadsResult",
       item: "Upload",
       next: { "key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker" },
     });
     return items.map((item) => {
-      const name = this.#nameIn(item);
+      const name = this.#fileNameOfItem(item);
       return { name, discard: () => this.#delete(name, { uploadId: valueOf(item, "UploadId") }) };
     });
   }
 
   async write(name: string, content: FileContent): Promise<void> {
     const partBytes = Math.max(S3_PART_BYTES, Math.ceil(content.totalBytes / S3_PARTS_MAX));
-    const parts = partsOf(content, Math.min(partBytes, content.totalBytes));
+    const parts = splitIntoUploadParts(content, Math.min(partBytes, content.totalBytes));
     if (content.totalBytes <= partBytes) {
       for await (const body of parts) await this.#call(name, { method: "PUT", body });
       return;
@@ -121,7 +124,7 @@ class S3Io implements DestinationIo {
     for (let at = offset; at < end;) {
       const range = { offset: at, bytes: end - at };
       const response = await this.#call(name, { method: "GET", range });
-      const { start, fileBytes } = rangeOf(response, at);
+      const { start, fileBytes } = parseContentRange(response, at);
       const chunk = response.body.subarray(at - start, end - start);
       const hasMore = fileBytes !== null && at + chunk.length < fileBytes;
       if (start > at || (hasMore && chunk.length === 0)) {
@@ -153,11 +156,11 @@ class S3Io implements DestinationIo {
     return this.#client.call({ ...call, key: this.#options.prefix + name, signal: this.#signal });
   }
 
-  #nameIn(item: string): string {
+  #fileNameOfItem(item: string): string {
     return valueOf(item, "Key").slice(this.#options.prefix.length);
   }
 
-  async #items({ query, root, item, next }: Listing): Promise<string[]> {
+  async #listAllItems({ query, root, item, next }: Listing): Promise<string[]> {
     const items: string[] = [];
     let from: Record<string, string> = {};
     for (let page = 0; page < S3_PAGES_MAX; page += 1) {
@@ -193,7 +196,7 @@ class S3Io implements DestinationIo {
  * Content-Range takes precedence over the status, because some servers send a partial response with
  * status 200.
  */
-function rangeOf(
+function parseContentRange(
   { status, headers, body }: S3Response,
   requestedOffset: number,
 ): { readonly start: number; readonly fileBytes: number | null } {
@@ -207,7 +210,10 @@ function rangeOf(
  * The last part is yielded only after the content has ended without an error. The buffer is reused,
  * so each part is valid only until the next part is requested.
  */
-async function* partsOf({ chunks }: FileContent, bytes: number): AsyncGenerator<Uint8Array, void> {
+async function* splitIntoUploadParts(
+  { chunks }: FileContent,
+  bytes: number,
+): AsyncGenerator<Uint8Array, void> {
   const part = new Uint8Array(bytes);
   let filled = 0;
   for await (const chunk of chunks) {

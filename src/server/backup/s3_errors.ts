@@ -43,7 +43,7 @@ export function isThrottled({ status, code }: Rejection): boolean {
 /** Returns a `NetworkError` if a retry may succeed. */
 export function rejectionError(rejection: Rejection, request: FailedRequest): RaftError {
   const { status, code, summary } = rejection;
-  const message = `The S3 server at ${routeOf(request)} returned ${summary}`;
+  const message = `The S3 server at ${describeHostAndProxy(request)} returned ${summary}`;
   if (status === 507 || /Quota|Full/.test(code)) {
     const fix = [
       "free space in the bucket, or keep fewer backups",
@@ -51,7 +51,7 @@ export function rejectionError(rejection: Rejection, request: FailedRequest): Ra
     ];
     return new RefusedError(message, [], { fix });
   }
-  const causes = causesOf(rejection, request);
+  const causes = fixesForRejection(rejection, request);
   const isTemporary = status >= 500 || [200, 408].includes(status) || code === "RequestTimeout";
   if (isTemporary || isThrottled(rejection)) {
     return new NetworkError("EIO", message, { fix: causes });
@@ -75,7 +75,7 @@ export function unreachableError(
 ): NetworkError {
   const { proxy, bodyBytes } = request;
   if (code === "EMSGSIZE") {
-    const message = `The S3 server at ${routeOf(request)} sent ${reason}`;
+    const message = `The S3 server at ${describeHostAndProxy(request)} sent ${reason}`;
     return new NetworkError(code, message, { fix: [RANGE_FIX] });
   }
   const fix = proxy === null ? [] : [proxyFix(proxy)];
@@ -84,12 +84,16 @@ export function unreachableError(
   if (code !== "ETIMEDOUT" && bodyBytes > COMMON_BODY_LIMIT_BYTES) {
     fix.push(`if only large uploads fail, ${bodyLimitFix(bodyBytes)}`);
   }
-  return new NetworkError(code, `Cannot reach the S3 server at ${routeOf(request)}: ${reason}`, {
-    fix,
-  });
+  return new NetworkError(
+    code,
+    `Cannot reach the S3 server at ${describeHostAndProxy(request)}: ${reason}`,
+    {
+      fix,
+    },
+  );
 }
 
-function causesOf(rejection: Rejection, { proxy, bodyBytes }: FailedRequest): string[] {
+function fixesForRejection(rejection: Rejection, { proxy, bodyBytes }: FailedRequest): string[] {
   const { status, code } = rejection;
   if (EXPIRED_CODES.includes(code)) return [`the session token has expired: ${RENEW_FIX}`];
   if (code === "InvalidToken") return [`the session token is invalid: ${RENEW_FIX}`];
@@ -130,6 +134,6 @@ function bodyLimitFix(bodyBytes: number): string {
     "client_max_body_size)";
 }
 
-function routeOf({ host, proxy }: FailedRequest): string {
+function describeHostAndProxy({ host, proxy }: FailedRequest): string {
   return proxy === null ? host : `${host} (through the proxy ${proxy.host} in ${proxy.variable})`;
 }

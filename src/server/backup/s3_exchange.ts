@@ -62,7 +62,7 @@ export async function exchange(
     const content = isStreamed
       ? {
         headers: [...headers, ["content-length", String(body.length)]],
-        body: streamOf(body, onSent),
+        body: streamWithProgress(body, onSent),
         duplex: "half",
       }
       : { headers, body };
@@ -88,7 +88,10 @@ export async function exchange(
 }
 
 /** Calls `onSent` with the total number of bytes consumed so far. */
-function streamOf(body: Uint8Array, onSent: (bytes: number) => void): ReadableStream<Uint8Array> {
+function streamWithProgress(
+  body: Uint8Array,
+  onSent: (bytes: number) => void,
+): ReadableStream<Uint8Array> {
   let sentBytes = 0;
   return new ReadableStream({
     pull(controller): void {

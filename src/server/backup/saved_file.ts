@@ -21,16 +21,16 @@ export interface SavedFileOptions {
 export class SavedFile {
   readonly #runtime: Runtime;
   readonly #options: SavedFileOptions;
-  readonly #temporary: string;
+  readonly #temporaryPath: string;
   readonly #file: File;
-  #bytes = 0;
+  #writtenBytes = 0;
   #syncedBytes = 0;
   #isClosed = false;
 
   private constructor(runtime: Runtime, options: SavedFileOptions, temporary: string, file: File) {
     this.#runtime = runtime;
     this.#options = options;
-    this.#temporary = temporary;
+    this.#temporaryPath = temporary;
     this.#file = file;
   }
 
@@ -53,12 +53,12 @@ export class SavedFile {
   }
 
   async write(bytes: Uint8Array): Promise<void> {
-    if (this.#file.writeAside === undefined) this.#file.write([bytes], this.#bytes);
-    else await this.#file.writeAside(bytes, this.#bytes);
-    this.#bytes += bytes.length;
-    if (this.#bytes - this.#syncedBytes < SNAPSHOT_UNSYNCED_BYTES_MAX) return;
+    if (this.#file.writeAside === undefined) this.#file.write([bytes], this.#writtenBytes);
+    else await this.#file.writeAside(bytes, this.#writtenBytes);
+    this.#writtenBytes += bytes.length;
+    if (this.#writtenBytes - this.#syncedBytes < SNAPSHOT_UNSYNCED_BYTES_MAX) return;
     await syncFile(this.#file);
-    this.#syncedBytes = this.#bytes;
+    this.#syncedBytes = this.#writtenBytes;
   }
 
   /** The file is durable under its final name when the promise resolves. */
@@ -68,14 +68,14 @@ export class SavedFile {
     await syncFile(this.#file);
     await this.#close();
     await checkFree(this.#runtime, this.#options);
-    await files.rename(this.#temporary, path);
+    await files.rename(this.#temporaryPath, path);
     await files.syncDirectory(parentDirectory(path));
   }
 
   async discard(): Promise<void> {
     await this.#close();
     const { files } = this.#runtime;
-    if (await files.size(this.#temporary) !== null) await files.remove(this.#temporary);
+    if (await files.size(this.#temporaryPath) !== null) await files.remove(this.#temporaryPath);
   }
 
   async #close(): Promise<void> {

@@ -28,7 +28,7 @@ const STUCK = "the node is stuck at a log entry that it cannot apply: see /healt
 
 export function healthPage(node: ProbedNode): HttpResponse {
   if (typeof node === "string") return jsonPage(503, verdictFields(unknownVerdict(node, [])));
-  return jsonPage(isServing(node) ? 200 : 503, healthDocument(node));
+  return jsonPage(canServeClients(node) ? 200 : 503, healthDocument(node));
 }
 
 export function readinessPage(node: ProbedNode): HttpResponse {
@@ -47,7 +47,7 @@ export function jsonPage(status: number, document: unknown): HttpResponse {
   return { status, contentType: JSON_TYPE, body: `${JSON.stringify(document)}\n` };
 }
 
-function isServing({ status, raft }: NodeReadings): boolean {
+function canServeClients({ status, raft }: NodeReadings): boolean {
   return raft !== null && liveLeader(status) !== 0 && !isFromWitness(status) && !raft.deviates &&
     !raft.isStuck && !raft.isRestoring;
 }

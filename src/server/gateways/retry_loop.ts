@@ -92,10 +92,10 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   /** In the order in which the requests started, which is also the order of their deadlines. */
   readonly #pending = new RequestWindow<Pending<Caller>>();
   readonly #timeoutTicks: number;
-  #tick = 0;
+  #tickCount = 0;
   #tickTimer: TimerHandle | null = null;
-  #toRetry: number[] = [];
-  #retryMs = RETRY_MS;
+  #idsToRetry: number[] = [];
+  #retryDelayMs = RETRY_MS;
   #retryTimer: TimerHandle | null = null;
   /** New command ids need the leader's log time, because the local one is old after a partition. */
   #leaderLogTimeMs: LogTimeMs = 0;
@@ -110,11 +110,11 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
 
   /** Takes positional parameters to avoid allocating an options object for every request. */
   propose(command: Uint8Array, givenId: Uint8Array | null, caller: Caller): void {
-    this.#begin(command, new CommandAttempts(givenId), null, caller);
+    this.#startRequest(command, new CommandAttempts(givenId), null, caller);
   }
 
   query(query: Uint8Array, freshness: QueryFreshness, caller: Caller): void {
-    this.#begin(query, null, freshness, caller);
+    this.#startRequest(query, null, freshness, caller);
   }
 
   /**
@@ -122,7 +122,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
    * `take` or `queryFailed`.
    */
   read(attempt: (correlationId: number) => void, caller: Caller): void {
-    this.#begin(attempt, null, null, caller);
+    this.#startRequest(attempt, null, null, caller);
   }
 
   /** Ends a read without reporting an outcome. Returns null if the read has already ended. */
@@ -157,17 +157,17 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     pending.isInFlight = false;
     pending.lastError = error;
     if (!this.#mayRetry(pending, error)) return this.#fail(correlationId, error);
-    this.#toRetry.push(correlationId);
+    this.#idsToRetry.push(correlationId);
     if (this.#retryTimer !== null) return;
-    this.#retryTimer = this.#access.clock.setTimer(() => this.#retry(), this.#retryMs);
-    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
+    this.#retryTimer = this.#access.clock.setTimer(() => this.#retry(), this.#retryDelayMs);
+    this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, RETRY_MS_MAX);
   }
 
   queryFailed(correlationId: number, error: RaftError): void {
     this.proposalFailed(correlationId, error);
   }
 
-  #begin(
+  #startRequest(
     request: Pending<Caller>["request"],
     attempts: CommandAttempts | null,
     freshness: QueryFreshness | null,
@@ -175,7 +175,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   ): void {
     const correlationId = this.#pending.next;
     // A tick that has already begun does not count.
-    const deadlineTick = this.#tick + this.#timeoutTicks + (this.#tickTimer === null ? 0 : 1);
+    const deadlineTick = this.#tickCount + this.#timeoutTicks + (this.#tickTimer === null ? 0 : 1);
     const pending: Pending<Caller> = {
       caller,
       request,
@@ -226,8 +226,8 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
 
   #retry(): void {
     this.#retryTimer = null;
-    const correlationIds = this.#toRetry;
-    this.#toRetry = [];
+    const correlationIds = this.#idsToRetry;
+    this.#idsToRetry = [];
     for (const correlationId of correlationIds) {
       const pending = this.#pending.get(correlationId);
       if (pending === null) continue;
@@ -238,11 +238,11 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
 
   #armTick(): void {
     this.#tickTimer = this.#access.clock.setTimer(() => {
-      this.#tick += 1;
+      this.#tickCount += 1;
       this.#tickTimer = null;
       if (this.#pending.size > 0) this.#armTick();
       for (const correlationId of this.#pending.correlationIds()) {
-        if ((this.#pending.get(correlationId)?.deadlineTick ?? 0) > this.#tick) break;
+        if ((this.#pending.get(correlationId)?.deadlineTick ?? 0) > this.#tickCount) break;
         this.#fail(correlationId, null);
       }
     }, TICK_MS);
@@ -250,7 +250,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
 
   /** Returns null for a late result of a request that has already failed. */
   #succeed(correlationId: number): Pending<Caller> | null {
-    this.#retryMs = RETRY_MS;
+    this.#retryDelayMs = RETRY_MS;
     return this.#pending.take(correlationId);
   }
 

@@ -68,7 +68,7 @@ export function checkSupervised(options: SupervisedOptions): NodeOptions {
   if (node.witness === true) checkWitnessOptions(node);
   const restarts = discovery !== undefined ? "discovery" : selfRepair && "selfRepair";
   if (restarts && stateMachine !== undefined && typeof stateMachine !== "function") {
-    throw cannotUse(
+    throw cannotUseError(
       `a state machine object with ${restarts}: the node may restart with an empty data ` +
         "directory, and then needs a new state machine",
       "pass a function, as in stateMachine: () => new MyMachine(), or a definition from " +
@@ -79,7 +79,7 @@ export function checkSupervised(options: SupervisedOptions): NodeOptions {
     (backup?.restoreFrom && "backup.restoreFrom");
   const opener = OPENERS.find((name) => options[name] !== undefined);
   if (replacesFiles && opener !== undefined) {
-    throw cannotUse(
+    throw cannotUseError(
       `${opener} with ${replacesFiles}: only the default files can be quarantined or restored`,
       `omit ${opener} or ${replacesFiles}`,
     );
@@ -95,7 +95,7 @@ function checkDiscovery(
   checkNames(discovery, DISCOVERY);
   for (const name of ["nodeId", "formation"] as const) {
     if (options[name] === undefined) continue;
-    throw cannotUse(
+    throw cannotUseError(
       `${name} with discovery: the node finds its cluster, and the cluster assigns its id`,
       `omit ${name}; an existing node keeps the id that its data directory records`,
     );
@@ -131,20 +131,20 @@ function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
   checkFlag("discovery.learner", learner);
   checkNumber("discovery.restoreAfterMs", discovery.restoreAfterMs ?? 0, { min: 0 });
   if (learner && node.witness) {
-    throw cannotUse("discovery.learner with witness: a witness must vote", "omit one of them");
+    throw cannotUseError("discovery.learner with witness: a witness must vote", "omit one of them");
   }
   if (voters === undefined) {
     if (discovery.replaceAfterMs !== undefined) {
-      throw cannotUse("discovery.replaceAfterMs without voters", "add voters: 3");
+      throw cannotUseError("discovery.replaceAfterMs without voters", "add voters: 3");
     }
     if (expect !== undefined || learner || node.witness) return;
-    throw cannotUse(
+    throw cannotUseError(
       "discovery without voters or expect: the number of initial members is unknown",
       "add voters: 3, or expect: 3 if failed voters should not be replaced automatically",
     );
   }
   if (expect !== undefined && expect > voters) {
-    throw cannotUse(
+    throw cannotUseError(
       `discovery.expect ${expect} with voters ${voters}: every initial member stays a voter`,
       "omit expect",
     );
@@ -167,15 +167,15 @@ function checkBackup(backup: BackupOptions, node: NodeOptions): void {
     checkText("backup.keep", keep);
     parseOption("backup.keep", () => parseRetention(keep));
   }
-  if (backup.restoreFrom !== undefined) checkDrill(backup.restoreFrom, node);
+  if (backup.restoreFrom !== undefined) checkRestoreFrom(backup.restoreFrom, node);
   if (node.clusterName !== undefined) return;
-  throw cannotUse(
+  throw cannotUseError(
     "backup without clusterName: after the loss of all disks, only that name identifies the backups",
     "set clusterName; for an existing cluster, use the name in raft.status().clusterName",
   );
 }
 
-function checkDrill(restoreFrom: string, { clusterName }: NodeOptions): void {
+function checkRestoreFrom(restoreFrom: string, { clusterName }: NodeOptions): void {
   if (typeof restoreFrom !== "string" || restoreFrom === "") {
     throw invalid(
       "backup.restoreFrom",
@@ -185,7 +185,7 @@ function checkDrill(restoreFrom: string, { clusterName }: NodeOptions): void {
   }
   // An empty name matches every cluster.
   if (clusterName && clusterName !== restoreFrom) return;
-  throw cannotUse(
+  throw cannotUseError(
     "backup.restoreFrom without a different clusterName: a drill needs its own name",
     `set clusterName: ${JSON.stringify(`${restoreFrom}-drill`)}`,
   );
@@ -207,6 +207,6 @@ function parseOption(name: string, parse: () => unknown): void {
   }
 }
 
-function cannotUse(what: string, fix: string): InvalidRequestError {
+function cannotUseError(what: string, fix: string): InvalidRequestError {
   return new InvalidRequestError(`Cannot use ${what}`, { fix: [fix] });
 }

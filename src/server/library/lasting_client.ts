@@ -15,7 +15,7 @@ export class LastingClient {
   #network!: Network;
   #client: RaftClient | null = null;
   /** Null until `close` is called. */
-  #closeNote: string | null = null;
+  #closeReason: string | null = null;
 
   attach(node: RaftNode): void {
     const network = localNetwork(node.runtime, node);
@@ -38,12 +38,12 @@ export class LastingClient {
     };
     const versioned = this.#node.versioned && ((): VersionedNode => this.#node.versioned!());
     this.#client = createEmbeddedClient(this.#node.runtime, this.#node, { network, versioned });
-    if (this.#closeNote !== null) this.#client.close(this.#closeNote);
+    if (this.#closeReason !== null) this.#client.close(this.#closeReason);
     return this.#client;
   }
 
   close(note: string): void {
-    this.#closeNote = note;
+    this.#closeReason = note;
     this.#client?.close(note);
   }
 }

@@ -128,7 +128,7 @@ export class Lifecycle {
     prepare(node);
     pages?.attach(node);
     this.onStarted(node);
-    this.#wake();
+    this.#wakeWaiters();
     if (this.stopping.aborted) this.stop(this.#stopOptions).catch(() => {});
     return node;
   }
@@ -138,7 +138,7 @@ export class Lifecycle {
     this.#options.signal?.removeEventListener("abort", this.#onAbort);
     this.#monitor?.release();
     this.#resolveStopped({ error: this.isLeaving && error instanceof RemovedError ? null : error });
-    this.#wake();
+    this.#wakeWaiters();
   }
 
   async stop(options: StopOptions): Promise<void> {
@@ -211,7 +211,7 @@ export class Lifecycle {
     }
   }
 
-  #wake(): void {
+  #wakeWaiters(): void {
     for (const resolve of this.#waiters) resolve();
     this.#waiters.clear();
   }

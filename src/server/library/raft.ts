@@ -182,11 +182,14 @@ export class Raft extends EventTarget implements Proposer {
     checkLifecycle(input);
     const supervised = supervisedOption(input);
     if (input.port !== undefined) {
-      if (supervised !== undefined) throw needsOwnPort(supervised);
+      if (supervised !== undefined) throw needsOwnPortError(supervised);
       const options = withPort(
         { ...input, ...await createMachine(input.stateMachine) } as GroupOptions,
       );
-      return await sharedPortOf(input.port).start(options, (port) => Raft.#startOn(port, options));
+      return await sharedPortOf(input.port).start(
+        options,
+        (port) => Raft.#startOnPort(port, options),
+      );
     }
     // The caller may have passed `detectRuntime()` without `await`.
     const runtime =
@@ -198,10 +201,10 @@ export class Raft extends EventTarget implements Proposer {
     const options = withListen(
       { ...input, ...await createMachine(input.stateMachine) } as StartOptions,
     );
-    return await Raft.#startOn(new Port(runtime, options), options);
+    return await Raft.#startOnPort(new Port(runtime, options), options);
   }
 
-  static async #startOn(port: Port, options: NodeOptions): Promise<Raft> {
+  static async #startOnPort(port: Port, options: NodeOptions): Promise<Raft> {
     return new Raft(await Lifecycle.open(options, (own) => own.startOnce(port, options)));
   }
 
@@ -733,7 +736,7 @@ export class Raft extends EventTarget implements Proposer {
   }
 }
 
-function needsOwnPort(option: string): InvalidRequestError {
+function needsOwnPortError(option: string): InvalidRequestError {
   return new InvalidRequestError(
     `Cannot use ${option} on a shared port: the node must control its own port and id`,
     { fix: ["give this node its own address with listen, and omit port"] },

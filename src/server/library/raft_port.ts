@@ -51,7 +51,7 @@ const SHARED = [
   ...["connectionsMax", "connectionsPerAddress"],
 ];
 
-function givenOption(options: object, matches: (name: string) => boolean): string | undefined {
+function findSetOption(options: object, matches: (name: string) => boolean): string | undefined {
   return Object.entries(options).find(([name, value]) => value !== undefined && matches(name))?.[0];
 }
 
@@ -96,14 +96,14 @@ export let sharedPortOf: (port: RaftPort) => SharedPort;
  * ```
  */
 export class RaftPort {
-  readonly #shared: SharedPort;
+  readonly #sharedPort: SharedPort;
 
   static {
-    sharedPortOf = (port) => port.#shared;
+    sharedPortOf = (port) => port.#sharedPort;
   }
 
   private constructor(shared: SharedPort) {
-    this.#shared = shared;
+    this.#sharedPort = shared;
   }
 
   /**
@@ -116,7 +116,7 @@ export class RaftPort {
    */
   static async open(options: RaftPortOptions): Promise<RaftPort> {
     checkObject("the options", options);
-    const other = givenOption(options, (name) => name !== "logger" && !SHARED.includes(name));
+    const other = findSetOption(options, (name) => name !== "logger" && !SHARED.includes(name));
     if (other !== undefined) {
       throw new InvalidRequestError(`Cannot use ${other} in RaftPort.open: pass it to Raft.start`);
     }
@@ -132,12 +132,12 @@ export class RaftPort {
 
   /** The address at which peers and clients connect to this port. */
   get address(): Address {
-    return this.#shared.reachedAt;
+    return this.#sharedPort.reachedAt;
   }
 
   /** Stops every node on the port, as `Raft.stop` does, and then stops listening. */
   stop(): Promise<void> {
-    return this.#shared.stop();
+    return this.#sharedPort.stop();
   }
 
   /** Stops the port and its nodes at the end of an `await using` block. */
@@ -151,7 +151,7 @@ export function withPort({ port, ...own }: GroupOptions): NodeOptions {
   if (!(port instanceof RaftPort)) {
     throw invalid("port", port, "the result of await RaftPort.open()");
   }
-  const other = givenOption(own, (name) => SHARED.includes(name));
+  const other = findSetOption(own, (name) => SHARED.includes(name));
   if (other !== undefined) {
     throw new InvalidRequestError(`Cannot use ${other} with port: pass it to RaftPort.open`);
   }

@@ -45,7 +45,7 @@ const RESTORE = knownOptions("restoreBackup", { names: [...CHOICE, ...DIRECTORY]
 const PLAN = knownOptions("planRecovery", { names: ["runtime"] });
 const RECOVER = knownOptions("recoverDirectory", { names: [...DIRECTORY, "confirm", "runtime"] });
 
-async function openChoice(
+async function openBackupSelection(
   options: BackupChoice,
 ): Promise<BackupSelection & { readonly runtime: Runtime; readonly destination: Destination }> {
   const { clusterName, file } = options;
@@ -56,7 +56,7 @@ async function openChoice(
   return { runtime, signal, clusterName, file, destination: await openLocation(runtime, options) };
 }
 
-function checkDirectory(options: Omit<RecoverDirectoryOptions, "confirm">): void {
+function checkDirectoryOptions(options: Omit<RecoverDirectoryOptions, "confirm">): void {
   const { dataPath, nodeId, above = 0 } = options;
   if (typeof dataPath !== "string" || dataPath === "") {
     throw invalid("dataPath", dataPath, "the path of a directory");
@@ -71,7 +71,7 @@ export async function verify(options: VerifyBackupsOptions): Promise<VerifiedBac
   if (options.latest && options.file !== undefined) {
     throw new InvalidRequestError("Cannot use latest with file: omit one of them");
   }
-  const choice = await openChoice(options);
+  const choice = await openBackupSelection(options);
   const { destination, signal, runtime } = choice;
   const backups = options.latest
     ? [await chooseBackup(destination, choice)]
@@ -95,9 +95,9 @@ export async function verify(options: VerifyBackupsOptions): Promise<VerifiedBac
 
 export async function restore(options: RestoreBackupOptions): Promise<RestoredCluster> {
   checkOptions(options, RESTORE);
-  checkDirectory(options);
+  checkDirectoryOptions(options);
   const { dataPath, nodeId, above = 0 } = options;
-  const choice = await openChoice(options);
+  const choice = await openBackupSelection(options);
   const backup = await chooseBackup(choice.destination, choice);
   const restored = await restoreManually({ ...choice, dataPath }, { backup, nodeId, above });
   const { file, timeMs, clusterName } = backup;
@@ -145,7 +145,7 @@ function checkComparable(one: Survivor, other: Survivor): void {
 
 export async function recover(options: RecoverDirectoryOptions): Promise<RecoveredCluster> {
   checkNames(options, RECOVER);
-  checkDirectory(options);
+  checkDirectoryOptions(options);
   const { dataPath: path, nodeId, confirm, above } = options;
   // An empty string would match the name of an unnamed cluster.
   if (typeof confirm !== "string" || confirm === "") {

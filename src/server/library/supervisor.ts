@@ -72,7 +72,7 @@ export async function supervise(
   );
   checkNodeOptions({ ...base, ...unused });
   const absoluteNames = new Set<string>();
-  const runtime = withNetwork(options.runtime, absoluteNames);
+  const runtime = withAbsoluteDnsNames(options.runtime, absoluteNames);
   const known = await readMembership(runtime, base.dataPath).catch(() => null);
   const clusterName = base.clusterName ?? known?.clusterName ?? (discovery ? CLUSTER_DEFAULT : "");
   const isWitness = base.witness === true || known?.isWitness === true;
@@ -128,7 +128,9 @@ export async function supervise(
       : null,
     named: discovery ? undefined : { nodeId, formation, address: ownAddressOf(base) },
     // A witness takes no backups, so it needs no access to the backup destination.
-    backups: backup === undefined || isWitness ? undefined : await scheduleOf(runtime, backup),
+    backups: backup === undefined || isWitness
+      ? undefined
+      : await resolveBackupOptions(runtime, backup),
     ...(cli === undefined ? { namesOptions: true } : { startCommand: cli.startCommand }),
     onWaiting: (reason, details) => {
       pages?.detach(reason && `the node is waiting: ${reason}`, details);
@@ -140,7 +142,7 @@ export async function supervise(
 }
 
 /** Copies each field, because a custom runtime may define them as getters. */
-function withNetwork(runtime: Runtime, absoluteNames: ReadonlySet<string>): Runtime {
+function withAbsoluteDnsNames(runtime: Runtime, absoluteNames: ReadonlySet<string>): Runtime {
   const { name, version, files, clock, random } = runtime;
   const network = withAbsoluteNames(runtime.network, absoluteNames);
   return { ...runtime, name, version, files, clock, random, network };
@@ -168,7 +170,7 @@ function discoverySettingsOf(
 }
 
 /** Does not access the destination, because a member must start while it is unavailable. */
-async function scheduleOf(
+async function resolveBackupOptions(
   runtime: Runtime,
   backup: BackupOptions,
 ): Promise<AutopilotOptions["backups"]> {

@@ -28,16 +28,16 @@ type Deps = Dependencies<"runtime" | "clock" | "logger" | "directory" | "driver"
 export class AgendaService {
   readonly #deps: Deps;
   readonly #agenda: MachineAgenda;
-  readonly #ids: RequestIds;
+  readonly #requestIds: RequestIds;
   #runners: Runners | null = null;
-  readonly #detached: (() => void)[] = [];
+  readonly #detachedCallbacks: (() => void)[] = [];
   #wake: () => void = () => {};
   #isClosed = false;
 
   constructor(deps: Deps, agenda: MachineAgenda) {
     this.#deps = deps;
     this.#agenda = agenda;
-    this.#ids = new RequestIds(deps.runtime.random);
+    this.#requestIds = new RequestIds(deps.runtime.random);
     void this.#runDetached();
   }
 
@@ -47,13 +47,13 @@ export class AgendaService {
 
   /** Call this after entries were applied, and after the role or an alarm has changed. */
   update(): void {
-    const term = this.#activeTerm;
+    const term = this.#readyLeaderTerm;
     if (this.#runners?.term !== term) {
       this.#runners?.timers.close();
       this.#runners?.effects.close();
       this.#runners = null;
       if (term === null) return;
-      const host = this.#hostOf(this.#deps.driver()!);
+      const host = this.#createAgendaHost(this.#deps.driver()!);
       this.#runners = { term, timers: new TimerRunner(host), effects: new EffectRunner(host) };
     }
     this.#runners.timers.update();
@@ -68,7 +68,7 @@ export class AgendaService {
    * A leader that is still replaying its log would repeat finished effects. A stuck or diverged
    * leader may have a wrong agenda.
    */
-  get #activeTerm(): Term | null {
+  get #readyLeaderTerm(): Term | null {
     const driver = this.#deps.driver();
     if (this.#isClosed || !driver?.isLeader || driver.reads.refusal !== null) return null;
     return driver.appliedTerm === driver.term ? driver.term : null;
@@ -81,11 +81,11 @@ export class AgendaService {
   async #runDetached(): Promise<void> {
     while (!this.#isClosed) {
       await new Promise<void>((resolve) => this.#wake = resolve);
-      for (const callback of this.#detached.splice(0)) callback();
+      for (const callback of this.#detachedCallbacks.splice(0)) callback();
     }
   }
 
-  #hostOf(driver: DriverLoop): AgendaHost {
+  #createAgendaHost(driver: DriverLoop): AgendaHost {
     const { clock, directory: { identity }, logger, runtime } = this.#deps;
     return {
       agenda: this.#agenda,
@@ -94,7 +94,7 @@ export class AgendaService {
       dateCheckMs: DATE_CHECK_MS,
       detach: (callback) =>
         clock.defer(() => {
-          this.#detached.push(callback);
+          this.#detachedCallbacks.push(callback);
           this.#wake();
         }),
       logTimeMs: () => driver.logTimeMs,
@@ -118,7 +118,7 @@ export class AgendaService {
         proposalFailed: () => resolve(false),
       };
       driver.propose({
-        commandId: this.#ids.next(driver.logTimeMs),
+        commandId: this.#requestIds.next(driver.logTimeMs),
         command,
         sink,
         correlationId: 0,

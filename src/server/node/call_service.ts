@@ -35,29 +35,29 @@ type Deps = Dependencies<"runtime" | "clock" | "logger" | "driver" | "fail">;
 export class CallService {
   readonly #deps: Deps;
   readonly #machine: ServedMachine;
-  readonly #ids: RequestIds;
-  #active: { readonly term: Term; readonly service: LeaderService } | null = null;
+  readonly #requestIds: RequestIds;
+  #activeService: { readonly term: Term; readonly service: LeaderService } | null = null;
   /** Two services must never use the state machine's files at the same time. */
   #closing: Promise<void> | null = null;
   #startedCount = 0;
   #settledCount = 0;
   #pauseCount = 0;
-  #mayContinue = false;
+  #allowsContinuationCalls = false;
   #isClosed = false;
 
   constructor(deps: Deps, machine: ServedMachine) {
     this.#deps = deps;
     this.#machine = machine;
-    this.#ids = new RequestIds(deps.runtime.random);
+    this.#requestIds = new RequestIds(deps.runtime.random);
   }
 
   get notes(): readonly Note[] {
-    return this.#active?.service.notes ?? [];
+    return this.#activeService?.service.notes ?? [];
   }
 
   /** The node must be running. As for all requests, a client without a role is not restricted. */
   async call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
-    for (let heldMs = 0; !this.#admits(request); heldMs += CHECK_MS) {
+    for (let heldMs = 0; !this.#admitsRequest(request); heldMs += CHECK_MS) {
       const driver = this.#deps.driver()!;
       if (this.#isClosed) throw new ShutdownError("The node is stopping");
       if (!driver.isLeader) throw driver.leaderContact.notLeader();
@@ -70,7 +70,7 @@ export class CallService {
     this.#startedCount += 1;
     try {
       const may = PERMISSIONS[caller?.role ?? "operator"];
-      return await this.#active!.service.call(request, { name: caller?.name ?? "", may });
+      return await this.#activeService!.service.call(request, { name: caller?.name ?? "", may });
     } finally {
       this.#settledCount += 1;
     }
@@ -83,9 +83,9 @@ export class CallService {
   async whilePaused<Result>(action: () => Promise<Result>): Promise<Result> {
     this.#pauseCount += 1;
     try {
-      this.#mayContinue = this.#pauseCount === 1;
+      this.#allowsContinuationCalls = this.#pauseCount === 1;
       await this.#awaitIdle(CONTINUE_MS);
-      this.#mayContinue = false;
+      this.#allowsContinuationCalls = false;
       await this.#awaitIdle(SETTLE_MS);
       return await action();
     } finally {
@@ -95,17 +95,19 @@ export class CallService {
 
   /** Call this after entries were applied, and after the role or an alarm has changed. */
   update(): void {
-    const term = this.#activeTerm;
-    const active = this.#active;
+    const term = this.#readyLeaderTerm;
+    const active = this.#activeService;
     if (active !== null && active.term !== term) {
-      this.#active = null;
+      this.#activeService = null;
       this.#closing = active.service.close().then(() => {
         this.#closing = null;
         this.update();
       }).catch((error) => this.#deps.fail(error));
     } else if (active === null && term !== null && this.#closing === null) {
-      const service = this.#machine[START_SERVICE](this.#hostOf(this.#deps.driver()!, term));
-      this.#active = { term, service };
+      const service = this.#machine[START_SERVICE](
+        this.#createLeaderHost(this.#deps.driver()!, term),
+      );
+      this.#activeService = { term, service };
     }
   }
 
@@ -116,17 +118,17 @@ export class CallService {
     await this.#closing;
   }
 
-  #admits(request: Uint8Array): boolean {
-    if (this.#active === null) return false;
+  #admitsRequest(request: Uint8Array): boolean {
+    if (this.#activeService === null) return false;
     return this.#pauseCount === 0 ||
-      (this.#mayContinue && this.#active.service.continues?.(request) === true);
+      (this.#allowsContinuationCalls && this.#activeService.service.continues?.(request) === true);
   }
 
   /** Waits for an interval without any call, because a transaction is idle between its calls. */
   async #awaitIdle(timeoutMs: number): Promise<void> {
     const { clock } = this.#deps;
     const endMs = clock.nowMs() + timeoutMs;
-    while (this.#active !== null && clock.nowMs() < endMs) {
+    while (this.#activeService !== null && clock.nowMs() < endMs) {
       const settledCount = this.#settledCount;
       await sleep(clock, 2 * CHECK_MS);
       if (this.#startedCount === settledCount) return;
@@ -134,15 +136,15 @@ export class CallService {
   }
 
   /** Null on a leader that is applying its log, is rebuilding its state, is stuck or has diverged. */
-  get #activeTerm(): Term | null {
+  get #readyLeaderTerm(): Term | null {
     const driver = this.#deps.driver();
     if (this.#isClosed || !driver?.isLeader || driver.reads.refusal !== null) return null;
     return driver.appliedTerm === driver.term && !driver.isRestoring ? driver.term : null;
   }
 
-  #hostOf(driver: DriverLoop, term: Term): LeaderHost {
+  #createLeaderHost(driver: DriverLoop, term: Term): LeaderHost {
     const { clock, logger, runtime } = this.#deps;
-    const isOver = (): boolean => this.#activeTerm !== term;
+    const isOver = (): boolean => this.#readyLeaderTerm !== term;
     return {
       clock,
       random: runtime.random,
@@ -153,7 +155,7 @@ export class CallService {
             proposalApplied: (_, { result }) => resolve(result.slice()),
             proposalFailed: (_, error) => reject(error),
           };
-          const commandId = this.#ids.next(driver.logTimeMs);
+          const commandId = this.#requestIds.next(driver.logTimeMs);
           driver.propose({ commandId, command, sink, correlationId: 0 });
         }),
       confirm: () =>

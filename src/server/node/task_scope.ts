@@ -7,7 +7,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 
 export class TaskScope {
   readonly #clock: Clock;
-  readonly #cancels = new Set<() => void>();
+  readonly #cancelCallbacks = new Set<() => void>();
   #isClosed = false;
 
   constructor(clock: Clock) {
@@ -19,21 +19,21 @@ export class TaskScope {
     if (this.#isClosed) return;
     const cancel = (): void => this.#clock.clearTimer(timer);
     const timer = this.#clock.setTimer(() => {
-      this.#cancels.delete(cancel);
+      this.#cancelCallbacks.delete(cancel);
       callback();
     }, delayMs);
-    this.#cancels.add(cancel);
+    this.#cancelCallbacks.add(cancel);
   }
 
   /** A part that probes needs its own signal, because Node.js warns above ten listeners. */
   newSignal(): AbortSignal {
     const controller = new AbortController();
-    this.#cancels.add(() => controller.abort());
+    this.#cancelCallbacks.add(() => controller.abort());
     return controller.signal;
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const cancel of this.#cancels) cancel();
+    for (const cancel of this.#cancelCallbacks) cancel();
   }
 }

@@ -35,7 +35,7 @@ interface Operation<Result> {
 
 export class WaitLimiter {
   readonly #clock: Clock;
-  readonly #aborts = new AbortWatch();
+  readonly #abortWatch = new AbortWatch();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -59,11 +59,11 @@ export class WaitLimiter {
         : this.#clock.setTimer(() => fail(expired(timeoutMs)), timeoutMs);
       const finish = (settle: () => void): void => {
         if (timer !== null) this.#clock.clearTimer(timer);
-        if (signal !== null) this.#aborts.remove(signal, abortable);
+        if (signal !== null) this.#abortWatch.remove(signal, abortable);
         end();
         settle();
       };
-      if (signal !== null) this.#aborts.add(signal, abortable);
+      if (signal !== null) this.#abortWatch.add(signal, abortable);
       begin().then(
         (result) => finish(() => resolve(result)),
         (error) => finish(() => reject(error)),

@@ -63,16 +63,16 @@ const HEADERS = {
 
 export class BrowserPages {
   readonly #options: BrowserPagesOptions;
-  /** The most recent view. `#texts` caches its JSON for each set of hidden fields. */
-  #view: LiveView | null = null;
-  readonly #texts = new Map<string, string>();
+  /** The most recent view. `#jsonByAudience` caches its JSON for each set of hidden fields. */
+  #cachedView: LiveView | null = null;
+  readonly #jsonByAudience = new Map<string, string>();
   /** The access rules, which are read once per view. */
-  readonly #rules = new WeakMap<LiveView, Promise<readonly KvAccessRule[]>>();
-  readonly #keys: KeyPages;
+  readonly #accessRulesByView = new WeakMap<LiveView, Promise<readonly KvAccessRule[]>>();
+  readonly #keyPages: KeyPages;
 
   constructor(options: BrowserPagesOptions) {
     this.#options = options;
-    this.#keys = new KeyPages({ ...options, client: () => this.#storeClient() });
+    this.#keyPages = new KeyPages({ ...options, client: () => this.#storeClient() });
   }
 
   /** Returns null if the path is not a browser page. */
@@ -85,12 +85,12 @@ export class BrowserPages {
       case "/live":
         return await this.#livePage(request);
       case "/live/load":
-        return json(200, JSON.stringify(this.#options.load()));
+        return polledJsonPage(200, JSON.stringify(this.#options.load()));
       case "/live/keys":
       case "/live/key":
       case "/live/locks": {
-        const { status, body } = await this.#keys.respond(path, request);
-        return json(status, body);
+        const { status, body } = await this.#keyPages.respond(path, request);
+        return polledJsonPage(status, body);
       }
       default:
         return null;
@@ -112,16 +112,16 @@ export class BrowserPages {
         takesToken: refusal.status === 401,
       }
       : await this.#withheldChanges(view, request);
-    return json(200, this.#textOf(view, withheld));
+    return polledJsonPage(200, this.#serializeView(view, withheld));
   }
 
   /** Serializes a view once for all clients that have the same access. */
-  #textOf(view: LiveView, withheld: Withheld): string {
-    if (view !== this.#view) this.#texts.clear();
-    this.#view = view;
+  #serializeView(view: LiveView, withheld: Withheld): string {
+    if (view !== this.#cachedView) this.#jsonByAudience.clear();
+    this.#cachedView = view;
     const audience = JSON.stringify(withheld);
-    const text = this.#texts.get(audience) ?? JSON.stringify({ ...view, ...withheld });
-    this.#texts.set(audience, text);
+    const text = this.#jsonByAudience.get(audience) ?? JSON.stringify({ ...view, ...withheld });
+    this.#jsonByAudience.set(audience, text);
     return text;
   }
 
@@ -129,7 +129,9 @@ export class BrowserPages {
     if (view.changes === null) return {};
     const { guard } = this.#options;
     const viewer = await viewerOf(request, guard);
-    const isAllowed = await maySeeChanges(viewer, () => this.#rulesAt(view)).catch(() => null);
+    const isAllowed = await maySeeChanges(viewer, () => this.#accessRulesFor(view)).catch(() =>
+      null
+    );
     if (isAllowed) return {};
     if (isAllowed === null) return { changes: null, refusal: RULES_UNKNOWN };
     const refusal = viewer.refusal ?? (viewer.hasToken ? TOKEN_REFUSED : KEYS_REFUSED);
@@ -137,10 +139,10 @@ export class BrowserPages {
   }
 
   /** The read is stale, like that of the changes, so that it also works without a quorum. */
-  async #rulesAt(view: LiveView): Promise<readonly KvAccessRule[]> {
-    const rules = this.#rules.get(view) ?? new KeyValueClient(this.#options.client()!)
+  async #accessRulesFor(view: LiveView): Promise<readonly KvAccessRule[]> {
+    const rules = this.#accessRulesByView.get(view) ?? new KeyValueClient(this.#options.client()!)
       .access({ consistency: "stale", timeoutMs: RULES_MS }).then(({ rules }) => rules);
-    this.#rules.set(view, rules);
+    this.#accessRulesByView.set(view, rules);
     return await rules;
   }
 
@@ -164,7 +166,7 @@ export function html(body: string): Page {
   return { status: 200, contentType: "text/html; charset=utf-8", body, headers: HEADERS };
 }
 
-function json(status: number, body: string): Page {
+function polledJsonPage(status: number, body: string): Page {
   return { status, contentType: JSON_TYPE, body, headers: HEADERS, isPolled: true };
 }
 

@@ -92,18 +92,18 @@ export class NodePages {
     }
   }
 
-  get #starting(): string {
+  get #startupMessage(): string {
     return this.#options.waitReason?.() ?? STARTING;
   }
 
   get #probedNode(): ProbedNode {
-    return this.#options.readings() ?? this.#starting;
+    return this.#options.readings() ?? this.#startupMessage;
   }
 
   async #metricsPage(): Promise<HttpResponse> {
     const readings = this.#options.readings();
     if (readings === null) {
-      return { status: 503, contentType: TEXT_TYPE, body: `${this.#starting}\n` };
+      return { status: 503, contentType: TEXT_TYPE, body: `${this.#startupMessage}\n` };
     }
     return await this.#metrics.render(readings);
   }
@@ -130,7 +130,7 @@ export class NodePages {
   #statusPage(): HttpResponse {
     const readings = this.#options.readings();
     return readings === null
-      ? jsonPage(503, { error: this.#starting })
+      ? jsonPage(503, { error: this.#startupMessage })
       : jsonPage(200, statusDocument(readings.status));
   }
 }

@@ -32,7 +32,7 @@ export class PageGuard {
   /** Returns the reason why the configured token is unusable, or null. */
   async fault(): Promise<string | null> {
     if (this.#readToken === null) return null;
-    const { length } = textOf(await this.#readToken());
+    const { length } = decodeTrimmed(await this.#readToken());
     if (length >= TOKEN_CHARACTERS_MIN) return null;
     return `the token has ${counted(length, "character")}, expected at least ` +
       `${TOKEN_CHARACTERS_MIN}`;
@@ -53,10 +53,10 @@ export class PageGuard {
   }
 
   async hasToken({ authorization }: PageRequest): Promise<boolean> {
-    const given = tokenOf(authorization);
+    const given = parseAuthorizationToken(authorization);
     if (this.#readToken === null || given === "") return false;
-    const token = textOf(await this.#readToken());
-    return token.length >= TOKEN_CHARACTERS_MIN && isSame(given, token);
+    const token = decodeTrimmed(await this.#readToken());
+    return token.length >= TOKEN_CHARACTERS_MIN && equalsInConstantTime(given, token);
   }
 }
 
@@ -87,12 +87,12 @@ function rejectionReason(certificate: NonNullable<PageRequest["certificate"]>): 
   return operatorRequiredMessage(`the certificate of "${name}" has the role ${role}`);
 }
 
-function textOf(bytes: Uint8Array): string {
+function decodeTrimmed(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes).trim();
 }
 
 /** Returns the token of a Bearer or Basic header, or "". */
-function tokenOf(authorization: string): string {
+function parseAuthorizationToken(authorization: string): string {
   const [, scheme = "", value = ""] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? [];
   if (scheme.toLowerCase() === "bearer") return value;
   if (scheme.toLowerCase() !== "basic") return "";
@@ -105,8 +105,8 @@ function tokenOf(authorization: string): string {
 }
 
 /** Compares the digests of two strings in constant time, to prevent timing attacks. */
-function isSame(one: string, other: string): boolean {
-  const [first, second] = [digestOf(one), digestOf(other)];
+function equalsInConstantTime(one: string, other: string): boolean {
+  const [first, second] = [sha256Digest(one), sha256Digest(other)];
   let difference = 0;
   for (let at = 0; at < first.length; at += 1) {
     difference |= first.charCodeAt(at) ^ second.charCodeAt(at);
@@ -114,7 +114,7 @@ function isSame(one: string, other: string): boolean {
   return difference === 0;
 }
 
-function digestOf(text: string): string {
+function sha256Digest(text: string): string {
   const sum = new Sha256();
   sum.update(new TextEncoder().encode(text));
   return sum.digest();

@@ -74,7 +74,10 @@ export function originFields(
  * After DNS rebinding, a browser treats this server as the attacker's origin, and can present its
  * certificate. The `Host` header then has the attacker's name. An IP address cannot be rebound.
  */
-function hostFields(header: string | null, tls: Credentials): Pick<PageRequest, "hostProblem"> {
+function checkHostHeader(
+  header: string | null,
+  tls: Credentials,
+): Pick<PageRequest, "hostProblem"> {
   const host = (header ?? "").replace(/:\d+$/, "");
   if (/^(?:localhost|\d+(?:\.\d+){3}|\[[\da-f:.]+\])$/i.test(host)) return {};
   const problem = tls.facts === null
@@ -184,14 +187,14 @@ class PageConnection implements ByteStreamHandler {
   /** Created when the first bytes arrive, because the client certificate is unknown until then. */
   #http: Http1Connection | null = null;
   /** The idle timer, which runs until the next request arrives. */
-  #timer: TimerHandle | null = null;
+  #idleTimer: TimerHandle | null = null;
   #cancelExpiry: () => void = () => {};
 
   constructor(stream: ByteStream, options: PageConnectionOptions) {
     this.#stream = stream;
     this.#options = options;
     options.connections.add(this);
-    this.#awaitRequest();
+    this.#startIdleTimer();
     stream.start(this);
   }
 
@@ -200,7 +203,7 @@ class PageConnection implements ByteStreamHandler {
   }
 
   data(chunk: Uint8Array): void {
-    (this.#http ??= this.#begin()).data(chunk);
+    (this.#http ??= this.#createHttpConnection()).data(chunk);
   }
 
   halfClosed(): void {
@@ -209,18 +212,18 @@ class PageConnection implements ByteStreamHandler {
   }
 
   closed(error: Error | null): void {
-    this.#leave();
+    this.#unregisterConnection();
     this.#http?.closed(error);
   }
 
   cut(): void {
-    this.#leave();
+    this.#unregisterConnection();
     // After `close`, the kernel still delivers the part of a response that it has accepted.
     if (this.hasResponded) this.#stream.close();
     this.#stream.destroy();
   }
 
-  #begin(): Http1Connection {
+  #createHttpConnection(): Http1Connection {
     const { clock } = this.#options;
     const http = new Http1Connection(this.#stream, {
       clock,
@@ -240,7 +243,7 @@ class PageConnection implements ByteStreamHandler {
 
   async #respond(exchange: Http1Exchange): Promise<void> {
     const { connections } = this.#options;
-    this.#stopTimer();
+    this.#stopIdleTimer();
     exchange.dropBody();
     this.isWaiting = true;
     const page = await this.#pageFor(exchange);
@@ -250,9 +253,9 @@ class PageConnection implements ByteStreamHandler {
     this.isWaiting = false;
     this.hasResponded = true;
     // Start the idle timer first, because the response lets a pipelined request proceed at once.
-    this.#awaitRequest();
+    this.#startIdleTimer();
     if (!this.#isKeepAlive(exchange, page)) this.#http!.dismissSoon();
-    exchange.addHeaders(this.#headersOf(page));
+    exchange.addHeaders(this.#responseHeaders(page));
     exchange.respond(page.status, page.contentType, page.body);
   }
 
@@ -272,7 +275,7 @@ class PageConnection implements ByteStreamHandler {
         query,
         ...certificate && { certificate },
         ...originFields((name) => exchange.header(name)),
-        ...tls && this.#stream.certificate && hostFields(exchange.header("host"), tls),
+        ...tls && this.#stream.certificate && checkHostHeader(exchange.header("host"), tls),
       });
     } catch (error) {
       return failurePage(error);
@@ -286,7 +289,7 @@ class PageConnection implements ByteStreamHandler {
     return this.#options.tls === undefined || page.isPolled === true;
   }
 
-  #headersOf(page: Page): Record<string, string> {
+  #responseHeaders(page: Page): Record<string, string> {
     return {
       ...pageHeaders(page),
       ...!this.#http!.isStopping && { "keep-alive": `timeout=${HTTP_REQUEST_MS_MAX / 1000}` },
@@ -297,19 +300,19 @@ class PageConnection implements ByteStreamHandler {
    * Starts the idle timer, which restarts while a response is being sent. The runtime disconnects a
    * client that has stopped reading.
    */
-  #awaitRequest(): void {
-    const check = (): void => this.isSending ? this.#awaitRequest() : this.#stream.close();
-    this.#timer = this.#options.clock.setTimer(check, HTTP_REQUEST_MS_MAX);
+  #startIdleTimer(): void {
+    const check = (): void => this.isSending ? this.#startIdleTimer() : this.#stream.close();
+    this.#idleTimer = this.#options.clock.setTimer(check, HTTP_REQUEST_MS_MAX);
   }
 
-  #stopTimer(): void {
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
-    this.#timer = null;
+  #stopIdleTimer(): void {
+    if (this.#idleTimer !== null) this.#options.clock.clearTimer(this.#idleTimer);
+    this.#idleTimer = null;
   }
 
-  #leave(): void {
+  #unregisterConnection(): void {
     this.#options.connections.delete(this);
-    this.#stopTimer();
+    this.#stopIdleTimer();
     this.#cancelExpiry();
   }
 }

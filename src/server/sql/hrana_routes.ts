@@ -40,13 +40,13 @@ export async function serveHrana(
   const reply = await deliverCall(sender, call);
   const failure = failureOf(reply);
   if (failure !== null) return sqlResponse(FAILURE_STATUS[failure.code] ?? 500, reply);
-  if (client?.isAbandoned) await rollBack(reply, sender);
+  if (client?.isAbandoned) await rollBackAbandonedStream(reply, sender);
   if (!isCursor) return sqlResponse(200, reply);
   return { status: 200, contentType: "application/x-ndjson", body: cursorLines(reply) };
 }
 
 /** Otherwise each queued transaction of a client that has died would block writes for a timeout. */
-async function rollBack(reply: Uint8Array, sender: CallSender): Promise<void> {
+async function rollBackAbandonedStream(reply: Uint8Array, sender: CallSender): Promise<void> {
   const { baton } = JSON.parse(new TextDecoder().decode(reply)) as { baton: string | null };
   if (!baton?.endsWith(IN_TRANSACTION)) return;
   const close = JSON.stringify({ baton, requests: [{ type: "close" }] });

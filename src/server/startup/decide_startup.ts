@@ -57,9 +57,11 @@ function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
   const { options: { clusterName, formation }, directory: { own }, probes, backups } = facts;
   if (formation.kind === "find" && own.isWritten && !own.restores) {
     const agreedId = clusterIdOf(clusterName, own.founders);
-    if (probes.some((probe) => clusterIdAt(probe) === agreedId)) return bootstrap("agreed");
+    if (probes.some((probe) => probedClusterId(probe) === agreedId)) return bootstrap("agreed");
   }
-  const members = probes.filter((one) => one.result.kind === "member" && mayBeOwn(one, facts));
+  const members = probes.filter((one) =>
+    one.result.kind === "member" && mayBeOwnCluster(one, facts)
+  );
   const clusters = distinctClusters(members);
   const [cluster] = clusters;
   if (clusters.length > 1) return wait({ code: "two_clusters", clusters });
@@ -67,7 +69,7 @@ function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
     return formation.kind === "join" ? { action: "join", clusterId: null } : null;
   }
   if (isDrill(backups) && !isDrillId(cluster.clusterId)) {
-    return stop(facts, { code: "not_a_drill", ...cluster });
+    return waitOrRefuse(facts, { code: "not_a_drill", ...cluster });
   }
   const isConfigured = members.some(({ source }) => source === "configured");
   if (formation.kind === "peers" && isConfigured) {
@@ -89,9 +91,9 @@ function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
   const membership = latestMembership(members);
   if (membership === undefined) return wait({ code: "not_a_member", ...cluster });
   const isMember = membership.addresses.some((address) => address === facts.options.address);
-  if (!isMember) return stop(facts, { code: "not_a_member", ...cluster });
-  const refusesToJoin = requiresEmptyCluster(backups) && mayCreate(facts);
-  return refusesToJoin ? stop(facts, { code: "cluster_alive", ...cluster }) : join;
+  if (!isMember) return waitOrRefuse(facts, { code: "not_a_member", ...cluster });
+  const refusesToJoin = requiresEmptyCluster(backups) && mayCreateCluster(facts);
+  return refusesToJoin ? waitOrRefuse(facts, { code: "cluster_alive", ...cluster }) : join;
 }
 
 function latestMembership(members: readonly Probe[]): Membership | undefined {
@@ -107,16 +109,18 @@ function decideOnNewCluster(facts: EmptyNodeFacts): StartupDecision {
     return wait({ code: "discovery_failed", detail: discoveryFailure });
   }
   if (address === null) return wait({ code: "no_address" });
-  if (!mayCreate(facts)) return wait(findLostCluster(facts, "empty") ?? { code: "no_member" });
+  if (!mayCreateCluster(facts)) {
+    return wait(findLostCluster(facts, "empty") ?? { code: "no_member" });
+  }
   // This node has committed to an empty cluster. The commitment is final, because another initial
   // member may already have created that cluster.
   if (formation.kind === "find" && own.isWritten && !own.restores && own.knownClusterId === "") {
     return completeAgreement(facts);
   }
   const origin = chooseOrigin(facts);
-  if (typeof origin !== "string") return stopForOrigin(facts, origin);
+  if (typeof origin !== "string") return waitOrRefuseForBackups(facts, origin);
   const untrusted = findUntrusted(facts, origin);
-  if (untrusted !== null) return stop(facts, untrusted);
+  if (untrusted !== null) return waitOrRefuse(facts, untrusted);
   const obstacle = findLostCluster(facts, origin) ?? findUnreachable(facts, origin);
   if (obstacle !== null) return wait(obstacle);
   // A backup determines the kind of state machine. Without one, either node may be the wrong one.
@@ -130,7 +134,7 @@ function decideOnNewCluster(facts: EmptyNodeFacts): StartupDecision {
   if (formation.kind === "find") {
     return agreeOnMembers(facts, { origin, address, expect: formation.expect! });
   }
-  if (formsFromList(facts, origin)) return bootstrap("listed");
+  if (bootstrapsFromPeerList(facts, origin)) return bootstrap("listed");
   return chooseCreator(facts, { origin, address });
 }
 
@@ -139,7 +143,7 @@ function requiresEmptyCluster(backups: StartupFacts["backups"]): boolean {
   return backups !== null && backups.allowNew && !backups.restoreLatest;
 }
 
-function mayCreate({ options: { formation } }: EmptyNodeFacts): boolean {
+function mayCreateCluster({ options: { formation } }: EmptyNodeFacts): boolean {
   return formation.kind === "find" ? formation.expect !== null : formation.kind !== "join";
 }
 
@@ -148,8 +152,8 @@ function mayCreate({ options: { formation } }: EmptyNodeFacts): boolean {
  * remembered in the data directory, or is recorded at the backup destination. An inbound connection
  * from a cluster is not enough.
  */
-function mayBeOwn(probe: Probe, { directory, backups }: EmptyNodeFacts): boolean {
-  const clusterId = clusterIdAt(probe);
+function mayBeOwnCluster(probe: Probe, { directory, backups }: EmptyNodeFacts): boolean {
+  const clusterId = probedClusterId(probe);
   return probe.source === "configured" || clusterId === directory.own.knownClusterId ||
     recordedClusters(backups).some((cluster) => cluster.clusterId === clusterId);
 }
@@ -161,7 +165,8 @@ function mayBeOwn(probe: Probe, { directory, backups }: EmptyNodeFacts): boolean
  */
 function findForeignCluster(facts: EmptyNodeFacts): StartupReason | null {
   const members = facts.probes.filter((probe) =>
-    probe.result.kind === "member" && (!isWaived(probe, facts) || isCurrentMember(probe, facts))
+    probe.result.kind === "member" &&
+    (!isIgnoredByOperator(probe, facts) || isCurrentMember(probe, facts))
   );
   const [recorded] = distinctClusters(members.filter(({ source }) => source === "recorded"));
   if (recorded !== undefined) return { code: "not_a_member", ...recorded };
@@ -173,16 +178,16 @@ function findForeignCluster(facts: EmptyNodeFacts): StartupReason | null {
  * True if the operator has chosen to ignore a member address that is recorded at the backup
  * destination.
  */
-function isWaived({ source }: Probe, { backups }: EmptyNodeFacts): boolean {
+function isIgnoredByOperator({ source }: Probe, { backups }: EmptyNodeFacts): boolean {
   if (source !== "recorded" || backups === null) return false;
   return backups.restoreAfterMs === 0 || requiresEmptyCluster(backups);
 }
 
 function findUntrusted(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
-  const isListed = formsFromList(facts, origin);
+  const isListed = bootstrapsFromPeerList(facts, origin);
   for (const probe of facts.probes) {
     const { address, source, result } = probe;
-    if (result.kind !== "untrusted" || isWaived(probe, facts)) continue;
+    if (result.kind !== "untrusted" || isIgnoredByOperator(probe, facts)) continue;
     const matters = source === "recorded" ? isCurrentMember(probe, facts) : !isListed;
     if (matters) return { code: "untrusted", address, detail: result.detail };
   }
@@ -196,11 +201,11 @@ function findUntrusted(facts: EmptyNodeFacts, origin: Origin): StartupReason | n
  */
 function findLostCluster(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
   const { options, directory: { own }, probes, backups } = facts;
-  if (formsFromList(facts, origin)) return null;
+  if (bootstrapsFromPeerList(facts, origin)) return null;
   const witnessed = probes.flatMap((probe): SeenCluster[] => {
     const { address, result } = probe;
     if (probe.source === "recorded" && !isCurrentMember(probe, facts)) return [];
-    if (isWaived(probe, facts)) return [];
+    if (isIgnoredByOperator(probe, facts)) return [];
     if (result.kind === "stateless") return [{ address, clusterId: result.clusterId }];
     return result.kind === "empty" ? [{ address, clusterId: result.state.knownClusterId }] : [];
   });
@@ -217,7 +222,7 @@ function findLostCluster(facts: EmptyNodeFacts, origin: Origin): StartupReason |
 /** An address that does not respond may belong to a member that has data. */
 function findUnreachable(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
   const { probes, backups } = facts;
-  const isListed = formsFromList(facts, origin);
+  const isListed = bootstrapsFromPeerList(facts, origin);
   const addresses = [];
   for (const probe of probes) {
     const { address, source, result, inconclusiveMs } = probe;
@@ -225,7 +230,9 @@ function findUnreachable(facts: EmptyNodeFacts, origin: Origin): StartupReason |
       // If a node of another cluster has taken the address, the member may still be running at a
       // new address.
       const isInconclusive = result.kind === "unreachable" || result.kind === "other_name";
-      if (!isInconclusive || !isCurrentMember(probe, facts) || isWaived(probe, facts)) continue;
+      if (!isInconclusive || !isCurrentMember(probe, facts) || isIgnoredByOperator(probe, facts)) {
+        continue;
+      }
     } else if (result.kind !== "unreachable" || isListed) continue;
     else if (origin === "empty") return { code: "unreachable", address, detail: result.detail };
     // A new backup proves that a cluster is running, so it restarts the wait.
@@ -247,7 +254,10 @@ function isCurrentMember({ address }: Probe, { backups }: EmptyNodeFacts): boole
  * backup destination may be an unmounted share, and an empty cluster with the old id cannot write
  * its backups next to those of the lost cluster.
  */
-function formsFromList({ options, probes, backups }: EmptyNodeFacts, origin: Origin): boolean {
+function bootstrapsFromPeerList(
+  { options, probes, backups }: EmptyNodeFacts,
+  origin: Origin,
+): boolean {
   const { formation, clusterName } = options;
   if (formation.kind !== "peers" || origin !== "empty") return false;
   const listedId = deriveClusterId(clusterName, formation.peers);
@@ -255,7 +265,7 @@ function formsFromList({ options, probes, backups }: EmptyNodeFacts, origin: Ori
     probes.some(({ result }) => result.kind === "forming" && result.clusterId === listedId);
 }
 
-function stopForOrigin(facts: EmptyNodeFacts, reason: StartupReason): StartupDecision {
+function waitOrRefuseForBackups(facts: EmptyNodeFacts, reason: StartupReason): StartupDecision {
   if (reason.code === "destination_pending") return wait(reason);
   // A directory with an unfinished bootstrap may be an initial member of the cluster that wrote the
   // backups. In that case, wait for the unreachable peers.
@@ -264,7 +274,7 @@ function stopForOrigin(facts: EmptyNodeFacts, reason: StartupReason): StartupDec
     : facts.probes.find(({ source, result }) =>
       source === "configured" && result.kind === "unreachable"
     );
-  if (down?.result.kind !== "unreachable") return stop(facts, reason);
+  if (down?.result.kind !== "unreachable") return waitOrRefuse(facts, reason);
   return wait({ code: "unreachable", address: down.address, detail: down.result.detail });
 }
 
@@ -272,7 +282,7 @@ function stopForOrigin(facts: EmptyNodeFacts, reason: StartupReason): StartupDec
  * A node with a fixed id refuses to start, so that the operator sees the error. A node that uses
  * discovery waits instead.
  */
-function stop({ options }: EmptyNodeFacts, reason: StartupReason): StartupDecision {
+function waitOrRefuse({ options }: EmptyNodeFacts, reason: StartupReason): StartupDecision {
   return { action: options.formation.kind === "find" ? "wait" : "refuse", reason };
 }
 
@@ -280,14 +290,14 @@ function bootstrap(members: "alone" | "listed" | "agreed"): StartupDecision {
   return { action: "bootstrap", members };
 }
 
-function clusterIdAt({ result }: Probe): ClusterId | null {
+function probedClusterId({ result }: Probe): ClusterId | null {
   return "clusterId" in result ? result.clusterId : null;
 }
 
 function distinctClusters(probes: readonly Probe[]): SeenCluster[] {
   const clusters = new Map<ClusterId, SeenCluster>();
   for (const probe of probes) {
-    const clusterId = clusterIdAt(probe)!;
+    const clusterId = probedClusterId(probe)!;
     if (!clusters.has(clusterId)) clusters.set(clusterId, { clusterId, address: probe.address });
   }
   return [...clusters.values()];

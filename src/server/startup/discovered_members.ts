@@ -52,10 +52,10 @@ export function agreeOnMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecisi
     return own.restores ? wait({ code: "no_backup" }) : { action: "withdraw" };
   }
   for (const probe of probes) {
-    const obstacle = probe.source === "recorded" ? null : obstacleAt(probe, own, plan);
+    const obstacle = probe.source === "recorded" ? null : waitReasonFromProbe(probe, own, plan);
     if (obstacle !== null) return wait(obstacle);
   }
-  return propose(facts, plan);
+  return proposeInitialMembers(facts, plan);
 }
 
 /**
@@ -63,8 +63,8 @@ export function agreeOnMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecisi
  */
 export function completeAgreement(facts: EmptyNodeFacts): StartupDecision {
   const { own } = facts.directory;
-  const peers = peersOf(facts);
-  const lacking = lackingOf(own, peers.filter(({ isWritten }) => isWritten));
+  const peers = emptyPeers(facts);
+  const lacking = membersNotYetAgreed(own, peers.filter(({ isWritten }) => isWritten));
   if (own.restores) {
     const isReplaced = ({ address, instanceId }: Member): boolean =>
       peers.some((peer) => peer.address === address && peer.instanceId !== instanceId);
@@ -80,7 +80,7 @@ export function completeAgreement(facts: EmptyNodeFacts): StartupDecision {
   return own.restores ? { action: "restore" } : { action: "bootstrap", members: "agreed" };
 }
 
-function obstacleAt(
+function waitReasonFromProbe(
   { address, result }: Probe,
   own: BootstrapState,
   plan: Plan,
@@ -99,17 +99,17 @@ function obstacleAt(
   return seesBackup ? { code: "backups_differ", address } : null;
 }
 
-function propose(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
+function proposeInitialMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
   const { own } = facts.directory;
   const restores = plan.origin === "backup";
-  const peers = peersOf(facts);
-  const members = committedList(peers) ?? chooseMembers(facts, { ...plan, peers });
+  const peers = emptyPeers(facts);
+  const members = committedMemberList(peers) ?? chooseMembers(facts, { ...plan, peers });
   if ("code" in members) return wait(members);
   const addresses = addressesOf(members);
   if (restores ? members.length > plan.expect : members.length !== plan.expect) {
     return wait({ code: "expect_differs", addresses });
   }
-  if (!includes(members, own.instanceId)) return wait({ code: "others_create", addresses });
+  if (!includesInstance(members, own.instanceId)) return wait({ code: "others_create", addresses });
   if (new Set(addresses).size < members.length) {
     return wait({ code: "duplicate_address", addresses });
   }
@@ -117,12 +117,12 @@ function propose(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
   // discovery does not return it yet.
   const rival = peers.find(({ isConfigured, founders }) =>
     !isConfigured && founders.length > 0 &&
-    !founders.some(({ instanceId }) => includes(members, instanceId))
+    !founders.some(({ instanceId }) => includesInstance(members, instanceId))
   );
   if (rival !== undefined) {
     return wait({ code: "others_create", addresses: addressesOf(rival.founders) });
   }
-  const lacking = lackingOf({ ...own, founders: members, restores }, peers);
+  const lacking = membersNotYetAgreed({ ...own, founders: members, restores }, peers);
   const firstFormat = Math.min(
     ...members.map(({ instanceId }) =>
       [own, ...peers].find((node) => node.instanceId === instanceId)?.formatMax ?? SPARE_FORMAT
@@ -136,11 +136,11 @@ function propose(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
  * Returns the list that other nodes have committed to, or null if there is none. Prefers a list
  * whose members have not committed to a different list.
  */
-function committedList(peers: readonly Peer[]): readonly Member[] | null {
+function committedMemberList(peers: readonly Peer[]): readonly Member[] | null {
   const committed = peers.filter(({ isWritten }) => isWritten);
   const canComplete = ({ founders }: Peer): boolean =>
     committed.every((other) =>
-      isSameMembers(other.founders, founders) || !includes(founders, other.instanceId)
+      isSameMembers(other.founders, founders) || !includesInstance(founders, other.instanceId)
     );
   return (committed.find(canComplete) ?? committed[0])?.founders ?? null;
 }
@@ -172,7 +172,7 @@ function chooseMembers(
 }
 
 /** Returns the other empty nodes. A node that responds at several addresses is listed once. */
-function peersOf({ probes, directory: { own } }: EmptyNodeFacts): Peer[] {
+function emptyPeers({ probes, directory: { own } }: EmptyNodeFacts): Peer[] {
   const peers = new Map<InstanceId, Peer>();
   for (const { source, result } of probes) {
     if (result.kind !== "empty" || result.nodeId !== ANY_ID) continue;
@@ -185,7 +185,7 @@ function peersOf({ probes, directory: { own } }: EmptyNodeFacts): Peer[] {
 }
 
 /** Returns the members in this node's proposal that do not yet propose the same list and origin. */
-function lackingOf(own: BootstrapState, peers: readonly Peer[]): Member[] {
+function membersNotYetAgreed(own: BootstrapState, peers: readonly Peer[]): Member[] {
   const agrees = ({ instanceId }: Member): boolean =>
     instanceId === own.instanceId ||
     peers.some((peer) =>
@@ -195,7 +195,7 @@ function lackingOf(own: BootstrapState, peers: readonly Peer[]): Member[] {
   return own.founders.filter((member) => !agrees(member));
 }
 
-function includes(members: readonly Member[], instanceId: InstanceId): boolean {
+function includesInstance(members: readonly Member[], instanceId: InstanceId): boolean {
   return members.some((member) => member.instanceId === instanceId);
 }
 

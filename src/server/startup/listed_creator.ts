@@ -42,7 +42,7 @@ export function chooseCreator(
       return wait({ code: "peer_not_ready", address });
     }
   }
-  const shortfall = formation.kind === "peers" ? findShortfall(facts, formation.peers) : null;
+  const shortfall = formation.kind === "peers" ? waitIfTooFewPeers(facts, formation.peers) : null;
   if (shortfall !== null) return shortfall;
   if (!own.isWritten || own.restores !== restores) {
     return { action: "propose", members: [self], lacking: [], restores };
@@ -54,7 +54,7 @@ export function chooseCreator(
  * Makes this node wait unless it has the lowest id or reaches a majority of the listed peers.
  * Otherwise every side of a network partition would restore its own cluster.
  */
-function findShortfall(
+function waitIfTooFewPeers(
   { options: { nodeId }, probes }: EmptyNodeFacts,
   peers: readonly { readonly id: NodeId; readonly address: Address }[],
 ): StartupDecision | null {

@@ -47,7 +47,7 @@ export async function awaitValidCertificate(
   if (files === undefined) return true;
   const runtime = await context.runtime();
   const { clock } = runtime;
-  const check = (): Promise<Problem | null> => findProblem(runtime, { files, nodeId });
+  const check = (): Promise<Problem | null> => findCertificateProblem(runtime, { files, nodeId });
   let problem = await check().catch(() => null);
   if (problem === null) return true;
   const waits = (why: string | null): void => {
@@ -91,7 +91,7 @@ export async function awaitValidCertificate(
 
 /** Checks the dates of a client's certificate after the client failed to reach any node. */
 export async function checkClientDates(runtime: Runtime, files: TlsFiles): Promise<Problem | null> {
-  const facts = await readFacts(runtime, { files, holder: "client" }).catch(() => null);
+  const facts = await readTlsFacts(runtime, { files, holder: "client" }).catch(() => null);
   const nowMs = runtime.clock.wallMs();
   const objection = facts === null ? null : dateProblem(facts, nowMs);
   if (objection === null) return null;
@@ -104,11 +104,11 @@ export async function checkClientDates(runtime: Runtime, files: TlsFiles): Promi
   };
 }
 
-async function findProblem(
+async function findCertificateProblem(
   runtime: Runtime,
   { files, nodeId }: { readonly files: TlsFiles; readonly nodeId: NodeId },
 ): Promise<Problem | null> {
-  const facts = await readFacts(runtime, { files, holder: "node" });
+  const facts = await readTlsFacts(runtime, { files, holder: "node" });
   if (facts === null || nameProblem(facts.own, nodeId) !== null) return null;
   const nowMs = runtime.clock.wallMs();
   const objection = dateProblem(facts, nowMs);
@@ -119,7 +119,7 @@ async function findProblem(
 }
 
 /** Reads the files on every call, because the choice of CA certificate depends on the time. */
-async function readFacts(
+async function readTlsFacts(
   { clock, network, files: disk }: Runtime,
   { files, holder }: { readonly files: TlsFiles; readonly holder: "node" | "client" },
 ): Promise<TlsFacts | null> {

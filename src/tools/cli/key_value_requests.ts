@@ -93,7 +93,7 @@ export async function prefixHint(
   return [`key "${printable(key)}" not found${others}; to use it as a prefix: ${command}`];
 }
 
-function wanted(condition: KvCondition): string {
+function describeCondition(condition: KvCondition): string {
   switch (condition.type) {
     case "none":
       return "anything";
@@ -122,7 +122,7 @@ export function explainCondition(
   const found = revision === 0 ? "the key does not exist" : `the key has revision ${revision}`;
   throw new CommandFailure(`condition failed for key "${name}": nothing was changed`, {
     exit: ExitCode.condition,
-    why: [`expected ${wanted(condition)}, but ${found}`],
+    why: [`expected ${describeCondition(condition)}, but ${found}`],
     fix: revision === 0
       ? [`create it: ${commandHint(context, ["put", key, toBytes("VALUE"), "--if-absent"])}`]
       : [`read it, then use --if-revision ${revision}: ${commandHint(context, ["get", key])}`],

@@ -160,7 +160,7 @@ export class LineSession {
       const { requestId } = parsed.optionFlags;
       if (typeof requestId === "string") failed = { ...failed, requestId };
       const flags = { ...inherited, ...parsed.globalFlags };
-      const sources = await this.#readSources(parsed, flags);
+      const sources = await this.#readSettingSources(parsed, flags);
       const globals = resolveSettings(globalSettings, sources);
       color = globals.color;
       tls = tlsFilesOf(globals);
@@ -177,7 +177,7 @@ export class LineSession {
       const line: Line = { parsed, globals, sources, catalogue, ...initial };
       const result = await this.#runCommand(line);
       const renderer = this.#renderer(color);
-      if (options.print) await print(renderer, result, output);
+      if (options.print) await printResult(renderer, result, output);
       const { document, exit = ExitCode.ok } = result;
       return {
         exit,
@@ -198,7 +198,7 @@ export class LineSession {
       if (options.print) await renderError(renderer, report, output);
       return { exit: report.exit, document: errorDocument(report) };
     } finally {
-      if (!options.isInShell) await this.#end();
+      if (!options.isInShell) await this.#closeAndExit();
     }
   }
 
@@ -208,7 +208,7 @@ export class LineSession {
     await Promise.allSettled(clusters.map(async (cluster) => (await cluster).close()));
   }
 
-  async #end(): Promise<void> {
+  async #closeAndExit(): Promise<void> {
     await this.close();
     // Do not wait for background work of the client, such as a DNS lookup or a connection attempt.
     if (this.#hasConnected) this.#options.host.exitAfterFlush();
@@ -225,7 +225,7 @@ export class LineSession {
     const isUnanswered = report.code === "unreachable" ||
       (report.code === "condition" && name.startsWith("wait"));
     if (tls === undefined || !isUnanswered) return report;
-    const hint = await this.#options.checkClock(await this.#detect(), tls);
+    const hint = await this.#options.checkClock(await this.#detectRuntime(), tls);
     if (hint === null) return report;
     return { ...report, why: [...report.why, hint.reason], fix: [...hint.fix, ...report.fix] };
   }
@@ -237,7 +237,7 @@ export class LineSession {
     return { output, errors, style, errorStyle };
   }
 
-  async #readSources(parsed: ParsedLine, flags: RawFlags): Promise<SettingSources> {
+  async #readSettingSources(parsed: ParsedLine, flags: RawFlags): Promise<SettingSources> {
     const { environment, files } = this.#options.host;
     const given = flags["config"] ?? readVariable(environment, "RAFT_CONFIG");
     // Expand the path of the configuration file first, and only once.
@@ -273,8 +273,8 @@ export class LineSession {
   #homeContext(): HomeContext {
     return {
       files: {
-        size: async (path) => (await this.#detect()).files.size(path),
-        readDirectory: async (path) => (await this.#detect()).files.readDirectory(path),
+        size: async (path) => (await this.#detectRuntime()).files.size(path),
+        readDirectory: async (path) => (await this.#detectRuntime()).files.readDirectory(path),
       },
       home: this.#options.host.environment["HOME"],
       warn: (line) => this.#log(line),
@@ -349,7 +349,7 @@ export class LineSession {
     const context = this.#createContext(line, command);
     const running = command.run(context, { arguments: checked, options });
     const { signal } = line.options;
-    const ended = signal ? this.#untilStopped(line, running, signal) : running;
+    const ended = signal ? this.#awaitUnlessAborted(line, running, signal) : running;
     const result = await ended.finally(() => line.notice?.end());
     context.detail(`took ${Math.round(this.#options.host.nowMs() - line.startMs)}ms`);
     const { exit = ExitCode.ok, quietText = exit === ExitCode.ok ? "" : undefined } = result;
@@ -359,7 +359,7 @@ export class LineSession {
   }
 
   /** If `signal` is aborted, gives the command a short time to finish and then abandons it. */
-  async #untilStopped(
+  async #awaitUnlessAborted(
     line: Line,
     running: Promise<CommandResult>,
     signal: AbortSignal,
@@ -370,7 +370,7 @@ export class LineSession {
       new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true })),
     ]);
     if (!signal.aborted) return await running;
-    const { clock } = await this.#detect();
+    const { clock } = await this.#detectRuntime();
     const endsWithin = (delayMs: number): Promise<boolean> =>
       Promise.race([
         ended.then(() => true),
@@ -398,7 +398,7 @@ export class LineSession {
     let { startMs } = line;
     let isLoaded = false;
     const connection: Connection = {
-      ...connectionOf(globals, sources),
+      ...connectionSettings(globals, sources),
       ...isAdministrative(command.name) && { isAdministrative: true },
     };
     const remainingMs = (): number => Math.max(0, startMs + globals.timeoutMs - host.nowMs());
@@ -408,11 +408,11 @@ export class LineSession {
       if (globals.timeoutMs === 0) {
         throw new UsageError('--timeout: Cannot use "0" as a duration: expected at least 1ms');
       }
-      const cluster = await this.#cluster(connection);
+      const cluster = await this.#connectCluster(connection);
       if (!isLoaded) startMs = host.nowMs();
       isLoaded = true;
       if (host.standardError.isTerminal && !globals.quiet) {
-        const { clock } = await this.#detectDialing();
+        const { clock } = await this.#detectDialingRuntime();
         line.notice ??= new WaitingNotice({ clock, cluster, remainingMs, info });
       }
       return cluster;
@@ -442,7 +442,7 @@ export class LineSession {
           ...resolveFields(group, { ...sources, flags }),
         ];
       },
-      runtime: () => this.#detect(),
+      runtime: () => this.#detectRuntime(),
       reach: connection,
       cluster: connect,
       remainingMs,
@@ -455,7 +455,7 @@ export class LineSession {
         if (isJson || line.isAbandoned) info(text);
         else printed.write(`${text}\n`).catch(() => {});
       },
-      items: () => new ItemPrinter(untilStopped(printed, options.signal), line.output),
+      items: () => new ItemPrinter(abortableOutput(printed, options.signal), line.output),
       print: (result) => {
         const renderer = { ...this.#renderer(globals.color), output: printed };
         return renderResult(renderer, result, line.output);
@@ -471,23 +471,25 @@ export class LineSession {
     };
   }
 
-  #detect(): Promise<Runtime> {
+  #detectRuntime(): Promise<Runtime> {
     this.#runtime ??= this.#options.detect();
     return this.#runtime;
   }
 
-  #detectDialing(): Promise<DialingRuntime> {
+  #detectDialingRuntime(): Promise<DialingRuntime> {
     this.#dialingRuntime ??= this.#options.detectDialing();
     return this.#dialingRuntime;
   }
 
-  #cluster(connection: Connection): Promise<Cluster> {
+  #connectCluster(connection: Connection): Promise<Cluster> {
     const key = JSON.stringify(connection);
     let cluster = this.#clusters.get(key);
     if (cluster === undefined) {
       this.#hasConnected = true;
       // Only a client with TLS reads files.
-      const detected = connection.tls === undefined ? this.#detectDialing() : this.#detect();
+      const detected = connection.tls === undefined
+        ? this.#detectDialingRuntime()
+        : this.#detectRuntime();
       cluster = detected.then((runtime) => this.#options.connect({ runtime, ...connection }));
       this.#clusters.set(key, cluster);
     }
@@ -495,7 +497,7 @@ export class LineSession {
   }
 }
 
-function connectionOf(globals: GlobalValues, { flags }: SettingSources): Connection {
+function connectionSettings(globals: GlobalValues, { flags }: SettingSources): Connection {
   const { endpoints, cluster: clusterName = "" } = globals;
   // Require a matching cluster name only if it was given as a flag. A name from the environment or
   // the configuration file may be intended for `raft start`.
@@ -504,7 +506,7 @@ function connectionOf(globals: GlobalValues, { flags }: SettingSources): Connect
 }
 
 /** Wraps a stream so that it behaves like a closed pipe after `signal` is aborted. */
-function untilStopped(output: OutputStream, signal = NEVER_STOPPED): OutputStream {
+function abortableOutput(output: OutputStream, signal = NEVER_STOPPED): OutputStream {
   return {
     isTerminal: output.isTerminal,
     columns: output.columns,
@@ -518,7 +520,7 @@ function untilStopped(output: OutputStream, signal = NEVER_STOPPED): OutputStrea
 /**
  * A write error is reported with `applied: "yes"`, because the command has already taken effect.
  */
-async function print(
+async function printResult(
   renderer: Renderer,
   result: CommandResult,
   options: OutputOptions,
@@ -543,15 +545,15 @@ class CollectedOutput implements OutputStream {
   readonly columns = Infinity;
   readonly readerIsGone = false;
   readonly #decoder = new TextDecoder();
-  #text = "";
+  #capturedText = "";
 
   write(bytes: Uint8Array | string): Promise<void> {
-    this.#text += typeof bytes === "string" ? bytes : this.#decoder.decode(bytes);
+    this.#capturedText += typeof bytes === "string" ? bytes : this.#decoder.decode(bytes);
     return Promise.resolve();
   }
 
   addTo(document: JsonObject): JsonObject {
-    const lines = this.#text.split("\n").filter((line) => line !== "");
+    const lines = this.#capturedText.split("\n").filter((line) => line !== "");
     return lines.length === 0 ? document : { ...document, results: lines.map(parsePrinted) };
   }
 }

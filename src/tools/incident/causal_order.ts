@@ -35,26 +35,26 @@ interface Group {
  * @returns The run of each turn, in causal order.
  */
 export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
-  const groups = groupsOf(tracks.flat());
+  const groups = groupByMessageKey(tracks.flat());
   for (const { sends: [send], arrivals: [arrival] } of groups) {
     if (arrival!.isDated) arrival!.cause = send!;
-    send!.isRepeat = !isSurelyFirst(send!);
+    send!.isRepeat = !isSurelyFirstSend(send!);
   }
-  merge(tracks, clockOffsets(tracks));
-  for (const group of groups) pair(group);
-  return merge(tracks, new Map());
+  mergeTracks(tracks, clockOffsets(tracks));
+  for (const group of groups) pairSendsWithArrivals(group);
+  return mergeTracks(tracks, new Map());
 }
 
 /**
  * False if the send occurred just after a gap in the recording, because it may then repeat an
  * unrecorded message.
  */
-function isSurelyFirst(send: MessageEnd): boolean {
+function isSurelyFirstSend(send: MessageEnd): boolean {
   const { timesMs, beginning: { options, heartbeatMs } } = send.run;
   return options !== undefined || timeOf(send) - timesMs[0]! > 2 * heartbeatMs;
 }
 
-function groupsOf(runs: readonly Run[]): Group[] {
+function groupByMessageKey(runs: readonly Run[]): Group[] {
   const groups = new Map<string | null, Group>();
   for (const send of runs.flatMap((run) => run.sends)) {
     const group = groups.get(send.key);
@@ -71,7 +71,7 @@ function groupsOf(runs: readonly Run[]): Group[] {
  * Pairs each arrival, starting with the last, with the latest send that could have caused it.
  * Unpaired sends were lost, and unpaired arrivals are duplicates.
  */
-function pair({ sends, arrivals: all }: Group): void {
+function pairSendsWithArrivals({ sends, arrivals: all }: Group): void {
   if (sends.length === 1 && all.length === 1 && all[0]!.cause !== null) return;
   for (const ends of [sends, all]) ends.sort((a, b) => timeOf(a) - timeOf(b));
   for (const arrival of all) arrival.cause = null;
@@ -100,20 +100,20 @@ function mayMatch(arrival: MessageEnd, send: MessageEnd): boolean {
 
 class Cursor {
   /** Number of merged turns in each run. Shared by all cursors. */
-  readonly #doneCounts: Map<Run, number>;
-  readonly #offsets: ReadonlyMap<Run, number>;
+  readonly #mergedTurnCounts: Map<Run, number>;
+  readonly #clockOffsets: ReadonlyMap<Run, number>;
   readonly #remainingRuns: Run[];
   run: Run | undefined;
-  #turn = 0;
-  #arrival = 0;
+  #turnIndex = 0;
+  #arrivalIndex = 0;
   #offsetMs = 0;
 
   constructor(
     runs: readonly Run[],
     shared: { readonly doneCounts: Map<Run, number>; readonly offsets: ReadonlyMap<Run, number> },
   ) {
-    this.#doneCounts = shared.doneCounts;
-    this.#offsets = shared.offsets;
+    this.#mergedTurnCounts = shared.doneCounts;
+    this.#clockOffsets = shared.offsets;
     this.#remainingRuns = [...runs];
     this.#nextRun();
   }
@@ -122,7 +122,7 @@ class Cursor {
    * The time of the next turn by this track's clock and offset. Infinity at the end of the track.
    */
   get ownMs(): number {
-    return this.run === undefined ? Infinity : this.run.timesMs[this.#turn]! + this.#offsetMs;
+    return this.run === undefined ? Infinity : this.run.timesMs[this.#turnIndex]! + this.#offsetMs;
   }
 
   /**
@@ -132,10 +132,10 @@ class Cursor {
   get dueMs(): number {
     const arrivals = this.run?.arrivals ?? [];
     let atMs = this.ownMs;
-    for (let at = this.#arrival; arrivals[at]?.turn === this.#turn; at += 1) {
+    for (let at = this.#arrivalIndex; arrivals[at]?.turn === this.#turnIndex; at += 1) {
       const { cause } = arrivals[at]!;
       if (cause === null) continue;
-      if (!this.#isDone(cause)) return Infinity;
+      if (!this.#isTurnMerged(cause)) return Infinity;
       atMs = Math.max(atMs, timeOf(cause) + LATENCY_MS_MIN);
     }
     return atMs;
@@ -144,9 +144,9 @@ class Cursor {
   /** An arrival in the next turn whose send has not been merged yet. */
   get awaited(): MessageEnd | undefined {
     const arrivals = this.run?.arrivals ?? [];
-    for (let at = this.#arrival; arrivals[at]?.turn === this.#turn; at += 1) {
+    for (let at = this.#arrivalIndex; arrivals[at]?.turn === this.#turnIndex; at += 1) {
       const { cause } = arrivals[at]!;
-      if (cause !== null && !this.#isDone(cause)) return arrivals[at];
+      if (cause !== null && !this.#isTurnMerged(cause)) return arrivals[at];
     }
     return undefined;
   }
@@ -154,45 +154,48 @@ class Cursor {
   /** The latency of the `awaited` message, according to the estimated offsets. */
   get latencyMs(): number {
     const cause = this.awaited!.cause!;
-    const sentMs = timeOf(cause) + (this.#offsets.get(cause.run) ?? 0);
-    return timeOf(this.awaited!) + (this.#offsets.get(this.run!) ?? 0) - sentMs;
+    const sentMs = timeOf(cause) + (this.#clockOffsets.get(cause.run) ?? 0);
+    return timeOf(this.awaited!) + (this.#clockOffsets.get(this.run!) ?? 0) - sentMs;
   }
 
   /** Assigns the time `atMs` to the next turn, and advances the cursor. */
   take(atMs: number): void {
     const run = this.run!;
-    while (run.arrivals[this.#arrival]?.turn === this.#turn) this.#arrival += 1;
-    this.#offsetMs = atMs - run.timesMs[this.#turn]!;
-    run.timesMs[this.#turn] = atMs;
-    this.#doneCounts.set(run, this.#turn += 1);
-    if (this.#turn === run.timesMs.length) this.#nextRun();
+    while (run.arrivals[this.#arrivalIndex]?.turn === this.#turnIndex) this.#arrivalIndex += 1;
+    this.#offsetMs = atMs - run.timesMs[this.#turnIndex]!;
+    run.timesMs[this.#turnIndex] = atMs;
+    this.#mergedTurnCounts.set(run, this.#turnIndex += 1);
+    if (this.#turnIndex === run.timesMs.length) this.#nextRun();
   }
 
-  #isDone({ run, turn }: MessageEnd): boolean {
-    return turn < (this.#doneCounts.get(run) ?? 0);
+  #isTurnMerged({ run, turn }: MessageEnd): boolean {
+    return turn < (this.#mergedTurnCounts.get(run) ?? 0);
   }
 
   #nextRun(): void {
     this.run = this.#remainingRuns.shift();
-    this.#turn = 0;
-    this.#arrival = 0;
-    this.#offsetMs = this.run === undefined ? 0 : this.#offsets.get(this.run) ?? 0;
+    this.#turnIndex = 0;
+    this.#arrivalIndex = 0;
+    this.#offsetMs = this.run === undefined ? 0 : this.#clockOffsets.get(this.run) ?? 0;
   }
 }
 
-function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, number>): Run[] {
+function mergeTracks(
+  tracks: readonly (readonly Run[])[],
+  offsets: ReadonlyMap<Run, number>,
+): Run[] {
   const doneCounts = new Map<Run, number>();
   const cursors = tracks.map((runs) => new Cursor(runs, { doneCounts, offsets }));
   const order: Run[] = [];
   for (let nowMs = -Infinity;;) {
-    const first = leastOf(cursors, (one) => one.ownMs);
+    const first = minCursorBy(cursors, (one) => one.ownMs);
     if (first === null) return order;
     const cycle = findCycle(first, cursors);
     if (cycle.length > 0) {
-      wrongPairOf(cycle).awaited!.cause = null;
+      likelyMispairedCursor(cycle).awaited!.cause = null;
       continue;
     }
-    const next = leastOf(cursors, (one) => one.dueMs)!;
+    const next = minCursorBy(cursors, (one) => one.dueMs)!;
     nowMs = Math.max(nowMs, next.dueMs);
     order.push(next.run!);
     next.take(nowMs);
@@ -204,12 +207,12 @@ function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, nu
  * repeated message with the lowest latency. Next comes the pre-vote sent soonest after its
  * recording began, because the preceding gap may contain an identical one.
  */
-function wrongPairOf(cycle: readonly Cursor[]): Cursor {
+function likelyMispairedCursor(cycle: readonly Cursor[]): Cursor {
   const repeated = cycle.filter(({ awaited }) => awaited!.cause!.isRepeat);
   const preVotes = cycle.filter(({ awaited }) => awaited!.isPreVote);
-  return leastOf(repeated, (one) => one.latencyMs) ??
-    leastOf(preVotes, (one) => one.awaited!.cause!.recordedMs) ??
-    leastOf(cycle, (one) => one.latencyMs)!;
+  return minCursorBy(repeated, (one) => one.latencyMs) ??
+    minCursorBy(preVotes, (one) => one.awaited!.cause!.recordedMs) ??
+    minCursorBy(cycle, (one) => one.latencyMs)!;
 }
 
 /**
@@ -228,7 +231,10 @@ function findCycle(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
 }
 
 /** Returns the cursor with the smallest value, or null if all values are Infinity. */
-function leastOf(cursors: readonly Cursor[], valueOf: (cursor: Cursor) => number): Cursor | null {
+function minCursorBy(
+  cursors: readonly Cursor[],
+  valueOf: (cursor: Cursor) => number,
+): Cursor | null {
   let found = null;
   let least = Infinity;
   for (const cursor of cursors) {

@@ -34,11 +34,11 @@ type Delays = Map<Run, Map<Run, number[]>>;
 export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, number> {
   // Start with the longest run, because it provides the most data.
   const runs = tracks.flat().sort((a, b) => b.timesMs.length - a.timesMs.length);
-  const delays = delaysOf(runs);
+  const delays = collectMessageDelays(runs);
   const offsets = new Map<Run, number>();
   while (offsets.size < runs.length) {
     const lone = runs.find((run) => !offsets.has(run))!;
-    const placed = byMessages(delays, offsets) ?? byAdjacentRun(tracks, offsets);
+    const placed = offsetFromMessages(delays, offsets) ?? offsetFromAdjacentRun(tracks, offsets);
     offsets.set(...placed ?? [lone, lone.wallAheadMs.first]);
   }
   return offsets;
@@ -48,7 +48,10 @@ export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, numb
  * Returns the unaligned run that has the most message samples with an aligned run, and its offset.
  * A pair with a short round trip takes precedence, because delayed messages give only wide bounds.
  */
-function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, number] | null {
+function offsetFromMessages(
+  delays: Delays,
+  offsets: ReadonlyMap<Run, number>,
+): [Run, number] | null {
   let best = null;
   for (const [run, offsetMs] of offsets) {
     for (const [other, there] of delays.get(run)!) {
@@ -63,23 +66,23 @@ function byMessages(delays: Delays, offsets: ReadonlyMap<Run, number>): [Run, nu
   const { other, there, back } = best;
   if (there.length > 0 && back.length > 0) {
     const bounds = [best.offsetMs - Math.min(...there), best.offsetMs + Math.min(...back)] as const;
-    return [other, betweenBounds(other, bounds, offsets)];
+    return [other, offsetBetweenBounds(other, bounds, offsets)];
   }
-  return [other, byOneDirection(other, { delays, offsets, isReceiver: there.length > 0 })];
+  return [other, offsetFromOneDirection(other, { delays, offsets, isReceiver: there.length > 0 })];
 }
 
 /**
  * Normally returns the midpoint. The bounds are far apart if all messages in one direction were
  * delayed. The wall-clock estimate is then used if it lies within the bounds.
  */
-function betweenBounds(
+function offsetBetweenBounds(
   run: Run,
   [lowMs, highMs]: readonly [number, number],
   offsets: ReadonlyMap<Run, number>,
 ): number {
   const middleMs = (lowMs + highMs) / 2;
   if (highMs - lowMs <= WALL_SKEW_MS) return middleMs;
-  const agreeing = guessesOf([run.track], offsets).find((guess) =>
+  const agreeing = wallClockEstimates([run.track], offsets).find((guess) =>
     guess.run === run && Math.abs(guess.offsetMs - middleMs) <= (highMs - lowMs) / 2 + ROUNDING_MS
   );
   return agreeing === undefined ? middleMs : Math.min(highMs, Math.max(lowMs, agreeing.offsetMs));
@@ -89,7 +92,7 @@ function betweenBounds(
  * Messages in one direction give only a bound, because they may all have been delayed. The
  * wall-clock estimate is used if it is consistent with the bound.
  */
-function byOneDirection(
+function offsetFromOneDirection(
   run: Run,
   { delays, offsets, isReceiver }: {
     readonly delays: Delays;
@@ -103,14 +106,14 @@ function byOneDirection(
       : offsetMs + Math.min(...delays.get(run)!.get(other) ?? [])
   );
   const boundMs = isReceiver ? Math.max(...bounds) : Math.min(...bounds);
-  const agreeing = guessesOf([run.track], offsets).find((guess) => {
+  const agreeing = wallClockEstimates([run.track], offsets).find((guess) => {
     const delayMs = isReceiver ? guess.offsetMs - boundMs : boundMs - guess.offsetMs;
     return guess.run === run && delayMs >= 0 && delayMs <= DELAY_MS_MAX;
   });
   return agreeing?.offsetMs ?? boundMs;
 }
 
-function delaysOf(runs: readonly Run[]): Delays {
+function collectMessageDelays(runs: readonly Run[]): Delays {
   const delays: Delays = new Map(runs.map((run) => [run, new Map()]));
   const between = (from: Run, to: Run): number[] => {
     const links = delays.get(from)!;
@@ -129,11 +132,11 @@ function delaysOf(runs: readonly Run[]): Delays {
 }
 
 /** Returns an unaligned run next to an aligned run of the same track, and its offset. */
-function byAdjacentRun(
+function offsetFromAdjacentRun(
   tracks: readonly (readonly Run[])[],
   offsets: ReadonlyMap<Run, number>,
 ): [Run, number] | null {
-  const [best] = guessesOf(tracks, offsets);
+  const [best] = wallClockEstimates(tracks, offsets);
   return best === undefined ? null : [best.run, best.offsetMs];
 }
 
@@ -142,7 +145,7 @@ function byAdjacentRun(
  * clock may have jumped between two runs, so the shortest downtime is preferred and a negative one
  * comes last.
  */
-function guessesOf(
+function wallClockEstimates(
   tracks: readonly (readonly Run[])[],
   offsets: ReadonlyMap<Run, number>,
 ): { readonly run: Run; readonly offsetMs: number }[] {

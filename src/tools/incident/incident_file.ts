@@ -111,9 +111,9 @@ export async function packIncident(
  * @throws {BadDataError} If the bytes are not an incident file, or have a newer format version.
  */
 export async function openIncident(bytes: Uint8Array): Promise<Incident> {
-  const parts = linesOf(bytes);
+  const parts = readLineBatches(bytes);
   const [first = "", ...rest] = (await parts.next()).value ?? [];
-  const header = headerOf(first);
+  const header = parseHeader(first);
   async function* turns(): AsyncGenerator<IncidentTurn[]> {
     const reader = new TurnReader(header);
     yield rest.map((line) => reader.read(line));
@@ -131,10 +131,10 @@ export function damaged(why: string, options?: ErrorOptions): BadDataError {
 }
 
 /** Yields the non-empty lines of the file in batches. No batch is empty. */
-async function* linesOf(bytes: Uint8Array): AsyncGenerator<string[], undefined> {
+async function* readLineBatches(bytes: Uint8Array): AsyncGenerator<string[], undefined> {
   const decoder = new TextDecoder();
   let rest = "";
-  for await (const part of partsOf(bytes)) {
+  for await (const part of decompressedChunks(bytes)) {
     const lines = decoder.decode(part, { stream: true }).split("\n");
     lines[0] = rest + lines[0];
     rest = lines.pop()!;
@@ -150,7 +150,7 @@ async function* linesOf(bytes: Uint8Array): AsyncGenerator<string[], undefined> 
  */
 const GZIP_CHUNK_BYTES = 16 * 1024;
 
-async function* partsOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* decompressedChunks(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   let at = 0;
   const parts = new ReadableStream<BufferSource>({
     pull(controller): void {
@@ -170,8 +170,8 @@ async function* partsOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   }
 }
 
-function headerOf(line: string): IncidentHeader {
-  const header = parsed(line) as Partial<IncidentHeader> | null;
+function parseHeader(line: string): IncidentHeader {
+  const header = parseJsonOrNull(line) as Partial<IncidentHeader> | null;
   if (typeof header?.incident !== "number") {
     throw new BadDataError("The file is not an incident file", [NO_INCIDENT_FIX]);
   }
@@ -183,13 +183,13 @@ function headerOf(line: string): IncidentHeader {
     );
   }
   const { startsAtMs, durationMs, turnsCount, tracks } = header;
-  if (!Array.isArray(tracks) || !isNumbers([startsAtMs, durationMs, turnsCount, ...tracks])) {
+  if (!Array.isArray(tracks) || !isNumberArray([startsAtMs, durationMs, turnsCount, ...tracks])) {
     throw damaged("its header lacks a field");
   }
   return header as IncidentHeader;
 }
 
-function parsed(line: string): unknown {
+function parseJsonOrNull(line: string): unknown {
   try {
     return JSON.parse(line);
   } catch {
@@ -197,7 +197,7 @@ function parsed(line: string): unknown {
   }
 }
 
-function isNumbers(values: unknown): boolean {
+function isNumberArray(values: unknown): boolean {
   return Array.isArray(values) && values.every((value) => Number.isFinite(value));
 }
 
@@ -213,11 +213,11 @@ class TurnReader {
 
   read(text: string): IncidentTurn {
     this.count += 1;
-    const line = parsed(text);
+    const line = parseJsonOrNull(text);
     const [track, atMs, stored, causes = []] = (Array.isArray(line) ? line : []) as unknown[];
     const nodeId = typeof track === "number" ? this.#header.tracks[track] : undefined;
     const isTurn = nodeId !== undefined && typeof atMs === "number" && atMs >= this.#lastMs &&
-      Array.isArray(stored) && stored.every(isStored) && isNumbers(causes);
+      Array.isArray(stored) && stored.every(isStoredRecord) && isNumberArray(causes);
     if (!isTurn) throw damaged(`line ${this.count + 1} is not a valid record`);
     this.#lastMs = atMs;
     const distances = (causes as number[]).values();
@@ -232,8 +232,8 @@ class TurnReader {
   }
 }
 
-function isStored(value: unknown): value is Stored {
-  if (Array.isArray(value)) return isNumbers(value) && ROW_FIELDS[value[0]] !== undefined;
+function isStoredRecord(value: unknown): value is Stored {
+  if (Array.isArray(value)) return isNumberArray(value) && ROW_FIELDS[value[0]] !== undefined;
   const { type, input, send } = (value ?? {}) as Record<string, { type?: unknown } | undefined>;
   if (typeof type !== "string") return false;
   return typeof (type === "input" ? input : type === "send" ? send : { type })?.type === "string";

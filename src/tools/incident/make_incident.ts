@@ -47,7 +47,7 @@ export async function makeIncident(
   { hasNames = false }: { readonly hasNames?: boolean } = {},
 ): Promise<BuiltIncident> {
   const sections = boxes.map(({ pages }) => sectionsOf(pages));
-  checkBoxes(boxes, sections);
+  checkRecordings(boxes, sections);
   const tracks = tracksOf(sections.flat());
   const lastWallsMs = tracks.map((runs) => runs.at(-1)!)
     .map(({ timesMs, wallAheadMs }) => timesMs.at(-1)! + wallAheadMs.last);
@@ -59,17 +59,17 @@ export async function makeIncident(
   const header: IncidentHeader = {
     incident: INCIDENT_VERSION,
     startsAtMs: Math.round(starts[starts.length >> 1]!),
-    durationMs: rounded(order.at(-1)!.timesMs.at(-1)! - firstMs),
+    durationMs: roundToHundredths(order.at(-1)!.timesMs.at(-1)! - firstMs),
     turnsCount: order.length,
     tracks: tracks.map(([run]) => run!.beginning.nodeId),
-    ...(hasNames && { names: namesOf(tracks.flat()) }),
+    ...(hasNames && { names: latestNodeAddresses(tracks.flat()) }),
     rows: ROW_FIELDS,
   };
-  const bytes = await packIncident(header, linesOf(tracks, order));
+  const bytes = await packIncident(header, incidentLines(tracks, order));
   return { header, bytes, nodeIds: sections.map((own) => own.at(-1)?.beginning.nodeId ?? null) };
 }
 
-function checkBoxes(
+function checkRecordings(
   boxes: readonly RecorderData[],
   sections: readonly ReturnType<typeof sectionsOf>[],
 ): void {
@@ -100,7 +100,7 @@ function checkBoxes(
 }
 
 /** Returns the latest known address of each node. */
-function namesOf(runs: readonly Run[]): Record<NodeId, Address> {
+function latestNodeAddresses(runs: readonly Run[]): Record<NodeId, Address> {
   const changes = runs.flatMap((run) => {
     const own = [];
     for (const { stored } of run.turns()) {
@@ -121,7 +121,7 @@ interface RunProgress {
   arrivalsCount: number;
 }
 
-function* linesOf(
+function* incidentLines(
   tracks: readonly (readonly Run[])[],
   order: readonly Run[],
 ): Generator<IncidentLine> {
@@ -150,11 +150,11 @@ function* linesOf(
     }
     const stored: (Stored | RunEnd)[] = (written.turns.next().value as StoredTurn).stored.map(hide);
     if (written.turnsCount === run.timesMs.length) stored.push({ type: "end" });
-    const atMs = rounded(run.timesMs[turn]! - firstMs);
+    const atMs = roundToHundredths(run.timesMs[turn]! - firstMs);
     yield causes.length > 0 ? [written.track, atMs, stored, causes] : [written.track, atMs, stored];
   }
 }
 
-function rounded(ms: number): number {
+function roundToHundredths(ms: number): number {
   return Math.round(ms * 100) / 100;
 }

@@ -28,29 +28,31 @@ const ID_FIELDS: ReadonlySet<string> = new Set([
 ]);
 
 export class Pseudonyms {
-  readonly #numbers = new Map<string, number>();
+  readonly #pseudonymNumbers = new Map<string, number>();
 
   /** Returns an anonymized copy of the record. */
   hide(record: BoxRecord): BoxRecord {
-    return this.#hide("", record) as BoxRecord;
+    return this.#anonymizeValue("", record) as BoxRecord;
   }
 
-  #hide(name: string, value: unknown): unknown {
-    if (typeof value === "string") return this.#textOf(name, value);
+  #anonymizeValue(name: string, value: unknown): unknown {
+    if (typeof value === "string") return this.#anonymizeText(name, value);
     if (typeof value !== "object" || value === null) return value;
-    if (Array.isArray(value)) return value.map((item) => this.#hide(name, item));
-    const fields = Object.entries(value).map(([key, field]) => [key, this.#hide(key, field)]);
+    if (Array.isArray(value)) return value.map((item) => this.#anonymizeValue(name, item));
+    const fields = Object.entries(value).map((
+      [key, field],
+    ) => [key, this.#anonymizeValue(key, field)]);
     return Object.fromEntries(fields);
   }
 
-  #textOf(name: string, text: string): string {
+  #anonymizeText(name: string, text: string): string {
     if (WORD_FIELDS.has(name)) return /^[A-Za-z_]+$/.test(text) ? text : "";
     // Keep only the version number, because an application's version string can contain any text.
     if (name === "version") return /^\d+\.\d+\.\d+(?![.\d])/.exec(text)?.[0] ?? "";
     if (text === "" || (name !== "address" && !ID_FIELDS.has(name))) return "";
     if (text === ANY_INSTANCE) return text;
-    const number = this.#numbers.get(text) ?? this.#numbers.size + 1;
-    this.#numbers.set(text, number);
+    const number = this.#pseudonymNumbers.get(text) ?? this.#pseudonymNumbers.size + 1;
+    this.#pseudonymNumbers.set(text, number);
     if (name !== "address") return number.toString(16).padStart(ANY_INSTANCE.length, "0");
     // The core rejects an invalid address, so the pseudonym of an invalid address must also be
     // invalid.

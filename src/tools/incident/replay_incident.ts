@@ -94,9 +94,9 @@ class ReplayedCore {
   /** Null between runs, and from a finding until the next `begin` record. */
   #core: Consensus | null = null;
   /** The inputs of the current turn. */
-  #inputs: unknown[] = [];
-  #recorded: unknown[] = [];
-  #stateLeft = 0;
+  #turnInputs: unknown[] = [];
+  #recordedOutputs: unknown[] = [];
+  #stateRecordsToSkip = 0;
 
   constructor(tally: Tally) {
     this.#tally = tally;
@@ -104,20 +104,20 @@ class ReplayedCore {
 
   take(record: IncidentRecord): Found | null {
     try {
-      return record.type === "begin" ? this.#begin(record) : this.#step(record);
+      return record.type === "begin" ? this.#replayBeginRecord(record) : this.#replayRecord(record);
     } catch (error) {
       const today = error instanceof Error ? error.message : String(error);
-      return this.#finding("breaks", { recorded: "", today });
+      return this.#stopWithFinding("breaks", { recorded: "", today });
     }
   }
 
-  #begin({ options, checkpoint }: BeginRecord): Found | null {
+  #replayBeginRecord({ options, checkpoint }: BeginRecord): Found | null {
     let found: Found | null = null;
     if (this.#core !== null && checkpoint !== undefined) {
       this.#tally.checkpointsCount += 1;
       const own: unknown = JSON.parse(jsonOf(this.#core.checkpoint()));
-      const difference = differenceOf(checkpoint, own);
-      if (difference !== null) found = this.#finding("differs", difference);
+      const difference = describeFirstDifference(checkpoint, own);
+      if (difference !== null) found = this.#stopWithFinding("differs", difference);
     }
     // If the core matches the checkpoint, keep it instead of restoring it from the checkpoint.
     // Otherwise a field that is missing from checkpoints could hide a difference.
@@ -125,19 +125,19 @@ class ReplayedCore {
     else this.#core ??= Consensus.resume(checkpoint);
     this.#buffer.noteState(this.#core);
     this.#buffer.take();
-    this.#stateLeft = STATE_RECORDS;
-    this.#inputs = [];
-    this.#recorded = [];
+    this.#stateRecordsToSkip = STATE_RECORDS;
+    this.#turnInputs = [];
+    this.#recordedOutputs = [];
     return found;
   }
 
-  #step(record: Exclude<IncidentRecord, BeginRecord>): Found | null {
+  #replayRecord(record: Exclude<IncidentRecord, BeginRecord>): Found | null {
     const core = this.#core;
     if (core === null) return null;
     switch (record.type) {
       case "input":
         this.#tally.inputsCount += 1;
-        this.#inputs.push(record.input);
+        this.#turnInputs.push(record.input);
         core.step(record.input);
         return null;
       case "joinedAnew":
@@ -145,7 +145,10 @@ class ReplayedCore {
         return null;
       case "broke":
         if (record.at === "effects") core.takeEffects();
-        return this.#finding("mended", { recorded: "an invariant violation", today: "no failure" });
+        return this.#stopWithFinding("mended", {
+          recorded: "an invariant violation",
+          today: "no failure",
+        });
       case "end":
         this.#core = null;
         return null;
@@ -154,8 +157,8 @@ class ReplayedCore {
         return null;
       default:
         if (record.type === "send" && record.isRepeated === true) return null;
-        if (this.#stateLeft > 0) this.#stateLeft -= 1;
-        else this.#recorded.push(record);
+        if (this.#stateRecordsToSkip > 0) this.#stateRecordsToSkip -= 1;
+        else this.#recordedOutputs.push(record);
         return record.type === "effects" ? this.#compareEffects(core) : null;
     }
   }
@@ -165,26 +168,28 @@ class ReplayedCore {
     const today = this.#buffer.take().map((item): BoxRecord =>
       typeof item === "string" ? JSON.parse(item) : recordOf(item as Row)
     );
-    const recorded = this.#recorded;
+    const recorded = this.#recordedOutputs;
     // Both lists end with an `effects` record. Lists of different lengths therefore differ before
     // the shorter one ends.
-    const index = today.findIndex((one, at) => differenceOf(recorded[at], one) !== null);
+    const index = today.findIndex((one, at) => describeFirstDifference(recorded[at], one) !== null);
     if (index < 0) {
-      this.#inputs = [];
-      this.#recorded = [];
+      this.#turnInputs = [];
+      this.#recordedOutputs = [];
       return null;
     }
     const [was, is] = [recorded[index], today[index]];
     const isSameType = (was as BoxRecord).type === is!.type;
-    return this.#finding("differs", {
-      recorded: isSameType ? `${is!.type}: ${differenceOf(was, is)!.recorded}` : jsonOf(was),
-      today: isSameType ? `${is!.type}: ${differenceOf(was, is)!.today}` : jsonOf(is),
+    return this.#stopWithFinding("differs", {
+      recorded: isSameType
+        ? `${is!.type}: ${describeFirstDifference(was, is)!.recorded}`
+        : jsonOf(was),
+      today: isSameType ? `${is!.type}: ${describeFirstDifference(was, is)!.today}` : jsonOf(is),
     });
   }
 
-  #finding(kind: Found["kind"], sides: Pick<Found, "recorded" | "today">): Found {
+  #stopWithFinding(kind: Found["kind"], sides: Pick<Found, "recorded" | "today">): Found {
     this.#core = null;
-    return { kind, inputs: this.#inputs.map(jsonOf), ...sides };
+    return { kind, inputs: this.#turnInputs.map(jsonOf), ...sides };
   }
 }
 
@@ -192,7 +197,10 @@ class ReplayedCore {
  * Describes the first field in which two values differ, or returns null. A field that only one
  * object has is ignored, because releases can add or remove fields.
  */
-function differenceOf(was: unknown, is: unknown): Pick<Found, "recorded" | "today"> | null {
+function describeFirstDifference(
+  was: unknown,
+  is: unknown,
+): Pick<Found, "recorded" | "today"> | null {
   const path = pathToDifference(was, is);
   if (path === null) return null;
   const format = (value: unknown): string => {

@@ -82,11 +82,13 @@ export class Run {
           const { send } = record;
           const message = "message" in send ? send.message : null;
           const hasEntries = send.type === "entries";
-          this.sends.push(this.#endOf(message, { from: nodeId, to: send.to, hasEntries }));
+          this.sends.push(
+            this.#createMessageEnd(message, { from: nodeId, to: send.to, hasEntries }),
+          );
         } else if (record.type === "input" && record.input.type === "message") {
           const { from, message } = record.input;
           const hasEntries = message.type === "appendEntriesRequest" && message.entries !== null;
-          this.arrivals.push(this.#endOf(message, { from, to: nodeId, hasEntries }));
+          this.arrivals.push(this.#createMessageEnd(message, { from, to: nodeId, hasEntries }));
         } else if (record.type === "begin" || record.type === "clock") {
           this.wallAheadMs.last = record.wallMs - atMs;
           if (this.timesMs.length === 0) this.wallAheadMs.first = this.wallAheadMs.last;
@@ -101,7 +103,7 @@ export class Run {
     for (const content of this.#contents) yield* unpack(content);
   }
 
-  #endOf(
+  #createMessageEnd(
     message: Message | null,
     link: { readonly from: NodeId; readonly to: NodeId; readonly hasEntries: boolean },
   ): MessageEnd {

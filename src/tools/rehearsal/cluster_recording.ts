@@ -68,11 +68,11 @@ export async function recordCluster(
   { version, spool }: { readonly version: MachineVersion; readonly spool: Spool },
 ): Promise<Recording> {
   for (let count = 1;; count += 1) {
-    const sources = await openAll(runtime, cluster, version);
+    const sources = await openDownloads(runtime, cluster, version);
     const size = ({ firstIndex, lastIndex }: Source): number => lastIndex - firstIndex;
     try {
       const source = sources.reduce((best, one) => size(one) > size(best) ? one : best);
-      return await download(source, spool);
+      return await downloadRecording(source, spool);
     } catch (error) {
       // `NotFoundError` means that the node compacted the entries during the download.
       if (!(error instanceof NotFoundError) || count === REHEARSAL_READS_MAX) throw error;
@@ -83,7 +83,7 @@ export async function recordCluster(
 }
 
 /** Opens a download on every member that can serve one. Throws if no member can. */
-async function openAll(
+async function openDownloads(
   runtime: Runtime,
   { timeoutMs = FIND_MS_DEFAULT, tls, ...where }: RehearsedCluster,
   version: MachineVersion,
@@ -95,7 +95,7 @@ async function openAll(
     if (status === null || isFromWitness(status)) return [];
     const { clusterId, clusterName } = status;
     const link = new Link(dialing, { address, clusterId, clusterName });
-    return open(link, { address, version, timeoutMs }).then(
+    return openDownload(link, { address, version, timeoutMs }).then(
       (opened): Source => ({ ...opened, link, address, wallMs: runtime.clock.wallMs() }),
       (error) => {
         link.close();
@@ -112,7 +112,7 @@ async function openAll(
     new UnreachableError(`No node responded at ${where.endpoints.join(", ")}`);
 }
 
-async function open(
+async function openDownload(
   link: Link,
   { address, version, timeoutMs }: { address: Address; version: MachineVersion; timeoutMs: number },
 ): Promise<OpenRecordingResponse> {
@@ -145,13 +145,13 @@ async function open(
  * Downloads the entries before the snapshot, because the node may compact its log at any time but
  * keeps the snapshot file open.
  */
-async function download(source: Source, spool: Spool): Promise<Recording> {
+async function downloadRecording(source: Source, spool: Spool): Promise<Recording> {
   const { nodeId, address, firstIndex, lastIndex, snapshotBytes } = source;
   const recording = new Recording(`node ${nodeId} at ${address}`, firstIndex - 1);
   recording.epochWallMs = source.wallMs - source.logTimeMs;
   while (recording.lastIndex < lastIndex && !recording.isTruncated) {
     const index = recording.lastIndex + 1;
-    const bytes = await read(source, { type: "readEntries", correlationId: 0, index });
+    const bytes = await requestChunk(source, { type: "readEntries", correlationId: 0, index });
     for (const offset of verifyRecords(bytes, index).offsets) {
       if (!recording.add(recordHeader(bytes, offset), recordPayload(bytes, offset))) break;
     }
@@ -165,7 +165,7 @@ async function downloadSnapshot(source: Source, spool: Spool): Promise<RecordedS
   const writer = spool.begin();
   try {
     for (let offset = 0; offset < source.snapshotBytes;) {
-      const bytes = await read(source, { type: "readSnapshot", correlationId: 0, offset });
+      const bytes = await requestChunk(source, { type: "readSnapshot", correlationId: 0, offset });
       for (const chunk of scanner.push(bytes.slice())) writer.append(chunk);
       offset += bytes.length;
     }
@@ -181,7 +181,7 @@ async function downloadSnapshot(source: Source, spool: Spool): Promise<RecordedS
   }
 }
 
-async function read(
+async function requestChunk(
   { link }: Source,
   request: ReadEntriesRequest | ReadSnapshotRequest,
 ): Promise<Uint8Array> {

@@ -24,7 +24,7 @@ export function isReordered(one: SpooledBytes, other: SpooledBytes): boolean {
   const otherHash = hash === null ? null : unorderedJsonHash(other);
   if (otherHash !== null) return hash === otherHash;
   if (one.length !== other.length) return false;
-  const [counts, otherCounts] = [countBytes(one), countBytes(other)];
+  const [counts, otherCounts] = [byteHistogram(one), byteHistogram(other)];
   return counts.every((count, byte) => count === otherCounts[byte]);
 }
 
@@ -35,7 +35,7 @@ function isJsonNumber(bytes: SpooledBytes): boolean {
   return /^\s*-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?\s*$/i.test(new TextDecoder().decode(block));
 }
 
-function countBytes(bytes: SpooledBytes): Float64Array {
+function byteHistogram(bytes: SpooledBytes): Float64Array {
   const counts = new Float64Array(256);
   for (const block of blocksOf(bytes)) {
     for (let at = 0; at < block.length; at += 1) counts[block[at]!]! += 1;

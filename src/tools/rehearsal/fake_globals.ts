@@ -28,16 +28,16 @@ const LONG_AGO_MS = 1_000_000_000_000;
 export class FakeGlobals {
   hasReadClock = false;
   hasReadRandom = false;
-  readonly #mode: ClockMode;
-  #drawnCount = 0;
+  readonly #clockMode: ClockMode;
+  #randomCallCount = 0;
 
   constructor(mode: ClockMode) {
-    this.#mode = mode;
+    this.#clockMode = mode;
   }
 
   /** Replaces the clock and `Math.random` until `work` returns. */
   around<Result>(work: () => Result): Result {
-    const leave = this.#enter();
+    const leave = this.#installFakes();
     try {
       return work();
     } finally {
@@ -50,7 +50,7 @@ export class FakeGlobals {
    * nothing else runs in this process.
    */
   async during<Result>(work: () => Result | Promise<Result>): Promise<Result> {
-    const leave = this.#enter();
+    const leave = this.#installFakes();
     try {
       return await work();
     } finally {
@@ -58,7 +58,7 @@ export class FakeGlobals {
     }
   }
 
-  #enter(): () => void {
+  #installFakes(): () => void {
     const RealDate = Date;
     const realNow = Date.now;
     const now = (): number => this.#wallMs(realNow());
@@ -69,31 +69,35 @@ export class FakeGlobals {
     });
     const uptimeMs = performance.now.bind(performance);
     const undo = [
-      replace(RealDate, { now }),
-      replace(RealDate.prototype, { constructor: OtherDate }),
-      replace(globalThis, { Date: OtherDate }),
-      replace(Math, { random: () => this.#random() }),
-      replace(performance, this.#mode === "later" ? { now: () => uptimeMs() + SHIFT_MS } : {}),
+      overrideProperties(RealDate, { now }),
+      overrideProperties(RealDate.prototype, { constructor: OtherDate }),
+      overrideProperties(globalThis, { Date: OtherDate }),
+      overrideProperties(Math, { random: () => this.#random() }),
+      overrideProperties(
+        performance,
+        this.#clockMode === "later" ? { now: () => uptimeMs() + SHIFT_MS } : {},
+      ),
     ];
     return () => undo.forEach((step) => step());
   }
 
   #wallMs(realMs: number): number {
     this.hasReadClock = true;
-    if (this.#mode === "now") return realMs;
-    return this.#mode === "later" ? realMs + SHIFT_MS : LONG_AGO_MS;
+    if (this.#clockMode === "now") return realMs;
+    return this.#clockMode === "later" ? realMs + SHIFT_MS : LONG_AGO_MS;
   }
 
   #random(): number {
     this.hasReadRandom = true;
-    this.#drawnCount += 1;
-    const share = ((finishHash(hashInteger(HASH_SEED, this.#drawnCount)) >>> 0) + 0.5) / 2 ** 32;
-    return this.#mode === "later" ? 1 - share : share;
+    this.#randomCallCount += 1;
+    const share = ((finishHash(hashInteger(HASH_SEED, this.#randomCallCount)) >>> 0) + 0.5) /
+      2 ** 32;
+    return this.#clockMode === "later" ? 1 - share : share;
   }
 }
 
 /** Skips properties that cannot be redefined. Returns a function that restores the originals. */
-function replace(object: object, values: Readonly<Record<string, unknown>>): () => void {
+function overrideProperties(object: object, values: Readonly<Record<string, unknown>>): () => void {
   const before = Object.entries(values).map(([name, value]) => {
     const descriptor = Object.getOwnPropertyDescriptor(object, name);
     Reflect.defineProperty(object, name, { value, writable: true, configurable: true });

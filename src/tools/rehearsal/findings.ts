@@ -48,12 +48,12 @@ export class Findings {
   readonly faults: RehearsalFinding[] = [];
   readonly warnings: RehearsalFinding[] = [];
   readonly checks = new Set<RehearsalCheck>();
-  readonly #stage: RunContext;
+  readonly #runContext: RunContext;
   /** The runs whose exception is already reported. */
-  readonly #reported = new WeakSet<MachineRun>();
+  readonly #reportedRuns = new WeakSet<MachineRun>();
 
   constructor(stage: RunContext) {
-    this.#stage = stage;
+    this.#runContext = stage;
   }
 
   /** Adds a warning, unless the same check already has one. */
@@ -72,7 +72,7 @@ export class Findings {
 
   /** Returns the log index and the state machine version after the first `position` steps. */
   after(steps: readonly Step[], position: number): Pick<RehearsalFinding, "index" | "version"> {
-    const meta = this.#stage.snapshot?.meta;
+    const meta = this.#runContext.snapshot?.meta;
     let version = meta === undefined ? MACHINE_VERSION_MIN : machineVersionOf(meta.configuration);
     for (const step of steps.slice(0, position)) {
       if ("version" in step) version = Math.max(version, step.version);
@@ -93,14 +93,14 @@ export class Findings {
   /** The run must have failed. */
   thrown(run: MachineRun, { check, who, fix }: Subject): RehearsalFinding {
     const { during, error } = run.failure!;
-    this.#reported.add(run);
+    this.#reportedRuns.add(run);
     const { steps } = run.plan;
     const where = during === "step"
       ? this.at(steps, run.position)
       : this.after(steps, run.position);
-    const found = messageOf(error);
+    const found = escapedErrorMessage(error);
     const message = `${who} ${FAILED_TO[during]}`;
-    return { check, message, ...where, found, stack: stackOf(error), fix };
+    return { check, message, ...where, found, stack: rootCauseFrames(error), fix };
   }
 
   /**
@@ -120,14 +120,14 @@ export class Findings {
       const results = shownPair(expected.resultAt(equal), found.resultAt(equal));
       const message = `${who} returns a different result`;
       this.fail({ check, message, ...this.at(steps, equal), ...results, fix });
-    } else if (found.failure !== null && !this.#reported.has(found)) {
+    } else if (found.failure !== null && !this.#reportedRuns.has(found)) {
       const isAsExpected = expected.failure !== null && found.position >= expected.position;
       if (!isAsExpected) this.fail(this.thrown(found, subject));
     }
     // Also compare the states, because an earlier state difference is closer to the cause.
-    const first = await this.#divergence(runs, equal);
+    const first = await this.#findDivergence(runs, equal);
     if (first !== null) {
-      const diff = await this.#narrowed(runs, first);
+      const diff = await this.#narrowDivergence(runs, first);
       const { what, harmlessReason, position, matchedAt } = diff;
       const isOfStep = position > 0 && matchedAt === position - 1 && !found.plan.restarts;
       const where = isOfStep ? this.at(steps, position - 1) : this.after(steps, position);
@@ -136,8 +136,8 @@ export class Findings {
       const { restoreFailureSubject } = subject;
       if (diff.restoreError !== undefined && restoreFailureSubject !== undefined) {
         const { check, who, fix } = restoreFailureSubject;
-        const message = `${who} throws: ${messageOf(diff.restoreError)}`;
-        this.fail({ ...finding, check, message, stack: stackOf(diff.restoreError), fix });
+        const message = `${who} throws: ${escapedErrorMessage(diff.restoreError)}`;
+        this.fail({ ...finding, check, message, stack: rootCauseFrames(diff.restoreError), fix });
       } else if (harmlessReason === null) this.fail({ ...finding, message, fix });
       else this.warn({ ...finding, message: `${message}, but ${harmlessReason}` });
     }
@@ -148,7 +148,7 @@ export class Findings {
    * Returns the first difference up to `end` that is a fault, or else the first that may be
    * harmless.
    */
-  async #divergence([expected, found]: RunPair, end: number): Promise<Divergence | null> {
+  async #findDivergence([expected, found]: RunPair, end: number): Promise<Divergence | null> {
     const { code } = expected.plan;
     const isSameCode = code === found.plan.code && code === (found.plan.restarts?.code ?? code);
     // Do not trust equal hashes if the code read the clock or `Math.random`. It may have stored
@@ -156,13 +156,13 @@ export class Findings {
     const { hasReadClock, hasReadRandom } = found.globals;
     const trustsHash = isSameCode && (!!found.plan.restarts || !(hasReadClock || hasReadRandom));
     const isRepeated = isSameCode && !found.plan.restarts;
-    const options = { code, isSameCode, isRepeated, trustsHash, queries: this.#stage.queries };
+    const options = { code, isSameCode, isRepeated, trustsHash, queries: this.#runContext.queries };
     let excused: Divergence | null = null;
     let matchedAt = -1;
     for (const [position, state] of found.states) {
       const wanted = expected.states.get(position);
       if (wanted === undefined || position > end) continue;
-      const difference = await this.#stage.spool.scoped(() =>
+      const difference = await this.#runContext.spool.scoped(() =>
         stateDifference([wanted, state], options)
       );
       if (difference?.harmlessReason === null) return { ...difference, position, matchedAt };
@@ -176,26 +176,26 @@ export class Findings {
    * Repeats both runs with ever closer state checks, until one step is isolated or the difference
    * disappears.
    */
-  async #narrowed(runs: RunPair, diff: Divergence): Promise<Divergence> {
+  async #narrowDivergence(runs: RunPair, diff: Divergence): Promise<Divergence> {
     const { matchedAt, position } = diff;
     if (matchedAt < 0 || position - matchedAt <= 1 || runs[1].plan.restarts) return diff;
     const stopPositions = spread({ from: matchedAt, to: position }, NARROWING_PARTS);
-    const closer = await this.#stage.spool.scoped(async () => {
-      const expected = await MachineRun.of(this.#stage, {
+    const closer = await this.#runContext.spool.scoped(async () => {
+      const expected = await MachineRun.of(this.#runContext, {
         ...runs[0].plan,
         stopPositions,
         timerErrorsMax: 0,
       });
-      const found = await MachineRun.of(this.#stage, {
+      const found = await MachineRun.of(this.#runContext, {
         ...runs[1].plan,
         stopPositions,
         timerErrorsMax: 0,
       });
-      return await this.#divergence([expected, found], position);
+      return await this.#findDivergence([expected, found], position);
     });
     const isCloser = closer?.harmlessReason === null &&
       closer.position - closer.matchedAt < position - matchedAt;
-    return isCloser && closer.matchedAt >= 0 ? await this.#narrowed(runs, closer) : diff;
+    return isCloser && closer.matchedAt >= 0 ? await this.#narrowDivergence(runs, closer) : diff;
   }
 }
 
@@ -205,14 +205,14 @@ export function spread({ from, to }: { from: number; to: number }, parts: number
   return [...new Set(Array.from({ length: parts + 1 }, cut))];
 }
 
-function messageOf(error: unknown): string {
+function escapedErrorMessage(error: unknown): string {
   return escaped(error instanceof Error ? error.message || error.name : describeValue(error));
 }
 
 /** Returns the stack frames of the root cause, up to the call into the state machine. */
-function stackOf(error: unknown): string[] {
+function rootCauseFrames(error: unknown): string[] {
   if (!(error instanceof Error)) return [];
-  if (error.cause instanceof Error) return stackOf(error.cause);
+  if (error.cause instanceof Error) return rootCauseFrames(error.cause);
   const frames = topFrames(error);
   const own = frames.findIndex((line) => /command_gate|active_version|machine_run/.test(line));
   return own < 0 ? frames : frames.slice(0, own);

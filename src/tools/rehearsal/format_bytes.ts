@@ -24,7 +24,10 @@ export interface ShownPair {
 export function shown(value: StepResult, other: StepResult = ""): string {
   if (typeof value === "string") return `(${escaped(value)})`;
   const prefix = typeof other === "string" ? 0 : equalPrefix(readable(value), readable(other));
-  return excerpt(readable(value), Math.max(value.length, other.length) > SHOWN_BYTES ? prefix : 0);
+  return excerptAround(
+    readable(value),
+    Math.max(value.length, other.length) > SHOWN_BYTES ? prefix : 0,
+  );
 }
 
 export function shownPair(expected: StepResult, found: StepResult): ShownPair {
@@ -35,10 +38,10 @@ export function shownPair(expected: StepResult, found: StepResult): ShownPair {
 export function shownStates(expected: SpooledBytes, found: SpooledBytes): ShownPair {
   const isLong = Math.max(expected.length, found.length) > SHOWN_BYTES;
   const prefix = isLong ? equalPrefix(expected, found) : 0;
-  return { expected: excerpt(expected, prefix), found: excerpt(found, prefix) };
+  return { expected: excerptAround(expected, prefix), found: excerptAround(found, prefix) };
 }
 
-function excerpt(value: SpooledBytes, difference: number): string {
+function excerptAround(value: SpooledBytes, difference: number): string {
   const { length } = value;
   if (length === 0) return "(no bytes)";
   const start = Math.max(0, difference - BEFORE_BYTES);
@@ -46,8 +49,8 @@ function excerpt(value: SpooledBytes, difference: number): string {
   const from = Math.max(0, start - CHARACTER_BYTES_MAX);
   const window = new Uint8Array(Math.min(length, start + SHOWN_BYTES + 1) - from);
   value.read(window, from);
-  const end = characterAt(window, Math.min(length, start + SHOWN_BYTES) - from);
-  const part = window.subarray(characterAt(window, start - from), end);
+  const end = characterStartOffset(window, Math.min(length, start + SHOWN_BYTES) - from);
+  const part = window.subarray(characterStartOffset(window, start - from), end);
   const text = toText(part);
   const hex = Array.from(part, (byte) => byte.toString(16).padStart(2, "0")).join("");
   const line = text === null ? `hex:${hex}` : escaped(text);
@@ -56,7 +59,7 @@ function excerpt(value: SpooledBytes, difference: number): string {
 }
 
 /** Returns the offset at which the UTF-8 character containing `bytes[offset]` starts. */
-function characterAt(bytes: Uint8Array, offset: number): number {
+function characterStartOffset(bytes: Uint8Array, offset: number): number {
   let at = offset;
   while (at > Math.max(0, offset - 3) && ((bytes[at] ?? 0) & 0xc0) === 0x80) at -= 1;
   return at;

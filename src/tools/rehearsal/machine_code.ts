@@ -64,14 +64,14 @@ export class MachineCode {
   readonly isTyped: boolean;
   readonly #factory: Factory;
   /** The initial snapshot. Null if it differs between new instances, or if taking it throws. */
-  #initial: SpooledBytes | null = null;
-  #current: Replica | null;
+  #initialSnapshot: SpooledBytes | null = null;
+  #currentReplica: Replica | null;
   /** True after any instance has produced a large snapshot. */
-  #isLarge = false;
+  #hasLargeSnapshot = false;
 
   private constructor(factory: Factory, first: Replica) {
     this.#factory = factory;
-    this.#current = first;
+    this.#currentReplica = first;
     this.versions = first.gate.activeVersion.versions;
     this.isTyped = first.gate.stamping !== null;
   }
@@ -93,7 +93,7 @@ export class MachineCode {
     // The first run will report an exception from `takeSnapshot`.
     const bytesOf = (one: Replica) => orElse(() => code.snapshotOf(one).bytes, null);
     const first = bytesOf(replica);
-    if (first === bytesOf(await code.make(new FakeGlobals("later")))) code.#initial = first;
+    if (first === bytesOf(await code.make(new FakeGlobals("later")))) code.#initialSnapshot = first;
     await code.release();
     return code;
   }
@@ -108,7 +108,7 @@ export class MachineCode {
     const { make, isAlone, machines } = this.#factory;
     const machine = await (isAlone ? globals.during(make) : globals.around(make));
     await globals.around(() => machines.open(machine));
-    return this.#current = { machine, gate: new CommandGate(machine) };
+    return this.#currentReplica = { machine, gate: new CommandGate(machine) };
   }
 
   /**
@@ -117,7 +117,7 @@ export class MachineCode {
    */
   async makeInitial(globals: FakeGlobals): Promise<Replica> {
     const replica = await this.make(globals);
-    const first = this.#initial;
+    const first = this.#initialSnapshot;
     if (first !== null && first !== this.snapshotOf(replica).bytes) {
       await replica.machine.restoreSnapshot(chunksOf(first), ...replica.gate.activeVersion.args);
     }
@@ -133,16 +133,20 @@ export class MachineCode {
 
   /** Closes the current instance, if there is one. */
   async release(): Promise<void> {
-    const replica = this.#current;
+    const replica = this.#currentReplica;
     if (replica === null) return;
-    this.#current = null;
+    this.#currentReplica = null;
     if (hasLifecycle(replica.machine) || isPersistent(replica.machine)) {
       await replica.gate.endCalls();
       await this.#factory.machines.close(replica.machine);
-    } else if (this.#isLarge && this.#initial !== null) {
+    } else if (this.#hasLargeSnapshot && this.#initialSnapshot !== null) {
       // `raft rehearse` imports the module again for each instance, and modules are never unloaded.
       // A state in module variables is freed only if it is replaced.
-      const initial = { bytes: this.#initial, format: FORMAT_MIN, version: this.versions.oldest };
+      const initial = {
+        bytes: this.#initialSnapshot,
+        format: FORMAT_MIN,
+        version: this.versions.oldest,
+      };
       await restoreMachine(replica, initial).catch(() => {});
     }
   }
@@ -152,23 +156,23 @@ export class MachineCode {
    * them, so that the copies do not accumulate.
    */
   reclaimMemory(): void {
-    if (this.#isLarge) collectGarbage();
+    if (this.#hasLargeSnapshot) collectGarbage();
   }
 
   /** Fixes the clock, because a state machine may write the current time into its snapshots. */
   snapshotOf({ machine, gate: { format, activeVersion } }: Replica): MachineSnapshot {
-    const bytes = this.#store(() => beginSnapshot(machine, ...activeVersion.args));
-    this.#isLarge ||= bytes.length > REHEARSAL_MEMORY_BYTES_MAX;
+    const bytes = this.#spoolChunks(() => beginSnapshot(machine, ...activeVersion.args));
+    this.#hasLargeSnapshot ||= bytes.length > REHEARSAL_MEMORY_BYTES_MAX;
     return { bytes, format, version: activeVersion.version };
   }
 
   /** Returns null if the state machine has no `canonicalState` method. */
   canonicalStateOf({ machine, gate: { activeVersion } }: Replica): SpooledBytes | null {
     if (machine.canonicalState === undefined) return null;
-    return this.#store(() => canonicalChunks(machine, ...activeVersion.args));
+    return this.#spoolChunks(() => canonicalChunks(machine, ...activeVersion.args));
   }
 
-  #store(begin: () => Iterator<Uint8Array, void>): SpooledBytes {
+  #spoolChunks(begin: () => Iterator<Uint8Array, void>): SpooledBytes {
     this.reclaimMemory();
     return new FakeGlobals("still").around(() => this.#factory.spool.store(begin()));
   }

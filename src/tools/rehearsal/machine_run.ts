@@ -118,9 +118,9 @@ export class MachineRun {
   readonly #context: RunContext;
   readonly #results: StepResult[] = [];
   #resultBytes = 0;
-  readonly #pages = new BytePages();
+  readonly #resultPages = new BytePages();
   /** The version after the simulated upgrade, or 0 before it. */
-  #upgraded: MachineVersion = 0;
+  #upgradedVersion: MachineVersion = 0;
 
   private constructor(context: RunContext, plan: RunPlan) {
     this.#context = context;
@@ -135,7 +135,7 @@ export class MachineRun {
   static async of(context: RunContext, plan: RunPlan): Promise<MachineRun> {
     const run = new MachineRun(context, plan);
     await run.#run();
-    await run.#attempt("close", () => run.#release());
+    await run.#runAndRecordFailure("close", () => run.#releaseMachines());
     return run;
   }
 
@@ -145,25 +145,28 @@ export class MachineRun {
 
   async #run(): Promise<void> {
     const { stopPositions, restarts } = this.plan;
-    let replica = await this.#attempt("start", () => this.#start());
+    let replica = await this.#runAndRecordFailure("start", () => this.#startReplica());
     for (const stop of stopPositions) {
       if (replica === null) return;
       const before: Replica = replica;
-      await this.#yield(0);
+      await this.#yieldAndReportProgress(0);
       while (this.position < stop && this.failure === null) {
         const from = this.position;
-        await this.#attempt(
+        await this.#runAndRecordFailure(
           "step",
           () => this.globals.around(() => this.#applyBatch(before, stop)),
         );
-        await this.#yield(this.position - from);
+        await this.#yieldAndReportProgress(this.position - from);
       }
       if (this.failure !== null) return;
       if (before.gate.activeVersion.isTooOld) continue;
       const after: Replica | null = restarts?.at.includes(stop)
-        ? await this.#attempt("restart", () => this.#restart(before, restarts.code))
+        ? await this.#runAndRecordFailure(
+          "restart",
+          () => this.#restartFromSnapshot(before, restarts.code),
+        )
         : before;
-      replica = after && await this.#attempt("look", () => this.#capture(after));
+      replica = after && await this.#runAndRecordFailure("look", () => this.#captureState(after));
     }
     const { timerErrorsMax: errorsMax = 0 } = this.plan;
     if (replica === null || replica.gate.activeVersion.isTooOld || errorsMax === 0) return;
@@ -176,17 +179,17 @@ export class MachineRun {
     );
   }
 
-  async #yield(appliedCount: number): Promise<void> {
+  async #yieldAndReportProgress(appliedCount: number): Promise<void> {
     await nextTurn(this.#context.runtimeClock);
     this.#context.onStepsApplied(appliedCount);
   }
 
-  async #release(): Promise<void> {
+  async #releaseMachines(): Promise<void> {
     await this.plan.code.release();
     await this.plan.restarts?.code.release();
   }
 
-  async #attempt<Result>(
+  async #runAndRecordFailure<Result>(
     during: RunFailure["during"],
     work: () => Result | Promise<Result>,
   ): Promise<Result | null> {
@@ -199,7 +202,7 @@ export class MachineRun {
     }
   }
 
-  async #start(): Promise<Replica> {
+  async #startReplica(): Promise<Replica> {
     const { snapshot } = this.#context;
     const { code, from = snapshot && { ...snapshot, taken: snapshot.meta.configuration } } =
       this.plan;
@@ -232,7 +235,7 @@ export class MachineRun {
         beforeMs = clock.nowMs();
       }
       const result = this.#apply(replica, step);
-      this.#record(result);
+      this.#recordResult(result);
       const afterMs = clock.nowMs();
       this.timesMs[this.position] = afterMs - beforeMs;
       beforeMs = afterMs;
@@ -252,13 +255,13 @@ export class MachineRun {
     if (reason !== null) this.refused = { position: this.position, reason };
   }
 
-  #record(result: StepResult): void {
+  #recordResult(result: StepResult): void {
     const isText = typeof result === "string";
     const digest = digestOfBytes(isText ? ENCODER.encode(result) : result);
     this.digests[this.position] = isText ? ~digest : digest;
     this.#resultBytes += result.length + RESULT_OVERHEAD_BYTES;
     if (this.#resultBytes > REHEARSAL_RESULT_BYTES_MAX) return;
-    this.#results.push(isText ? result : this.#pages.keep(result));
+    this.#results.push(isText ? result : this.#resultPages.keep(result));
   }
 
   #apply({ gate }: Replica, step: Step): StepResult {
@@ -268,7 +271,7 @@ export class MachineRun {
       const { payload } = step;
       // After a simulated upgrade, skip the commands that the new version rejects. In a real
       // cluster they would never reach `apply`.
-      const refusal = this.#upgraded === 0 || gate.stamping !== null
+      const refusal = this.#upgradedVersion === 0 || gate.stamping !== null
         ? step.refusal ?? null
         : gate.refusal(payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES));
       if (refusal !== null) return `refused: ${refusal}`;
@@ -277,11 +280,11 @@ export class MachineRun {
     }
     if (step.type === "tick") gate.tick(context);
     else {
-      if (step.type === "raise") this.#upgraded = step.version;
+      if (step.type === "raise") this.#upgradedVersion = step.version;
       // A simulated upgrade may have activated a newer format than the recorded one.
-      gate.useFormat(Math.max(step.format ?? 0, this.#upgraded === 0 ? 0 : gate.format));
+      gate.useFormat(Math.max(step.format ?? 0, this.#upgradedVersion === 0 ? 0 : gate.format));
       gate.stamping?.useUpgradeStamp(step.stamp ?? null);
-      gate.activeVersion.upgradeTo(Math.max(step.version, this.#upgraded), context);
+      gate.activeVersion.upgradeTo(Math.max(step.version, this.#upgradedVersion), context);
     }
     return "";
   }
@@ -290,10 +293,10 @@ export class MachineRun {
    * Simulates a node restart: takes a snapshot and restores it into a new instance. As on a real
    * node, more steps are applied while the snapshot is being written.
    */
-  async #restart(replica: Replica, code: MachineCode): Promise<Replica> {
+  async #restartFromSnapshot(replica: Replica, code: MachineCode): Promise<Replica> {
     const { gate } = replica;
-    const taken = takenOf(replica);
-    const upgraded = this.#upgraded;
+    const taken = formatAndVersion(replica);
+    const upgraded = this.#upgradedVersion;
     this.plan.code.reclaimMemory();
     const bytes = new FakeGlobals("now").around(() => {
       const begun = gate.takeSnapshot();
@@ -305,8 +308,8 @@ export class MachineRun {
       }
       return this.#context.spool.store(begun);
     });
-    this.#upgraded = upgraded;
-    await this.#release();
+    this.#upgradedVersion = upgraded;
+    await this.#releaseMachines();
     const earlier = [...this.states.values()].at(-1);
     if (earlier === undefined) return await this.#restore(code, { bytes, taken });
     // Restore the snapshot over an older state, as a lagging follower does. This checks that
@@ -316,7 +319,7 @@ export class MachineRun {
     return lagging;
   }
 
-  #capture(replica: Replica): Replica {
+  #captureState(replica: Replica): Replica {
     const { gate } = replica;
     const { snapshot, queries, spool } = this.#context;
     const { code } = this.plan;
@@ -342,12 +345,12 @@ export class MachineRun {
     if (this.plan.savePositions?.includes(position)) {
       code.reclaimMemory();
       const bytes = spool.store(gate.takeSnapshot());
-      this.saved.set(position, { position, bytes, taken: takenOf(replica) });
+      this.saved.set(position, { position, bytes, taken: formatAndVersion(replica) });
     }
     return replica;
   }
 }
 
-function takenOf({ gate }: Replica): SavedState["taken"] {
+function formatAndVersion({ gate }: Replica): SavedState["taken"] {
   return { format: gate.format, machineVersion: gate.activeVersion.version };
 }

@@ -61,7 +61,7 @@ export class Recording {
   isBackup = false;
   /** An upper bound for the wall-clock time at which log time was 0, or null if unknown. */
   epochWallMs: LogTimeMs | null = null;
-  #bytes = 0;
+  #totalBytes = 0;
   readonly #pages = new BytePages();
 
   /** The first entry will be `index + 1`. */
@@ -72,13 +72,13 @@ export class Recording {
 
   /** A rough estimate of the size of a snapshot taken during the replay. */
   get stateBytes(): number {
-    return this.snapshot?.bytes.length || this.#bytes;
+    return this.snapshot?.bytes.length || this.#totalBytes;
   }
 
   /** Copies the next entry. Returns false if the size limit is reached. */
   add({ index, term, timestampMs: logTimeMs, kind }: EntryHeader, payload: Uint8Array): boolean {
-    this.#bytes += payload.length;
-    this.isTruncated = this.#bytes > REHEARSAL_LOG_BYTES_MAX ||
+    this.#totalBytes += payload.length;
+    this.isTruncated = this.#totalBytes > REHEARSAL_LOG_BYTES_MAX ||
       this.steps.length >= REHEARSAL_ENTRIES_MAX;
     if (this.isTruncated) return false;
     this.lastIndex = index;

@@ -95,11 +95,11 @@ export class Rehearsal {
   async run(): Promise<void> {
     const { findings } = this;
     const { code, oldCode, recording: { steps, snapshot }, heartbeatMs } = this.#input;
-    const old = oldCode && await this.#runOld(oldCode);
+    const old = oldCode && await this.#runOldCode(oldCode);
     const hasNext = code.versions.newest > this.version;
-    const stopPositions = this.#stops(0, steps.length);
+    const stopPositions = this.#chooseStopPositions(0, steps.length);
     const savePositions = hasNext ? [stopPositions[stopPositions.length >> 1]!, steps.length] : [];
-    const run = await this.#run({
+    const run = await this.#runPlan({
       code,
       steps,
       savePositions,
@@ -117,7 +117,7 @@ export class Rehearsal {
     const isSame = old !== null && await this.#checkSameBehavior(old, run);
     const { spool } = this.#context;
     const { runs, passed } = await spool.scoped(() => this.#checkRepeatable(run));
-    if (isSame && passed) await this.#checkInterop(old, run);
+    if (isSame && passed) await this.#checkSnapshotCompatibility(old, run);
     const before = old && ((at: number): number => at < old.position ? old.timesMs[at]! : NaN);
     checkSpeed(findings, { runs, before, heartbeatMs });
     const sum = ({ timesMs }: MachineRun): number => timesMs.reduce((all, ms) => all + ms, 0);
@@ -129,19 +129,19 @@ export class Rehearsal {
     return this.#knownTimerErrors.size + TIMER_WARNINGS_MAX;
   }
 
-  #run(plan: Pick<RunPlan, "code" | "steps"> & Partial<RunPlan>): Promise<MachineRun> {
-    const stopPositions = this.#stops(plan.from?.position ?? 0, plan.steps.length);
+  #runPlan(plan: Pick<RunPlan, "code" | "steps"> & Partial<RunPlan>): Promise<MachineRun> {
+    const stopPositions = this.#chooseStopPositions(plan.from?.position ?? 0, plan.steps.length);
     return MachineRun.of(this.#context, { stopPositions, clockMode: "now", ...plan });
   }
 
-  #stops(from: number, to: number): number[] {
+  #chooseStopPositions(from: number, to: number): number[] {
     const { stateBytes, steps } = this.#input.recording;
     const fitting = Math.floor(REHEARSAL_SNAPSHOT_BYTES_MAX / stateBytes);
     const parts = Math.min(REHEARSAL_STOPS_MAX, fitting) * (to - from) / (steps.length || 1);
     return spread({ from, to }, Math.max(2, Math.min(REHEARSAL_STOPS_MAX, Math.round(parts))));
   }
 
-  async #runOld(code: MachineCode): Promise<MachineRun> {
+  async #runOldCode(code: MachineCode): Promise<MachineRun> {
     const { recording } = this.#input;
     const cannot = `The code given as the old code does not match ${recording.origin}`;
     const fix = ["pass the release that the nodes currently run as the old code"];
@@ -154,7 +154,7 @@ export class Rehearsal {
         { fix },
       );
     }
-    const run = await this.#run({ code, steps: recording.steps, timerErrorsMax: Infinity });
+    const run = await this.#runPlan({ code, steps: recording.steps, timerErrorsMax: Infinity });
     for (const error of run.timerErrors) this.#knownTimerErrors.add(error);
     if (run.failure === null || ["step", "close"].includes(run.failure.during)) return run;
     const { message, found } = this.findings.thrown(run, { ...THROWS, who: "it" });
@@ -253,7 +253,7 @@ export class Rehearsal {
       at % 2 === 0 || stop === steps.length
     );
     for (const clockMode of hasReadClock ? ["later", "earlier"] as const : ["later"] as const) {
-      runs.push(await this.#run({ code, steps, from, stopPositions, clockMode }));
+      runs.push(await this.#runPlan({ code, steps, from, stopPositions, clockMode }));
       if (!await findings.compare([run, runs.at(-1)!], subject)) return { runs, passed: false };
     }
     if (read.length > 0) {
@@ -265,13 +265,13 @@ export class Rehearsal {
     // copies the deduplication cache.
     const isUpgraded = steps !== this.#input.recording.steps;
     const at = isUpgraded ? stopPositions.slice(1) : run.plan.stopPositions;
-    runs.push(await this.#run({ code, steps, from, restarts: { at, code } }));
+    runs.push(await this.#runPlan({ code, steps, from, restarts: { at, code } }));
     const passed = await findings.compare([run, runs.at(-1)!], ROUND_TRIP);
     return { runs, passed: passed && run.failure === null };
   }
 
   /** Checks that the old and the new code can each continue from the other's snapshots. */
-  async #checkInterop(old: MachineRun, run: MachineRun): Promise<void> {
+  async #checkSnapshotCompatibility(old: MachineRun, run: MachineRun): Promise<void> {
     const { findings } = this;
     const { steps, stopPositions } = run.plan;
     findings.checks.add("old_snapshot").add("way_back");
@@ -287,7 +287,8 @@ export class Rehearsal {
         const restarts = { at: [stop], code: to.plan.code };
         const remaining = stopPositions.filter((one) => one >= stop);
         const plan = { code: from.plan.code, steps, stopPositions: remaining, restarts };
-        const compare = async () => await findings.compare([to, await this.#run(plan)], subject);
+        const compare = async () =>
+          await findings.compare([to, await this.#runPlan(plan)], subject);
         if (!await this.#context.spool.scoped(compare)) break;
       }
     }
@@ -310,8 +311,8 @@ export class Rehearsal {
       const steps = await upgradedSteps(this.#input, position, this.#context);
       const { runs } = await this.#context.spool.scoped(async () => {
         const timerErrorsMax = position === present.position ? this.#timerErrorsMax : 0;
-        const run = await this.#run({ code, steps, from, timerErrorsMax });
-        this.next ??= this.#changes(present, run);
+        const run = await this.#runPlan({ code, steps, from, timerErrorsMax });
+        this.next ??= this.#summarizeUpgradeChanges(present, run);
         this.#checkThrows(run);
         return await this.#checkRepeatable(run);
       });
@@ -325,7 +326,7 @@ export class Rehearsal {
    * Counts the results that the upgrade changes, and describes the first change. The first step of
    * `upgraded` must be the upgrade.
    */
-  #changes(present: MachineRun, upgraded: MachineRun): RehearsedVersion {
+  #summarizeUpgradeChanges(present: MachineRun, upgraded: MachineRun): RehearsedVersion {
     const { steps, code: { versions: { newest: version } } } = upgraded.plan;
     const isChanged = (at: number): boolean => upgraded.digests[at + 1] !== present.digests[at];
     const changed = Array.from({ length: upgraded.position - 1 }, (_, at) => at).filter(isChanged);

@@ -116,15 +116,15 @@ const NAMES = [
  * ```
  */
 export async function rehearse(options: RehearsalOptions): Promise<RehearsalReport> {
-  checkRehearsal(options);
+  checkRehearsalOptions(options);
   const machines = new TemporaryMachines(systemTemporaryFiles, detectRuntime);
   const spool = new Spool(systemTemporaryFiles);
   return await spool.scoped(() =>
-    machines.closeAfter(() => rehearseWith(options, { machines, spool }))
+    machines.closeAfter(() => runRehearsal(options, { machines, spool }))
   );
 }
 
-async function rehearseWith(
+async function runRehearsal(
   options: RehearsalOptions,
   { machines, spool }: { readonly machines: TemporaryMachines; readonly spool: Spool },
 ): Promise<RehearsalReport> {
@@ -136,7 +136,7 @@ async function rehearseWith(
     ? null
     : await MachineCode.of("createOldMachine", { make: createOldMachine, ...shared });
   const oldest = Math.max(code.versions.oldest, oldCode?.versions.oldest ?? 0);
-  const recording = await record(runtime, options, { version: oldest, spool });
+  const recording = await loadRecording(runtime, options, { version: oldest, spool });
   const input = {
     recording,
     code,
@@ -160,10 +160,10 @@ async function rehearseWith(
   }, input);
   await rehearsal.run();
   spool.throwIfFailed();
-  return reportOf(rehearsal, input);
+  return buildReport(rehearsal, input);
 }
 
-function checkRehearsal(options: RehearsalOptions): void {
+function checkRehearsalOptions(options: RehearsalOptions): void {
   checkOptions(options, {
     call: "rehearse",
     names: new Set(NAMES),
@@ -195,7 +195,7 @@ function checkRehearsal(options: RehearsalOptions): void {
   checkNumber("heartbeatMs", heartbeatMs, { min: 1 });
 }
 
-function record(
+function loadRecording(
   runtime: Runtime,
   { dataPath: path, backupPath, cluster }: RehearsalOptions,
   { version, spool }: { readonly version: MachineVersion; readonly spool: Spool },
@@ -205,7 +205,10 @@ function record(
   return recordCluster(runtime, cluster!, { version, spool });
 }
 
-function reportOf(rehearsal: Rehearsal, { recording, oldCode }: RehearsalInput): RehearsalReport {
+function buildReport(
+  rehearsal: Rehearsal,
+  { recording, oldCode }: RehearsalInput,
+): RehearsalReport {
   const { findings: { faults, warnings, checks }, version, next, applyMs } = rehearsal;
   const { origin, steps, snapshot, lastIndex, epochWallMs } = recording;
   const commands = steps.filter(({ type }) => type === "command");

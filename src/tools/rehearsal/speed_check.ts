@@ -44,7 +44,12 @@ export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Ti
         "entry"
       : `The new code takes more than ${FAULT_FACTOR} times as long as the old code for one entry`;
     const where = findings.at(steps, position);
-    const finding = { check: "speed", message, ...where, ...times(ms, beforeMs) } as const;
+    const finding = {
+      check: "speed",
+      message,
+      ...where,
+      ...formatDurations(ms, beforeMs),
+    } as const;
     isFound = !(ms < WARNING_FACTOR * beforeMs);
     if (isFound) findings.fail({ ...finding, fix: FIX });
     else findings.warn({ ...finding, message: `${message}, but so does the old code` });
@@ -56,12 +61,17 @@ export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Ti
   const message = `The new code takes more than ${isFault ? FAULT_FACTOR : WARNING_FACTOR} times ` +
     "as long as the old code for all entries together";
   const where = findings.after(steps, end);
-  const finding = { check: "speed", message, ...where, ...times(sum.ms, sum.beforeMs) } as const;
+  const finding = {
+    check: "speed",
+    message,
+    ...where,
+    ...formatDurations(sum.ms, sum.beforeMs),
+  } as const;
   if (isFault) findings.fail(finding);
   else findings.warn(finding);
 }
 
-function times(ms: number, beforeMs: number): { expected?: string; found: string } {
+function formatDurations(ms: number, beforeMs: number): { expected?: string; found: string } {
   const found = `${ms.toFixed(2)} ms`;
   return Number.isNaN(beforeMs) ? { found } : { expected: `${beforeMs.toFixed(2)} ms`, found };
 }

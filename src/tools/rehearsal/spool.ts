@@ -61,7 +61,9 @@ export class Spool {
     let pending: Uint8Array[] = [];
     let [length, pendingBytes, checksum] = [0, 0, 0];
     const flush = (): void => {
-      this.#attempt(() => (entry.file ??= this.#files.createFile()).append(joinBytes(pending)));
+      this.#withStorageError(() =>
+        (entry.file ??= this.#files.createFile()).append(joinBytes(pending))
+      );
       [pending, pendingBytes] = [[], 0];
     };
     return {
@@ -79,9 +81,9 @@ export class Spool {
         if (entry.file !== null) flush();
         const read = entry.file === null
           ? readable(joinBytes(pending)).read
-          : this.#reader(entry.file);
+          : this.#createReader(entry.file);
         pending = [];
-        return this.#intern(entry, { bytes: { length, read }, checksum });
+        return this.#deduplicateEntry(entry, { bytes: { length, read }, checksum });
       },
     };
   }
@@ -101,7 +103,7 @@ export class Spool {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  #intern(entry: Entry, own: NonNullable<Entry["stored"]>): SpooledBytes {
+  #deduplicateEntry(entry: Entry, own: NonNullable<Entry["stored"]>): SpooledBytes {
     for (const { stored } of this.#entries) {
       if (stored?.checksum !== own.checksum || stored.bytes.length !== own.bytes.length) continue;
       if (equalPrefix(stored.bytes, own.bytes) < own.bytes.length) continue;
@@ -117,11 +119,11 @@ export class Spool {
     entry.file?.close();
   }
 
-  #reader(file: TemporaryFile): SpooledBytes["read"] {
-    return (target, position) => this.#attempt(() => file.read(target, position));
+  #createReader(file: TemporaryFile): SpooledBytes["read"] {
+    return (target, position) => this.#withStorageError(() => file.read(target, position));
   }
 
-  #attempt(call: () => void): void {
+  #withStorageError(call: () => void): void {
     try {
       call();
     } catch (cause) {

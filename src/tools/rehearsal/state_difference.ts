@@ -45,7 +45,9 @@ export async function stateDifference(
   options: Comparison,
 ): Promise<StateDifference | null> {
   const differs = (what: string, [expected, found]: readonly [StepResult, StepResult]) =>
-    isSame(expected, found) ? null : { what, ...shownPair(expected, found), harmlessReason: null };
+    isSameResult(expected, found)
+      ? null
+      : { what, ...shownPair(expected, found), harmlessReason: null };
   const hasHashes = one.hash !== null && one.hash.version === other.hash?.version;
   const hasCanonical = one.canonical !== null && other.canonical !== null;
   const seen = [
@@ -69,7 +71,7 @@ export async function stateDifference(
     return { ...snapshots, harmlessReason: "stateHash is the same" };
   }
   const { code, isSameCode } = options;
-  const again = await resnapshot(code, one).catch(() => null);
+  const again = await restoreAndSnapshotTwice(code, one).catch(() => null);
   if (again === null) return snapshots;
   if (again[0] !== again[1]) {
     return {
@@ -81,7 +83,7 @@ export async function stateDifference(
   // difference.
   if (isSameCode) return snapshots;
   try {
-    const isEqual = isReordered(again[0], (await resnapshot(code, other))[0]);
+    const isEqual = isReordered(again[0], (await restoreAndSnapshotTwice(code, other))[0]);
     return { ...snapshots, harmlessReason: isEqual ? "it restores to the same state" : null };
   } catch (restoreError) {
     return { ...snapshots, restoreError };
@@ -89,7 +91,7 @@ export async function stateDifference(
 }
 
 /** Restores the state's snapshot into a new instance, and takes two snapshots of that instance. */
-async function resnapshot(
+async function restoreAndSnapshotTwice(
   code: MachineCode,
   state: ObservedState,
 ): Promise<[SpooledBytes, SpooledBytes]> {
@@ -110,7 +112,7 @@ function bytesDifference(
     : { what, ...shownStates(expected, found), harmlessReason: null };
 }
 
-function isSame(one: StepResult, other: StepResult): boolean {
+function isSameResult(one: StepResult, other: StepResult): boolean {
   if (typeof one === "string" || typeof other === "string") return one === other;
   return isSameBytes(one, other);
 }

@@ -63,7 +63,7 @@ export async function recordDirectory(
   refuseWitness(source.path, await readOwner(runtime, source.path));
   for (let count = 0; count < REHEARSAL_READS_MAX; count += 1) {
     const view = await LogView.open(runtime, source.path);
-    const recording = await recordView(view, source).finally(() => view.close());
+    const recording = await recordFromLogView(view, source).finally(() => view.close());
     if (recording !== null) return recording;
   }
   throw new StorageError(
@@ -74,7 +74,7 @@ export async function recordDirectory(
 }
 
 /** Returns null if the running node deleted the snapshot or entries during the read. */
-async function recordView(
+async function recordFromLogView(
   view: LogView,
   { path, version, spool }: DirectorySource,
 ): Promise<Recording | null> {

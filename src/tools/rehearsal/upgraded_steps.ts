@@ -53,7 +53,7 @@ export function restamped(
 }
 
 /** Estimates the date at which log time was 0. */
-function epochOf({ steps, snapshot, epochWallMs }: Recording, nowMs: number): number {
+function estimateEpochWallMs({ steps, snapshot, epochWallMs }: Recording, nowMs: number): number {
   const stamped = steps.find(loggedStampOf);
   if (stamped !== undefined) return loggedStampOf(stamped)![1] - stamped.logTimeMs;
   return epochWallMs ?? nowMs - ((steps.at(-1) ?? snapshot?.meta)?.logTimeMs ?? 0);
@@ -77,7 +77,7 @@ export async function upgradedSteps(
   const steps = recording.steps.toSpliced(position, 0, raise);
   if (!code.isTyped) return steps;
 
-  const epochMs = epochOf(recording, runtimeClock.wallMs());
+  const epochMs = estimateEpochWallMs(recording, runtimeClock.wallMs());
   const stampAt = ({ index, logTimeMs }: ApplyContext): Stamp => {
     return { wallMs: Math.floor(epochMs + logTimeMs), isAgreed: true, seed: `${index}` };
   };

@@ -16,12 +16,14 @@ const CONTROL = /[\p{Cc}\ufffd]/u;
 export function describeBytes(given: Uint8Array): string {
   const bytes = plainRequest(given);
   const text = new TextDecoder().decode(bytes.subarray(0, TEXT_BYTES_MAX));
-  if (!CONTROL.test(text)) return withLength(JSON.stringify(text), bytes, TEXT_BYTES_MAX);
+  if (!CONTROL.test(text)) {
+    return appendLengthIfTruncated(JSON.stringify(text), bytes, TEXT_BYTES_MAX);
+  }
   const shown = Array.from(bytes.subarray(0, HEX_BYTES_MAX));
   const digits = shown.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
-  return withLength(`<${digits}>`, bytes, HEX_BYTES_MAX);
+  return appendLengthIfTruncated(`<${digits}>`, bytes, HEX_BYTES_MAX);
 }
 
-function withLength(start: string, { length }: Uint8Array, shownMax: number): string {
+function appendLengthIfTruncated(start: string, { length }: Uint8Array, shownMax: number): string {
   return length > shownMax ? `${start}… (${length} bytes)` : start;
 }

@@ -118,19 +118,19 @@ export class MachineChecker {
   /** True if every release is typed. A release without stamps cannot read streamed snapshots. */
   readonly usesStamps: boolean;
   readonly #options: CheckerOptions;
-  readonly #last: Release;
+  readonly #newestRelease: Release;
   readonly #machines: NodeMachines;
   /** A model is dropped if it throws or does not support the active version. */
-  readonly #models = new Set<Replica & { readonly active: ActiveVersion }>();
+  readonly #referenceModels = new Set<Replica & { readonly active: ActiveVersion }>();
   /** Keyed by index and version, because one entry can upgrade through several versions. */
-  readonly #expected = new Map<string, Expected>();
+  readonly #expectedResults = new Map<string, Expected>();
   /** The query results at each save of a persistent state machine, by the key of its mark. */
-  readonly #saved = new Map<string, Omit<Expected, "release">>();
+  readonly #resultsAtSave = new Map<string, Omit<Expected, "release">>();
 
   constructor(options: CheckerOptions) {
     this.#options = options;
     this.#machines = new NodeMachines(options.files);
-    this.#last = options.releases.at(-1)!;
+    this.#newestRelease = options.releases.at(-1)!;
     this.version = options.releases[0]!.oldest;
     this.usesStamps = options.releases.every(({ inspector }) => stampingOf(inspector) !== null);
   }
@@ -143,11 +143,11 @@ export class MachineChecker {
     for (const release of able) {
       const machine = (release?.create ?? createModel!)() as StateMachine;
       await this.#machines.openModel(machine);
-      this.#models.add({ machine, release, version, active: new ActiveVersion(machine) });
+      this.#referenceModels.add({ machine, release, version, active: new ActiveVersion(machine) });
     }
-    const [first] = this.#models;
+    const [first] = this.#referenceModels;
     const results = [NO_RESULT, ...this.#queryAll(first!)];
-    this.#expected.set("first", { answers: results, version, release: first!.release });
+    this.#expectedResults.set("first", { answers: results, version, release: first!.release });
   }
 
   close(): Promise<void> {
@@ -180,9 +180,9 @@ export class MachineChecker {
         // No other check detects a failed snapshot, because the node just keeps a longer log.
         const what = () => "taking a snapshot failed";
         const begin = () => beginSnapshot(machine, ...args as []);
-        const chunks = this.#call(what, () => calls?.snapshot(begin) ?? begin());
+        const chunks = this.#callAndReportErrors(what, () => calls?.snapshot(begin) ?? begin());
         return {
-          next: () => this.#call(what, () => chunks.next()),
+          next: () => this.#callAndReportErrors(what, () => chunks.next()),
           return: () => chunks.return!(),
         };
       },
@@ -193,14 +193,16 @@ export class MachineChecker {
         await (calls?.restore(chunks, restore) ?? restore(chunks));
         instance.hasRestored = true;
         this.#checkRestored(instance);
-        this.#check(instance, "after restoring a snapshot");
+        this.#runUserCheck(instance, "after restoring a snapshot");
       },
     };
     const { refusal, nextDeadlineMs, stateHash, versionOf } = machine;
     if (refusal !== undefined) watched.refusal = refusal.bind(machine);
     if (nextDeadlineMs !== undefined) watched.nextDeadlineMs = nextDeadlineMs.bind(machine);
     if (stateHash !== undefined) watched.stateHash = stateHash.bind(machine);
-    if (isPersistent(machine)) Object.assign(watched, this.#fileMethods(instance, machine));
+    if (isPersistent(machine)) {
+      Object.assign(watched, this.#wrapPersistenceMethods(instance, machine));
+    }
     if (this.usesStamps) forwardTypedHooks(instance, watched);
     const machineVersions = versionsOf(machine);
     return machineVersions === null ? watched : Object.assign(watched, {
@@ -212,12 +214,12 @@ export class MachineChecker {
   }
 
   /** No fault corrupts these files, so damage is a defect, although the node would repair it. */
-  #fileMethods(
+  #wrapPersistenceMethods(
     instance: Instance,
     machine: PersistentStateMachine,
   ): Partial<PersistentStateMachine> {
     const damaged = (cause: unknown): void =>
-      this.#failed(`${this.#nameOf(instance)} cannot use its files`, cause);
+      this.#reportException(`${this.#describeInstance(instance)} cannot use its files`, cause);
     const keyOf = (mark: Uint8Array): string => `${mark.length} ${crc32(mark)}`;
     let closedCount = 0;
     const checked = async <Result>(call: () => Promise<Result>): Promise<Result> => {
@@ -236,21 +238,21 @@ export class MachineChecker {
           context.reportDamage(error);
         };
         const mark = await checked(() => machine.openFiles({ ...context, reportDamage }));
-        const saved = mark ? this.#saved.get(keyOf(mark)) : undefined;
+        const saved = mark ? this.#resultsAtSave.get(keyOf(mark)) : undefined;
         instance.version = saved?.version ?? instance.release.oldest;
         // The node discards files of a version that this release does not support.
         const isSupported = instance.version >= instance.release.oldest &&
           instance.version <= instance.release.newest;
         if (!mark || !isSupported) return mark;
         const found = this.#queryAll(instance);
-        if (!saved?.answers.every((result, pos) => agrees(result, found[pos]!))) {
+        if (!saved?.answers.every((result, pos) => resultsAgree(result, found[pos]!))) {
           damaged("the files do not contain the state that was saved with their mark");
         }
         return mark;
       },
       saveState: async (mark) => {
         this.#checkCall(instance, "saves its state", instance);
-        this.#saved.set(keyOf(mark), {
+        this.#resultsAtSave.set(keyOf(mark), {
           answers: this.#queryAll(instance),
           version: instance.version,
         });
@@ -272,19 +274,19 @@ export class MachineChecker {
     this.version = Math.max(this.version, version);
     let result: Uint8Array;
     try {
-      result = feed(instance.machine, entry);
+      result = applyEntry(instance.machine, entry);
     } catch (cause) {
       const what = typeof command === "string"
         ? `${command} threw`
         : `apply failed on ${describeBytes(command)}`;
       if (isDiskFault(cause)) throw cause;
       if (this.#mayThrow(instance)) this.#options.threw(instance.node);
-      else this.#failed(what + this.#suffix(instance.release), cause);
+      else this.#reportException(what + this.#releaseSuffix(instance.release), cause);
       instance.stuckIndex = index;
       throw cause;
     }
-    this.#compare(instance, entry, [result, ...this.#queryAll(instance)]);
-    this.#check(instance, `entry ${index}`);
+    this.#compareWithExpected(instance, entry, [result, ...this.#queryAll(instance)]);
+    this.#runUserCheck(instance, `entry ${index}`);
     return result;
   }
 
@@ -292,13 +294,15 @@ export class MachineChecker {
     const version = this.#options.versionAt(instance.node, index) ?? instance.version;
     if (version !== instance.version) {
       const what = `${
-        this.#nameOf(instance)
+        this.#describeInstance(instance)
       } applies entry ${index} as version ${instance.version}`;
-      this.#report(`${what}, but the active version is ${version}`);
+      this.#reportViolation(`${what}, but the active version is ${version}`);
     }
-    if (typeof command === "string" || this.#last.neededBy(command) <= version) return;
-    this.#report(
-      `entry ${index}, ${describeBytes(command)}, needs version ${this.#last.neededBy(command)} ` +
+    if (typeof command === "string" || this.#newestRelease.neededBy(command) <= version) return;
+    this.#reportViolation(
+      `entry ${index}, ${describeBytes(command)}, needs version ${
+        this.#newestRelease.neededBy(command)
+      } ` +
         `but was accepted while version ${version} was active`,
     );
   }
@@ -306,12 +310,16 @@ export class MachineChecker {
   #checkCall(instance: Instance, action: string, context: object | undefined): void {
     const { version = MACHINE_VERSION_MIN } = (context ?? {}) as Partial<VersionContext>;
     if (instance.stuckIndex > 0) {
-      this.#report(
-        `${this.#nameOf(instance)} ${action}, though it is stuck at entry ${instance.stuckIndex}`,
+      this.#reportViolation(
+        `${
+          this.#describeInstance(instance)
+        } ${action}, though it is stuck at entry ${instance.stuckIndex}`,
       );
     } else if (version !== instance.version) {
       const state = `its state has version ${instance.version}`;
-      this.#report(`${this.#nameOf(instance)} ${action} as version ${version}, though ${state}`);
+      this.#reportViolation(
+        `${this.#describeInstance(instance)} ${action} as version ${version}, though ${state}`,
+      );
     }
   }
 
@@ -335,14 +343,22 @@ export class MachineChecker {
     } catch (cause) {
       const hint = this.#options.releases.length === 1 ? "" : ` of version ${version}, which ` +
         "must have the same format in every release that supports this version";
-      if (isRead) this.#failed(`${this.#nameOf(instance)} cannot read a snapshot${hint}`, cause);
+      if (isRead) {
+        this.#reportException(
+          `${this.#describeInstance(instance)} cannot read a snapshot${hint}`,
+          cause,
+        );
+      }
       throw cause;
     }
   }
 
-  #compare(instance: Instance, entry: Entry, found: Results): void {
-    const { answers: wanted, release } = this.#expectedAt(entry, { ...instance, answers: found });
-    const at = found.findIndex((result, pos) => !agrees(result, wanted[pos]!));
+  #compareWithExpected(instance: Instance, entry: Entry, found: Results): void {
+    const { answers: wanted, release } = this.#expectedResultsAt(entry, {
+      ...instance,
+      answers: found,
+    });
+    const at = found.findIndex((result, pos) => !resultsAgree(result, wanted[pos]!));
     if (at < 0) return;
     const { command, context } = entry;
     const what = command === "tick" ? "a tick" : describeEntry(entry);
@@ -357,23 +373,25 @@ export class MachineChecker {
       ? ""
       : `. Version ${instance.version} ` +
         `is defined by ${release.name}: any change to a result or to the state needs a new version`;
-    this.#report(
-      `${this.#nameOf(instance)} diverged at entry ${context.index}, ${what}: it ${asked} ` +
+    this.#reportViolation(
+      `${
+        this.#describeInstance(instance)
+      } diverged at entry ${context.index}, ${what}: it ${asked} ` +
         `${describeBytes(found[at]!)}, but a machine that applied the whole log returns ` +
         `${describeBytes(wanted[at]!)}. Node ${instance.node} ${past}${hint}`,
     );
   }
 
   /** The models apply an entry when the first node reaches it, and their results are cached. */
-  #expectedAt(entry: Entry, own: Expected & Instance): Expected {
+  #expectedResultsAt(entry: Entry, own: Expected & Instance): Expected {
     const { version } = own;
     const key = `${entry.context.index} ${version}`;
-    const before = this.#expected.get(key);
+    const before = this.#expectedResults.get(key);
     if (before !== undefined) return before;
     let known: Expected | undefined;
-    for (const model of this.#models) {
-      const result = this.#feedModel(model, entry, own);
-      if (result === null) this.#models.delete(model);
+    for (const model of this.#referenceModels) {
+      const result = this.#applyToModel(model, entry, own);
+      if (result === null) this.#referenceModels.delete(model);
       else {known ??= {
           answers: [result, ...this.#queryAll(model)],
           version,
@@ -381,7 +399,7 @@ export class MachineChecker {
         };}
     }
     known ??= { ...own, answers: own.answers.map((result) => result?.slice() ?? null) };
-    this.#expected.set(key, known);
+    this.#expectedResults.set(key, known);
     const result = typeof entry.command === "string"
       ? ""
       : ` → ${describeBytes(known.answers[0]!)}`;
@@ -390,7 +408,7 @@ export class MachineChecker {
   }
 
   /** Returns null if the model throws or does not support the version. */
-  #feedModel(
+  #applyToModel(
     model: Replica & { readonly active: ActiveVersion },
     { command, context: { index, term, logTimeMs } }: Entry,
     { version, format, upgradeStamp = null }: Instance,
@@ -405,35 +423,36 @@ export class MachineChecker {
       if (active.isVersioned) active.upgradeTo(version, context);
       if (command === "upgrade") return NO_RESULT;
       const own = typeof command === "string" ? command : command.slice();
-      return feed(machine, { command: own, context: { ...context, ...active.args[0] } }).slice();
+      return applyEntry(machine, { command: own, context: { ...context, ...active.args[0] } })
+        .slice();
     } catch (cause) {
       const who = release === null ? "the model" : release.name;
-      if (!this.#mayThrow(model)) this.#failed(`${who} threw at entry ${index}`, cause);
+      if (!this.#mayThrow(model)) this.#reportException(`${who} threw at entry ${index}`, cause);
       return null;
     }
   }
 
   #checkRestored(instance: Instance): void {
     const found = this.#queryAll(instance);
-    for (const { answers: [, ...state], version } of this.#expected.values()) {
-      const isSame = state.every((result, pos) => agrees(result, found[pos]!));
+    for (const { answers: [, ...state], version } of this.#expectedResults.values()) {
+      const isSame = state.every((result, pos) => resultsAgree(result, found[pos]!));
       if (isSame && version === instance.version) return;
     }
-    const [, ...last] = [...this.#expected.values()].at(-1)!.answers;
+    const [, ...last] = [...this.#expectedResults.values()].at(-1)!.answers;
     const describe = (results: Results) => results.map((one) => one ? describeBytes(one) : "none");
-    this.#report(
+    this.#reportViolation(
       `${
-        this.#nameOf(instance)
+        this.#describeInstance(instance)
       } has restored a snapshot to a state that the cluster never had: it ` +
         `answers the queries with ${describe(found)}, but after the last entry the results were ` +
         `${describe(last)}`,
     );
   }
 
-  #check({ machine, release, node }: Instance, where: string): void {
-    if (release !== this.#last) return;
+  #runUserCheck({ machine, release, node }: Instance, where: string): void {
+    if (release !== this.#newestRelease) return;
     const what = () => `the check failed at node ${node}, ${where}`;
-    this.#call(what, () => this.#options.check(machine));
+    this.#callAndReportErrors(what, () => this.#options.check(machine));
   }
 
   #queryAll({ machine, release, version }: Replica): Results {
@@ -444,41 +463,42 @@ export class MachineChecker {
         return resultBytes("query", stampingOf(machine)?.repeatably(run) ?? run()).slice();
       } catch (cause) {
         // An earlier release or version may not support this query.
-        const isEarlier = (release ?? this.#last) !== this.#last || version < this.#last.newest;
+        const isEarlier = (release ?? this.#newestRelease) !== this.#newestRelease ||
+          version < this.#newestRelease.newest;
         if (isEarlier) return null;
-        this.#failed(`query failed on ${describeBytes(query)}`, cause);
+        this.#reportException(`query failed on ${describeBytes(query)}`, cause);
         throw cause;
       }
     });
   }
 
   #mayThrow({ release }: Replica): boolean {
-    return this.#options.mendsThrows && release !== null && release !== this.#last;
+    return this.#options.mendsThrows && release !== null && release !== this.#newestRelease;
   }
 
-  #nameOf({ node, release }: Instance): string {
-    return `node ${node}${this.#suffix(release)}`;
+  #describeInstance({ node, release }: Instance): string {
+    return `node ${node}${this.#releaseSuffix(release)}`;
   }
 
-  #suffix({ name }: Release): string {
+  #releaseSuffix({ name }: Release): string {
     return this.#options.releases.length === 1 ? "" : ` (${name})`;
   }
 
-  #call<Result>(what: () => string, call: () => Result): Result {
+  #callAndReportErrors<Result>(what: () => string, call: () => Result): Result {
     try {
       return call();
     } catch (cause) {
-      this.#failed(what(), cause);
+      this.#reportException(what(), cause);
       throw cause;
     }
   }
 
-  #failed(what: string, cause: unknown): void {
+  #reportException(what: string, cause: unknown): void {
     if (isDiskFault(cause)) return;
-    this.#report(`${what}: ${cause instanceof Error ? cause.message : cause}`, cause);
+    this.#reportViolation(`${what}: ${cause instanceof Error ? cause.message : cause}`, cause);
   }
 
-  #report(message: string, cause?: unknown): void {
+  #reportViolation(message: string, cause?: unknown): void {
     const violation = new PropertyViolation("State machine", message);
     this.#options.found(Object.assign(violation, { cause }));
   }
@@ -499,7 +519,7 @@ function forwardTypedHooks(instance: Instance, watched: HookedStateMachine): voi
   });
 }
 
-function feed(machine: Replica["machine"], { command, context }: Entry): Uint8Array {
+function applyEntry(machine: Replica["machine"], { command, context }: Entry): Uint8Array {
   if (typeof command !== "string") return resultBytes("apply", machine.apply(command, context));
   machine[command]?.(context as ApplyContext & VersionContext);
   return NO_RESULT;
@@ -510,6 +530,6 @@ function describeEntry({ command, context, label }: Entry): string {
   return command === "tick" ? command : label ?? describeBytes(command);
 }
 
-function agrees(one: Uint8Array | null, other: Uint8Array | null): boolean {
+function resultsAgree(one: Uint8Array | null, other: Uint8Array | null): boolean {
   return one === null || other === null || isSameBytes(one, other);
 }

@@ -62,7 +62,7 @@ export function machineSubject(
     found,
     threw: (id) => {
       hasThrown = true;
-      probeStuck(run.cluster.nodes[id - 1]!);
+      probeStuckNode(run.cluster.nodes[id - 1]!);
     },
     versionAt: (id, index) => {
       const { configurations } = run.cluster.nodes[id - 1]!.watch;
@@ -82,7 +82,7 @@ export function machineSubject(
     unfinished: () => run.rollout?.unfinished ?? null,
     createMachine: (id) => {
       const machine = watch.create(id, run.rollout?.start(id).release ?? first);
-      limitAgenda(machine, run);
+      limitTimersAndEffects(machine, run);
       return machine;
     },
     effects: test.effects,
@@ -100,7 +100,7 @@ export function machineSubject(
 }
 
 /** Stops timers and effects at the end of a run. With a recurring timer, it might never settle. */
-function limitAgenda(machine: object, run: Run): void {
+function limitTimersAndEffects(machine: object, run: Run): void {
   const agenda = agendaOf(machine);
   if (agenda === null) return;
   const [dateAt, policyOf] = [agenda.dateAt.bind(agenda), agenda.policyOf.bind(agenda)];
@@ -112,7 +112,7 @@ function limitAgenda(machine: object, run: Run): void {
  * Sends requests to a node whose state machine has just thrown. `MachineChecker` reports a defect
  * if the node passes them to the state machine.
  */
-function probeStuck(node: SimulatedNode): void {
+function probeStuckNode(node: SimulatedNode): void {
   node.machine.runtime?.process.schedule(() => {
     const raft = node.running?.raft;
     raft?.query(new Uint8Array(0), { consistency: "stale", maxAgeMs: 0 }).catch(() => {});
@@ -127,30 +127,30 @@ class MachineClients implements Workload {
   stopping = false;
   readonly #run: Run;
   readonly #options: WorkloadOptions;
-  #working: number;
+  #activeWorkerCount: number;
   #probeCount = 0;
 
   constructor(run: Run, options: WorkloadOptions) {
     this.#run = run;
     this.#options = options;
-    this.#working = options.clientCount;
+    this.#activeWorkerCount = options.clientCount;
     for (let number = 1; number <= options.clientCount; number += 1) {
-      this.#work(spawn(`client-${number}`, options)).catch(options.found);
+      this.#runWorker(spawn(`client-${number}`, options)).catch(options.found);
     }
   }
 
   get idle(): boolean {
-    return this.#working === 0 && !this.#run.isAgendaRunning;
+    return this.#activeWorkerCount === 0 && !this.#run.isAgendaRunning;
   }
 
   probe(served: () => void): void {
     // A run with a witness probes several times, and each host needs its own name.
     const worker = spawn(`client-probe${"+".repeat(this.#probeCount++)}`, this.#options);
     const write = async (): Promise<void> => {
-      while (!await this.#propose(worker, this.#draw(worker)));
+      while (!await this.#propose(worker, this.#drawCommand(worker)));
       served();
       worker.client.close();
-      await this.#endAgenda(worker);
+      await this.#stopTimersAndEffects(worker);
     };
     write().catch(this.#options.found);
   }
@@ -163,7 +163,7 @@ class MachineClients implements Workload {
     return this.#run.watch.lines.slice(-LINES_SHOWN);
   }
 
-  async #endAgenda({ runtime: { clock } }: Worker): Promise<void> {
+  async #stopTimersAndEffects({ runtime: { clock } }: Worker): Promise<void> {
     const run = this.#run;
     const endMs = clock.nowMs() + AGENDA_GRACE_MS;
     const entriesMax = run.watch.lines.length + AGENDA_GRACE_ENTRIES_MAX;
@@ -173,17 +173,17 @@ class MachineClients implements Workload {
     }
   }
 
-  async #work(worker: Worker): Promise<void> {
+  async #runWorker(worker: Worker): Promise<void> {
     while (!this.stopping) {
       if (worker.prng.chance(QUERY_CHANCE)) await this.#query(worker);
-      else await this.#send(worker, this.#draw(worker));
+      else await this.#sendCommand(worker, this.#drawCommand(worker));
       await pause(worker, PAUSE_MS_MAX);
     }
     worker.client.close();
-    this.#working -= 1;
+    this.#activeWorkerCount -= 1;
   }
 
-  #draw({ prng }: Worker): Uint8Array {
+  #drawCommand({ prng }: Worker): Uint8Array {
     const command = this.#run.test.createCommand(prng);
     checkBytes("a command from createCommand", command);
     return command;
@@ -194,7 +194,7 @@ class MachineClients implements Workload {
    * may send it: from outside if all older releases reject it, or from inside a node that supports
    * it.
    */
-  #send(worker: Worker, command: Uint8Array): Promise<unknown> | void {
+  #sendCommand(worker: Worker, command: Uint8Array): Promise<unknown> | void {
     const { test: { releases, count }, watch, rollout, cluster } = this.#run;
     const needed = releases.at(-1)!.neededBy(command);
     if (rollout === null || needed <= watch.version) return this.#propose(worker, command);

@@ -13,43 +13,43 @@ import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 
 export class NodeMachines {
-  readonly #machines: TemporaryMachines;
-  readonly #current = new Map<NodeId, { machine: StateMachine; calls: UnfinishedCalls }>();
-  readonly #closing: Promise<void>[] = [];
+  readonly #temporaryMachines: TemporaryMachines;
+  readonly #machineByNode = new Map<NodeId, { machine: StateMachine; calls: UnfinishedCalls }>();
+  readonly #pendingCloses: Promise<void>[] = [];
 
   constructor(files: TemporaryFiles) {
-    this.#machines = new TemporaryMachines(files, detectRuntime);
+    this.#temporaryMachines = new TemporaryMachines(files, detectRuntime);
   }
 
   async openModel(model: StateMachine): Promise<void> {
-    await this.#machines.open(model);
+    await this.#temporaryMachines.open(model);
   }
 
   /** Returns the tracker for snapshots and restores, or null if `machine` is never closed. */
   open(node: NodeId, machine: StateMachine): UnfinishedCalls | null {
-    this.#close(node);
+    this.#closeMachine(node);
     if (!hasLifecycle(machine) || isPersistent(machine)) return null;
     const calls = new UnfinishedCalls();
-    this.#current.set(node, { machine: this.#machines.openNow(machine), calls });
+    this.#machineByNode.set(node, { machine: this.#temporaryMachines.openNow(machine), calls });
     return calls;
   }
 
   /** Rejects with the first error from `closeState`. */
   closeAll(): Promise<void> {
-    for (const node of this.#current.keys()) this.#close(node);
-    return this.#machines.closeAfter(async () => {
-      await Promise.allSettled(this.#closing);
-      await Promise.all(this.#closing);
+    for (const node of this.#machineByNode.keys()) this.#closeMachine(node);
+    return this.#temporaryMachines.closeAfter(async () => {
+      await Promise.allSettled(this.#pendingCloses);
+      await Promise.all(this.#pendingCloses);
     });
   }
 
-  #close(node: NodeId): void {
-    const current = this.#current.get(node);
+  #closeMachine(node: NodeId): void {
+    const current = this.#machineByNode.get(node);
     if (current === undefined) return;
-    this.#current.delete(node);
-    const closed = current.calls.end().then(() => this.#machines.close(current.machine));
+    this.#machineByNode.delete(node);
+    const closed = current.calls.end().then(() => this.#temporaryMachines.close(current.machine));
     // `closeAll` reports the error.
     closed.catch(() => {});
-    this.#closing.push(closed);
+    this.#pendingCloses.push(closed);
   }
 }

@@ -31,17 +31,17 @@ function hashText(text: string, seed: number): number {
 export class Prng implements Random {
   /** The seed as a string. Use it to replay a run. */
   readonly seed: string;
-  #a: number;
-  #b: number;
-  #c: number;
+  #stateA: number;
+  #stateB: number;
+  #stateC: number;
   #counter = 1;
 
   /** Creates a generator from a numeric or string seed. */
   constructor(seed: number | string) {
     this.seed = String(seed);
-    this.#a = hashText(this.seed, 1);
-    this.#b = hashText(this.seed, 2);
-    this.#c = hashText(this.seed, 3);
+    this.#stateA = hashText(this.seed, 1);
+    this.#stateB = hashText(this.seed, 2);
+    this.#stateC = hashText(this.seed, 3);
     for (let round = 0; round < WARM_UP_ROUNDS; round++) this.uint32();
   }
 
@@ -52,11 +52,11 @@ export class Prng implements Random {
 
   /** Returns a uniformly distributed integer from 0 to 2^32 − 1. */
   uint32(): number {
-    const result = (this.#a + this.#b + this.#counter) | 0;
+    const result = (this.#stateA + this.#stateB + this.#counter) | 0;
     this.#counter = (this.#counter + 1) | 0;
-    this.#a = this.#b ^ (this.#b >>> 9);
-    this.#b = (this.#c + (this.#c << 3)) | 0;
-    this.#c = ((this.#c << 21) | (this.#c >>> 11)) + result | 0;
+    this.#stateA = this.#stateB ^ (this.#stateB >>> 9);
+    this.#stateB = (this.#stateC + (this.#stateC << 3)) | 0;
+    this.#stateC = ((this.#stateC << 21) | (this.#stateC >>> 11)) + result | 0;
     return result >>> 0;
   }
 

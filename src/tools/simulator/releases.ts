@@ -16,7 +16,7 @@ export class Release implements MachineVersions {
   readonly newest: MachineVersion;
   /** Used only to inspect commands. It never applies an entry. */
   readonly inspector: VersionAwareMachine;
-  readonly #active: ActiveVersion;
+  readonly #activeVersion: ActiveVersion;
 
   constructor(name: string, create: () => StateMachine) {
     if (typeof create !== "function") {
@@ -26,19 +26,19 @@ export class Release implements MachineVersions {
     this.create = create;
     this.inspector = create();
     checkMethods(`the result of ${name}`, this.inspector, MACHINE_METHODS);
-    this.#active = new ActiveVersion(this.inspector);
-    this.oldest = this.#active.versions.oldest;
-    this.newest = this.#active.versions.newest;
+    this.#activeVersion = new ActiveVersion(this.inspector);
+    this.oldest = this.#activeVersion.versions.oldest;
+    this.newest = this.#activeVersion.versions.newest;
   }
 
   neededBy(command: Uint8Array): MachineVersion {
-    return this.#active.neededBy(command);
+    return this.#activeVersion.neededBy(command);
   }
 
   /** True if a leader that runs this release rejects `command`. */
   refuses(command: Uint8Array): boolean {
     if (this.neededBy(command) > this.newest) return true;
-    const args = this.#active.isVersioned ? [{ version: this.newest }] : [];
+    const args = this.#activeVersion.isVersioned ? [{ version: this.newest }] : [];
     try {
       return (this.inspector.refusal?.(command, ...args) ?? null) !== null;
     } catch {

@@ -47,14 +47,14 @@ export class Rollout {
   /** Describes the current step for failure messages. Null after the rollout is complete. */
   unfinished: string | null = "the first release is deployed";
   readonly #ctx: SubjectContext;
-  readonly #count: (what: string) => void;
+  readonly #countEvent: (what: string) => void;
   readonly #prng: Prng;
   readonly #pauseMs: number;
   /** What each node will run at its next start. */
-  readonly #programs = new Map<NodeId, Program>();
-  readonly #starts = new Map<NodeId, Start[]>();
+  readonly #nextPrograms = new Map<NodeId, Program>();
+  readonly #startsByNode = new Map<NodeId, Start[]>();
   /** The upgrade entries that were already checked, keyed by index and term. */
-  readonly #seen = new Set<string>();
+  readonly #checkedUpgradeEntries = new Set<string>();
 
   constructor(
     ctx: SubjectContext,
@@ -64,15 +64,15 @@ export class Rollout {
     },
   ) {
     this.#ctx = ctx;
-    this.#count = count;
+    this.#countEvent = count;
     this.#prng = ctx.world.prng.fork("rollout");
     this.#pauseMs = this.#prng.pick(PAUSES_MS);
     for (const { id } of ctx.cluster.nodes) {
-      this.#programs.set(id, programOf(releases[0]!));
-      this.#starts.set(id, []);
+      this.#nextPrograms.set(id, defaultProgram(releases[0]!));
+      this.#startsByNode.set(id, []);
     }
     ctx.cluster.taps.add({ appended: (node) => this.#checkUpgrade(node) });
-    const steps = this.#run(releases);
+    const steps = this.#rollOutReleases(releases);
     const go = (): void => {
       const step = steps.next();
       if (step.done !== true) ctx.world.scheduler.schedule(go, step.value);
@@ -81,41 +81,43 @@ export class Rollout {
   }
 
   start(id: NodeId): Program {
-    const program = this.#programs.get(id)!;
-    this.#starts.get(id)!.push({ program, atMs: this.#ctx.world.scheduler.nowMs });
+    const program = this.#nextPrograms.get(id)!;
+    this.#startsByNode.get(id)!.push({ program, atMs: this.#ctx.world.scheduler.nowMs });
     return program;
   }
 
   programAt(id: NodeId): Program | undefined {
-    return this.#starts.get(id)!.at(-1)?.program;
+    return this.#startsByNode.get(id)!.at(-1)?.program;
   }
 
   explains(id: NodeId, error: Error): boolean {
     const isRefused = this.programAt(id)?.isRisky === true &&
       hasReasonCode(error, "machine_version_missing");
-    if (isRefused) this.#count(error instanceof DeniedError ? "refused_joins" : "refused_starts");
+    if (isRefused) {
+      this.#countEvent(error instanceof DeniedError ? "refused_joins" : "refused_starts");
+    }
     return isRefused;
   }
 
-  *#run(releases: readonly Release[]): Steps {
+  *#rollOutReleases(releases: readonly Release[]): Steps {
     const prng = this.#prng;
     yield* this.#awaitVersion(releases[0]!.newest);
     for (const [at, next] of releases.slice(1).entries()) {
       const before = releases[at]!;
       yield prng.range(0, SOAK_MS_MAX);
       if (next.oldest > before.oldest) {
-        if (prng.chance(0.3)) yield* this.#deployWrong("deleted_too_early", next);
-        yield* this.#awaitUnneeded(next.oldest);
-        this.#count("rules_deleted");
+        if (prng.chance(0.3)) yield* this.#deployWrongRelease("deleted_too_early", next);
+        yield* this.#awaitOldVersionsUnneeded(next.oldest);
+        this.#countEvent("rules_deleted");
       }
-      if (prng.chance(0.4)) yield* this.#tryAndUndo(before, next);
+      if (prng.chance(0.4)) yield* this.#deployAndRollBack(before, next);
       const isHeld = next.newest > before.newest && prng.chance(0.4);
-      if (isHeld) yield* this.#deploy({ ...programOf(next), holdVersion: true });
-      yield* this.#deploy(programOf(next));
+      if (isHeld) yield* this.#deploy({ ...defaultProgram(next), holdVersion: true });
+      yield* this.#deploy(defaultProgram(next));
       yield* this.#awaitVersion(next.newest);
-      this.#count(isHeld ? "held_and_released" : "straight_up");
+      this.#countEvent(isHeld ? "held_and_released" : "straight_up");
       if (next.newest > before.newest && prng.chance(0.4)) {
-        yield* this.#deployWrong("back_too_late", before);
+        yield* this.#deployWrongRelease("back_too_late", before);
       }
     }
     this.unfinished = null;
@@ -125,24 +127,24 @@ export class Rollout {
    * Deploys `next` and then rolls back. Without a hold, the rollback may be refused, because it is
    * possible only until the last member has the new release.
    */
-  *#tryAndUndo(before: Release, next: Release): Steps {
+  *#deployAndRollBack(before: Release, next: Release): Steps {
     const prng = this.#prng;
     const holdVersion = prng.chance(0.7);
     const all = prng.shuffle([...this.#ctx.cluster.nodes]);
     const nodes = holdVersion ? all : all.slice(0, prng.range(1, all.length));
-    yield* this.#deploy({ ...programOf(next), holdVersion }, nodes);
+    yield* this.#deploy({ ...defaultProgram(next), holdVersion }, nodes);
     yield prng.range(0, holdVersion ? SOAK_MS_MAX : this.#pauseMs);
-    yield* this.#deploy({ ...programOf(before), isRisky: !holdVersion }, nodes);
+    yield* this.#deploy({ ...defaultProgram(before), isRisky: !holdVersion }, nodes);
     yield prng.range(0, SOAK_MS_MAX);
-    this.#count(holdVersion ? "held_and_back" : "back_without_hold");
+    this.#countEvent(holdVersion ? "held_and_back" : "back_without_hold");
   }
 
   /** Runs the wrong release on one node for a while. */
-  *#deployWrong(what: string, release: Release): Steps {
+  *#deployWrongRelease(what: string, release: Release): Steps {
     const { nodes } = this.#ctx.cluster;
     const node = nodes.find(({ removed }) => removed) ?? this.#prng.pick(nodes);
-    const right = this.#programs.get(node.id)!;
-    this.#count(what);
+    const right = this.#nextPrograms.get(node.id)!;
+    this.#countEvent(what);
     // The node may accept the wrong release. Hold the version so that a rollback stays possible.
     const holdVersion = release.newest > right.release.newest;
     yield* this.#deploy({ release, holdVersion, isRisky: true }, [node]);
@@ -158,7 +160,7 @@ export class Rollout {
     for (const node of prng.shuffle([...nodes])) {
       this.unfinished = `node ${node.id} gets ${what}`;
       timeline.add(this.unfinished);
-      this.#programs.set(node.id, program);
+      this.#nextPrograms.set(node.id, program);
       node.isUpgraded = true;
       if (node.running !== null && prng.chance(0.5)) void node.running.stop({ handOver: true });
       else if (node.up) {
@@ -183,12 +185,12 @@ export class Rollout {
       if (alone !== null && machineVersionOf(alone) >= version) return;
       if (status === undefined || status.configurationIndex > status.commitIndex) continue;
       if (machineVersionOf(leader!.watch.configuration!) >= version) return;
-      this.#replaceCorrupt();
+      this.#replaceCorruptMember();
     }
   }
 
   /** Triggers snapshots until no node needs a version older than `version`. */
-  *#awaitUnneeded(version: MachineVersion): Steps {
+  *#awaitOldVersionsUnneeded(version: MachineVersion): Steps {
     const ready = new Set<string>();
     for (;; yield POLL_MS) {
       const needing = this.#ctx.cluster.nodes.filter(({ running, removed, rules }) => {
@@ -199,15 +201,17 @@ export class Rollout {
       const node = this.#prng.pick(needing);
       this.unfinished = `node ${node.id} still needs a version before ${version}`;
       node.running?.raft.triggerSnapshot().catch(() => {});
-      this.#replaceCorrupt();
+      this.#replaceCorruptMember();
     }
   }
 
   /** Replaces a member that cannot start because its data is corrupt. */
-  #replaceCorrupt(): void {
+  #replaceCorruptMember(): void {
     const { cluster } = this.#ctx;
     const node = cluster.nodes.find((one) => isRefusing(one) && !one.lost);
-    if (node !== undefined && cluster.members.replace(node.id)) this.#count("members_replaced");
+    if (node !== undefined && cluster.members.replace(node.id)) {
+      this.#countEvent("members_replaced");
+    }
   }
 
   /**
@@ -220,17 +224,17 @@ export class Rollout {
     const version = machineVersionOf(latest.configuration);
     if (version === machineVersionOf(before.configuration)) return;
     const key = `${latest.index} ${node.watch.termAt(latest.index)}`;
-    if (this.#seen.has(key)) return;
-    this.#seen.add(key);
-    this.#count(this.#ctx.isCalm() ? "raises_after_faults" : "raises_amid_faults");
+    if (this.#checkedUpgradeEntries.has(key)) return;
+    this.#checkedUpgradeEntries.add(key);
+    this.#countEvent(this.#ctx.isCalm() ? "raises_after_faults" : "raises_amid_faults");
     this.#ctx.timeline.add(`node ${node.id} upgrades the version to ${version}`);
     // The leader may rely on a report that a member sent before restarting. So accept every release
     // that the member has run since the leader's last start.
-    const sinceMs = this.#starts.get(node.id)!.at(-1)!.atMs;
+    const sinceMs = this.#startsByNode.get(node.id)!.at(-1)!.atMs;
     for (const { id } of allServers(latest.configuration)) {
-      const starts = this.#starts.get(id)!;
+      const starts = this.#startsByNode.get(id)!;
       const met = starts.filter((_, at) => (starts[at + 1]?.atMs ?? Infinity) >= sinceMs);
-      if (met.some(({ program }) => agreedBy(program) >= version)) continue;
+      if (met.some(({ program }) => highestAgreedVersion(program) >= version)) continue;
       const message = `node ${node.id} upgrades the version to ${version} at entry ` +
         `${latest.index}, while node ${id} does not support it or holds the upgrade`;
       this.#ctx.cluster.defects.push(new PropertyViolation("Version rule", message));
@@ -238,10 +242,10 @@ export class Rollout {
   }
 }
 
-function programOf(release: Release): Program {
+function defaultProgram(release: Release): Program {
   return { release, holdVersion: false, isRisky: false };
 }
 
-function agreedBy({ release, holdVersion }: Program): MachineVersion {
+function highestAgreedVersion({ release, holdVersion }: Program): MachineVersion {
   return holdVersion ? release.oldest : release.newest;
 }

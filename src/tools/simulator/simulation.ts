@@ -94,9 +94,9 @@ class Simulation {
   readonly #cluster: SimulatedCluster;
   readonly #clients: Workload;
   readonly #faults: SimulatedFaults;
-  readonly #unfinished: () => string | null;
+  readonly #describeUnfinishedWork: () => string | null;
   #servedAtMs: number | null = null;
-  #destroyed: SimulatedNode | null = null;
+  #destroyedNode: SimulatedNode | null = null;
 
   /** Adds its subject to `subjects`, so that the caller can close it if the constructor throws. */
   constructor(options: SimulationOptions, hooks: SimulationHooks, subjects: SimulationSubject[]) {
@@ -135,7 +135,7 @@ class Simulation {
     this.#cluster = cluster;
     const only = options.faults === undefined ? null : new Set(options.faults);
     this.#faults = new SimulatedFaults({ ...plan.faults, world, cluster, timeline, only });
-    this.#unfinished = subject?.unfinished ?? (() => null);
+    this.#describeUnfinishedWork = subject?.unfinished ?? (() => null);
     subject?.begin?.(this.#context);
     cluster.startAll();
     const workload = {
@@ -150,17 +150,17 @@ class Simulation {
 
   async run(): Promise<SimulationReport> {
     try {
-      await this.#advance({ untilMs: this.#options.durationMs, until: () => false });
+      await this.#advanceTime({ untilMs: this.#options.durationMs, until: () => false });
       this.#faults.stop();
-      if (this.#unfinished() !== null) await this.#finish();
+      if (this.#describeUnfinishedWork() !== null) await this.#awaitRemainingWork();
       this.#clients.stopping = true;
       const stoppedAtMs = this.#world.scheduler.nowMs;
       this.#servedAtMs = await this.#awaitWrite("the faults ended");
-      await this.#settle("the faults ended", stoppedAtMs);
-      this.#check();
-      if (this.#cluster.witness !== null) await this.#destroyOne();
+      await this.#awaitConvergence("the faults ended", stoppedAtMs);
+      this.#checkFinalLogs();
+      if (this.#cluster.witness !== null) await this.#destroyOneNode();
       this.#hooks.blackBoxes?.take(this.#context);
-      return this.#report(stoppedAtMs);
+      return this.#buildReport(stoppedAtMs);
     } catch (error) {
       if (error instanceof SimulationStopped) throw error;
       const violation = error instanceof Error ? error.message : String(error);
@@ -186,7 +186,9 @@ class Simulation {
   }
 
   /** Advances virtual time. Throws the first defect that is detected. */
-  async #advance(end: { readonly untilMs: number; readonly until: () => boolean }): Promise<void> {
+  async #advanceTime(
+    end: { readonly untilMs: number; readonly until: () => boolean },
+  ): Promise<void> {
     const { scheduler } = this.#world;
     const { defects } = this.#cluster;
     const until = () => defects.length > 0 || end.until();
@@ -200,13 +202,13 @@ class Simulation {
   }
 
   /** Keeps the clients running until remaining work, such as a rollout, is complete. */
-  async #finish(): Promise<void> {
+  async #awaitRemainingWork(): Promise<void> {
     const untilMs = this.#world.scheduler.nowMs + FINISH_MS_MAX;
-    await this.#advance({ untilMs, until: () => this.#unfinished() === null });
-    if (this.#unfinished() === null) return;
+    await this.#advanceTime({ untilMs, until: () => this.#describeUnfinishedWork() === null });
+    if (this.#describeUnfinishedWork() === null) return;
     throw new PropertyViolation(
       "Liveness",
-      `${FINISH_MS_MAX} ms after the faults ended ${this.#unfinished()}; ${this.#describeNodes()}`,
+      `${FINISH_MS_MAX} ms after the faults ended ${this.#describeUnfinishedWork()}; ${this.#describeNodes()}`,
     );
   }
 
@@ -214,7 +216,7 @@ class Simulation {
    * Destroys one node and its disk. The other nodes must stay available and keep every acknowledged
    * write, even if servers that have missed a write are just restarting.
    */
-  async #destroyOne(): Promise<void> {
+  async #destroyOneNode(): Promise<void> {
     const cluster = this.#cluster;
     const prng = this.#world.prng.fork("destruction");
     // A node with corrupt data can fail at any time, and the cluster cannot tolerate a second loss.
@@ -231,13 +233,13 @@ class Simulation {
     const node = prng.pick(corrupt.length > 0 ? corrupt : cluster.nodes);
     const what = `node ${node.id} was destroyed`;
     this.#timeline.add(`node ${node.id} is destroyed with its disk`);
-    this.#destroyed = node;
+    this.#destroyedNode = node;
     for (const one of cluster.nodes) one.inRepair = one === node;
     cluster.crash(node, "power_loss");
     cluster.startAll();
     await this.#awaitWrite(what);
-    await this.#settle(what, this.#world.scheduler.nowMs);
-    this.#check();
+    await this.#awaitConvergence(what, this.#world.scheduler.nowMs);
+    this.#checkFinalLogs();
   }
 
   /** Returns the virtual time of the first successful write. `what` names the preceding event. */
@@ -249,7 +251,7 @@ class Simulation {
     });
     const { electionTimeoutMs } = this.#plan;
     const boundMs = RECONNECT_MS_MAX + SERVE_ELECTION_TIMEOUTS_MAX * electionTimeoutMs;
-    await this.#advance({ untilMs: fromMs + boundMs, until: () => servedAtMs !== null });
+    await this.#advanceTime({ untilMs: fromMs + boundMs, until: () => servedAtMs !== null });
     if (servedAtMs !== null) return servedAtMs;
     throw new PropertyViolation(
       "Liveness",
@@ -259,11 +261,11 @@ class Simulation {
     );
   }
 
-  async #settle(what: string, fromMs: number): Promise<void> {
+  async #awaitConvergence(what: string, fromMs: number): Promise<void> {
     const isSettled = () =>
       this.#clients.idle && this.#cluster.leader !== null && isCaughtUp(this.#liveServers()) &&
       !this.#cluster.nodes.some(({ lost }) => lost) && this.#isWitnessIdle();
-    await this.#advance({ untilMs: fromMs + SETTLE_MS_MAX, until: isSettled });
+    await this.#advanceTime({ untilMs: fromMs + SETTLE_MS_MAX, until: isSettled });
     if (isSettled()) return;
     throw new PropertyViolation(
       "Liveness",
@@ -275,7 +277,7 @@ class Simulation {
   /** Also true if there is no witness, or if a node is permanently down. */
   #isWitnessIdle(): boolean {
     const { witness, nodes } = this.#cluster;
-    if (witness === null || this.#destroyed !== null || nodes.some(isRefusing)) return true;
+    if (witness === null || this.#destroyedNode !== null || nodes.some(isRefusing)) return true;
     return witness.watch.log.entries.length === 0 &&
       nodes.every(({ running, watch: { configuration } }) =>
         running !== null && configuration?.voters.length === nodes.length &&
@@ -283,14 +285,14 @@ class Simulation {
       );
   }
 
-  #check(): void {
+  #checkFinalLogs(): void {
     this.#cluster.checkers.checkAtRest(this.#cluster.logs(this.#liveServers()));
   }
 
   /** Excludes the destroyed server, and corrupt servers that are not being repaired. */
   #liveServers(): SimulatedNode[] {
     return this.#cluster.servers.filter((node) =>
-      node !== this.#destroyed && (node.lost || !isRefusing(node))
+      node !== this.#destroyedNode && (node.lost || !isRefusing(node))
     );
   }
 
@@ -303,7 +305,7 @@ class Simulation {
     }).join("; ");
   }
 
-  #report(stoppedAtMs: number): SimulationReport {
+  #buildReport(stoppedAtMs: number): SimulationReport {
     const undecidedKeys = this.#clients.check();
     const { lastIndex, log } = this.#liveServers()[0]!.watch;
     const servedMs = (this.#servedAtMs ?? stoppedAtMs) - stoppedAtMs;

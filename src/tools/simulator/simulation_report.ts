@@ -129,13 +129,15 @@ export class SimulationFailure extends Error {
 
   /** Creates the error from the details of a failed run. */
   constructor(fields: SimulationFailureFields) {
-    super(`Seed ${fields.options.seed} failed: ${describe(fields.cause)}`, { cause: fields.cause });
+    super(`Seed ${fields.options.seed} failed: ${describeCause(fields.cause)}`, {
+      cause: fields.cause,
+    });
     this.fields = fields;
   }
 
   /** The message of the violation or error that caused the failure. */
   get violation(): string {
-    return describe(this.fields.cause);
+    return describeCause(this.fields.cause);
   }
 }
 
@@ -148,7 +150,7 @@ export class SimulationStopped extends Error {
   }
 }
 
-function describe(cause: unknown): string {
+function describeCause(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
@@ -165,11 +167,11 @@ export function replayArguments(options: SimulationOptions): string[] {
   return args;
 }
 
-function historyText(changesMax: number | null): string {
+function describeHistoryLimit(changesMax: number | null): string {
   return changesMax === null ? "all changes" : counted(changesMax, "change");
 }
 
-function nodesText({ nodeCount, witness, witnessStoreBytes: bytes }: SimulationPlan): string {
+function describeNodes({ nodeCount, witness, witnessStoreBytes: bytes }: SimulationPlan): string {
   if (witness === undefined) return counted(nodeCount, "node");
   const capacity = bytes === undefined ? "" : ` with capacity for ${counted(bytes, "byte")}`;
   return `${counted(nodeCount - 1, "server")} and a witness${capacity}`;
@@ -178,7 +180,7 @@ function nodesText({ nodeCount, witness, witnessStoreBytes: bytes }: SimulationP
 export function describePlan(plan: SimulationPlan): string[] {
   const { workload, faults, parties } = plan;
   return [
-    `${nodesText(plan)}, heartbeat ${plan.heartbeatMs} ms, election timeout ` +
+    `${describeNodes(plan)}, heartbeat ${plan.heartbeatMs} ms, election timeout ` +
     `${plan.electionTimeoutMs} ms, segments of ${counted(plan.segmentBytes, "byte")}, ` +
     `messages of at most ${counted(plan.appendBytesMax, "byte")}, ` +
     `${counted(plan.tailCacheBytesMax, "byte")} in memory, ${plan.unreceivedBytesMax} bytes ` +
@@ -192,7 +194,7 @@ export function describePlan(plan: SimulationPlan): string[] {
       `API, ${parties.transactionCount} with transactions, ${parties.holderCount} with locks, ` +
       `${parties.gatewayWriterCount ?? 0} writing through gateways, ` +
       (parties.requestIdsMax === undefined ? "" : `${parties.requestIdsMax} request ids and `) +
-      `${historyText(parties.historyMax)} retained, ` +
+      `${describeHistoryLimit(parties.historyMax)} retained, ` +
       `${
         parties.quotaBytes === null ? "no quota" : `quota ${counted(parties.quotaBytes, "byte")}`
       }`,

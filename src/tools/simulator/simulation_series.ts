@@ -65,7 +65,7 @@ export async function runSeed(seed: SeedOptions): Promise<SeedOutcome | null> {
   const { options, hooks = {}, shrinkRunsMax } = seed;
   try {
     const report = await simulate(options, hooks);
-    return { result: resultOf(options.seed, report), report, failure: null };
+    return { result: successResult(options.seed, report), report, failure: null };
   } catch (error) {
     if (error instanceof SimulationStopped) return null;
     if (!(error instanceof SimulationFailure)) throw error;
@@ -77,7 +77,7 @@ export async function runSeed(seed: SeedOptions): Promise<SeedOutcome | null> {
   }
 }
 
-function resultOf(seed: number, report: SimulationReport): SeedResult {
+function successResult(seed: number, report: SimulationReport): SeedResult {
   return {
     seed,
     isOk: true,
@@ -203,7 +203,7 @@ class Shrinker {
   async endEarly(): Promise<void> {
     const { options, atMs } = this.best.fields;
     const durationMs = Math.ceil(atMs) + 1;
-    if (durationMs < options.durationMs) await this.#try({ durationMs });
+    if (durationMs < options.durationMs) await this.#tryShrinkStep({ durationMs });
   }
 
   async dropKinds(): Promise<void> {
@@ -212,7 +212,7 @@ class Shrinker {
       const { faults } = this.best.fields;
       const left = faults.filter(({ kind }) => kind !== dropped);
       if (left.length < faults.length) {
-        await this.#try({ faults: left.map(({ number }) => number) });
+        await this.#tryShrinkStep({ faults: left.map(({ number }) => number) });
       }
     }
   }
@@ -225,7 +225,7 @@ class Shrinker {
       while (start < this.best.fields.faults.length) {
         const numbers = this.best.fields.faults.map(({ number }) => number);
         const left = [...numbers.slice(0, start), ...numbers.slice(start + size)];
-        if (!await this.#try({ faults: left })) start += size;
+        if (!await this.#tryShrinkStep({ faults: left })) start += size;
       }
     }
   }
@@ -235,13 +235,15 @@ class Shrinker {
       const { clientCount } = this.best.fields.plan.workload;
       if (clientCount <= 1) return;
       const half = Math.floor(clientCount / 2);
-      if (await this.#try({ clientCount: half })) continue;
-      if (half === clientCount - 1 || !await this.#try({ clientCount: clientCount - 1 })) return;
+      if (await this.#tryShrinkStep({ clientCount: half })) continue;
+      if (
+        half === clientCount - 1 || !await this.#tryShrinkStep({ clientCount: clientCount - 1 })
+      ) return;
     }
   }
 
   /** If the changed run also fails, stores it as `best` and returns true. */
-  async #try(change: Partial<SimulationOptions>): Promise<boolean> {
+  async #tryShrinkStep(change: Partial<SimulationOptions>): Promise<boolean> {
     const { runsMax, run } = this.#options;
     if (this.runCount >= runsMax || this.#isStopped) return false;
     this.runCount += 1;

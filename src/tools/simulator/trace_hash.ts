@@ -9,8 +9,8 @@ const wordView = new Uint32Array(doubleView.buffer);
 
 /** An order-sensitive hash over the events of a run. */
 export class TraceHash {
-  #first = 0x243f6a88 | 0;
-  #second = 0x85a308d3 | 0;
+  #firstHashWord = 0x243f6a88 | 0;
+  #secondHashWord = 0x85a308d3 | 0;
   #count = 0;
 
   /** The number of 32-bit words added so far. Compare this first if two runs differ. */
@@ -20,12 +20,12 @@ export class TraceHash {
 
   /** Adds the low 32 bits of an integer. */
   addWord(word: number): void {
-    let first = Math.imul(this.#first ^ word, 0xcc9e2d51);
+    let first = Math.imul(this.#firstHashWord ^ word, 0xcc9e2d51);
     first = (first << 15) | (first >>> 17);
-    this.#first = (Math.imul(first, 5) + 0x64654f3c) | 0;
-    let second = Math.imul(this.#second + word | 0, 0x1b873593);
+    this.#firstHashWord = (Math.imul(first, 5) + 0x64654f3c) | 0;
+    let second = Math.imul(this.#secondHashWord + word | 0, 0x1b873593);
     second = (second << 13) | (second >>> 19);
-    this.#second = (Math.imul(second, 9) ^ first) | 0;
+    this.#secondHashWord = (Math.imul(second, 9) ^ first) | 0;
     this.#count++;
   }
 
@@ -56,9 +56,9 @@ export class TraceHash {
 
   /** Returns the current hash as 16 hexadecimal digits. You can add more data afterwards. */
   digest(): string {
-    let first = Math.imul(this.#first ^ (this.#first >>> 16), 0x85ebca6b);
+    let first = Math.imul(this.#firstHashWord ^ (this.#firstHashWord >>> 16), 0x85ebca6b);
     first = Math.imul(first ^ (first >>> 13) ^ this.#count, 0xc2b2ae35);
-    let second = Math.imul(this.#second ^ (this.#second >>> 15), 0x2c1b3c6d);
+    let second = Math.imul(this.#secondHashWord ^ (this.#secondHashWord >>> 15), 0x2c1b3c6d);
     second = Math.imul(second ^ (second >>> 12) ^ first, 0x297a2d39);
     const hexadecimal = (word: number) => (word >>> 0).toString(16).padStart(8, "0");
     return hexadecimal(first ^ (first >>> 16)) + hexadecimal(second ^ (second >>> 15));

@@ -22,7 +22,7 @@ export const clockContract: readonly ContractTest[] = [
       assert.ok(now >= last, `Went from ${last} to ${now}`);
       last = now;
     }
-    assert.ok(await after(clock, 3) >= last + 3);
+    assert.ok(await timeAfterDelay(clock, 3) >= last + 3);
     assert.ok(clock.wallMs() > Date.UTC(2015, 0), "The wall clock is not set");
   }),
 
@@ -39,7 +39,7 @@ export const clockContract: readonly ContractTest[] = [
       });
       assert.ok(firedMs - startMs >= delayMs, `Fired after ${firedMs - startMs} of ${delayMs} ms`);
     }
-    await after(clock, 20);
+    await timeAfterDelay(clock, 20);
     assert.equal(calls, 8);
   }),
 
@@ -48,7 +48,7 @@ export const clockContract: readonly ContractTest[] = [
     const fired: number[] = [];
     const delays = [30, 10, 20, 1, 40];
     await Promise.all(
-      delays.map((delayMs) => after(clock, delayMs).then(() => fired.push(delayMs))),
+      delays.map((delayMs) => timeAfterDelay(clock, delayMs).then(() => fired.push(delayMs))),
     );
     assert.deepEqual(fired, [1, 10, 20, 30, 40]);
   }),
@@ -57,7 +57,9 @@ export const clockContract: readonly ContractTest[] = [
     const { clock } = runtime;
     const fired: number[] = [];
     const timers = Array.from({ length: 20 }, (_, index) => index);
-    await Promise.all(timers.map((index) => after(clock, 5).then(() => fired.push(index))));
+    await Promise.all(
+      timers.map((index) => timeAfterDelay(clock, 5).then(() => fired.push(index))),
+    );
     assert.deepEqual(fired, timers);
   }),
 
@@ -65,7 +67,7 @@ export const clockContract: readonly ContractTest[] = [
     const { clock } = runtime;
     let fired = false;
     const timer = clock.setTimer(() => fired = true, 2 ** 31 + 5);
-    await after(clock, 10);
+    await timeAfterDelay(clock, 10);
     assert.equal(fired, false, "A timer of 25 days fired at once");
     clock.clearTimer(timer);
   }),
@@ -78,7 +80,7 @@ export const clockContract: readonly ContractTest[] = [
     clock.clearTimer(cancelled);
     clock.setTimer(() => clock.clearTimer(later), 1);
     const later = clock.setTimer(() => fired.push("cancelled by a timer"), 15);
-    await after(clock, 30);
+    await timeAfterDelay(clock, 30);
     assert.deepEqual(fired, []);
   }),
 
@@ -89,7 +91,7 @@ export const clockContract: readonly ContractTest[] = [
       calls += 1;
       clock.clearTimer(timer);
     }, 1);
-    await after(clock, 10);
+    await timeAfterDelay(clock, 10);
     clock.clearTimer(timer);
     assert.equal(calls, 1);
   }),
@@ -162,7 +164,7 @@ export const clockContract: readonly ContractTest[] = [
       again();
       client.stream.write(new Uint8Array(10));
       try {
-        await Promise.all([server.received(10), after(clock, 5)]);
+        await Promise.all([server.received(10), timeAfterDelay(clock, 5)]);
       } finally {
         running = false;
       }
@@ -170,7 +172,7 @@ export const clockContract: readonly ContractTest[] = [
   }),
 ];
 
-function after(clock: Clock, delayMs: number): Promise<number> {
+function timeAfterDelay(clock: Clock, delayMs: number): Promise<number> {
   return new Promise((resolve) => clock.setTimer(() => resolve(clock.nowMs()), delayMs));
 }
 

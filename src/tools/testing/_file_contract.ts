@@ -20,13 +20,13 @@ export const fileContract: readonly ContractTest[] = [
     file.write([], 0);
     file.write([new Uint8Array(0)], 0);
     assert.equal(await file.size(), 5100);
-    assertPattern(await content(file));
+    assertPattern(await readWholeFile(file));
   }),
 
   fileTest("write takes more parts than one system call", async (file) => {
     const parts = Array.from({ length: 3000 }, (_, index) => patternBytes(7, 7 * index));
     file.write(parts, 0);
-    const bytes = await content(file);
+    const bytes = await readWholeFile(file);
     assert.equal(bytes.length, 21_000);
     assertPattern(bytes);
   }),
@@ -36,14 +36,14 @@ export const fileContract: readonly ContractTest[] = [
     file.write([new Uint8Array(3).fill(2), new Uint8Array(3).fill(3)], 4094);
     const expected = new Uint8Array(10_000).fill(1);
     expected.set([2, 2, 2, 3, 3, 3], 4094);
-    assert.deepEqual(await content(file), expected);
+    assert.deepEqual(await readWholeFile(file), expected);
   }),
 
   fileTest("write beyond the end fills the gap with zeros", async (file) => {
     file.write([new Uint8Array(10).fill(1)], 5000);
     const expected = new Uint8Array(5010);
     expected.fill(1, 5000);
-    assert.deepEqual(await content(file), expected);
+    assert.deepEqual(await readWholeFile(file), expected);
   }),
 
   fileTest("sync calls back without an error, once", async (file) => {
@@ -65,7 +65,7 @@ export const fileContract: readonly ContractTest[] = [
     const first = syncFile(file);
     file.write([patternBytes(1000, 1000)], 1000);
     await Promise.all([first, syncFile(file)]);
-    assertPattern(await content(file));
+    assertPattern(await readWholeFile(file));
   }),
 
   fileTest("read returns less only at the end", async (file) => {
@@ -100,7 +100,7 @@ export const fileContract: readonly ContractTest[] = [
     await file.truncate(600);
     const expected = new Uint8Array(600);
     expected.fill(1, 0, 300);
-    assert.deepEqual(await content(file), expected);
+    assert.deepEqual(await readWholeFile(file), expected);
   }),
 
   fileTest("reserve leaves zeros that may be written over", async (file) => {
@@ -109,11 +109,11 @@ export const fileContract: readonly ContractTest[] = [
     const size = await file.size();
     if (isReserved) assert.equal(size, bytes);
     assert.ok(size <= bytes, `${size} bytes`);
-    assert.deepEqual(await content(file), new Uint8Array(size));
+    assert.deepEqual(await readWholeFile(file), new Uint8Array(size));
     file.write([patternBytes(5000)], 50_000);
     const expected = new Uint8Array(Math.max(size, 55_000));
     expected.set(patternBytes(5000), 50_000);
-    assert.deepEqual(await content(file), expected);
+    assert.deepEqual(await readWholeFile(file), expected);
   }),
 
   fileTest("readNow, if present, reads up to the end of the file", async (file) => {
@@ -121,7 +121,7 @@ export const fileContract: readonly ContractTest[] = [
     file.write([patternBytes(5000)], 0);
     const target = new Uint8Array(4100).subarray(4);
     assert.equal(file.readNow(target, 1000), 4000);
-    assert.deepEqual(target.subarray(0, 4000), (await content(file)).subarray(1000));
+    assert.deepEqual(target.subarray(0, 4000), (await readWholeFile(file)).subarray(1000));
     assert.equal(file.readNow(target, 9000), 0);
   }),
 
@@ -136,10 +136,10 @@ export const fileContract: readonly ContractTest[] = [
     file.forget(0, 1_000_000);
     const expected = durable.slice();
     expected.set(patternBytes(5000), 100_000);
-    assert.deepEqual(await content(file), expected);
+    assert.deepEqual(await readWholeFile(file), expected);
     file.forget(0, 1_000_000);
     await syncFile(file);
-    assert.deepEqual(await content(file), expected);
+    assert.deepEqual(await readWholeFile(file), expected);
   }),
 
   contractTest(
@@ -163,10 +163,10 @@ export const fileContract: readonly ContractTest[] = [
     await writeFile(runtime.files, path, patternBytes(100));
     const file = await runtime.files.open(path, "write");
     assert.equal(file.path, path);
-    assertPattern(await content(file));
+    assertPattern(await readWholeFile(file));
     await file.close();
     const reader = await runtime.files.open(path, "read");
-    assertPattern(await content(reader));
+    assertPattern(await readWholeFile(reader));
     assert.throws(() => reader.write([patternBytes(1)], 0), FileError);
     await reader.close();
   }),
@@ -322,7 +322,7 @@ function fileTest(name: string, body: (file: File) => Promise<void>): ContractTe
   });
 }
 
-async function content(file: File): Promise<Uint8Array> {
+async function readWholeFile(file: File): Promise<Uint8Array> {
   const bytes = new Uint8Array(await file.size());
   assert.equal(await file.read(bytes, 0), bytes.length);
   return bytes;

@@ -23,7 +23,7 @@ const STATES: readonly HardState[] = [
   { currentTerm: INTEGER_MAX, votedFor: INTEGER_MAX },
 ];
 
-function verify({ state }: HardStateStore, expected: HardState, when: string): void {
+function assertHardState({ state }: HardStateStore, expected: HardState, when: string): void {
   const { currentTerm, votedFor } = state;
   assert.deepEqual({ currentTerm, votedFor }, expected, when);
 }
@@ -31,16 +31,16 @@ function verify({ state }: HardStateStore, expected: HardState, when: string): v
 export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
   ["open() returns term 0 and no vote for a new store", async (world) => {
     const store = await world.open();
-    verify(store, { currentTerm: 0, votedFor: 0 }, "a new store");
-    verify(await world.restart(store), { currentTerm: 0, votedFor: 0 }, "opened again");
+    assertHardState(store, { currentTerm: 0, votedFor: 0 }, "a new store");
+    assertHardState(await world.restart(store), { currentTerm: 0, votedFor: 0 }, "opened again");
   }],
   ["save() makes the term and vote durable before it resolves", async (world) => {
     let store = await world.open();
     for (const state of STATES) {
       await store.save(state);
-      verify(store, state, "after save()");
+      assertHardState(store, state, "after save()");
       store = await world.restart(store);
-      verify(store, state, "after a kill");
+      assertHardState(store, state, "after a kill");
     }
     await store.close();
   }],
@@ -50,7 +50,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
       await store.save({ currentTerm, votedFor: currentTerm % 4 });
     }
     store = await world.restart(store);
-    verify(store, { currentTerm: 12, votedFor: 0 }, "the last one");
+    assertHardState(store, { currentTerm: 12, votedFor: 0 }, "the last one");
     await store.close();
   }],
   ["save() changes term and vote together, or neither", async (world) => {
@@ -65,7 +65,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
       const reported = store.state.currentTerm;
       store = await world.restart(store);
       const { currentTerm } = store.state;
-      verify(store, currentTerm === after.currentTerm ? after : before, "after a kill");
+      assertHardState(store, currentTerm === after.currentTerm ? after : before, "after a kill");
       assert.ok(currentTerm >= reported, "the state changed before it was durable");
       await store.close();
     }
@@ -77,13 +77,13 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
     await store.save(saved);
     world.failNextSave(store);
     await assert.rejects(store.save(lost), StorageError);
-    verify(store, saved, "after a save that failed");
+    assertHardState(store, saved, "after a save that failed");
     await assert.rejects(store.save(lost), StorageError);
-    verify(store, saved, "after a save that was refused");
+    assertHardState(store, saved, "after a save that was refused");
     await store.close();
     store = await world.open();
     // The failed save may or may not have reached the disk.
-    verify(store, store.state.currentTerm === 4 ? saved : lost, "opened again");
+    assertHardState(store, store.state.currentTerm === 4 ? saved : lost, "opened again");
     await store.close();
   }],
   ["close() waits for the save in progress", async (world) => {
@@ -96,7 +96,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
     await saved;
     assert.deepEqual(events, ["saved", "closed"]);
     store = await world.open();
-    verify(store, state, "opened again");
+    assertHardState(store, state, "opened again");
     await store.close();
   }],
 ];

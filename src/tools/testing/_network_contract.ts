@@ -18,7 +18,7 @@ import {
 const MIB = 1024 * 1024;
 
 /** The test runs twice, the second time with the two sides swapped. */
-function pairTest(name: string, body: (pair: StreamPair) => Promise<void>): ContractTest {
+function streamPairTest(name: string, body: (pair: StreamPair) => Promise<void>): ContractTest {
   return contractTest(name, (harness) => withPair(harness, body));
 }
 
@@ -43,7 +43,7 @@ function networkErrorWith(code: string): (error: unknown) => boolean {
 }
 
 export const networkContract: readonly ContractTest[] = [
-  pairTest("network carries bytes both ways", async ({ client, server }) => {
+  streamPairTest("network carries bytes both ways", async ({ client, server }) => {
     server.onData = (chunk) => server.stream.write(chunk);
     client.stream.write(patternBytes(1000));
     await client.received(1000);
@@ -51,17 +51,20 @@ export const networkContract: readonly ContractTest[] = [
     assertPattern(server.bytes());
   }),
 
-  pairTest("network keeps the order of many writes of all sizes", async ({ client, server }) => {
-    let sent = 0;
-    for (let write = 0; write < 2000; write += 1) {
-      const length = (write * 37) % 997;
-      client.stream.write(patternBytes(length, sent));
-      sent += length;
-    }
-    await server.received(sent);
-    assert.equal(server.receivedBytes, sent);
-    assertPattern(server.bytes());
-  }),
+  streamPairTest(
+    "network keeps the order of many writes of all sizes",
+    async ({ client, server }) => {
+      let sent = 0;
+      for (let write = 0; write < 2000; write += 1) {
+        const length = (write * 37) % 997;
+        client.stream.write(patternBytes(length, sent));
+        sent += length;
+      }
+      await server.received(sent);
+      assert.equal(server.receivedBytes, sent);
+      assertPattern(server.bytes());
+    },
+  ),
 
   contractTest("network moves a large transfer in pieces", (harness, options) => {
     const totalBytes = options.transferBytes ?? 64 * MIB;
@@ -82,7 +85,7 @@ export const networkContract: readonly ContractTest[] = [
   }),
 
   // Sends more data than the kernel buffers can hold.
-  pairTest("network is done with what write says so of", async ({ client, server }) => {
+  streamPairTest("network is done with what write says so of", async ({ client, server }) => {
     const block = patternBytes(251 * 16);
     let memory = new Uint8Array(block.length);
     let sent = 0;
@@ -95,7 +98,7 @@ export const networkContract: readonly ContractTest[] = [
     assertPattern(server.bytes());
   }),
 
-  pairTest("network gives chunks that nobody writes to again", async ({ client, server }) => {
+  streamPairTest("network gives chunks that nobody writes to again", async ({ client, server }) => {
     const copies: Uint8Array[] = [];
     server.onData = (chunk) => copies.push(chunk.slice());
     for (let trip = 0; trip < 50; trip += 1) {
@@ -112,7 +115,7 @@ export const networkContract: readonly ContractTest[] = [
   }),
 
   // Chunks must not be Node.js Buffers, because `Buffer.slice` returns a view instead of a copy.
-  pairTest("network gives chunks whose slices are copies", async ({ client, server }) => {
+  streamPairTest("network gives chunks whose slices are copies", async ({ client, server }) => {
     server.onData = (chunk) => server.stream.write(chunk);
     client.stream.write(patternBytes(1000));
     await client.received(1000);
@@ -268,7 +271,7 @@ export const networkContract: readonly ContractTest[] = [
 ];
 
 export const streamEndContract: readonly ContractTest[] = [
-  pairTest("close sends what was written", async ({ client, server }) => {
+  streamPairTest("close sends what was written", async ({ client, server }) => {
     const bytes = patternBytes(8 * MIB);
     client.stream.write(bytes);
     client.stream.close();
@@ -300,7 +303,7 @@ export const streamEndContract: readonly ContractTest[] = [
     },
   ),
 
-  pairTest("close ends the other side without an error", async ({ client, server }) => {
+  streamPairTest("close ends the other side without an error", async ({ client, server }) => {
     server.stream.close();
     await client.ended();
     assert.equal(client.closedError, null);
@@ -348,17 +351,20 @@ export const streamEndContract: readonly ContractTest[] = [
     },
   ),
 
-  pairTest("closed is called once when both sides close at once", async ({ client, server }) => {
-    client.stream.write(patternBytes(100));
-    server.stream.write(patternBytes(100));
-    client.stream.close();
-    server.stream.close();
-    await Promise.all([client.ended(), server.ended()]);
-    assert.deepEqual([client.closedCalls, server.closedCalls], [1, 1]);
-    assert.deepEqual([client.closedError, server.closedError], [null, null]);
-  }),
+  streamPairTest(
+    "closed is called once when both sides close at once",
+    async ({ client, server }) => {
+      client.stream.write(patternBytes(100));
+      server.stream.write(patternBytes(100));
+      client.stream.close();
+      server.stream.close();
+      await Promise.all([client.ended(), server.ended()]);
+      assert.deepEqual([client.closedCalls, server.closedCalls], [1, 1]);
+      assert.deepEqual([client.closedError, server.closedError], [null, null]);
+    },
+  ),
 
-  pairTest("destroy ends both sides", async (pair) => {
+  streamPairTest("destroy ends both sides", async (pair) => {
     const { client, server } = pair;
     await roundTrips(pair, 1);
     client.stream.destroy();
@@ -368,7 +374,7 @@ export const streamEndContract: readonly ContractTest[] = [
     assert.equal(client.closedError, null);
   }),
 
-  pairTest("destroy delivers nothing more", async ({ client, server }) => {
+  streamPairTest("destroy delivers nothing more", async ({ client, server }) => {
     server.onData = () => server.stream.destroy();
     client.stream.write(new Uint8Array(8 * MIB));
     await Promise.all([client.ended(), server.ended()]);
@@ -376,7 +382,7 @@ export const streamEndContract: readonly ContractTest[] = [
     assert.equal(server.closedError, null);
   }),
 
-  pairTest("write is ignored after the end", async ({ client, server }) => {
+  streamPairTest("write is ignored after the end", async ({ client, server }) => {
     client.stream.write(patternBytes(100));
     client.stream.close();
     client.stream.write(patternBytes(100));

@@ -27,9 +27,9 @@ type FileEnvironment = Pick<Runtime, "files" | "clock"> & { readonly dataPath: s
 class SaveRun {
   readonly #test: PersistentTest;
   /** The state after each number of commands. */
-  readonly #states: unknown[] = [];
+  readonly #expectedStates: unknown[] = [];
   /** The number of commands in the last save that has resolved. */
-  #saved = 0;
+  #savedCommandCount = 0;
 
   constructor(test: PersistentTest) {
     this.#test = test;
@@ -37,69 +37,73 @@ class SaveRun {
 
   async write(machine: PersistentStateMachine, environment: FileEnvironment): Promise<void> {
     assert.equal(
-      await open(machine, environment),
+      await openMachine(machine, environment),
       null,
       "openFiles found a mark in an empty directory",
     );
     const applyUpTo = (count: number): void => {
-      while (this.#states.length <= count) {
-        this.#states.push(this.#step(machine, this.#states.length));
+      while (this.#expectedStates.length <= count) {
+        this.#expectedStates.push(this.#applyAndObserve(machine, this.#expectedStates.length));
       }
     };
     for (const count of SAVES) {
       applyUpTo(count);
-      const saving = machine.saveState(markOf(count));
+      const saving = machine.saveState(createSaveMark(count));
       saving.catch(() => {});
       applyUpTo(count + 2);
       await saving;
-      this.#saved = count;
+      this.#savedCommandCount = count;
     }
   }
 
   async check(machine: PersistentStateMachine, environment: FileEnvironment): Promise<void> {
     // A node does not open files whose first save has not finished.
-    if (this.#saved === 0) return;
-    const mark = await open(machine, environment);
-    const count = SAVES.find((one) => one >= this.#saved && markOf(one).join() === mark?.join());
+    if (this.#savedCommandCount === 0) return;
+    const mark = await openMachine(machine, environment);
+    const count = SAVES.find((one) =>
+      one >= this.#savedCommandCount && createSaveMark(one).join() === mark?.join()
+    );
     assert.ok(count, "openFiles did not return the mark of the last save: is the save durable?");
     const why = "The files must contain exactly the state at the call of saveState, without the " +
       "commands that were applied during or after the save";
-    assert.deepEqual(this.#stateOf(machine), this.#states[count], why);
+    assert.deepEqual(this.#observeState(machine), this.#expectedStates[count], why);
     await machine.verifyFiles?.();
-    for (let next = count + 1; next < this.#states.length; next += 1) {
-      assert.deepEqual(this.#step(machine, next), this.#states[next], why);
+    for (let next = count + 1; next < this.#expectedStates.length; next += 1) {
+      assert.deepEqual(this.#applyAndObserve(machine, next), this.#expectedStates[next], why);
     }
   }
 
   checkInitial(machine: PersistentStateMachine): void {
     const why = "In an empty directory, openFiles must reset a used object to the initial state";
-    assert.deepEqual(this.#stateOf(machine), this.#states[0], why);
+    assert.deepEqual(this.#observeState(machine), this.#expectedStates[0], why);
   }
 
   /** Applies the command at `index`, unless that is 0, and returns the state. */
-  #step(machine: PersistentStateMachine, index: number): unknown {
+  #applyAndObserve(machine: PersistentStateMachine, index: number): unknown {
     const command = this.#test.commands[index - 1];
-    if (command) atOldest(machine).apply(command.slice(), { index, term: 1, logTimeMs: index });
-    return this.#stateOf(machine);
+    if (command) {
+      asOldestVersion(machine).apply(command.slice(), { index, term: 1, logTimeMs: index });
+    }
+    return this.#observeState(machine);
   }
 
-  #stateOf(machine: PersistentStateMachine): unknown {
-    const own = atOldest(machine);
+  #observeState(machine: PersistentStateMachine): unknown {
+    const own = asOldestVersion(machine);
     const results = this.#test.queries.map((query) => [...own.query(query, { logTimeMs: 0 })]);
     return [results, own.stateHash?.().value, own.nextDeadlineMs?.()];
   }
 }
 
-function atOldest(machine: PersistentStateMachine): ReturnType<typeof asVersion> {
+function asOldestVersion(machine: PersistentStateMachine): ReturnType<typeof asVersion> {
   return asVersion(machine, versionsOf(machine)?.oldest ?? null);
 }
 
 /** The marks span several disk sectors, and each is shorter than the one before. */
-function markOf(count: number): Uint8Array {
+function createSaveMark(count: number): Uint8Array {
   return new Prng(count).fill(new Uint8Array(6_000 - 400 * count));
 }
 
-async function open(
+async function openMachine(
   machine: PersistentStateMachine,
   environment: FileEnvironment,
 ): Promise<Uint8Array | null> {
@@ -125,7 +129,9 @@ export async function checkReopening(test: PersistentTest): Promise<void> {
     for (const machine of [test.create(), used]) {
       await run.check(machine, environment).finally(() => machine.closeFiles());
     }
-    await open(used, empty).then(() => run.checkInitial(used)).finally(() => used.closeFiles());
+    await openMachine(used, empty).then(() => run.checkInitial(used)).finally(() =>
+      used.closeFiles()
+    );
   } finally {
     for (const { dataPath } of [environment, empty]) temporary.removeDirectory(dataPath);
   }

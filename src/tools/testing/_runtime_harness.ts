@@ -92,7 +92,7 @@ export class StreamRecorder implements ByteStreamHandler {
     this.chunks.push(chunk);
     this.receivedBytes += chunk.length;
     this.onData(chunk);
-    this.#wake();
+    this.#wakeWaiters();
     this.#delivering = false;
   }
 
@@ -100,30 +100,30 @@ export class StreamRecorder implements ByteStreamHandler {
     assert.equal(this.#delivering, false, "closed was called from within data");
     this.closedCalls += 1;
     this.closedError = error;
-    this.#wake();
+    this.#wakeWaiters();
   }
 
   /** Resolves after `bytes` bytes have arrived in total. Rejects if the stream closes first. */
   received(bytes: number): Promise<void> {
-    return this.#wait(bytes);
+    return this.#waitForBytesOrClose(bytes);
   }
 
   ended(): Promise<void> {
-    return this.#wait(null);
+    return this.#waitForBytesOrClose(null);
   }
 
   bytes(): Uint8Array {
     return joinBytes(this.chunks);
   }
 
-  #wait(bytes: number | null): Promise<void> {
+  #waitForBytesOrClose(bytes: number | null): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#waiters.push({ bytes, resolve, reject });
-      this.#wake();
+      this.#wakeWaiters();
     });
   }
 
-  #wake(): void {
+  #wakeWaiters(): void {
     const ended = this.closedCalls > 0;
     this.#waiters = this.#waiters.filter(({ bytes, resolve, reject }) => {
       if (bytes === null ? ended : this.receivedBytes >= bytes) resolve();

@@ -24,7 +24,7 @@ export interface SnapshotWorld extends StoreWorld<ObjectStore> {
 const MIB = 1024 * 1024;
 
 /** The view has a nonzero byte offset, to detect stores that write the whole underlying buffer. */
-function bytesOf(seed: string | number, length: number): Bytes {
+function seededBytes(seed: string | number, length: number): Bytes {
   const words = new Uint32Array(Math.ceil(length / 4) + 2);
   let word = new Prng(seed).uint32() | 1;
   for (let at = 0; at < words.length; at += 1) {
@@ -36,7 +36,7 @@ function bytesOf(seed: string | number, length: number): Bytes {
   return new Uint8Array(words.buffer, 8, length);
 }
 
-async function verify(
+async function verifyStoredObjects(
   store: ObjectStore,
   expected: ReadonlyMap<string, Uint8Array>,
 ): Promise<void> {
@@ -60,7 +60,7 @@ function verifyBytes(found: Uint8Array, expected: Uint8Array, name: string): voi
 const objectTests: readonly StoreTest<SnapshotWorld>[] = [
   ["open() returns an empty store at first", async (world) => {
     const store = await world.open();
-    await verify(store, new Map());
+    await verifyStoredObjects(store, new Map());
     assert.equal(await store.get("7-1"), null);
     await store.remove("7-1");
     await store.close();
@@ -72,25 +72,25 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
     const names = ["7-1", "7-10", "7", "71", "files", "a".repeat(40)];
     for (const [at, name] of names.entries()) {
       const length = [0, 1, 70_000, MIB][at % 4]!;
-      const bytes = bytesOf(name, length);
+      const bytes = seededBytes(name, length);
       objects.set(name, bytes);
       await store.put(name, bytes);
       store = await world.restart(store);
-      await verify(store, objects);
+      await verifyStoredObjects(store, objects);
     }
     await store.close();
   }],
   ["put() replaces the whole object", async (world) => {
     let store = await world.open();
-    const objects = new Map([["other", bytesOf("other", 100)]]);
+    const objects = new Map([["other", seededBytes("other", 100)]]);
     await store.put("other", objects.get("other")!);
     for (const length of [1000, 10, 0, 2000]) {
-      objects.set("files", bytesOf(length, length));
+      objects.set("files", seededBytes(length, length));
       await store.put("files", objects.get("files")!);
-      await verify(store, objects);
+      await verifyStoredObjects(store, objects);
     }
     store = await world.restart(store);
-    await verify(store, objects);
+    await verifyStoredObjects(store, objects);
     await store.close();
   }],
   [
@@ -98,8 +98,8 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
     async (world) => {
       let store = await world.open();
       for (let round = 0; round < 24; round += 1) {
-        const before = bytesOf(round, 5000);
-        const after = bytesOf(-round - 1, 9000);
+        const before = seededBytes(round, 5000);
+        const after = seededBytes(-round - 1, 9000);
         await store.put("files", before);
         store.put("files", after).catch(() => {});
         await runMicrotasks(round);
@@ -113,50 +113,50 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
   ],
   ["put() that fails rejects, and leaves the stored objects intact", async (world) => {
     let store = await world.open();
-    const objects = new Map([["7-0", bytesOf(0, 100)]]);
+    const objects = new Map([["7-0", seededBytes(0, 100)]]);
     await store.put("7-0", objects.get("7-0")!);
     world.failNextPut(store);
-    await assert.rejects(async () => store.put("7-1", bytesOf(1, 100)));
-    await verify(store, objects);
-    objects.set("7-1", bytesOf(2, 100));
+    await assert.rejects(async () => store.put("7-1", seededBytes(1, 100)));
+    await verifyStoredObjects(store, objects);
+    objects.set("7-1", seededBytes(2, 100));
     await store.put("7-1", objects.get("7-1")!);
     store = await world.restart(store);
-    await verify(store, objects);
+    await verifyStoredObjects(store, objects);
     await store.close();
   }],
   ["remove() removes only the named object", async (world) => {
     const store = await world.open();
     const objects = new Map<string, Bytes>();
     for (const name of ["7-1", "7-10", "7-11", "17-1"]) {
-      objects.set(name, bytesOf(name, 10));
+      objects.set(name, seededBytes(name, 10));
       await store.put(name, objects.get(name)!);
     }
     await store.remove("7-1");
     objects.delete("7-1");
-    await verify(store, objects);
+    await verifyStoredObjects(store, objects);
     await store.close();
   }],
   ["get() returns bytes that later calls do not modify", async (world) => {
     const store = await world.open();
-    await store.put("a", bytesOf("a", 5000));
-    await store.put("b", bytesOf("b", 5000));
+    await store.put("a", seededBytes("a", 5000));
+    await store.put("b", seededBytes("b", 5000));
     const [a, b] = await Promise.all([store.get("a"), store.get("b")]);
-    await store.put("a", bytesOf("c", 5000));
+    await store.put("a", seededBytes("c", 5000));
     await store.get("a");
     await store.remove("b");
-    verifyBytes(a!, bytesOf("a", 5000), "a");
-    verifyBytes(b!, bytesOf("b", 5000), "b");
+    verifyBytes(a!, seededBytes("a", 5000), "a");
+    verifyBytes(b!, seededBytes("b", 5000), "b");
     await store.close();
   }],
   ["get() may be called while objects are put and removed", async (world) => {
     const store = await world.open();
-    await store.put("stays", bytesOf("stays", 3000));
+    await store.put("stays", seededBytes("stays", 3000));
     for (let round = 0; round < 20; round += 1) {
       const change = round % 2 === 0
-        ? store.put("other", bytesOf(round, 3000))
+        ? store.put("other", seededBytes(round, 3000))
         : store.remove("other");
       const found = await Promise.all([1, 2, 3].map(() => store.get("stays")));
-      for (const bytes of found) verifyBytes(bytes!, bytesOf("stays", 3000), "stays");
+      for (const bytes of found) verifyBytes(bytes!, seededBytes("stays", 3000), "stays");
       await change;
     }
     await store.close();
@@ -171,7 +171,7 @@ const clock: Clock = {
   defer: (callback) => queueMicrotask(callback),
 };
 
-function metaOf(index: Index): SnapshotMeta {
+function createSnapshotMeta(index: Index): SnapshotMeta {
   const member = { id: 1, address: "one:7238", instanceId: "ab".repeat(16) };
   return {
     snapshotId: index.toString(16).padStart(32, "0"),
@@ -187,11 +187,11 @@ function metaOf(index: Index): SnapshotMeta {
 const CHUNKS = 5;
 const CHUNK_BYTES = 1_000_001;
 
-function* stateOf(index: Index): Generator<Uint8Array, void> {
-  for (let i = 0; i < CHUNKS; i += 1) yield bytesOf(`${index} ${i}`, CHUNK_BYTES);
+function* generateStateChunks(index: Index): Generator<Uint8Array, void> {
+  for (let i = 0; i < CHUNKS; i += 1) yield seededBytes(`${index} ${i}`, CHUNK_BYTES);
 }
 
-async function verifyNewest(snapshots: SnapshotStore, index: Index): Promise<void> {
+async function verifyNewestSnapshot(snapshots: SnapshotStore, index: Index): Promise<void> {
   assert.equal(snapshots.latest?.meta.lastIncludedIndex, index);
   const state = new Uint8Array(CHUNKS * CHUNK_BYTES);
   let length = 0;
@@ -201,13 +201,13 @@ async function verifyNewest(snapshots: SnapshotStore, index: Index): Promise<voi
   }
   assert.equal(length, state.length);
   let at = 0;
-  for (const chunk of stateOf(index)) {
+  for (const chunk of generateStateChunks(index)) {
     verifyBytes(state.subarray(at, at + chunk.length), chunk, `the state of ${index}`);
     at += chunk.length;
   }
 }
 
-async function send(receiver: SnapshotReceiver, bytes: Uint8Array): Promise<void> {
+async function sendRemainingChunks(receiver: SnapshotReceiver, bytes: Uint8Array): Promise<void> {
   while (receiver.storedBytes < bytes.length) {
     const at = receiver.storedBytes;
     await receiver.append(at, bytes.slice(at, at + MIB / 4));
@@ -220,21 +220,21 @@ const nodeTests: readonly StoreTest<SnapshotWorld>[] = [
     let count = 0;
     for (const index of [10, 20, 30]) {
       const snapshots = await openSnapshotObjects(clock, store);
-      await snapshots.write(metaOf(index), stateOf(index));
-      await verifyNewest(snapshots, index);
+      await snapshots.write(createSnapshotMeta(index), generateStateChunks(index));
+      await verifyNewestSnapshot(snapshots, index);
       store = await world.restart(store);
       const { length } = await store.list();
       count ||= length;
       assert.equal(length, count, "the number of objects changed between snapshots");
     }
     const snapshots = await openSnapshotObjects(clock, store);
-    await verifyNewest(snapshots, 30);
+    await verifyNewestSnapshot(snapshots, 30);
     await snapshots.close();
   }],
   ["resumes receiving a snapshot from another node after a kill", async (world) => {
     let store = await world.open();
     let snapshots = await openSnapshotObjects(clock, store);
-    const sent = await snapshots.write(metaOf(10), stateOf(10));
+    const sent = await snapshots.write(createSnapshotMeta(10), generateStateChunks(10));
     const reader = await snapshots.openReader(sent);
     const bytes = await reader.read(0, sent.totalBytes);
     await reader.close();
@@ -243,17 +243,20 @@ const nodeTests: readonly StoreTest<SnapshotWorld>[] = [
 
     // Send the snapshot to the emptied store, and kill the process before the last bytes arrive.
     snapshots = await openSnapshotObjects(clock, store);
-    const reception = { ...metaOf(10), totalBytes: bytes.length };
-    await send(await snapshots.receive(reception), bytes.subarray(0, bytes.length - 10));
+    const reception = { ...createSnapshotMeta(10), totalBytes: bytes.length };
+    await sendRemainingChunks(
+      await snapshots.receive(reception),
+      bytes.subarray(0, bytes.length - 10),
+    );
     store = await world.restart(store);
     snapshots = await openSnapshotObjects(clock, store);
     assert.equal(snapshots.latest, null);
     const receiver = await snapshots.receive(reception);
     assert.ok(receiver.storedBytes >= 3 * MIB, `only ${receiver.storedBytes} bytes are left`);
-    await send(receiver, bytes);
+    await sendRemainingChunks(receiver, bytes);
     await receiver.finish();
     snapshots = await openSnapshotObjects(clock, await world.restart(store));
-    await verifyNewest(snapshots, 10);
+    await verifyNewestSnapshot(snapshots, 10);
     await snapshots.close();
   }],
 ];

@@ -52,7 +52,10 @@ export function registerTests<World extends Pick<StoreWorld<never>, "run" | "dis
         try {
           await (world.run?.(() => body(world)) ?? body(world));
         } catch (error) {
-          throw explained(error, Object.entries(reasons).find(([start]) => test.startsWith(start)));
+          throw withExplanation(
+            error,
+            Object.entries(reasons).find(([start]) => test.startsWith(start)),
+          );
         } finally {
           await world.dispose?.();
         }
@@ -61,7 +64,7 @@ export function registerTests<World extends Pick<StoreWorld<never>, "run" | "dis
   });
 }
 
-function explained(error: unknown, reason: readonly [string, string] | undefined): unknown {
+function withExplanation(error: unknown, reason: readonly [string, string] | undefined): unknown {
   if (!(error instanceof AssertionError) || reason === undefined) return error;
   const message = `${error.message}\nWhy it matters: ${reason[1]}`;
   return Object.assign(new AssertionError({ message }), { cause: error });

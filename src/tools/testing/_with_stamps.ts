@@ -22,7 +22,7 @@ const COMMANDS_PER_JUMP = 40;
 /** While timers are pending, the date jumps ahead by these amounts: from a second to over a year. */
 const JUMPS_MS = [1e3, 1e5, 1e7, 1e9, 4e10];
 
-function jumpAt(index: number): number {
+function clockJumpMsAt(index: number): number {
   return JUMPS_MS[index / COMMANDS_PER_JUMP - 1] ?? 0;
 }
 
@@ -36,7 +36,7 @@ function* internalCommands(
   dateMs: number,
 ): Generator<Uint8Array> {
   // This records a jump in the state, even if the command was refused and no timer is due.
-  if (agenda.nextDueMs < Infinity && jumpAt(index) > 0) yield agenda.timerCommand;
+  if (agenda.nextDueMs < Infinity && clockJumpMsAt(index) > 0) yield agenda.timerCommand;
   for (let count = 0; count < TIMERS_PER_COMMAND_MAX && agenda.nextDueMs <= dateMs; count += 1) {
     yield agenda.timerCommand;
   }
@@ -65,7 +65,7 @@ export function withStamps(machine: Machine, log: StampedLog): Machine {
     apply: (command, context: ApplyContext & Partial<VersionContext>) => {
       const { index, logTimeMs, version = MACHINE_VERSION_MIN } = context;
       const wallMs = Math.max(stampAt(context).wallMs, stamping.lastTimeMs + 1) +
-        (agenda.nextDueMs < Infinity ? jumpAt(index) : 0);
+        (agenda.nextDueMs < Infinity ? clockJumpMsAt(index) : 0);
       const stamp = { ...stampAt(context), wallMs, logTimeMs, version };
       const key = `${index} ${version} ${wallMs} ${command}`;
       const entry = log.get(key) ?? stamping.stamp(command, { ...stamp, isFromClient: true });

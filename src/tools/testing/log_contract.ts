@@ -366,7 +366,7 @@ const readTests: readonly LogTest[] = [
   }],
 ];
 
-async function openFilled(world: Pick<LogWorld, "open">, lastIndex: Index): Promise<Log> {
+async function openFilledLog(world: Pick<LogWorld, "open">, lastIndex: Index): Promise<Log> {
   const log = await world.open();
   assert.ok(
     log.lastIndex <= lastIndex,
@@ -389,7 +389,7 @@ async function readTerms(log: Log): Promise<Term[]> {
 const suffixTests: readonly LogTest[] = [
   ["truncateSuffix() permanently removes the later entries", async (world) => {
     for (const kept of [199, 191, 190, 189, 100, 66, 65, 64, 1, 0]) {
-      let log = await openFilled(world, 200);
+      let log = await openFilledLog(world, 200);
       const before = (await readRange(log, 1, 200)).bytes;
       const cut = log.truncateSuffix(kept);
       assert.equal(log.lastIndex, kept);
@@ -406,7 +406,7 @@ const suffixTests: readonly LogTest[] = [
     }
   }],
   ["truncateSuffix() past the end changes nothing", async (world) => {
-    const log = await openFilled(world, 20);
+    const log = await openFilledLog(world, 20);
     for (const kept of [20, 21, 1000]) {
       await log.truncateSuffix(kept);
       assert.equal(log.lastIndex, 20);
@@ -415,7 +415,7 @@ const suffixTests: readonly LogTest[] = [
     await log.close();
   }],
   ["truncateSuffix() of unwritten entries keeps the entries that replace them", async (world) => {
-    let log = await openFilled(world, 5);
+    let log = await openFilledLog(world, 5);
     const append = (firstIndex: Index, count: number, term: Term) => {
       log.append(createBatch({ firstIndex, count, term }));
       return syncLog(log);
@@ -431,7 +431,7 @@ const suffixTests: readonly LogTest[] = [
     await log.close();
   }],
   ["truncateSuffix() lets new entries replace the removed ones", async (world) => {
-    let log = await openFilled(world, 150);
+    let log = await openFilledLog(world, 150);
     await log.truncateSuffix(75);
     await appendSynced(log, { firstIndex: 76, count: 10, term: 2 });
     log = await world.restart(log);
@@ -442,7 +442,7 @@ const suffixTests: readonly LogTest[] = [
     await log.close();
   }],
   ["truncateSuffix() lets entries be appended before it resolves", async (world) => {
-    let log = await openFilled(world, 150);
+    let log = await openFilledLog(world, 150);
     const cut = log.truncateSuffix(75);
     log.append(createBatch({ firstIndex: 76, count: 10, term: 2 }));
     assert.deepEqual(
@@ -458,7 +458,7 @@ const suffixTests: readonly LogTest[] = [
   }],
   ["truncateSuffix() resolves after the syncs that were requested earlier", async (world) => {
     for (const keptAfter of [60, 25]) {
-      let log = await openFilled(world, 30);
+      let log = await openFilledLog(world, 30);
       const events: string[] = [];
       const note = (event: string) => () => void events.push(event);
       log.append(createBatch({ firstIndex: 31, count: 20, term: 2 }));
@@ -483,7 +483,7 @@ const suffixTests: readonly LogTest[] = [
     }
   }],
   ["truncateSuffix() may be called again before it resolves", async (world) => {
-    let log = await openFilled(world, 150);
+    let log = await openFilledLog(world, 150);
     const cuts: Promise<void>[] = [];
     for (const [at, kept] of [140, 100, 101, 60, 20, 20].entries()) {
       cuts.push(log.truncateSuffix(Math.min(kept, log.lastIndex)));
@@ -501,7 +501,7 @@ const suffixTests: readonly LogTest[] = [
 
 const prefixTests: readonly LogTest[] = [
   ["truncatePrefix() keeps all entries from the given index", async (world) => {
-    let log = await openFilled(world, 200);
+    let log = await openFilledLog(world, 200);
     const { bytes } = await readRange(log, 1, 200);
     let firstIndex = 1;
     for (const kept of [1, 50, 120, 119, 199, 200, 201]) {
@@ -522,7 +522,7 @@ const prefixTests: readonly LogTest[] = [
     await log.close();
   }],
   ["truncatePrefix() past the end leaves an empty log that starts there", async (world) => {
-    let log = await openFilled(world, 100);
+    let log = await openFilledLog(world, 100);
     const synced = syncLog(log);
     const cut = log.truncatePrefix(5000);
     await Promise.all([synced, cut]);

@@ -93,7 +93,9 @@ export interface StateMachineCheck {
 /** Returns the contract tests as a list, for use with a test runner other than `node:test`. */
 export function stateMachineChecks(options: StateMachineContractOptions): StateMachineCheck[] {
   return versionsToTest(options).flatMap((version, at) => {
-    return [...checks, ...at === 0 ? fileChecksOf(options) : upgradeChecks].map(([name, body]) => ({
+    return [...checks, ...at === 0 ? persistenceChecks(options) : upgradeChecks].map((
+      [name, body],
+    ) => ({
       name: version === null ? name : `as version ${version} ${name}`,
       run: async () => {
         checkMachineTest(options);
@@ -226,16 +228,24 @@ class World {
     const results = this.results(found);
     for (const [pos, result] of this.results(wanted).entries()) {
       const query = this.options.queries[pos]!;
-      same(results[pos]!, result, () => `${why}; the query ${describeBytes(query)} shows it`);
+      assertSameBytes(
+        results[pos]!,
+        result,
+        () => `${why}; the query ${describeBytes(query)} shows it`,
+      );
     }
     const shown = found.machine.canonicalState ? "canonicalState shows" : "their snapshots show";
-    same(stateOf(found), stateOf(wanted), `${why}; ${shown} it: ${ORDER}`);
+    assertSameBytes(
+      canonicalStateBytes(found),
+      canonicalStateBytes(wanted),
+      `${why}; ${shown} it: ${ORDER}`,
+    );
   }
 
-  /** Returns the value of `stateOf` for the state in a snapshot that `of` took. */
+  /** Returns the value of `canonicalStateBytes` for the state in a snapshot that `of` took. */
   async stateIn(chunks: readonly Uint8Array[], of: Replica): Promise<Uint8Array> {
     if (of.machine.canonicalState === undefined) return joinBytes(chunks);
-    return stateOf(await this.restore(chunks, 0));
+    return canonicalStateBytes(await this.restore(chunks, 0));
   }
 }
 
@@ -251,7 +261,11 @@ function contextAt(index: number): ApplyContext {
   return { index, term: 1 + Math.floor(index / 50), logTimeMs: index * 7 };
 }
 
-function same(found: Uint8Array, wanted: Uint8Array, why: string | (() => string)): void {
+function assertSameBytes(
+  found: Uint8Array,
+  wanted: Uint8Array,
+  why: string | (() => string),
+): void {
   if (isSameBytes(found, wanted)) return;
   const reason = typeof why === "string" ? why : why();
   fail(`${reason}\n  found  ${describeBytes(found)}\n  wanted ${describeBytes(wanted)}`);
@@ -298,7 +312,7 @@ async function restoreInto(replica: Replica, chunks: readonly Uint8Array[]): Pro
 }
 
 /** Packs the commands into one buffer, separated by filler bytes. */
-function pack(commands: readonly Uint8Array[]): CommandsAhead {
+function packCommands(commands: readonly Uint8Array[]): CommandsAhead {
   const bytes = joinBytes(
     commands.flatMap((command) => [Uint8Array.of(0xee, 0xee, 0xee), command]),
   );
@@ -312,7 +326,7 @@ function pack(commands: readonly Uint8Array[]): CommandsAhead {
   return { bytes, count: commands.length, starts, ends };
 }
 
-function readAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
+function copyAllChunks(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
   const copies: Uint8Array[] = [];
   for (let next = chunks.next(); next.done !== true; next = chunks.next()) {
     // A state machine may reuse its buffer for the next chunk.
@@ -321,14 +335,14 @@ function readAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
   return copies;
 }
 
-function snapshotOf({ machine }: Replica): Uint8Array {
-  return joinBytes(readAll(beginSnapshot(machine)));
+function snapshotBytes({ machine }: Replica): Uint8Array {
+  return joinBytes(copyAllChunks(beginSnapshot(machine)));
 }
 
 /** Returns bytes that are the same for equal states. */
-function stateOf(replica: Replica): Uint8Array {
-  if (replica.machine.canonicalState === undefined) return snapshotOf(replica);
-  return joinBytes(readAll(canonicalChunks(replica.machine)));
+function canonicalStateBytes(replica: Replica): Uint8Array {
+  if (replica.machine.canonicalState === undefined) return snapshotBytes(replica);
+  return joinBytes(copyAllChunks(canonicalChunks(replica.machine)));
 }
 
 async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
@@ -347,7 +361,7 @@ function splitEvery(bytes: Uint8Array, length: number): Uint8Array[] {
 const INVALID_VALUES = [undefined, null, -1, "", "?", [], {}];
 
 /** Returns a copy of a JSON command with one invalid field, or nothing if it is not JSON. */
-function mutate(command: Uint8Array, prng: Prng): Uint8Array[] {
+function withInvalidField(command: Uint8Array, prng: Prng): Uint8Array[] {
   try {
     const fields = JSON.parse(new TextDecoder().decode(command));
     fields[prng.pick(Object.keys(fields))] = prng.pick(INVALID_VALUES);
@@ -357,7 +371,7 @@ function mutate(command: Uint8Array, prng: Prng): Uint8Array[] {
   }
 }
 
-function garbage(world: World): Uint8Array[] {
+function malformedInputs(world: World): Uint8Array[] {
   const prng = new Prng("garbage");
   const commands = world.commands("damaged", GARBAGE_COUNT);
   const damaged = commands.map((command) => {
@@ -371,7 +385,7 @@ function garbage(world: World): Uint8Array[] {
     { length: GARBAGE_COUNT },
     () => prng.fill(new Uint8Array(prng.range(0, 80))),
   );
-  const mutated = commands.flatMap((command) => mutate(command, prng));
+  const mutated = commands.flatMap((command) => withInvalidField(command, prng));
   return [new Uint8Array(0), ...damaged, ...random, ...mutated];
 }
 
@@ -401,11 +415,11 @@ const checks: readonly Check[] = [
   ["shows its state in the answers to the queries", async (world) => {
     const replica = await world.create();
     const first = world.results(replica).map(describeBytes).join();
-    const initial = replica.machine.canonicalState ? stateOf(replica) : null;
+    const initial = replica.machine.canonicalState ? canonicalStateBytes(replica) : null;
     for (const command of world.commands("shown")) {
       world.apply(replica, command);
       if (world.results(replica).map(describeBytes).join() === first) continue;
-      if (initial === null || !isSameBytes(stateOf(replica), initial)) return;
+      if (initial === null || !isSameBytes(canonicalStateBytes(replica), initial)) return;
       fail("canonicalState is the same for different states: it must yield the whole state");
     }
     fail(
@@ -418,20 +432,20 @@ const checks: readonly Check[] = [
     const commands = world.commands("empty");
     const machine = world.options.createMachine();
     const used = await world.create(machine);
-    const initial = stateOf(used);
+    const initial = canonicalStateBytes(used);
     for (const command of commands) world.apply(used, command);
     await world.machines.close(machine);
     const why = "A new state machine did not start in the initial state: a restarted node " +
       "replays its log, so commands would be applied twice. Keep files only in the directory " +
       "that openState receives";
-    same(stateOf(await world.create()), initial, why);
+    assertSameBytes(canonicalStateBytes(await world.create()), initial, why);
   }],
   ["gives the same answers and the same snapshot on every replica", async (world) => {
     const one = await world.create();
     const other = await world.create();
     for (const [at, command] of world.commands("determinism").entries()) {
       const result = world.future.around(() => world.apply(other, command));
-      same(world.apply(one, command), result, () => {
+      assertSameBytes(world.apply(one, command), result, () => {
         const which = `command ${at + 1}, ${describeBytes(command)},`;
         return `Replicas returned different results for ${which}. ${DETERMINISM}`;
       });
@@ -458,14 +472,14 @@ const checks: readonly Check[] = [
       const replica = await world.create();
       // Only a state machine with these hooks receives commands in a shared buffer.
       if (replica.machine.applyAt === undefined && replica.machine.prepare === undefined) return;
-      const commands = [...world.commands("together"), ...garbage(world)];
+      const commands = [...world.commands("together"), ...malformedInputs(world)];
       for (let at = 0; at < commands.length; at += COMMANDS_AHEAD_MAX) {
         const together = commands.slice(at, at + COMMANDS_AHEAD_MAX);
-        const ahead = pack(together);
+        const ahead = packCommands(together);
         replica.machine.prepare?.(ahead);
         together.forEach((command, pos) => {
           const found = world.applyAt(replica, ahead, pos);
-          same(
+          assertSameBytes(
             found,
             world.apply(wanted, command),
             "applyAt returned a different result than apply",
@@ -483,9 +497,9 @@ const checks: readonly Check[] = [
       "different order";
     for (const [number, command] of world.commands("restored").entries()) {
       const result = world.apply(original, command);
-      for (const replica of restored) same(world.apply(replica, command), result, why);
+      for (const replica of restored) assertSameBytes(world.apply(replica, command), result, why);
       if (number % 40 !== 39) continue;
-      const bytes = snapshotOf(original);
+      const bytes = snapshotBytes(original);
       const cuts = [splitEvery(bytes, CHUNK_SIZES[restored.length] ?? bytes.length), [
         new Uint8Array(0),
       ]];
@@ -506,7 +520,7 @@ const checks: readonly Check[] = [
       "restores the leader's snapshot into a machine that has applied commands";
     for (const source of [await world.replay(world.commands("source")), await world.create()]) {
       const other = await world.replay(world.commands("other"));
-      await restoreInto(other, [snapshotOf(source)]);
+      await restoreInto(other, [snapshotBytes(source)]);
       world.compare(other, source, why);
     }
   }],
@@ -516,7 +530,7 @@ const checks: readonly Check[] = [
       [];
     for (const [number, command] of world.commands("isolation").entries()) {
       if (number % 30 === 0) {
-        const want = stateOf(replica);
+        const want = canonicalStateBytes(replica);
         views.push({ chunks: [], rest: beginSnapshot(replica.machine), want });
       }
       world.apply(replica, command);
@@ -530,18 +544,18 @@ const checks: readonly Check[] = [
       "they would be applied twice: create all chunks from a copy of the state, or return a " +
       "single chunk";
     for (const { chunks, rest, want } of views) {
-      same(await world.stateIn([...chunks, ...readAll(rest)], replica), want, why);
+      assertSameBytes(await world.stateIn([...chunks, ...copyAllChunks(rest)], replica), want, why);
     }
   }],
   ["allows a snapshot to be given up", async (world) => {
     const replica = await world.replay(world.commands("abandoned"));
-    const want = stateOf(replica);
+    const want = canonicalStateBytes(replica);
     const started = beginSnapshot(replica.machine);
     started.next();
     started.return?.();
     beginSnapshot(replica.machine).return?.();
-    same(
-      stateOf(replica),
+    assertSameBytes(
+      canonicalStateBytes(replica),
       want,
       "The state changed after a snapshot was abandoned before its last chunk",
     );
@@ -550,18 +564,18 @@ const checks: readonly Check[] = [
     const sane = world.commands("sane");
     const one = await world.replay(sane);
     const other = await world.replay(sane);
-    for (const command of garbage(world)) {
+    for (const command of malformedInputs(world)) {
       if (isRefused(one.machine, command)) continue;
       const why = () =>
         `Replicas returned different results for ${describeBytes(command)}. ${DETERMINISM}`;
-      same(world.apply(other, command), world.apply(one, command), why);
+      assertSameBytes(world.apply(other, command), world.apply(one, command), why);
       checkDeadline(one.machine, command);
     }
-    for (const query of garbage(world)) runQuery(other.machine, query);
+    for (const query of malformedInputs(world)) runQuery(other.machine, query);
     world.compare(other, one, `Replicas differ after invalid commands. ${DETERMINISM}`);
-    const restored = await world.restore([snapshotOf(one)], one.index);
+    const restored = await world.restore([snapshotBytes(one)], one.index);
     for (const command of sane) {
-      same(
+      assertSameBytes(
         world.apply(restored, command),
         world.apply(one, command),
         () =>
@@ -573,7 +587,7 @@ const checks: readonly Check[] = [
   ["changes nothing in a query", async (world) => {
     const commands = world.commands("queries");
     const replica = await world.create();
-    const queries = [...world.options.queries, ...garbage(world).slice(0, 20)];
+    const queries = [...world.options.queries, ...malformedInputs(world).slice(0, 20)];
     for (const [number, command] of commands.entries()) {
       if (number % 10 === 0) { for (const query of queries) runQuery(replica.machine, query); }
       world.apply(replica, command);
@@ -593,7 +607,7 @@ const checks: readonly Check[] = [
       world.apply(replica, command);
       if (number % 50 !== 0) continue;
       const deadlineMs = machine.nextDeadlineMs();
-      const restored = await world.restore([snapshotOf(replica)], replica.index);
+      const restored = await world.restore([snapshotBytes(replica)], replica.index);
       const found = restored.machine.nextDeadlineMs!();
       if (found !== deadlineMs) {
         fail(`nextDeadlineMs is ${found} after restoring a snapshot, but was ${deadlineMs} before`);
@@ -641,7 +655,7 @@ const checks: readonly Check[] = [
       seen.add(hash);
       if (number % 50 !== 0) continue;
       compare(
-        await world.restore([snapshotOf(one)], one.index),
+        await world.restore([snapshotBytes(one)], one.index),
         hash,
         "after restoring a snapshot",
       );
@@ -654,7 +668,7 @@ const checks: readonly Check[] = [
     );
   }],
   ["refuses what is no snapshot of it", async (world) => {
-    const bytes = snapshotOf(await world.replay(world.commands("refused")));
+    const bytes = snapshotBytes(await world.replay(world.commands("refused")));
     const prng = new Prng("no snapshot");
     const wrong = [
       ...[0, 1, Math.floor(bytes.length / 2), bytes.length - 1].map((end) => bytes.slice(0, end)),
@@ -672,13 +686,13 @@ const checks: readonly Check[] = [
       const why = "restoreSnapshot accepted bytes that are not a snapshot of this state machine: " +
         "throw on invalid input, as JSON.parse does, so that a node cannot run on the data of a " +
         "different state machine";
-      same(snapshotOf(replica), snapshot, why);
+      assertSameBytes(snapshotBytes(replica), snapshot, why);
     }
   }],
 ];
 
 /** Returns no tests for a state machine that is known not to be persistent. */
-function fileChecksOf({ createMachine, queries }: StateMachineContractOptions): Check[] {
+function persistenceChecks({ createMachine, queries }: StateMachineContractOptions): Check[] {
   if (!orElse(() => isPersistent(createMachine()), true)) return [];
   const testOf = (world: World): PersistentTest => ({
     create: createMachine as () => PersistentStateMachine,
@@ -703,7 +717,7 @@ const upgradeChecks: readonly Check[] = [
     const { before } = world;
     const one = await before.replay(before.commands("before"));
     const other = await before.replay(before.commands("before"));
-    const restored = await before.restore([snapshotOf(one)], one.index);
+    const restored = await before.restore([snapshotBytes(one)], one.index);
     world.upgrade(one);
     world.future.around(() => world.upgrade(other));
     world.upgrade(restored);
@@ -711,26 +725,26 @@ const upgradeChecks: readonly Check[] = [
     const why = "upgrade produces a different state after restoring a snapshot: it must use only " +
       "state that snapshots of the previous version contain";
     for (const command of world.commands("after")) {
-      same(world.apply(restored, command), world.apply(one, command), why);
+      assertSameBytes(world.apply(restored, command), world.apply(one, command), why);
     }
     world.compare(restored, one, why);
     const lost = "The changes made by upgrade are missing from the snapshot";
-    world.compare(await world.restore([snapshotOf(one)], one.index), one, lost);
+    world.compare(await world.restore([snapshotBytes(one)], one.index), one, lost);
   }],
   ["hides an upgrade from a snapshot under way", async (world) => {
     const replica = await world.before.replay(world.before.commands("before"));
-    const want = stateOf(replica);
+    const want = canonicalStateBytes(replica);
     const chunks = beginSnapshot(replica.machine);
     world.upgrade(replica);
     const why = "upgrade changed a snapshot that was started before the upgrade: create all " +
       "chunks from a copy of the state";
-    same(await world.before.stateIn(readAll(chunks), replica), want, why);
+    assertSameBytes(await world.before.stateIn(copyAllChunks(chunks), replica), want, why);
   }],
   ["restores a snapshot over a state of the version before", async (world) => {
     const source = await world.replay(world.commands("source"));
     const { machine, index } = await world.before.replay(world.before.commands("other"));
     machine.skipTo!(world.version!);
-    await restoreInto({ machine, index }, [snapshotOf(source)]);
+    await restoreInto({ machine, index }, [snapshotBytes(source)]);
     const why = "restoreSnapshot kept state from the previous version: a node that has fallen " +
       "behind restores the leader's snapshot, and upgrade is not called then";
     world.compare({ machine, index }, source, why);

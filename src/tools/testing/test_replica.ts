@@ -32,19 +32,19 @@ export class TestReplica implements Proposer {
   gate: CommandGate;
   readonly #startMs: number;
   readonly #prng: Prng;
-  readonly #ids: RequestIds;
+  readonly #requestIds: RequestIds;
   readonly #subscriptions = new TestSubscriptions();
-  #index = 0;
+  #lastIndex = 0;
 
   constructor(machine: StateMachine, startMs: number, prng: Prng) {
     this.#startMs = startMs;
     this.#prng = prng;
-    this.#ids = new RequestIds(prng);
-    this.gate = this.#activate(new CommandGate(machine));
+    this.#requestIds = new RequestIds(prng);
+    this.gate = this.#activateNewestVersion(new CommandGate(machine));
   }
 
   get index(): number {
-    return this.#index;
+    return this.#lastIndex;
   }
 
   get dateMs(): number {
@@ -65,7 +65,7 @@ export class TestReplica implements Proposer {
       format: FORMAT_MAX,
       machineVersion: from.activeVersion.version,
     });
-    this.gate = this.#activate(to);
+    this.gate = this.#activateNewestVersion(to);
   }
 
   async propose(
@@ -73,16 +73,16 @@ export class TestReplica implements Proposer {
     options: ProposeOptions = {},
   ): Promise<ProposeOutcome<Uint8Array>> {
     const { gate, logTimeMs } = this;
-    const commandId = givenIdOf(options) ?? this.#ids.next(logTimeMs);
+    const commandId = givenIdOf(options) ?? this.#requestIds.next(logTimeMs);
     const { version } = gate.activeVersion;
-    let entry = gate.stamping!.stamp(command, { ...this.#stamp(), logTimeMs, version });
+    let entry = gate.stamping!.stamp(command, { ...this.#createStamp(), logTimeMs, version });
     if ("reason" in entry) {
       if (!entry.retryEntry || !gate.hasResult(commandId)) {
         throw new InvalidRequestError(entry.reason);
       }
       entry = entry.retryEntry;
     }
-    const position = this.#nextPosition();
+    const position = this.#nextApplyContext();
     const outcome = gate.applyEntry(encodeCommandPayload(commandId, entry), position);
     this.onApplied();
     this.#subscriptions.deliver();
@@ -97,27 +97,27 @@ export class TestReplica implements Proposer {
 
   async query(query: Uint8Array): Promise<QueryOutcome<Uint8Array>> {
     const result = this.gate.query(query, { logTimeMs: this.logTimeMs });
-    return { result, servedBy: 1, index: this.#index, ageMs: 0 };
+    return { result, servedBy: 1, index: this.#lastIndex, ageMs: 0 };
   }
 
   [openWatch](reader: WatchReader, { signal }: QueryOptions): OpenWatch {
     return this.#subscriptions.open(reader, signal);
   }
 
-  #activate(gate: CommandGate): CommandGate {
+  #activateNewestVersion(gate: CommandGate): CommandGate {
     gate.useFormat(FORMAT_MAX);
     gate.stamping!.attach(() => ({ wallMs: this.dateMs, isAgreed: true }));
-    gate.stamping!.useUpgradeStamp(this.#stamp());
-    gate.activeVersion.upgradeTo(gate.activeVersion.versions.newest, this.#nextPosition());
+    gate.stamping!.useUpgradeStamp(this.#createStamp());
+    gate.activeVersion.upgradeTo(gate.activeVersion.versions.newest, this.#nextApplyContext());
     this.#subscriptions.attach(gate, this);
     return gate;
   }
 
-  #stamp(): Stamp {
+  #createStamp(): Stamp {
     return { wallMs: this.dateMs, isAgreed: true, seed: randomHexId(this.#prng) };
   }
 
-  #nextPosition(): ApplyContext {
-    return { index: ++this.#index, term: 1, logTimeMs: this.logTimeMs };
+  #nextApplyContext(): ApplyContext {
+    return { index: ++this.#lastIndex, term: 1, logTimeMs: this.logTimeMs };
   }
 }

@@ -76,7 +76,7 @@ function createMachine(definition: Definition): Machine {
 class MachineTest {
   client: unknown;
   readonly #replica: TestReplica;
-  readonly #attempts: Promise<unknown>[] = [];
+  readonly #effectAttempts: Promise<unknown>[] = [];
   readonly #errors: unknown[] = [];
   #definition: Definition;
   #machine: Machine;
@@ -91,7 +91,7 @@ class MachineTest {
     this.#effects = effects;
     this.#machine = createMachine(definition);
     this.#replica = new TestReplica(this.#machine, Number(now), new Prng(seed));
-    this.#start();
+    this.#restartRunners();
   }
 
   get state(): unknown {
@@ -107,7 +107,7 @@ class MachineTest {
     const { clock } = this.#replica;
     const endMs = clock.nowMs() + durationMs;
     for (let instantSteps = 0; instantSteps < INSTANT_STEPS_MAX; instantSteps += 1) {
-      await this.#settle();
+      await this.#awaitEffectAttempts();
       if (this.#errors.length > 0) throw this.#errors.splice(0)[0];
       const beforeMs = clock.nowMs();
       if (!clock.step(endMs)) return;
@@ -124,11 +124,11 @@ class MachineTest {
     this.#definition = next;
     this.#machine = machine;
     this.#effects = { ...this.#effects, ...effects };
-    this.#start();
+    this.#restartRunners();
     return this;
   };
 
-  #start(): void {
+  #restartRunners(): void {
     for (const runner of this.#runners) runner.close();
     const replica = this.#replica;
     const agenda = agendaOf(this.#machine)!;
@@ -136,7 +136,7 @@ class MachineTest {
       name,
       run && ((input: never, context: EffectContext): unknown => {
         const attempt = Promise.resolve(run(input, context));
-        this.#attempts.push(attempt);
+        this.#effectAttempts.push(attempt);
         return attempt;
       }),
     ]);
@@ -168,11 +168,11 @@ class MachineTest {
   }
 
   /** Waits for the new attempts, so that an effect with real I/O takes no virtual time. */
-  async #settle(): Promise<void> {
-    if (this.#attempts.length > 0) {
+  async #awaitEffectAttempts(): Promise<void> {
+    if (this.#effectAttempts.length > 0) {
       let timer: ReturnType<typeof setTimeout> | undefined;
       const expired = new Promise((resolve) => timer = setTimeout(resolve, EFFECT_WAIT_MS));
-      await Promise.race([Promise.allSettled(this.#attempts.splice(0)), expired]);
+      await Promise.race([Promise.allSettled(this.#effectAttempts.splice(0)), expired]);
       clearTimeout(timer);
     }
     for (let step = 0; step < MICROTASK_STEPS; step += 1) await null;

@@ -21,7 +21,7 @@ interface Replica {
 }
 
 export class TestSubscriptions {
-  readonly #handles = new Map<WatchReader, WatchHandle | null>();
+  readonly #watchHandles = new Map<WatchReader, WatchHandle | null>();
   #watches!: MachineWatches;
 
   /** Moves all subscriptions to the state machine of `gate`. */
@@ -33,21 +33,21 @@ export class TestSubscriptions {
       queryContext: () => gate.activeVersion.queryContext({ logTimeMs: replica.logTimeMs }),
       wake: () => this.deliver(),
     });
-    for (const reader of this.#handles.keys()) this.#start(reader);
+    for (const reader of this.#watchHandles.keys()) this.#openWatch(reader);
   }
 
   open(reader: WatchReader, signal: AbortSignal | undefined): OpenWatch {
     const close = (): void => {
       signal?.removeEventListener("abort", abort);
-      this.#handles.get(reader)?.end();
-      this.#handles.delete(reader);
+      this.#watchHandles.get(reader)?.end();
+      this.#watchHandles.delete(reader);
     };
     const abort = (): void => {
       close();
       reader.failed(new AbortedError(signal!, "no"));
     };
     signal?.addEventListener("abort", abort);
-    this.#start(reader);
+    this.#openWatch(reader);
     return { processHold: { enter: () => {}, leave: () => {} }, catchUp: () => {}, close };
   }
 
@@ -55,18 +55,18 @@ export class TestSubscriptions {
     while (this.#watches.isBehind) this.#watches.catchUp();
   }
 
-  #start(reader: WatchReader): void {
-    this.#handles.get(reader)?.end();
+  #openWatch(reader: WatchReader): void {
+    this.#watchHandles.get(reader)?.end();
     const handle = this.#watches.open(reader.request(), {
       takesMore: true,
       told: (_, result) => reader.onResult(result as Bytes),
       ended: () => {},
       failed: (_, error) => {
-        this.#handles.delete(reader);
+        this.#watchHandles.delete(reader);
         reader.failed(error);
       },
     }, 0);
-    this.#handles.set(reader, handle);
+    this.#watchHandles.set(reader, handle);
     this.deliver();
   }
 }

@@ -20,12 +20,14 @@ const SHARED_POOL_VERSIONS = /^1\.[0-4]\./;
 export function createBunLookUp(version: string, systemLookUp: LookUp = lookUpBySystem): LookUp {
   return new NameResolver({
     clock: new SystemClock(),
-    systemLookUp: SHARED_POOL_VERSIONS.test(version) ? oneAtATime(systemLookUp) : systemLookUp,
-    fallbackLookUp: lookUpByResolver,
+    systemLookUp: SHARED_POOL_VERSIONS.test(version)
+      ? serializeLookups(systemLookUp)
+      : systemLookUp,
+    fallbackLookUp: lookUpWithCAres,
   }).lookUp;
 }
 
-function oneAtATime(lookUp: LookUp): LookUp {
+function serializeLookups(lookUp: LookUp): LookUp {
   let previous: Promise<unknown> = Promise.resolve();
   return (host) => {
     const result = previous.then(() => lookUp(host));
@@ -43,7 +45,7 @@ interface BunNames {
   };
 }
 
-async function lookUpByResolver(host: string): Promise<readonly string[]> {
+async function lookUpWithCAres(host: string): Promise<readonly string[]> {
   const { dns } = (globalThis as unknown as { Bun: BunNames }).Bun;
   const found = await dns.lookup(host, { backend: "c-ares" });
   return found.map(({ address }) => address);

@@ -37,7 +37,7 @@ interface WrappedSocket {
   readonly _handle?: BunSocket & { reload?(options: { readonly socket: BunSocketHandler }): void };
 }
 
-function streamOfDialed(socket: net.Socket): ByteStream {
+function wrapDialedSocket(socket: net.Socket): ByteStream {
   const own = (socket as WrappedSocket)._handle;
   if (!isTested || own?.reload === undefined) return new SocketStream(socket);
   own.reload({ socket: socketHandler(() => {}) });
@@ -45,16 +45,16 @@ function streamOfDialed(socket: net.Socket): ByteStream {
 }
 
 export class BunNetwork implements Network {
-  readonly #sockets: SocketNetwork;
+  readonly #socketNetwork: SocketNetwork;
   readonly examineTls = examineTls;
   readonly routes: Routes;
 
   /** Set `exitsExplicitly` only if the process does not wait for its event loop to become empty. */
   constructor({ exitsExplicitly = false } = {}) {
-    const dial = (options: ConnectOptions) => dialSocket(options, streamOfDialed);
+    const dial = (options: ConnectOptions) => dialSocket(options, wrapDialedSocket);
     const isNative = exitsExplicitly && isTested;
-    this.#sockets = new SocketNetwork(lookUp, isNative ? nativeDialer(dial) : dial);
-    this.routes = this.#sockets.routes;
+    this.#socketNetwork = new SocketNetwork(lookUp, isNative ? nativeDialer(dial) : dial);
+    this.routes = this.#socketNetwork.routes;
   }
 
   async listen(options: ListenOptions): Promise<Listener> {
@@ -84,7 +84,7 @@ export class BunNetwork implements Network {
   }
 
   connect(options: ConnectOptions): Promise<ByteStream> {
-    return this.#sockets.connect(options);
+    return this.#socketNetwork.connect(options);
   }
 }
 

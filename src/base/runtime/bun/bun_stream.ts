@@ -28,9 +28,9 @@ export class BunStream implements ByteStream, BunSocketEvents {
   readonly remoteAddress: string;
   readonly certificate: PeerCertificate | null;
   readonly #socket: BunSocket;
-  readonly #accepted: AcceptedConnection | null;
+  readonly #acceptedConnection: AcceptedConnection | null;
   /** The chunks that the kernel has not accepted yet. */
-  readonly #queue: Uint8Array[] = [];
+  readonly #writeQueue: Uint8Array[] = [];
   #queuedBytes = 0;
   #handler: ByteStreamHandler | null = null;
   /** True after `handler.closed` was called. */
@@ -41,9 +41,9 @@ export class BunStream implements ByteStream, BunSocketEvents {
   #hasRemoteEnded = false;
   /** True if the FIN has been sent, or will be sent after the queued data. */
   #isSendingFin = false;
-  #lingering: Linger | null = null;
+  #lingerTimer: Linger | null = null;
   /** The chunks that arrived before `start`. Reading is paused until they are delivered. */
-  readonly #earlyChunks: Uint8Array[] = [];
+  readonly #chunksBeforeStart: Uint8Array[] = [];
   /** Stores how the stream ended, in case no handler is attached yet. */
   #closeResult: { readonly error: Error | null } | null = null;
 
@@ -54,7 +54,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
     this.remoteAddress = remoteAddressOf(socket);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
-    this.#accepted = isDialed ? null : watchSocket(socket, this);
+    this.#acceptedConnection = isDialed ? null : watchSocket(socket, this);
   }
 
   get writeBufferedBytes(): number {
@@ -62,24 +62,24 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   start(handler: ByteStreamHandler): void {
-    const hasEvents = this.#earlyChunks.length > 0 || this.#closeResult !== null ||
+    const hasEvents = this.#chunksBeforeStart.length > 0 || this.#closeResult !== null ||
       this.#hasRemoteEnded;
     if (!hasEvents) return void (this.#handler = handler);
     // The handler must not be called before `start` returns.
     queueMicrotask(() => {
       this.#handler = handler;
       this.resume();
-      for (const chunk of this.#earlyChunks.splice(0)) this.received(chunk);
-      if (this.#closeResult !== null) this.#end(this.#closeResult.error);
+      for (const chunk of this.#chunksBeforeStart.splice(0)) this.received(chunk);
+      if (this.#closeResult !== null) this.#reportClosed(this.#closeResult.error);
       else if (this.#hasRemoteEnded) this.#onRemoteEnd();
     });
   }
 
   write(bytes: Uint8Array): boolean {
     if (this.#isClosing || this.#closeResult !== null || bytes.length === 0) return true;
-    const taken = this.#queue.length === 0 ? Math.max(0, this.#socket.write(bytes)) : 0;
+    const taken = this.#writeQueue.length === 0 ? Math.max(0, this.#socket.write(bytes)) : 0;
     if (taken === bytes.length) return true;
-    this.#queue.push(taken === 0 ? bytes : bytes.subarray(taken));
+    this.#writeQueue.push(taken === 0 ? bytes : bytes.subarray(taken));
     this.#queuedBytes += bytes.length - taken;
     return false;
   }
@@ -102,81 +102,83 @@ export class BunStream implements ByteStream, BunSocketEvents {
     // Keep the process alive until the queued data has been sent.
     this.#socket.ref();
     this.#socket.resume();
-    this.#linger();
-    this.#finish();
+    this.#startLingerTimer();
+    this.#sendFinAfterFlush();
   }
 
   destroy(): void {
     this.#isClosing = true;
     if (this.#isClosed) return;
     // A reset would discard the kernel's send buffer, which can hold the end of a response.
-    const isFinished = this.#isSendingFin && this.#queue.length === 0;
-    if (this.#accepted === null || isFinished) this.#socket.close();
+    const isFinished = this.#isSendingFin && this.#writeQueue.length === 0;
+    if (this.#acceptedConnection === null || isFinished) this.#socket.close();
     else this.#socket.terminate();
   }
 
   received(chunk: Uint8Array): void {
     if (this.#isClosing || this.#isCloseReported) {
-      if (this.#lingering !== null) this.#lingering.hasReceived = true;
+      if (this.#lingerTimer !== null) this.#lingerTimer.hasReceived = true;
       return;
     }
     if (this.#handler !== null) return this.#handler.data(plainBytes(chunk));
-    this.#earlyChunks.push(chunk);
+    this.#chunksBeforeStart.push(chunk);
     this.pause();
   }
 
   drained(): void {
-    for (let bytes = this.#queue[0]; bytes !== undefined; bytes = this.#queue[0]) {
+    for (let bytes = this.#writeQueue[0]; bytes !== undefined; bytes = this.#writeQueue[0]) {
       // `write` returns -1 on a closed socket, which the `close` callback reports.
       const taken = Math.max(0, this.#socket.write(bytes));
       this.#queuedBytes -= taken;
       if (taken < bytes.length) {
-        this.#queue[0] = bytes.subarray(taken);
+        this.#writeQueue[0] = bytes.subarray(taken);
         return;
       }
-      this.#queue.shift();
+      this.#writeQueue.shift();
     }
     if (this.#isSendingFin) this.#socket.shutdown();
   }
 
   remoteEnded(): void {
     this.#hasRemoteEnded = true;
-    if (this.#handler !== null || this.#accepted === null) this.#onRemoteEnd();
+    if (this.#handler !== null || this.#acceptedConnection === null) this.#onRemoteEnd();
   }
 
   #onRemoteEnd(): void {
-    const isAccepted = this.#accepted !== null;
+    const isAccepted = this.#acceptedConnection !== null;
     if (isAccepted && !this.#isClosing && this.#handler?.halfClosed !== undefined) {
       return this.#handler.halfClosed();
     }
-    this.#linger();
-    if (isAccepted && this.#queue.length > 0) this.#isClosing = true;
-    else this.#end(null);
-    this.#finish();
+    this.#startLingerTimer();
+    if (isAccepted && this.#writeQueue.length > 0) this.#isClosing = true;
+    else this.#reportClosed(null);
+    this.#sendFinAfterFlush();
   }
 
-  #finish(): void {
+  #sendFinAfterFlush(): void {
     if (this.#isSendingFin || this.#isClosed) return;
     this.#isSendingFin = true;
-    if (this.#queue.length === 0) this.#socket.shutdown();
+    if (this.#writeQueue.length === 0) this.#socket.shutdown();
   }
 
-  #linger(): void {
-    if (!this.#isClosed) this.#lingering ??= new Linger(this.#accepted, () => this.destroy());
+  #startLingerTimer(): void {
+    if (!this.#isClosed) {
+      this.#lingerTimer ??= new Linger(this.#acceptedConnection, () => this.destroy());
+    }
   }
 
   closed(error: Error | null): void {
-    if (this.#accepted !== null) acceptedConnections.remove(this.#accepted);
+    if (this.#acceptedConnection !== null) acceptedConnections.remove(this.#acceptedConnection);
     this.#isClosed = true;
-    this.#lingering?.cancel();
+    this.#lingerTimer?.cancel();
     const failure = error === null
       ? null
       : networkError(`Connection to "${this.remoteAddress}" failed`, error);
     // Defer, because the handler may have called `terminate`, which calls this synchronously.
-    queueMicrotask(() => this.#end(this.#isClosing ? null : failure));
+    queueMicrotask(() => this.#reportClosed(this.#isClosing ? null : failure));
   }
 
-  #end(error: Error | null): void {
+  #reportClosed(error: Error | null): void {
     this.#closeResult ??= { error };
     if (this.#isCloseReported || this.#handler === null) return;
     this.#isCloseReported = true;
@@ -192,7 +194,7 @@ export function remoteAddressOf(socket: BunSocket): string {
  * Rethrows an exception as an uncaught error, because it is a bug that must stop the process. Bun
  * would otherwise pass it to the socket's `error` callback.
  */
-function guard(callback: () => void): void {
+function rethrowAsUncaught(callback: () => void): void {
   try {
     callback();
   } catch (error) {
@@ -213,10 +215,10 @@ export interface BunSocketEvents {
 export function socketHandler(enter: (socket: BunSocket) => void): BunSocketHandler {
   return {
     binaryType: "uint8array",
-    open: (socket) => guard(() => enter(socket)),
-    data: (socket, chunk) => guard(() => socket.data.received(chunk)),
+    open: (socket) => rethrowAsUncaught(() => enter(socket)),
+    data: (socket, chunk) => rethrowAsUncaught(() => socket.data.received(chunk)),
     drain: (socket) => socket.data.drained(),
-    end: (socket) => guard(() => socket.data.remoteEnded()),
+    end: (socket) => rethrowAsUncaught(() => socket.data.remoteEnded()),
     close: (socket, error) => socket.data.closed(error ?? null),
     // System errors are reported through `close`, and `guard` catches exceptions.
     error: () => {},

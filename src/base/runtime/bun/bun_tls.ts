@@ -30,29 +30,29 @@ interface Security {
   readonly trust: Trust;
 }
 
-function securityOf(options: TlsOptions): Security {
+function buildTlsConfig(options: TlsOptions): Security {
   return { secure: secureOptions(options), trust: readTrust(options) };
 }
 
 export class BunTlsAcceptor {
   readonly #options: ListenOptions;
-  #security: Security;
+  #tlsConfig: Security;
 
   /** Throws if the certificate or the key is unusable. */
   constructor(options: ListenOptions & { readonly tls: TlsOptions }) {
     this.#options = options;
-    this.#security = securityOf(options.tls);
+    this.#tlsConfig = buildTlsConfig(options.tls);
   }
 
   setTls(options: TlsOptions): void {
-    this.#security = securityOf(options);
+    this.#tlsConfig = buildTlsConfig(options);
   }
 
   accept(socket: BunSocket): void {
     const pending = new PendingSocket(
       socket as UpgradableSocket,
       this.#options,
-      () => this.#security,
+      () => this.#tlsConfig,
     );
     this.#options.onConnection(pending.opening);
   }
@@ -65,10 +65,10 @@ class PendingSocket implements BunSocketEvents {
   /** After the TLS upgrade, closing the raw socket has no effect. Close this socket instead. */
   #activeSocket: BunSocket;
   readonly #options: ListenOptions;
-  readonly #security: () => Security;
+  readonly #tlsConfig: () => Security;
   #error: Error | null = null;
   /** The chunks received while waiting for `beforeHandshake`, or null if not waiting. */
-  #hello: Uint8Array[] | null = null;
+  #clientHelloChunks: Uint8Array[] | null = null;
   #isEncrypted = false;
 
   constructor(socket: UpgradableSocket, options: ListenOptions, security: () => Security) {
@@ -76,7 +76,7 @@ class PendingSocket implements BunSocketEvents {
     this.#socket = socket;
     this.#activeSocket = socket;
     this.#options = options;
-    this.#security = security;
+    this.#tlsConfig = security;
     this.opening = new OpeningStream(remoteAddressOf(socket), options, () => {
       this.#activeSocket.terminate();
     });
@@ -85,8 +85,8 @@ class PendingSocket implements BunSocketEvents {
   received(first: Uint8Array): void {
     // After the upgrade, the TLS socket reads the data itself.
     if (this.#isEncrypted) return;
-    if (this.#hello !== null) return void this.#hello.push(first);
-    if (beginsWithTls(first)) return this.#prepare(first);
+    if (this.#clientHelloChunks !== null) return void this.#clientHelloChunks.push(first);
+    if (beginsWithTls(first)) return this.#prepareHandshake(first);
     const stream = new BunStream(this.#socket);
     if (this.#options.isTlsOptional === true) this.opening.attach(stream);
     else this.opening.refuse(stream, TLS_REQUIRED, first);
@@ -100,7 +100,7 @@ class PendingSocket implements BunSocketEvents {
   }
 
   closed(error: Error | null): void {
-    this.#hello = null;
+    this.#clientHelloChunks = null;
     const reason = this.#error ?? error;
     // Defer, because the handler may have called `terminate`, which calls this synchronously.
     queueMicrotask(() =>
@@ -113,37 +113,37 @@ class PendingSocket implements BunSocketEvents {
   }
 
   /** The ALPN names in the length-prefixed TLS wire format. */
-  get #protocols(): { readonly ALPNProtocols?: string } {
+  get #alpnOptions(): { readonly ALPNProtocols?: string } {
     const { protocols } = this.#options;
     if (protocols === undefined) return {};
     const names = protocols().map((name) => `${String.fromCharCode(name.length)}${name}`);
     return { ALPNProtocols: names.join("") };
   }
 
-  #prepare(first: Uint8Array): void {
+  #prepareHandshake(first: Uint8Array): void {
     this.opening.hasTlsStarted = true;
     const { beforeHandshake } = this.#options;
-    if (beforeHandshake === undefined) return this.#encrypt(first);
-    this.#hello = [first];
+    if (beforeHandshake === undefined) return this.#upgradeToTls(first);
+    this.#clientHelloChunks = [first];
     this.#socket.pause();
     void beforeHandshake().then(() => {
       // The connection was closed during the wait.
-      if (this.#hello === null) return;
-      const hello = joinBytes(this.#hello);
-      this.#hello = null;
+      if (this.#clientHelloChunks === null) return;
+      const hello = joinBytes(this.#clientHelloChunks);
+      this.#clientHelloChunks = null;
       this.#socket.resume();
-      this.#encrypt(hello);
+      this.#upgradeToTls(hello);
     });
   }
 
-  #encrypt(first: Uint8Array): void {
+  #upgradeToTls(first: Uint8Array): void {
     this.#isEncrypted = true;
-    const { secure, trust } = this.#security();
+    const { secure, trust } = this.#tlsConfig();
     const [, encrypted] = this.#socket.upgradeTLS({
       data: this,
       isServer: true,
       initialData: first,
-      tls: { ...secure, ...this.#protocols, minVersion: MIN_VERSION },
+      tls: { ...secure, ...this.#alpnOptions, minVersion: MIN_VERSION },
       socket: {
         ...socketHandler(() => {}),
         handshake: (socket, isDone, error) => {
@@ -187,7 +187,7 @@ class BunTlsStream extends BunStream {
     super.resume();
     this.#isPaused = false;
     // Defer, because `resume` may be called from inside a handler callback.
-    if (this.#heldEvents.length > 0) queueMicrotask(() => this.#release());
+    if (this.#heldEvents.length > 0) queueMicrotask(() => this.#deliverHeldEvents());
   }
 
   override close(): void {
@@ -207,7 +207,7 @@ class BunTlsStream extends BunStream {
 
   override closed(error: Error | null): void {
     this.#isPaused = false;
-    this.#release();
+    this.#deliverHeldEvents();
     super.closed(error);
   }
 
@@ -215,7 +215,7 @@ class BunTlsStream extends BunStream {
     return !this.#isPaused && this.#heldEvents.length === 0;
   }
 
-  #release(): void {
+  #deliverHeldEvents(): void {
     while (!this.#isPaused && this.#heldEvents.length > 0) this.#heldEvents.shift()!();
   }
 }

@@ -42,14 +42,14 @@ interface Call {
 
 /** The threads start on the first call. Idle threads do not keep the process alive. */
 export class ControlThreads {
-  readonly #library: CLibrary;
+  readonly #cLibrary: CLibrary;
   /** Maps each thread to its current call. */
   readonly #threads = new Map<Worker, Call | null>();
   /** Bounded by the number of open files, because each has at most one sync in progress. */
-  readonly #waiting: Call[] = [];
+  readonly #queuedCalls: Call[] = [];
 
   constructor(library: CLibrary) {
-    this.#library = library;
+    this.#cLibrary = library;
   }
 
   /** Resolves to null, or to an error code such as `EIO`. Rejects if the call could not be made. */
@@ -58,16 +58,16 @@ export class ControlThreads {
       // Start all threads now. Bun crashes if it starts a thread later, when clients may have used
       // up all file descriptors.
       if (this.#threads.size === 0) {
-        for (let count = 0; count < SYNC_THREADS_MAX; count += 1) this.#start();
+        for (let count = 0; count < SYNC_THREADS_MAX; count += 1) this.#startThread();
       }
-      this.#waiting.push({ args: [descriptor, command], resolve, reject });
-      this.#dispatch();
+      this.#queuedCalls.push({ args: [descriptor, command], resolve, reject });
+      this.#dispatchQueuedCalls();
     });
   }
 
-  #dispatch(): void {
+  #dispatchQueuedCalls(): void {
     for (const [thread, busyWith] of this.#threads) {
-      const call = busyWith === null ? this.#waiting.shift() : undefined;
+      const call = busyWith === null ? this.#queuedCalls.shift() : undefined;
       if (call === undefined) continue;
       this.#threads.set(thread, call);
       thread.ref();
@@ -75,19 +75,19 @@ export class ControlThreads {
     }
   }
 
-  #start(): void {
-    const thread = new Worker(THREAD, { eval: true, workerData: this.#library });
+  #startThread(): void {
+    const thread = new Worker(THREAD, { eval: true, workerData: this.#cLibrary });
     this.#threads.set(thread, null);
     thread.on("message", (errno: number) => {
       this.#threads.get(thread)?.resolve(errno === 0 ? null : errnoName(errno));
       this.#threads.set(thread, null);
       thread.unref();
-      this.#dispatch();
+      this.#dispatchQueuedCalls();
     });
     const onFailure = (error: Error): void => {
       this.#threads.get(thread)?.reject(error);
       if (!this.#threads.delete(thread) || this.#threads.size > 0) return;
-      for (const call of this.#waiting.splice(0)) call.reject(error);
+      for (const call of this.#queuedCalls.splice(0)) call.reject(error);
     };
     thread.on("error", onFailure);
     thread.on("exit", () => onFailure(new Error("the worker thread has exited")));

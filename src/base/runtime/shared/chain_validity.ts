@@ -29,8 +29,8 @@ export function chainValidity(
   chain: readonly Uint8Array[],
   { authorities, nowMs }: ChainOptions,
 ): ChainValidity | null {
-  const [own] = chain.slice(0, 1).flatMap(tryParse);
-  const between = chain.slice(1).flatMap(tryParse).filter(({ ca }) => ca);
+  const [own] = chain.slice(0, 1).flatMap(tryParseCertificate);
+  const between = chain.slice(1).flatMap(tryParseCertificate).filter(({ ca }) => ca);
   /** Memoized results. An entry is null while it is being computed, which breaks cycles. */
   const known = new Map<X509Certificate, ChainValidity | null>();
   const validityOf = (certificate: X509Certificate): ChainValidity | null => {
@@ -62,7 +62,7 @@ export function isRoot({ subject, issuer }: X509Certificate): boolean {
 }
 
 /** Returns an empty array instead of throwing, because the bytes come from the peer. */
-function tryParse(raw: Uint8Array): X509Certificate[] {
+function tryParseCertificate(raw: Uint8Array): X509Certificate[] {
   return orElse(() => [new X509Certificate(raw)], []);
 }
 

@@ -30,7 +30,7 @@ export async function readOwners(
   const self = thisUser();
   const status = await stat(path).catch(systemErrorCode);
   if (status === "EACCES" && self !== null) {
-    const blockedParents = await findBlocked(resolve(path));
+    const blockedParents = await findInaccessibleAncestors(resolve(path));
     const unseen = { path: resolve(path), owner: null, names: null, entries: [] };
     return blockedParents.length === 0
       ? null
@@ -47,12 +47,12 @@ export async function readOwners(
   return { path: walk.path, owner, user, isRoot, closedAbove: [], names, entries: walk.entries };
 }
 
-async function findBlocked(path: string): Promise<string[]> {
-  if (dirname(path) === path || !await isDenied(lstat(path))) return [];
-  return [...await findBlocked(dirname(path)), dirname(path)];
+async function findInaccessibleAncestors(path: string): Promise<string[]> {
+  if (dirname(path) === path || !await isAccessDenied(lstat(path))) return [];
+  return [...await findInaccessibleAncestors(dirname(path)), dirname(path)];
 }
 
-function isDenied(call: Promise<unknown>): Promise<boolean> {
+function isAccessDenied(call: Promise<unknown>): Promise<boolean> {
   return call.then(() => false, (error) => systemErrorCode(error) === "EACCES");
 }
 
@@ -61,11 +61,11 @@ type Subject = Pick<DirectoryOwners, "user" | "isRoot">;
 class Walk {
   readonly path: string;
   readonly entries: OwnedEntry[] = [];
-  readonly #subject: Subject;
+  readonly #accessingUser: Subject;
 
   constructor(path: string, subject: Subject) {
     this.path = path;
-    this.#subject = subject;
+    this.#accessingUser = subject;
   }
 
   /** Adds an entry recursively. Skips entries that have been deleted or are inaccessible. */
@@ -82,7 +82,7 @@ class Walk {
       userId: status?.uid ?? null,
       leadsTo: isLink ? await realpath(path).catch(() => null) : null,
       hasOtherNames: status?.isFile() === true && status.nlink > 1,
-      ...await this.#rights(path, status),
+      ...await this.#accessRights(path, status),
     });
     if (!isFolder || depth === 0 || depth === DIRECTORY_DEPTH_MAX) return;
     for (const inner of await readdir(path).catch(() => [])) {
@@ -90,21 +90,21 @@ class Walk {
     }
   }
 
-  async #rights(path: string, status: fs.Stats | null): Promise<Rights> {
-    const { user, isRoot } = this.#subject;
+  async #accessRights(path: string, status: fs.Stats | null): Promise<Rights> {
+    const { user, isRoot } = this.#accessingUser;
     const isOrdinary = status !== null && (status.isFile() || status.isDirectory());
     if (!isOrdinary || status.uid === user.userId) return ALL_RIGHTS;
     if (isRoot) return user.userId === ROOT_ID ? ALL_RIGHTS : rightsByMode(status, user);
     if (status.isFile()) {
       const mayOpen = async (flags: string) =>
-        !await isDenied(open(path, flags).then((file) => file.close()));
+        !await isAccessDenied(open(path, flags).then((file) => file.close()));
       return { mayRead: await mayOpen("r"), mayWrite: await mayOpen("r+") };
     }
     // Check the mode bits first, because Deno's access() ignores supplementary groups and needs
     // permission to read the user id.
     const mayWrite = (status.mode & SHARED) !== 0 || thisUser() === null ||
-      !await isDenied(access(path, fs.constants.W_OK));
-    return { mayRead: !await isDenied(readdir(path)), mayWrite };
+      !await isAccessDenied(access(path, fs.constants.W_OK));
+    return { mayRead: !await isAccessDenied(readdir(path)), mayWrite };
   }
 }
 

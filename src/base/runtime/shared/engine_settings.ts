@@ -72,7 +72,7 @@ function hasArgument(argument: string): boolean {
 }
 
 /** All arguments are searched, because flags can precede the subcommand. */
-function mayRunLong(): boolean {
+function isLongRunningCommand(): boolean {
   return hasArgument("start") || hasArgument("bench");
 }
 
@@ -88,7 +88,7 @@ function unsetVariables(settings: Readonly<Record<string, string>>): void {
  * key named `start`, costs a client only a few milliseconds.
  */
 export function applyEngineSettings(): void {
-  if (!mayRunLong() || !isCompiled() || process.platform !== "linux") return;
+  if (!isLongRunningCommand() || !isCompiled() || process.platform !== "linux") return;
   // The settings trade memory for speed, and a witness should stay small. Check the flag and the
   // variable, because the data directory is not known yet.
   if (hasArgument("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
@@ -122,6 +122,6 @@ export function restoreJitThresholds(): void {
   if (!isCompiled()) return;
   const { Bun } = globalThis as unknown as { Bun: BunJit };
   const restore = (): void => Bun.unsafe.setJITPolicy(1);
-  if (mayRunLong()) restore();
+  if (isLongRunningCommand()) restore();
   else setTimeout(restore, JIT_DELAY_MS).unref();
 }

@@ -13,7 +13,7 @@ import { fs } from "../lazy_builtins.ts";
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Reads a file of NUL-terminated strings. Returns null if the file cannot be read. */
-function readStrings(path: string): string[] | null {
+function readNulTerminatedStrings(path: string): string[] | null {
   const bytes = orElse(() => plainBytes(fs.readFileSync(path)), null);
   if (bytes === null) return null;
   const args: string[] = [];
@@ -27,16 +27,16 @@ function readStrings(path: string): string[] | null {
 }
 
 /** Marks a string whose original bytes cannot be recovered. */
-function markLost(arg: string): string {
+function markLostBytes(arg: string): string {
   return arg.replaceAll(REPLACEMENT, LOST_BYTES);
 }
 
 export function hasInvalidUtf8(): boolean {
   return process.argv.some((arg) => arg.includes(REPLACEMENT)) ||
-    unreadableVariables().length > 0;
+    nonUtf8VariableNames().length > 0;
 }
 
-function unreadableVariables(): string[] {
+function nonUtf8VariableNames(): string[] {
   return Object.keys(process.env).filter((name) =>
     name.startsWith("RAFT_") && process.env[name]?.includes(REPLACEMENT) === true
   );
@@ -45,20 +45,20 @@ function unreadableVariables(): string[] {
 export function exactArguments(): readonly string[] {
   const args = process.argv.slice(2);
   if (!args.some((arg) => arg.includes(REPLACEMENT))) return args;
-  const exact = readStrings("/proc/self/cmdline")?.slice(-args.length);
+  const exact = readNulTerminatedStrings("/proc/self/cmdline")?.slice(-args.length);
   return args.map((arg, position) =>
-    arg.includes(REPLACEMENT) ? exact?.[position] ?? markLost(arg) : arg
+    arg.includes(REPLACEMENT) ? exact?.[position] ?? markLostBytes(arg) : arg
   );
 }
 
 export function exactEnvironment(): Environment {
-  const names = unreadableVariables();
+  const names = nonUtf8VariableNames();
   if (names.length === 0) return process.env;
-  const exact = readStrings("/proc/self/environ") ?? [];
+  const exact = readNulTerminatedStrings("/proc/self/environ") ?? [];
   const variables = names.map((name) => {
     const start = `${name}=`;
     const value = exact.find((arg) => arg.startsWith(start))?.slice(start.length);
-    return [name, value ?? markLost(process.env[name] ?? "")];
+    return [name, value ?? markLostBytes(process.env[name] ?? "")];
   });
   return { ...process.env, ...Object.fromEntries(variables) };
 }

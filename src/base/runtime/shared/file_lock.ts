@@ -141,7 +141,7 @@ export async function acquireFileLock(
   path: string,
   kernelLock: KernelLock | null,
 ): Promise<FileLock> {
-  const held = takeFileLock(path, await thisProcess(path, kernelLock));
+  const held = takeFileLock(path, await createOwnContender(path, kernelLock));
   return { release: async () => held.release() };
 }
 
@@ -158,7 +158,10 @@ export function takeFileLock(path: string, contender: LockContender): HeldFileLo
  * Probes the socket of the newest generation in advance, because the probe is asynchronous and
  * acquiring the lock is not.
  */
-async function thisProcess(path: string, kernelLock: KernelLock | null): Promise<LockContender> {
+async function createOwnContender(
+  path: string,
+  kernelLock: KernelLock | null,
+): Promise<LockContender> {
   const own = ownIdentity();
   const isOtherAlive = (other: ProcessIdentity) => isAlive(other, own);
   const files = { ...fs, createFileSync };
@@ -175,7 +178,7 @@ export async function findLockHolder(
   kernelLock: KernelLock | null,
 ): Promise<LockHolder | null> {
   try {
-    return new LockAttempt(path, await thisProcess(path, kernelLock)).holder();
+    return new LockAttempt(path, await createOwnContender(path, kernelLock)).holder();
   } catch (error) {
     if (systemErrorCode(error) === "ENOENT") return null;
     throw fileError({ verb: "inspect the lock", path, error });
@@ -186,55 +189,57 @@ class LockAttempt {
   readonly #path: string;
   readonly #directory: string;
   /** The common prefix of the lock's file names, such as `LOCK.`. */
-  readonly #prefix: string;
+  readonly #fileNamePrefix: string;
   readonly #contender: LockContender;
 
   constructor(path: string, contender: LockContender) {
     this.#path = path;
     this.#directory = dirname(path);
-    this.#prefix = `${basename(path)}.`;
+    this.#fileNamePrefix = `${basename(path)}.`;
     this.#contender = contender;
   }
 
   acquire(): HeldFileLock {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const newest = this.#newestGeneration();
-      const refusal = this.#refusal(newest);
+      const refusal = this.#errorIfHeld(newest);
       if (refusal !== null) throw refusal;
-      const lock = this.#claim(newest + 1);
+      const lock = this.#claimGeneration(newest + 1);
       if (lock === null) continue;
       // Leftover files are harmless.
-      orElse(() => this.#cleanUp(newest + 1), null);
+      orElse(() => this.#removeStaleFiles(newest + 1), null);
       return lock;
     }
     throw new LockedError(this.#path, null);
   }
 
   holder(): LockHolder | null {
-    const refusal = this.#refusal(this.#newestGeneration());
+    const refusal = this.#errorIfHeld(this.#newestGeneration());
     return refusal && { pid: refusal.holderPid };
   }
 
   newestSocket(): string | null {
     // If the read fails, either no generation exists, or the next read will report the error.
-    return orElse(() => this.#read(this.#newestGeneration())?.socket ?? null, null);
+    return orElse(() => this.#readLockRecord(this.#newestGeneration())?.socket ?? null, null);
   }
 
-  #read(generation: number): LockRecord | null {
-    return parseLockRecord(this.#contender.files.readFileSync(this.#pathOf(generation), "utf8"));
+  #readLockRecord(generation: number): LockRecord | null {
+    return parseLockRecord(
+      this.#contender.files.readFileSync(this.#generationPath(generation), "utf8"),
+    );
   }
 
   #newestGeneration(): number {
-    return Math.max(0, ...this.#names().map((name) => this.#generationOf(name) ?? 0));
+    return Math.max(0, ...this.#listLockFiles().map((name) => this.#parseGeneration(name) ?? 0));
   }
 
-  #names(): string[] {
+  #listLockFiles(): string[] {
     const names = this.#contender.files.readdirSync(this.#directory);
-    return names.filter((name) => name.startsWith(this.#prefix));
+    return names.filter((name) => name.startsWith(this.#fileNamePrefix));
   }
 
-  #generationOf(name: string): number | null {
-    const digits = name.slice(this.#prefix.length);
+  #parseGeneration(name: string): number | null {
+    const digits = name.slice(this.#fileNamePrefix.length);
     return /^[1-9][0-9]{0,14}$/.test(digits) ? Number(digits) : null;
   }
 
@@ -242,20 +247,22 @@ class LockAttempt {
     return `${this.#path}.new-${this.#contender.own.pid}-${new SystemRandom().uint32()}`;
   }
 
-  #pathOf(generation: number): string {
+  #generationPath(generation: number): string {
     return `${this.#path}.${generation}`;
   }
 
   /** Returns null if no process holds the generation. */
-  #refusal(generation: number): LockedError | null {
+  #errorIfHeld(generation: number): LockedError | null {
     if (generation === 0) return null;
-    const path = this.#pathOf(generation);
+    const path = this.#generationPath(generation);
     try {
-      const record = this.#read(generation);
+      const record = this.#readLockRecord(generation);
       if (record?.released || !this.#isHeld(path, record)) return null;
-      return new LockedError(this.#path, record?.pid ?? null, { isOwn: this.#isOwn(path) });
+      return new LockedError(this.#path, record?.pid ?? null, {
+        isOwn: this.#isHeldByThisProcess(path),
+      });
     } catch (error) {
-      // After ENOENT, a newer holder has deleted this generation. `#claim` detects that case.
+      // After ENOENT, a newer holder has deleted this generation. `#claimGeneration` detects that case.
       if (systemErrorCode(error) === "ENOENT") return null;
       throw fileError({ verb: "read", path, error });
     }
@@ -266,23 +273,23 @@ class LockAttempt {
       const isHeld = this.#contender.kernelLock.isHeld(path);
       if (isHeld !== null) return isHeld;
     }
-    return record !== null && (this.#contender.isAlive(record) || this.#holdsSocket(record));
+    return record !== null && (this.#contender.isAlive(record) || this.#isHeldViaSocket(record));
   }
 
   /** True if the holder is in another pid namespace and its socket was not found closed. */
-  #holdsSocket({ socket, bootId, pidNamespace }: LockRecord): boolean {
+  #isHeldViaSocket({ socket, bootId, pidNamespace }: LockRecord): boolean {
     const { own, closedSocket } = this.#contender;
     if (socket === null || bootId !== own.bootId || pidNamespace === own.pidNamespace) return false;
     return socket !== closedSocket;
   }
 
   /** Returns null if another process created the same or a higher generation. */
-  #claim(generation: number): HeldFileLock | null {
-    const path = this.#pathOf(generation);
-    const { temporary, drop } = this.#writeTemporary();
+  #claimGeneration(generation: number): HeldFileLock | null {
+    const path = this.#generationPath(generation);
+    const { temporary, drop } = this.#writeTemporaryRecord();
     try {
-      if (this.#link(temporary, path)) {
-        if (this.#newestGeneration() === generation) return this.#heldLock(path, drop);
+      if (this.#linkIfAbsent(temporary, path)) {
+        if (this.#newestGeneration() === generation) return this.#createLockHandle(path, drop);
         // The holder of the newest generation may already have deleted this file.
         this.#contender.files.rmSync(path, { force: true });
       }
@@ -297,7 +304,7 @@ class LockAttempt {
   }
 
   /** Writes the lock record to a temporary file. `drop` releases its flock or socket. */
-  #writeTemporary(): { temporary: string; drop: (() => void) | null } {
+  #writeTemporaryRecord(): { temporary: string; drop: (() => void) | null } {
     const temporary = this.#temporaryPath();
     const descriptor = this.#contender.files.createFileSync(temporary, FILE_MODE);
     let drop: (() => void) | null = null;
@@ -323,7 +330,7 @@ class LockAttempt {
     }
   }
 
-  #heldLock(path: string, drop: (() => void) | null): HeldFileLock {
+  #createLockHandle(path: string, drop: (() => void) | null): HeldFileLock {
     let released = false;
     const release = (): void => {
       if (released) return;
@@ -332,7 +339,7 @@ class LockAttempt {
       const temporary = this.#temporaryPath();
       try {
         // The data directory may have been replaced by one that another process has locked.
-        if (!this.#isOwn(path)) return;
+        if (!this.#isHeldByThisProcess(path)) return;
         const descriptor = this.#contender.files.createFileSync(temporary, FILE_MODE);
         try {
           this.#contender.files.writeSync(descriptor, formatLockRecord(record));
@@ -353,7 +360,7 @@ class LockAttempt {
   }
 
   /** If flock is in use, a mere copy of this process's lock file gives false. */
-  #isOwn(path: string): boolean {
+  #isHeldByThisProcess(path: string): boolean {
     const record = parseLockRecord(this.#contender.files.readFileSync(path, "utf8"));
     const { own: { pid, startTime }, kernelLock } = this.#contender;
     if (record?.pid !== pid || record.startTime !== startTime) return false;
@@ -361,12 +368,14 @@ class LockAttempt {
   }
 
   /** Removes older generations, and temporary files left by crashed processes. */
-  #cleanUp(newest: number): void {
-    for (const name of this.#names()) {
+  #removeStaleFiles(newest: number): void {
+    for (const name of this.#listLockFiles()) {
       const path = join(this.#directory, name);
-      const generation = this.#generationOf(name);
-      if (generation === null ? this.#isAbandoned(path) : generation < newest) {
-        const socket = generation === null ? null : this.#read(generation)?.socket ?? null;
+      const generation = this.#parseGeneration(name);
+      if (generation === null ? this.#isAbandonedTempFile(path) : generation < newest) {
+        const socket = generation === null
+          ? null
+          : this.#readLockRecord(generation)?.socket ?? null;
         if (socket !== null) this.#contender.files.rmSync(join(this.#directory, socket), FORCE);
         this.#contender.files.rmSync(path, { force: true });
       }
@@ -374,7 +383,7 @@ class LockAttempt {
   }
 
   /** True if `path` is a temporary lock file whose creator is known to have exited. */
-  #isAbandoned(path: string): boolean {
+  #isAbandonedTempFile(path: string): boolean {
     if (!path.startsWith(`${this.#path}.new-`)) return false;
     // The file may be missing or unreadable. An empty string parses as null.
     const text = orElse(() => this.#contender.files.readFileSync(path, "utf8"), "");
@@ -385,7 +394,7 @@ class LockAttempt {
   }
 
   /** Returns false if `to` already exists. */
-  #link(from: string, to: string): boolean {
+  #linkIfAbsent(from: string, to: string): boolean {
     try {
       this.#contender.files.linkSync(from, to);
       return true;

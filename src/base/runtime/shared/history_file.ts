@@ -26,7 +26,7 @@ export class HistoryFile {
   /** Also restricts the file's permissions if other users can access it. */
   constructor(path: string) {
     this.#path = path;
-    this.lines = this.#read();
+    this.lines = this.#readAndTrimLines();
   }
 
   /** A line that starts with a space is not saved, so that users can enter secrets. */
@@ -39,7 +39,7 @@ export class HistoryFile {
     }
   }
 
-  #read(): string[] {
+  #readAndTrimLines(): string[] {
     try {
       const lines = fs.readFileSync(this.#path, "utf8").split("\n").filter((line) => line !== "");
       if ((fs.statSync(this.#path).mode & 0o077) !== 0) fs.chmodSync(this.#path, MODE);

@@ -28,33 +28,36 @@ const SMALL_BYTES = 64 * 1024;
 export class Linger {
   /** The stream sets this whenever it discards incoming data. */
   hasReceived = false;
-  readonly #accepted: AcceptedConnection | null;
-  readonly #close: () => void;
+  readonly #acceptedConnection: AcceptedConnection | null;
+  readonly #closeSocket: () => void;
   #timer: ReturnType<typeof setTimeout>;
   #waitedMs = 0;
   #idleMs = 0;
 
   /** `accepted` is null for an outbound socket. */
   constructor(accepted: AcceptedConnection | null, close: () => void) {
-    this.#accepted = accepted;
-    this.#close = close;
-    this.#timer = setTimeout(() => this.#check(), accepted === null ? LINGER_MS : TICK_MS);
+    this.#acceptedConnection = accepted;
+    this.#closeSocket = close;
+    this.#timer = setTimeout(
+      () => this.#checkLingerTimeout(),
+      accepted === null ? LINGER_MS : TICK_MS,
+    );
   }
 
   cancel(): void {
     clearTimeout(this.#timer);
   }
 
-  #check(): void {
-    const accepted = this.#accepted;
-    if (accepted === null) return this.#close();
+  #checkLingerTimeout(): void {
+    const accepted = this.#acceptedConnection;
+    if (accepted === null) return this.#closeSocket();
     this.#waitedMs += TICK_MS;
     this.#idleMs = this.hasReceived ? 0 : this.#idleMs + TICK_MS;
     this.hasReceived = false;
     if (this.#idleMs < LINGER_MS && this.#waitedMs < RECEIVING_MS_MAX) {
-      this.#timer = setTimeout(() => this.#check(), TICK_MS);
+      this.#timer = setTimeout(() => this.#checkLingerTimeout(), TICK_MS);
     } else if (accepted.unsentBytes > 0 || accepted.writtenBytes > SMALL_BYTES) {
       accepted.isClosing = true;
-    } else this.#close();
+    } else this.#closeSocket();
   }
 }

@@ -60,7 +60,7 @@ export interface ProcessIdentity {
 
 export function ownIdentity(): ProcessIdentity {
   const pid = process.pid;
-  const stat = readStat(pid);
+  const stat = readProcStat(pid);
   return {
     pid,
     startTime: stat?.startTime ?? String(performance.timeOrigin),
@@ -74,22 +74,22 @@ export function ownIdentity(): ProcessIdentity {
  * container is far more common than a concurrent one. Callers check flock first.
  */
 export function isAlive(other: ProcessIdentity, own: ProcessIdentity): boolean {
-  if (differ(other.bootId, own.bootId)) return false;
-  if (differ(other.pidNamespace, own.pidNamespace)) return false;
+  if (areKnownToDiffer(other.bootId, own.bootId)) return false;
+  if (areKnownToDiffer(other.pidNamespace, own.pidNamespace)) return false;
   if (other.pid === own.pid) return other.startTime === own.startTime;
-  if (readStat(own.pid) === null) return pidExists(other.pid);
-  const stat = readStat(other.pid);
+  if (readProcStat(own.pid) === null) return pidExists(other.pid);
+  const stat = readProcStat(other.pid);
   if (stat === null) return false;
   // A zombie has exited.
   if (stat.state === "Z" || stat.state === "X") return false;
   return stat.startTime === other.startTime;
 }
 
-function differ(left: string | null, right: string | null): boolean {
+function areKnownToDiffer(left: string | null, right: string | null): boolean {
   return left !== null && right !== null && left !== right;
 }
 
-function readStat(pid: number): { state: string; startTime: string } | null {
+function readProcStat(pid: number): { state: string; startTime: string } | null {
   const text = orElse(() => fs.readFileSync(`/proc/${pid}/stat`, "utf8"), null);
   if (text === null) return null;
   // Field 2 is the command name in parentheses. It can itself contain spaces and parentheses.
@@ -117,7 +117,7 @@ const GONE: readonly string[] = ["ECONNREFUSED", "ENOENT", "ENOTSOCK"];
 
 /** Returns a function that closes and removes the socket, or null if it cannot be created. */
 export function holdSocket(path: string): (() => void) | null {
-  const short = shortenPath(path);
+  const short = shortenSocketPath(path);
   if (short === null) return null;
   const server = net.createServer((socket) => socket.destroy());
   server.on("error", () => {});
@@ -141,7 +141,7 @@ export function holdSocket(path: string): (() => void) | null {
 
 /** Also resolves to true if the result cannot be determined. */
 export function isSocketHeld(path: string): Promise<boolean> {
-  const short = shortenPath(path);
+  const short = shortenSocketPath(path);
   if (short === null) return Promise.resolve(true);
   return new Promise<boolean>((resolve) => {
     const socket = net.connect({ path: short.path });
@@ -156,7 +156,9 @@ export function isSocketHeld(path: string): Promise<boolean> {
  * Returns an equivalent path that is short enough for a Unix socket, or null if there is none. Call
  * `release` after using the path.
  */
-function shortenPath(path: string): { readonly path: string; readonly release: () => void } | null {
+function shortenSocketPath(
+  path: string,
+): { readonly path: string; readonly release: () => void } | null {
   if (new TextEncoder().encode(path).length <= PATH_BYTES_MAX) return { path, release: () => {} };
   if (!fs.existsSync("/proc/self/fd")) return null;
   const directory = fs.openSync(dirname(path), fs.constants.O_RDONLY);

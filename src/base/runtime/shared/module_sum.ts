@@ -31,13 +31,13 @@ export async function checksumModule(
 ): Promise<ModuleChecksum> {
   const { Bun } = globalThis as unknown as { Bun?: BunBundler };
   const file = resolve(path);
-  const bundle = Bun && await bundleOf(Bun, { file, libraryName }).catch(() => undefined);
+  const bundle = Bun && await bundleModule(Bun, { file, libraryName }).catch(() => undefined);
   const way = bundle === undefined ? "text" : `bundle-${Bun!.version}`;
-  const code = bundle ?? await textsOf(file, new Set());
+  const code = bundle ?? await readSourceWithImports(file, new Set());
   return { way, sum: crc32(new TextEncoder().encode(code)) };
 }
 
-async function bundleOf(
+async function bundleModule(
   bundler: BunBundler,
   { file, libraryName }: { readonly file: string; readonly libraryName: string },
 ): Promise<string> {
@@ -55,14 +55,14 @@ async function bundleOf(
   return named === undefined ? bundle : bundle.replaceAll(named, "default");
 }
 
-async function textsOf(file: string, seen: Set<string>): Promise<string> {
+async function readSourceWithImports(file: string, seen: Set<string>): Promise<string> {
   if (seen.has(file)) return "";
   seen.add(file);
   // The file may not exist, because the import can be in a comment or omit the file extension.
   const read = await readFile(file, "utf8").catch(() => "");
   let texts = read.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n");
   for (const [, path] of read.matchAll(RELATIVE_IMPORTS)) {
-    texts += await textsOf(resolve(dirname(file), path!), seen);
+    texts += await readSourceWithImports(resolve(dirname(file), path!), seen);
   }
   return texts;
 }

@@ -29,7 +29,7 @@ export class NameDialer {
   readonly #lookUp: LookUp;
   readonly #dialAddress: DialAddress;
   /** The last successful address of each host name, least recently used first. */
-  readonly #lastGood = new Map<string, string>();
+  readonly #lastGoodAddresses = new Map<string, string>();
 
   constructor(lookUp: LookUp, dialAddress: DialAddress) {
     this.#lookUp = lookUp;
@@ -45,7 +45,7 @@ export class NameDialer {
     signal?.addEventListener("abort", end, { once: true });
     const timer = setTimeout(end, timeoutMs);
     try {
-      return await this.#dial(options, ending.signal);
+      return await this.#resolveAndDial(options, ending.signal);
     } catch (error) {
       if (signal?.aborted === true) throw new NetworkError("ECANCELED", `${what}: canceled`);
       if (!ending.signal.aborted) {
@@ -62,13 +62,13 @@ export class NameDialer {
     }
   }
 
-  async #dial(options: ConnectOptions, stopSignal: AbortSignal): Promise<ByteStream> {
+  async #resolveAndDial(options: ConnectOptions, stopSignal: AbortSignal): Promise<ByteStream> {
     const { host, timeoutMs } = options;
     const lookup = this.#lookUp(host);
-    const known = this.#lastGood.get(host);
+    const known = this.#lastGoodAddresses.get(host);
     if (known === undefined) {
       const addresses = await withTimeout(lookup, stopSignal, timeoutMs);
-      return await this.#dialFirst({ ...options, signal: stopSignal }, addresses);
+      return await this.#dialFirstReachable({ ...options, signal: stopSignal }, addresses);
     }
     const waitMs = Math.min(LOOK_UP_TIMEOUT_MS, timeoutMs / 2);
     let failure: unknown = null;
@@ -77,14 +77,14 @@ export class NameDialer {
       return [known];
     });
     try {
-      return await this.#dialFirst({ ...options, signal: stopSignal }, addresses);
+      return await this.#dialFirstReachable({ ...options, signal: stopSignal }, addresses);
     } catch (error) {
       // The DNS error is more informative than a failure to reach the old address.
       throw failure ?? error;
     }
   }
 
-  #dialFirst(options: ConnectOptions, addresses: readonly string[]): Promise<ByteStream> {
+  #dialFirstReachable(options: ConnectOptions, addresses: readonly string[]): Promise<ByteStream> {
     return new Promise((resolve, reject) => {
       let next = 0;
       let inFlight = 0;
@@ -102,7 +102,7 @@ export class NameDialer {
           if (isOver) return stream.destroy();
           isOver = true;
           if (timer !== null) clearTimeout(timer);
-          this.#remember(options.host, address);
+          this.#cacheGoodAddress(options.host, address);
           resolve(stream);
         }, (error) => {
           inFlight -= 1;
@@ -119,11 +119,13 @@ export class NameDialer {
     });
   }
 
-  #remember(host: string, address: string): void {
-    this.#lastGood.delete(host);
-    this.#lastGood.set(host, address);
-    const [oldest] = this.#lastGood.keys();
-    if (this.#lastGood.size > NAMES_MAX && oldest !== undefined) this.#lastGood.delete(oldest);
+  #cacheGoodAddress(host: string, address: string): void {
+    this.#lastGoodAddresses.delete(host);
+    this.#lastGoodAddresses.set(host, address);
+    const [oldest] = this.#lastGoodAddresses.keys();
+    if (this.#lastGoodAddresses.size > NAMES_MAX && oldest !== undefined) {
+      this.#lastGoodAddresses.delete(oldest);
+    }
   }
 }
 

@@ -32,7 +32,7 @@ interface LateResult {
 export class NameResolver {
   readonly #options: NameResolverOptions;
   /** Concurrent callers share one lookup, so a name that hangs occupies only one thread. */
-  readonly #running = new Map<string, Promise<readonly string[]>>();
+  readonly #lookupsInFlight = new Map<string, Promise<readonly string[]>>();
   /**
    * Results that arrived too late for their caller. If the first name server is down, every lookup
    * takes seconds, so only a later caller can use the new address.
@@ -52,22 +52,22 @@ export class NameResolver {
         // If the fallback fails, the caller keeps waiting for the system resolver.
         fallbackLookUp?.(host).then((found) => found.length > 0 && resolve(found), () => {});
       }, SLOW_LOOKUP_MS);
-      const running = this.#running.get(host) ?? this.#start(host);
+      const running = this.#lookupsInFlight.get(host) ?? this.#startLookup(host);
       void running.then(resolve, reject).finally(() => clock.clearTimer(timer));
     });
   };
 
-  #start(host: string): Promise<readonly string[]> {
+  #startLookup(host: string): Promise<readonly string[]> {
     const { clock, systemLookUp } = this.#options;
     const startMs = clock.nowMs();
     const running = systemLookUp(host).finally(() => {
-      this.#running.delete(host);
+      this.#lookupsInFlight.delete(host);
       this.#lateResults.delete(host);
     }).then((addresses) => {
       if (clock.nowMs() - startMs >= SLOW_LOOKUP_MS) this.#cacheLateResult(host, addresses);
       return addresses;
     });
-    this.#running.set(host, running);
+    this.#lookupsInFlight.set(host, running);
     return running;
   }
 

@@ -35,7 +35,7 @@ export class OpeningStream implements ByteStream {
   /** Null until the connection has been accepted or rejected. */
   #stream: ByteStream | null = null;
   /** The chunks written before the underlying stream existed. */
-  #early: Uint8Array[] = [];
+  #bufferedWrites: Uint8Array[] = [];
   #isPaused = false;
   /** True if `close` or `destroy` was called before the underlying stream existed. */
   #isClosing = false;
@@ -56,7 +56,7 @@ export class OpeningStream implements ByteStream {
   }
 
   get writeBufferedBytes(): number {
-    const early = this.#early.reduce((sum, { length }) => sum + length, 0);
+    const early = this.#bufferedWrites.reduce((sum, { length }) => sum + length, 0);
     return this.#stream?.writeBufferedBytes ?? early;
   }
 
@@ -67,7 +67,7 @@ export class OpeningStream implements ByteStream {
   write(bytes: Uint8Array): boolean {
     if (this.#stream !== null) return this.#stream.write(bytes);
     if (this.#isClosing || bytes.length === 0) return true;
-    this.#early.push(bytes);
+    this.#bufferedWrites.push(bytes);
     return false;
   }
 
@@ -95,9 +95,9 @@ export class OpeningStream implements ByteStream {
 
   /** Accepts the connection, and delegates to `stream` from now on. */
   attach(stream: ByteStream): void {
-    this.#settle(stream, this.#handler!);
-    for (const bytes of this.#early) stream.write(bytes);
-    this.#early = [];
+    this.#attachStream(stream, this.#handler!);
+    for (const bytes of this.#bufferedWrites) stream.write(bytes);
+    this.#bufferedWrites = [];
     if (this.#isClosing) stream.close();
   }
 
@@ -112,7 +112,7 @@ export class OpeningStream implements ByteStream {
       return this.attach(stream);
     }
     const error = new NetworkError(code, reason, { reasonCode });
-    this.#settle(stream, { data: () => {}, closed: () => this.#end(error) });
+    this.#attachStream(stream, { data: () => {}, closed: () => this.#reportClosed(error) });
     const { refusal } = this.#options;
     if (refusal !== undefined) stream.write(refusal(reason, reasonCode, first));
     stream.close();
@@ -122,25 +122,25 @@ export class OpeningStream implements ByteStream {
    * Called after the raw socket has closed. An underlying stream would notify the handler itself.
    */
   lost(error: NetworkError | null): void {
-    if (this.#stream === null) this.#end(error);
+    if (this.#stream === null) this.#reportClosed(error);
   }
 
-  #settle(stream: ByteStream, handler: ByteStreamHandler): void {
-    this.#stopTimer();
+  #attachStream(stream: ByteStream, handler: ByteStreamHandler): void {
+    this.#stopLingerTimer();
     this.#stream = stream;
     stream.start(handler);
     if (this.#isPaused) stream.pause();
     else stream.resume();
   }
 
-  #end(error: NetworkError | null): void {
-    this.#stopTimer();
+  #reportClosed(error: NetworkError | null): void {
+    this.#stopLingerTimer();
     const handler = this.#handler;
     this.#handler = null;
     handler?.closed(this.#isClosing ? null : error);
   }
 
-  #stopTimer(): void {
+  #stopLingerTimer(): void {
     if (this.#lingerTimer !== null) clearTimeout(this.#lingerTimer);
   }
 }

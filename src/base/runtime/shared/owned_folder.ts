@@ -142,13 +142,13 @@ export class OwnedFolder {
   /** The path through which to create the new entry. */
   readonly newPath: string;
   readonly #descriptor: number;
-  readonly #status: fs.Stats;
+  readonly #folderStats: fs.Stats;
   readonly #path: string;
 
   private constructor(descriptor: number, path: string) {
     this.#descriptor = descriptor;
-    this.#status = fs.fstatSync(descriptor);
-    this.#path = pathOfOpen(descriptor) ?? dirname(path);
+    this.#folderStats = fs.fstatSync(descriptor);
+    this.#path = procFdPath(descriptor) ?? dirname(path);
     this.newPath = `${this.#path}/${basename(path)}`;
   }
 
@@ -166,14 +166,14 @@ export class OwnedFolder {
 
   /** Returns the owner and mode of the file `name`, if only root can write to this folder. */
   chosenByRoot(name: string): Required<Ownership> | null {
-    if (this.#status.uid !== ROOT_ID || (this.#status.mode & SHARED) !== 0) return null;
+    if (this.#folderStats.uid !== ROOT_ID || (this.#folderStats.mode & SHARED) !== 0) return null;
     const found = fs.lstatSync(`${this.#path}/${name}`, { throwIfNoEntry: false });
     return found?.isFile() === true ? { uid: found.uid, gid: found.gid, mode: found.mode } : null;
   }
 
   /** Returns an ownership that lets the folder's group read the file, if the folder qualifies. */
   groupOwner(fileMode: number): Ownership | undefined {
-    const { uid, gid, mode } = this.#status;
+    const { uid, gid, mode } = this.#folderStats;
     const isShared = uid === ROOT_ID && gid !== ROOT_ID && (mode & MODE_BITS) === PRIVATE_BITS;
     return isShared ? { uid, gid, mode: fileMode | fs.constants.S_IRGRP } : undefined;
   }
@@ -181,7 +181,7 @@ export class OwnedFolder {
   /** The default owner is that of the folder. On failure, the file is closed and deleted. */
   chownFile(descriptor: number, owner?: Ownership): number {
     try {
-      this.#chown(descriptor, owner ?? { uid: this.#status.uid, gid: this.#status.gid });
+      this.#chown(descriptor, owner ?? { uid: this.#folderStats.uid, gid: this.#folderStats.gid });
       return descriptor;
     } catch (error) {
       fs.closeSync(descriptor);
@@ -195,12 +195,12 @@ export class OwnedFolder {
    * swapped for another one.
    */
   chownFolder(): void {
-    const { uid, gid } = this.#status;
+    const { uid, gid } = this.#folderStats;
     const descriptor = fs.openSync(this.newPath, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
     try {
       // An empty folder is safe even if it was swapped in, because the owner could create one
       // anyway.
-      const isEmpty = fs.readdirSync(pathOfOpen(descriptor) ?? this.newPath).length === 0;
+      const isEmpty = fs.readdirSync(procFdPath(descriptor) ?? this.newPath).length === 0;
       if (isEmpty) this.#chown(descriptor, { uid, gid });
     } finally {
       fs.closeSync(descriptor);
@@ -216,7 +216,10 @@ export class OwnedFolder {
     if (made.uid !== ROOT_ID) return;
     if (uid === made.uid && gid === made.gid && mode === undefined) return;
     // Check for symbolic links, because Deno ignores O_NOFOLLOW unless it has all permissions.
-    if (!refersTo(this.newPath, descriptor) || !refersTo(`${this.#path}/.`, this.#descriptor)) {
+    if (
+      !pathMatchesDescriptor(this.newPath, descriptor) ||
+      !pathMatchesDescriptor(`${this.#path}/.`, this.#descriptor)
+    ) {
       return;
     }
     try {
@@ -229,14 +232,14 @@ export class OwnedFolder {
 }
 
 /** Returns the /proc/self/fd path of an open folder, which a link cannot redirect. */
-function pathOfOpen(descriptor: number): string | null {
+function procFdPath(descriptor: number): string | null {
   const path = `/proc/self/fd/${descriptor}`;
   // Skip /proc if Deno runs with restricted permissions, because it would prompt the user.
-  return thisUser() !== null && refersTo(`${path}/.`, descriptor) ? path : null;
+  return thisUser() !== null && pathMatchesDescriptor(`${path}/.`, descriptor) ? path : null;
 }
 
 /** True if `path` refers directly to the open file, and is not a symbolic link to it. */
-function refersTo(path: string, descriptor: number): boolean {
+function pathMatchesDescriptor(path: string, descriptor: number): boolean {
   try {
     const [named, open] = [fs.lstatSync(path, EXACT), fs.fstatSync(descriptor, EXACT)];
     return named.ino === open.ino && named.dev === open.dev;

@@ -51,12 +51,12 @@ export function readPeerCertificate(
   const names = readExtension(raw, SUBJECT_ALTERNATIVE_NAME) ?? [];
   return {
     commonName: commonNameOf(subject),
-    organization: listOf(subject["O"]).at(-1) ?? "",
-    units: listOf(subject["OU"]),
+    organization: toStringArray(subject["O"]).at(-1) ?? "",
+    units: toStringArray(subject["OU"]),
     hosts: names.flatMap(({ tag, content }) => {
       if (tag === DNS_NAME) return [new TextDecoder().decode(content)];
       return tag === IP_ADDRESS && ADDRESS_BYTES.includes(content.length)
-        ? [ipAddress(content)]
+        ? [formatIpAddress(content)]
         : [];
     }),
     isForServers: allowsSide("listener", raw),
@@ -67,21 +67,21 @@ export function readPeerCertificate(
 
 /** Returns the key id and the serial number of a DER certificate. See revocation_list.ts. */
 export function idsOf(certificate: Uint8Array): [keyId: string, serial: string] {
-  const bytes = fieldsOf(certificate)[0]?.content ?? [];
+  const bytes = signedFieldsWithoutVersion(certificate)[0]?.content ?? [];
   const serial = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("")
     .replace(/^0+/, "");
   return [keyIdOf(certificate), serial.padStart(serial.length > 32 ? 40 : 32, "0")];
 }
 
 export function keyIdOf(certificate: Uint8Array): string {
-  const publicKey = fieldsOf(certificate)[PUBLIC_KEY_FIELD]?.encoded ?? "";
+  const publicKey = signedFieldsWithoutVersion(certificate)[PUBLIC_KEY_FIELD]?.encoded ?? "";
   return `key:${createHash("sha256").update(publicKey).digest("hex")}`;
 }
 
 /** Returns `first` followed by the issuer certificates that the runtime has linked to it. */
 export function chainOf(first: Partial<RawCertificate> | null | undefined): RawCertificate[] {
   const chain: RawCertificate[] = [];
-  for (let next = first; isPresent(next); next = next.issuerCertificate) {
+  for (let next = first; isCertificatePresent(next); next = next.issuerCertificate) {
     // Stop at a root certificate, which links to itself as its issuer.
     if (chain.includes(next) || chain.length === CHAIN_CERTIFICATES_MAX) break;
     chain.push(next);
@@ -89,12 +89,14 @@ export function chainOf(first: Partial<RawCertificate> | null | undefined): RawC
   return chain;
 }
 
-function isPresent(shown: Partial<RawCertificate> | null | undefined): shown is RawCertificate {
+function isCertificatePresent(
+  shown: Partial<RawCertificate> | null | undefined,
+): shown is RawCertificate {
   return shown?.raw !== undefined;
 }
 
 export function commonNameOf(name: DistinguishedName): string {
-  return listOf(name["CN"]).at(-1) ?? "";
+  return toStringArray(name["CN"]).at(-1) ?? "";
 }
 
 /** True if the extended key usage of a DER certificate allows the given side. */
@@ -105,14 +107,14 @@ export function allowsSide(side: Side, certificate: Uint8Array): boolean {
 
 /** Version 1 certificates have no extensions. */
 export function hasExtensions(certificate: Uint8Array): boolean {
-  return partsOf(certificate).some(({ tag }) => tag === EXTENSIONS);
+  return parseSignedFields(certificate).some(({ tag }) => tag === EXTENSIONS);
 }
 
-function listOf(value: string | readonly string[] | undefined): readonly string[] {
+function toStringArray(value: string | readonly string[] | undefined): readonly string[] {
   return value === undefined ? [] : typeof value === "string" ? [value] : value;
 }
 
-function ipAddress(bytes: Uint8Array): string {
+function formatIpAddress(bytes: Uint8Array): string {
   if (bytes.length === 4) return bytes.join(".");
   const groups = Array.from(
     { length: bytes.length / 2 },
@@ -135,26 +137,28 @@ const EXTENSIONS = 0xa3;
 /** The public key follows the serial number, algorithm, issuer, validity and subject. */
 const PUBLIC_KEY_FIELD = 5;
 
-/** Like `partsOf`, but without the optional version. */
-function fieldsOf(certificate: Uint8Array): readonly Value[] {
-  return partsOf(certificate).filter(({ tag }) => tag !== VERSION);
+/** Like `parseSignedFields`, but without the optional version. */
+function signedFieldsWithoutVersion(certificate: Uint8Array): readonly Value[] {
+  return parseSignedFields(certificate).filter(({ tag }) => tag !== VERSION);
 }
 
 /** Returns the fields of the signed part of a certificate (TBSCertificate). */
-function partsOf(certificate: Uint8Array): readonly Value[] {
-  const [whole] = valuesIn(certificate);
-  const [signed] = valuesIn(whole?.content);
-  return valuesIn(signed?.content);
+function parseSignedFields(certificate: Uint8Array): readonly Value[] {
+  const [whole] = parseDerValues(certificate);
+  const [signed] = parseDerValues(whole?.content);
+  return parseDerValues(signed?.content);
 }
 
 /** Returns the items of the extension with the OID `id`, or null if it is absent. */
 function readExtension(certificate: Uint8Array, id: string): readonly Value[] | null {
-  const part = partsOf(certificate).find(({ tag }) => tag === EXTENSIONS);
-  const [extensions] = valuesIn(part?.content);
-  for (const { content } of valuesIn(extensions?.content)) {
+  const part = parseSignedFields(certificate).find(({ tag }) => tag === EXTENSIONS);
+  const [extensions] = parseDerValues(part?.content);
+  for (const { content } of parseDerValues(extensions?.content)) {
     // The value is the last field, because an optional `critical` flag may follow the OID.
-    const [name, ...rest] = valuesIn(content);
-    if (name?.content.join() === id) return valuesIn(valuesIn(rest.at(-1)?.content)[0]?.content);
+    const [name, ...rest] = parseDerValues(content);
+    if (name?.content.join() === id) {
+      return parseDerValues(parseDerValues(rest.at(-1)?.content)[0]?.content);
+    }
   }
   return null;
 }
@@ -163,7 +167,7 @@ function readExtension(certificate: Uint8Array, id: string): readonly Value[] | 
  * Parses consecutive DER values. It must never throw, because the TLS handshake does not verify the
  * content of each extension.
  */
-function valuesIn(bytes: Uint8Array | undefined): readonly Value[] {
+function parseDerValues(bytes: Uint8Array | undefined): readonly Value[] {
   const values: Value[] = [];
   if (bytes === undefined) return values;
   for (let at = 0; at + 2 <= bytes.length;) {

@@ -30,8 +30,8 @@ export function recordVerification(peer: PeerCertificate, verification: Verifica
 export function trustIn(
   authorities: readonly X509Certificate[],
 ): (peer: PeerCertificate) => boolean {
-  const listed = new Set(authorities.map(identityOf));
-  const isListed = (one: X509Certificate): boolean => listed.has(identityOf(one));
+  const listed = new Set(authorities.map(caIdentity));
+  const isListed = (one: X509Certificate): boolean => listed.has(caIdentity(one));
   /** One client can have thousands of connections, and signature checks block the event loop. */
   const results = new Map<string, boolean>();
   return (peer) => {
@@ -42,7 +42,7 @@ export function trustIn(
     if (signers === null) return verification.authorities.every(isListed);
     if (signers.some(isListed)) return true;
     // Another path may exist, for example if an intermediate CA was replaced by its root.
-    const key = [peer.ids, ...signers.map(identityOf)].join();
+    const key = [peer.ids, ...signers.map(caIdentity)].join();
     if (!results.has(key)) {
       results.set(key, chainValidity(chain, { authorities, nowMs: Date.now() }) !== null);
     }
@@ -51,7 +51,7 @@ export function trustIn(
 }
 
 /** The renewal of a CA keeps its identity. */
-function identityOf(authority: X509Certificate): string {
+function caIdentity(authority: X509Certificate): string {
   if (!identities.has(authority)) {
     identities.set(authority, `${keyIdOf(authority.raw)} ${authority.subject}`);
   }

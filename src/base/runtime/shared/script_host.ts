@@ -62,7 +62,7 @@ export function sleep(durationMs: number): void {
 }
 
 /** Node makes stdout non-blocking, so a large write can fail with EAGAIN. */
-function retrying(systemCall: () => number): number {
+function retrySystemCall(systemCall: () => number): number {
   for (;;) {
     try {
       return systemCall();
@@ -80,7 +80,7 @@ export function serveInput(receive: (chunk: Uint8Array) => void): void {
   const serve = (): void => {
     for (let reads = 0; reads < READS_PER_TURN; reads += 1) {
       Atomics.store(flags, 0, 0);
-      const count = retrying(() => fs.readSync(0, buffer, 0, buffer.length, null));
+      const count = retrySystemCall(() => fs.readSync(0, buffer, 0, buffer.length, null));
       if (count === 0) abort("The parent process has closed the pipe");
       Atomics.store(flags, 0, 1);
       Atomics.notify(flags, 0);
@@ -93,7 +93,7 @@ export function serveInput(receive: (chunk: Uint8Array) => void): void {
 
 export function writeOutput(bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length;) {
-    at += retrying(() => fs.writeSync(1, bytes, at, bytes.length - at));
+    at += retrySystemCall(() => fs.writeSync(1, bytes, at, bytes.length - at));
   }
 }
 

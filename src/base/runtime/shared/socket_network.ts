@@ -38,7 +38,7 @@ const BACKLOG = 511;
 type StreamOf = (socket: Socket) => ByteStream;
 
 export class SocketNetwork implements Network {
-  readonly #names: NameDialer;
+  readonly #nameDialer: NameDialer;
   readonly #dialAddress: DialAddress;
   readonly examineTls = examineTls;
   readonly routes: Routes;
@@ -50,13 +50,13 @@ export class SocketNetwork implements Network {
   ) {
     this.#dialAddress = dialAddress;
     this.routes = systemRoutes(lookUp);
-    this.#names = new NameDialer(this.routes.lookUp, dialAddress);
+    this.#nameDialer = new NameDialer(this.routes.lookUp, dialAddress);
   }
 
   async listen(options: ListenOptions): Promise<Listener> {
     const filesMax = await openFilesMax();
     const { host, port, onConnection } = options;
-    const tls = await tlsAcceptor(options);
+    const tls = await createTlsAcceptor(options);
     return await new Promise((resolve, reject) => {
       const server = net.createServer((socket) => {
         if (tls !== null) return tls.accept(socket);
@@ -66,8 +66,8 @@ export class SocketNetwork implements Network {
       // files are open. They can be ignored, because the server keeps listening.
       server.on("error", (error) => reject(cannotListen(options, error)));
       server.listen({ host, port, backlog: BACKLOG, exclusive: true }, () => {
-        const close = (): Promise<void> => stop(server);
-        const listener = { port: portOf(server), openFilesMax: filesMax, close };
+        const close = (): Promise<void> => stopListening(server);
+        const listener = { port: listeningPort(server), openFilesMax: filesMax, close };
         resolve(tls === null ? listener : { ...listener, setTls: (next) => tls.setTls(next) });
       });
     });
@@ -77,7 +77,7 @@ export class SocketNetwork implements Network {
     const { host, tls } = options;
     if (ipFamily(host) !== 0) return this.#dialAddress(options);
     // Verify the certificate against the host name, whichever of its addresses responds.
-    return this.#names.dial(
+    return this.#nameDialer.dial(
       tls === undefined ? options : { ...options, tls: { serverName: host, ...tls } },
     );
   }
@@ -92,13 +92,13 @@ export async function examineTls(
   return readTlsFacts(tls);
 }
 
-function portOf(server: Server): number {
+function listeningPort(server: Server): number {
   const address = server.address();
   return typeof address === "object" && address !== null ? address.port : 0;
 }
 
 /** Does not wait for the "close" event, which fires only after all connections have ended. */
-function stop(server: Server): Promise<void> {
+function stopListening(server: Server): Promise<void> {
   server.close();
   return new Promise((resolve) => setImmediate(resolve));
 }
@@ -108,7 +108,7 @@ export async function dialSocket(
   streamOf: StreamOf = (socket) => new SocketStream(socket),
 ): Promise<ByteStream> {
   const what = cannotConnect(options);
-  const dial = await dialler(options, streamOf).catch((error) => {
+  const dial = await createDialer(options, streamOf).catch((error) => {
     throw networkError(what, error);
   });
   return await superviseAttempt(options, (outcome) => {
@@ -132,7 +132,7 @@ export async function dialSocket(
 }
 
 /** The TLS code is loaded lazily, because loading it slows down CLI startup. */
-async function dialler(
+async function createDialer(
   { tls, ...options }: ConnectOptions,
   streamOf: StreamOf,
 ): Promise<() => Dialing> {
@@ -144,7 +144,7 @@ async function dialler(
   };
 }
 
-async function tlsAcceptor(options: ListenOptions): Promise<TlsAcceptor | null> {
+async function createTlsAcceptor(options: ListenOptions): Promise<TlsAcceptor | null> {
   const { tls } = options;
   if (tls === undefined) return null;
   const { TlsAcceptor } = await import("./tls.ts");

@@ -48,18 +48,18 @@ export class SocketStream implements ByteStream {
   readonly #socket: net.Socket;
   #handler: ByteStreamHandler | null = null;
   /** Stores how the stream ended, in case no handler is attached yet. */
-  #ending: { readonly error: Error | null } | null = null;
+  #closeResult: { readonly error: Error | null } | null = null;
   /** True after `handler.closed` was called. */
-  #ended = false;
+  #isCloseReported = false;
   /** True after `close` or `destroy` was called. No more data is written or delivered. */
-  #closing = false;
-  readonly #accepted: AcceptedConnection | null;
-  #lingering: Linger | null = null;
+  #isClosing = false;
+  readonly #acceptedConnection: AcceptedConnection | null;
+  #lingerTimer: Linger | null = null;
 
   constructor(socket: net.Socket, options: SocketStreamOptions = {}) {
     const { certificate = null, isAccepted = false } = options;
     this.#socket = socket;
-    this.#accepted = isAccepted ? watchSocket(socket, this) : null;
+    this.#acceptedConnection = isAccepted ? watchSocket(socket, this) : null;
     socket.allowHalfOpen = isAccepted;
     this.certificate = certificate;
     socket.setNoDelay(true);
@@ -69,23 +69,23 @@ export class SocketStream implements ByteStream {
       port: socket.remotePort ?? 0,
     });
     socket.on("error", (error: Error) => {
-      this.#end(networkError(`Connection to "${this.remoteAddress}" failed`, error));
+      this.#reportClosed(networkError(`Connection to "${this.remoteAddress}" failed`, error));
     });
     socket.on("end", () => {
       if (!isAccepted) {
-        this.#end(null);
-        this.#linger();
-      } else if (!this.#closing && this.#handler?.halfClosed !== undefined) {
+        this.#reportClosed(null);
+        this.#startLingerTimer();
+      } else if (!this.#isClosing && this.#handler?.halfClosed !== undefined) {
         this.#handler.halfClosed();
       } else {
-        if (socket.writableLength === 0) this.#end(null);
+        if (socket.writableLength === 0) this.#reportClosed(null);
         this.close();
       }
     });
     socket.on("close", () => {
-      this.#end(null);
-      this.#lingering?.cancel();
-      if (this.#accepted !== null) acceptedConnections.remove(this.#accepted);
+      this.#reportClosed(null);
+      this.#lingerTimer?.cancel();
+      if (this.#acceptedConnection !== null) acceptedConnections.remove(this.#acceptedConnection);
     });
   }
 
@@ -95,63 +95,65 @@ export class SocketStream implements ByteStream {
 
   start(handler: ByteStreamHandler): void {
     this.#handler = handler;
-    const ending = this.#ending;
+    const ending = this.#closeResult;
     if (ending !== null) {
       // The handler must not be called before `start` returns.
-      queueMicrotask(() => this.#end(ending.error));
+      queueMicrotask(() => this.#reportClosed(ending.error));
       return;
     }
     this.#socket.on("data", (chunk: Uint8Array) => {
-      if (!this.#closing && !this.#ended) handler.data(plainBytes(chunk));
-      else if (this.#lingering !== null) this.#lingering.hasReceived = true;
+      if (!this.#isClosing && !this.#isCloseReported) handler.data(plainBytes(chunk));
+      else if (this.#lingerTimer !== null) this.#lingerTimer.hasReceived = true;
     });
   }
 
   write(bytes: Uint8Array): boolean {
-    if (this.#closing || this.#ended || this.#ending !== null || bytes.length === 0) return true;
+    if (
+      this.#isClosing || this.#isCloseReported || this.#closeResult !== null || bytes.length === 0
+    ) return true;
     this.#socket.write(bytes);
     // `writableLength` is zero only after the kernel has accepted all the bytes.
     return this.#socket.writableLength === 0;
   }
 
   unref(): void {
-    if (!this.#closing) this.#socket.unref();
+    if (!this.#isClosing) this.#socket.unref();
   }
 
   pause(): void {
-    if (!this.#closing) this.#socket.pause();
+    if (!this.#isClosing) this.#socket.pause();
   }
 
   /** Does nothing before `start`, because the data would be lost without a handler. */
   resume(): void {
-    if (!this.#closing && this.#handler !== null) this.#socket.resume();
+    if (!this.#isClosing && this.#handler !== null) this.#socket.resume();
   }
 
   close(): void {
-    if (this.#closing) return;
-    this.#closing = true;
+    if (this.#isClosing) return;
+    this.#isClosing = true;
     // Keep the process alive until the buffered data has been sent.
     this.#socket.ref();
     this.#socket.resume();
-    this.#linger();
+    this.#startLingerTimer();
     this.#socket.end();
   }
 
   destroy(): void {
-    this.#closing = true;
+    this.#isClosing = true;
     this.#socket.destroy();
   }
 
-  #end(error: Error | null): void {
-    if (this.#ended) return;
-    this.#ending ??= { error };
+  #reportClosed(error: Error | null): void {
+    if (this.#isCloseReported) return;
+    this.#closeResult ??= { error };
     if (this.#handler === null) return;
-    this.#ended = true;
-    this.#handler.closed(this.#closing ? null : this.#ending.error);
+    this.#isCloseReported = true;
+    this.#handler.closed(this.#isClosing ? null : this.#closeResult.error);
   }
 
-  #linger(): void {
+  #startLingerTimer(): void {
     if (this.#socket.destroyed) return;
-    this.#lingering ??= new Linger(this.#accepted, () => this.#socket.destroy());
+    this.#lingerTimer ??= new Linger(this.#acceptedConnection, () => this.#socket.destroy());
   }
 }

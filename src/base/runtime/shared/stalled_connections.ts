@@ -78,11 +78,11 @@ export class StalledConnections {
   check(tables: string, nowMs: number): number {
     const before = this.#samples;
     this.#samples = new Map();
-    const rows = readRows(tables);
+    const rows = parseTcpTables(tables);
     for (const connection of this.#connections) {
       const { writtenBytes, unsentBytes } = connection;
       // Fast path: usually all data is acknowledged.
-      const row = rows.size === 0 ? undefined : rows.get(keyOf(connection));
+      const row = rows.size === 0 ? undefined : rows.get(connectionKey(connection));
       if (row === undefined && unsentBytes === 0) {
         if (connection.isClosing) connection.destroy();
         continue;
@@ -132,14 +132,19 @@ export function watchSocket(
   return connection;
 }
 
-/** Returns the connections with unacknowledged data, by {@linkcode keyOf}. */
-function readRows(tables: string): Map<string, Omit<ConnectionSample, "writtenBytes" | "sinceMs">> {
+/** Returns the connections with unacknowledged data, by {@linkcode connectionKey}. */
+function parseTcpTables(
+  tables: string,
+): Map<string, Omit<ConnectionSample, "writtenBytes" | "sinceMs">> {
   return new Map([...tables.matchAll(UNACKNOWLEDGED)].map((row) => {
     const [, port = "", host = "", remotePort = "", bytes = "", again = "", probes] = row;
-    return [`${Number.parseInt(port, 16)} ${Number.parseInt(remotePort, 16)} ${hostOf(host)}`, {
-      unacknowledgedBytes: Number.parseInt(bytes, 16),
-      unacknowledgedTries: Number.parseInt(again, 16) + Number(probes),
-    }];
+    return [
+      `${Number.parseInt(port, 16)} ${Number.parseInt(remotePort, 16)} ${parseHexAddress(host)}`,
+      {
+        unacknowledgedBytes: Number.parseInt(bytes, 16),
+        unacknowledgedTries: Number.parseInt(again, 16) + Number(probes),
+      },
+    ];
   }));
 }
 
@@ -158,22 +163,22 @@ export async function readConnectionTables(): Promise<string> {
   return tables.join("");
 }
 
-/** Matches a connection to its table row. The host has the format of {@linkcode hostOf}. */
-function keyOf({ localPort, remoteHost, remotePort }: AcceptedConnection): string {
+/** Matches a connection to its table row. The host has the format of {@linkcode parseHexAddress}. */
+function connectionKey({ localPort, remoteHost, remotePort }: AcceptedConnection): string {
   const host = remoteHost.replace(/^::ffff:(?=.*\.)/i, "").replace(/%.*/, "");
-  return `${localPort} ${remotePort} ${host.includes(":") ? canonical(host) : host}`;
+  return `${localPort} ${remotePort} ${host.includes(":") ? canonicalIpv6(host) : host}`;
 }
 
 /** Converts an address in a table row, which uses hexadecimal little-endian 32-bit words. */
-function hostOf(digits: string): string {
+function parseHexAddress(digits: string): string {
   const bytes = (digits.match(/.{8}/g) ?? []).flatMap((word) =>
     (word.match(/../g) ?? []).reverse()
   );
   const isVersion4 = bytes.length === 4 || /^0{20}F{4}/i.test(bytes.join(""));
   if (isVersion4) return bytes.slice(-4).map((byte) => Number.parseInt(byte, 16)).join(".");
-  return canonical((bytes.join("").match(/.{4}/g) ?? []).join(":"));
+  return canonicalIpv6((bytes.join("").match(/.{4}/g) ?? []).join(":"));
 }
 
-function canonical(host: string): string {
+function canonicalIpv6(host: string): string {
   return new URL(`http://[${host}]`).hostname;
 }

@@ -70,7 +70,7 @@ export function systemErrorCode(error: unknown): string {
   return first === undefined ? "UNKNOWN" : systemErrorCode(first);
 }
 
-function reason(error: unknown): string {
+function describeSystemError(error: unknown): string {
   const code = systemErrorCode(error);
   const meaning = MEANINGS.get(code);
   if (meaning !== undefined) return `${meaning} (${code})`;
@@ -91,7 +91,10 @@ export function networkError(what: string, error: unknown): NetworkError {
     return new NetworkError(ownCode, `${what}: ${reason} (${code})`, { cause: error, reasonCode });
   }
   const { reasonCode } = (error ?? {}) as CodedReason;
-  return new NetworkError(code, `${what}: ${reason(error)}`, { cause: error, reasonCode });
+  return new NetworkError(code, `${what}: ${describeSystemError(error)}`, {
+    cause: error,
+    reasonCode,
+  });
 }
 
 /** ENOSPC can mean a lack of inodes as well as a lack of disk space. */
@@ -120,7 +123,7 @@ export function fileError({ verb, path, error }: {
     const lack = "no inodes are left on the device, so no file can be created (ENOSPC)";
     return new NoInodesError("ENOSPC", path, `Cannot ${verb} "${path}": ${lack}`, { cause: error });
   }
-  const message = `Cannot ${verb} "${path}": ${reason(error)}`;
+  const message = `Cannot ${verb} "${path}": ${describeSystemError(error)}`;
   return new FileError(systemErrorCode(error), path, message, { cause: error });
 }
 

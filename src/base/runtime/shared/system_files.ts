@@ -65,10 +65,10 @@ export interface SystemFileCalls {
 }
 
 export class SystemFileSystem implements FileSystem {
-  readonly #calls: SystemFileCalls;
+  readonly #systemCalls: SystemFileCalls;
 
   constructor(calls: SystemFileCalls) {
-    this.#calls = calls;
+    this.#systemCalls = calls;
   }
 
   async open(
@@ -88,7 +88,7 @@ export class SystemFileSystem implements FileSystem {
       return await openFile(path, OPEN_FLAGS[mode], FILE_MODE);
     };
     const descriptor = await explain({ verb: "open", path }, open);
-    return new SystemFile(this.#calls, descriptor, path);
+    return new SystemFile(this.#systemCalls, descriptor, path);
   }
 
   async readDirectory(path: string): Promise<string[]> {
@@ -156,7 +156,7 @@ export class SystemFileSystem implements FileSystem {
     const open = () => openFile(path, fs.constants.O_RDONLY);
     const descriptor = await explain({ verb: "open the directory", path }, open);
     try {
-      await promisify(this.#calls.sync ?? fs.fsync)(descriptor);
+      await promisify(this.#systemCalls.sync ?? fs.fsync)(descriptor);
     } catch (error) {
       if (!NO_DIRECTORY_SYNC.includes(systemErrorCode(error))) {
         throw fileError({ verb: "sync the directory", path, error });
@@ -168,12 +168,12 @@ export class SystemFileSystem implements FileSystem {
 
   async lock(path: string): Promise<FileLock> {
     checkReachable(path);
-    return await acquireFileLock(path, await this.#calls.loadKernelLock());
+    return await acquireFileLock(path, await this.#systemCalls.loadKernelLock());
   }
 
   async lockHolder(path: string): Promise<LockHolder | null> {
     checkReachable(path);
-    return await findLockHolder(path, await this.#calls.loadKernelLock());
+    return await findLockHolder(path, await this.#systemCalls.loadKernelLock());
   }
 
   async owners(path: string, isWanted: (name: string) => boolean): Promise<DirectoryOwners | null> {
@@ -232,12 +232,12 @@ export class SystemFile implements File {
   readonly path: string;
   /** Null after `close`. */
   #openDescriptor: number | null;
-  readonly #calls: SystemFileCalls;
+  readonly #systemCalls: SystemFileCalls;
   /** The cached identity of the open file. It is refreshed if the path shows different values. */
   #fileIdentity: Pick<fs.BigIntStats, "dev" | "ino"> | null = null;
 
   constructor(calls: SystemFileCalls, descriptor: number, path: string) {
-    this.#calls = calls;
+    this.#systemCalls = calls;
     this.#openDescriptor = descriptor;
     this.path = path;
   }
@@ -268,7 +268,7 @@ export class SystemFile implements File {
         const left = bytes.length - done;
         fs.write(this.#descriptor, bytes, done, left, position + done, (error, count) => {
           if (!error && (count > 0 || left === 0)) resolve(count);
-          else reject(this.#error("write", error ?? new Error("the system wrote 0 bytes")));
+          else reject(this.#toFileError("write", error ?? new Error("the system wrote 0 bytes")));
         });
       });
     } while (done < bytes.length);
@@ -277,8 +277,8 @@ export class SystemFile implements File {
   /** A synchronous call would be cheaper, but a stalled disk would then block all timers. */
   sync(done: (error: Error | null) => void): void {
     if (this.#openDescriptor === null) return queueMicrotask(() => done(this.#closedError()));
-    (this.#calls.sync ?? fs.fdatasync)(this.#descriptor, (error) => {
-      done(error ? this.#error("sync", error) : null);
+    (this.#systemCalls.sync ?? fs.fdatasync)(this.#descriptor, (error) => {
+      done(error ? this.#toFileError("sync", error) : null);
     });
   }
 
@@ -303,7 +303,7 @@ export class SystemFile implements File {
         filled += count;
       }
     } catch (error) {
-      throw this.#error("read", error);
+      throw this.#toFileError("read", error);
     }
     return filled;
   }
@@ -320,11 +320,13 @@ export class SystemFile implements File {
 
   /** The system call blocks the calling thread. */
   async reserve(bytes: number): Promise<boolean> {
-    return await this.#calls.preallocate?.(this.#descriptor, bytes) ?? false;
+    return await this.#systemCalls.preallocate?.(this.#descriptor, bytes) ?? false;
   }
 
   forget(start: number, bytes: number): void {
-    if (this.#openDescriptor !== null) this.#calls.dropPages?.(this.#descriptor, start, bytes);
+    if (this.#openDescriptor !== null) {
+      this.#systemCalls.dropPages?.(this.#descriptor, start, bytes);
+    }
   }
 
   /**
@@ -335,7 +337,7 @@ export class SystemFile implements File {
     try {
       const { dev, ino } = await stat(this.path, EXACT);
       if (this.#fileIdentity?.ino !== ino || this.#fileIdentity.dev !== dev) {
-        this.#fileIdentity = await this.#exactStatus();
+        this.#fileIdentity = await this.#fstatBigInt();
       }
       if (this.#fileIdentity.ino === 0n) return null;
       return this.#fileIdentity.ino === ino && this.#fileIdentity.dev === dev;
@@ -354,7 +356,7 @@ export class SystemFile implements File {
     return new FileError("EBADF", this.path, `Cannot use "${this.path}": it is closed (EBADF)`);
   }
 
-  #exactStatus(): Promise<fs.BigIntStats> {
+  #fstatBigInt(): Promise<fs.BigIntStats> {
     return new Promise((resolve, reject) => {
       fs.fstat(this.#descriptor, EXACT, (error, status) => error ? reject(error) : resolve(status));
     });
@@ -363,9 +365,9 @@ export class SystemFile implements File {
   #writeSome(parts: readonly Uint8Array[], position: number): number {
     let written: number;
     try {
-      written = this.#calls.writeParts(this.#descriptor, parts, position);
+      written = this.#systemCalls.writeParts(this.#descriptor, parts, position);
     } catch (error) {
-      throw this.#error("write", error);
+      throw this.#toFileError("write", error);
     }
     if (written > 0) return written;
     throw new FileError("EIO", this.path, `Cannot write "${this.path}": the system wrote 0 bytes`);
@@ -374,13 +376,13 @@ export class SystemFile implements File {
   #readSome(target: Uint8Array, position: number): Promise<number> {
     return new Promise((resolve, reject) => {
       fs.read(this.#descriptor, target, 0, target.length, position, (error, count) => {
-        if (error) reject(this.#error("read", error));
+        if (error) reject(this.#toFileError("read", error));
         else resolve(count);
       });
     });
   }
 
-  #error(verb: string, error: unknown): FileError {
+  #toFileError(verb: string, error: unknown): FileError {
     return fileError({ verb, path: this.path, error });
   }
 }

@@ -39,7 +39,7 @@ interface Member extends NamedProcess {
  * The search uses the session because `timeout` and shell jobs change their process group. A daemon
  * starts a new session, so it is not included.
  */
-function findMembers(id: string): Member[] | null {
+function findGroupProcesses(id: string): Member[] | null {
   const own = readProcess("self");
   if (own === null) return null;
   const isMark = id.startsWith(MARK);
@@ -97,7 +97,7 @@ function hasInEnvironment(name: string, line: string): boolean {
 }
 
 /** Returns "refused" if the process belongs to another user. */
-function send(pid: number, signal: SignalName | 0): "sent" | "refused" | "gone" {
+function sendSignal(pid: number, signal: SignalName | 0): "sent" | "refused" | "gone" {
   try {
     process.kill(pid, signal);
     return "sent";
@@ -110,14 +110,16 @@ export function signalGroup(id: string, signal: SignalName): void {
   if (id === "") return;
   const group = Number(id);
   // Signal the whole process group in one call, so that no process can fork between two signals.
-  if (!Number.isNaN(group)) send(-group, signal);
-  for (const member of findMembers(id) ?? []) if (member.group !== group) send(member.pid, signal);
+  if (!Number.isNaN(group)) sendSignal(-group, signal);
+  for (const member of findGroupProcesses(id) ?? []) {
+    if (member.group !== group) sendSignal(member.pid, signal);
+  }
 }
 
 function isGroupAlive(id: string): boolean {
   if (id === "") return false;
-  const members = findMembers(id);
-  return members === null ? send(-Number(id), 0) !== "gone" : members.length > 0;
+  const members = findGroupProcesses(id);
+  return members === null ? sendSignal(-Number(id), 0) !== "gone" : members.length > 0;
 }
 
 export function startSystemGroup(options: GroupOptions): ProcessGroup {
@@ -155,13 +157,13 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
     foreignProcesses: () => {
       const isLive = child.pid !== undefined && child.exitCode === null &&
         child.signalCode === null;
-      const members = id === "" ? null : findMembers(id);
+      const members = id === "" ? null : findGroupProcesses(id);
       // On a terminal, `sudo` runs its command in a new session, so search all sessions.
       const others = members === null ? [] : withDescendants(members, readProcesses());
       // Some systems hide the processes of other users.
       const isHidden = isLive && !others.some(({ pid }) => pid === child.pid);
       return [...(isHidden ? [{ pid: child.pid!, name: program }] : []), ...others]
-        .filter(({ pid }) => send(pid, 0) === "refused");
+        .filter(({ pid }) => sendSignal(pid, 0) === "refused");
     },
   };
 }

@@ -41,7 +41,8 @@ export async function lookUpBySystem(
   // glibc does not match `name.` with `name` in /etc/hosts, so remove the dot for names in that
   // file. Other names must keep it, because a search domain could resolve them to another host.
   const bare = withoutFinalDot(host);
-  const isListed = bare !== host && listsHost(await sources.readHostsFile().catch(() => ""), bare);
+  const isListed = bare !== host &&
+    hostsFileContains(await sources.readHostsFile().catch(() => ""), bare);
   const name = isListed ? bare : host;
   try {
     return await sources.getAddresses(name, true);
@@ -52,7 +53,7 @@ export async function lookUpBySystem(
   return await sources.getAddresses(name, false);
 }
 
-function listsHost(hostsFile: string, host: string): boolean {
+function hostsFileContains(hostsFile: string, host: string): boolean {
   return hostsFile.toLowerCase().split("\n").some((line) =>
     line.replace(/#.*/, "").trim().split(/\s+/).slice(1).includes(host.toLowerCase())
   );

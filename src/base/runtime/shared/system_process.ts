@@ -40,7 +40,7 @@ import { systemMachine } from "./system_machine.ts";
 import { SystemInput, SystemOutput } from "./system_streams.ts";
 import { openToAppend, SystemUserFiles } from "./system_user_files.ts";
 
-function ownCommand(): string[] {
+function selfLaunchCommand(): string[] {
   const script = process.argv[1] ?? "";
   if (isCompiled()) return [process.execPath];
   if ("deno" in process.versions) return [process.execPath, "run", "-A", "--no-check", script];
@@ -51,17 +51,17 @@ const OUTPUT_CHECK_MS = 50;
 
 export class SystemProcess implements HostProcess {
   readonly standardInput: InputStream = new SystemInput();
-  readonly #output = new SystemOutput(1);
-  readonly #errors = new SystemOutput(2);
-  readonly standardOutput: OutputStream = this.#output;
-  readonly standardError: OutputStream = this.#errors;
+  readonly #stdout = new SystemOutput(1);
+  readonly #stderr = new SystemOutput(2);
+  readonly standardOutput: OutputStream = this.#stdout;
+  readonly standardError: OutputStream = this.#stderr;
   readonly files: UserFiles = new SystemUserFiles();
   readonly resources: HostResources = systemMachine;
   readonly pid = process.pid;
   readonly isAtTerminal: boolean = isAtTerminal();
   readonly arguments = exactArguments();
   readonly environment = exactEnvironment();
-  readonly ownCommand: readonly string[] = ownCommand();
+  readonly ownCommand: readonly string[] = selfLaunchCommand();
 
   get hostname(): string {
     return os.hostname();
@@ -99,7 +99,7 @@ export class SystemProcess implements HostProcess {
 
   exitAfterFlush(): void {
     setInterval(() => {
-      if (!this.#output.isWriting && !this.#errors.isWriting) process.exit();
+      if (!this.#stdout.isWriting && !this.#stderr.isWriting) process.exit();
     }, OUTPUT_CHECK_MS).unref();
   }
 
@@ -109,7 +109,7 @@ export class SystemProcess implements HostProcess {
   }
 
   onReaderGone(callback: () => void): () => void {
-    return this.#output.onReaderGone(callback);
+    return this.#stdout.onReaderGone(callback);
   }
 
   onExit(callback: () => void): () => void {

@@ -9,25 +9,25 @@ import type { Routes } from "../runtime.ts";
 import { ipFamily } from "./ip_family.ts";
 import { type LookUp, lookUpBySystem } from "./system_look_up.ts";
 
-/** The port number does not matter, because `sourceFor` sends no packets. */
+/** The port number does not matter, because `findSourceAddress` sends no packets. */
 const DISCARD_PORT = 9;
 
 export function systemRoutes(lookUp: LookUp): Routes {
   return {
-    lookUp: (host) => addressesOf(host, lookUp),
-    lookUpOwn: (host) => addressesOf(host, lookUpBySystem),
-    sourceFor,
+    lookUp: (host) => resolveHost(host, lookUp),
+    lookUpOwn: (host) => resolveHost(host, lookUpBySystem),
+    sourceFor: findSourceAddress,
   };
 }
 
-async function addressesOf(host: string, lookUp: LookUp): Promise<readonly string[]> {
+async function resolveHost(host: string, lookUp: LookUp): Promise<readonly string[]> {
   if (ipFamily(host) !== 0) return [host];
   // Localhost names always resolve to loopback, without using /etc/hosts or DNS (RFC 6761).
   return isLocalhost(host) ? LOOPBACKS : await lookUp(host);
 }
 
 /** Connecting a UDP socket makes the kernel choose the local address without sending a packet. */
-async function sourceFor(address: string): Promise<string | null> {
+async function findSourceAddress(address: string): Promise<string | null> {
   const { createSocket } = await import("node:dgram");
   const socket = createSocket(ipFamily(address) === 6 ? "udp6" : "udp4");
   const source = await new Promise<string | null>((resolve) => {
@@ -37,10 +37,10 @@ async function sourceFor(address: string): Promise<string | null> {
     });
   }).finally(() => socket.close()).catch(() => null);
   // Deno does not actually connect the socket. Fall back to a subnet match.
-  return source === "0.0.0.0" || source === "::" ? localInSubnet(address) : source;
+  return source === "0.0.0.0" || source === "::" ? localAddressInSubnet(address) : source;
 }
 
-function localInSubnet(address: string): string | null {
+function localAddressInSubnet(address: string): string | null {
   const family = ipFamily(address) === 6 ? "ipv6" : "ipv4";
   for (const own of Object.values(os.networkInterfaces()).flatMap((list) => list ?? [])) {
     if (own.cidr === null || ipFamily(own.address) !== ipFamily(address)) continue;

@@ -39,7 +39,7 @@ const CLOSE_ON_EXECUTION = 0o2000000;
  * shell redirection opens it for only one direction. Bun also sets close-on-exec, which an
  * inherited descriptor never has.
  */
-function wasClosed(descriptor: number): boolean {
+function wasClosedAtStartup(descriptor: number): boolean {
   try {
     if (fs.readlinkSync(`/proc/self/fd/${descriptor}`) !== "/dev/null") return false;
     const info = fs.readFileSync(`/proc/self/fdinfo/${descriptor}`, "utf8");
@@ -60,8 +60,8 @@ export class SystemOutput implements OutputStream {
   readonly #descriptor: 1 | 2;
   #writer: Writer | null = null;
   #stream: NodeJS.WriteStream | null = null;
-  #readerIsGone = false;
-  #wasClosed: boolean | null = null;
+  #isPipeBroken = false;
+  #wasClosedAtStartup: boolean | null = null;
   #pendingWrites = 0;
 
   constructor(descriptor: 1 | 2) {
@@ -74,12 +74,12 @@ export class SystemOutput implements OutputStream {
   }
 
   get columns(): number {
-    return this.#get().columns || COLUMNS_DEFAULT;
+    return this.#getProcessStream().columns || COLUMNS_DEFAULT;
   }
 
   get readerIsGone(): boolean {
-    this.#wasClosed ??= wasClosed(this.#descriptor);
-    return this.#readerIsGone || this.#wasClosed;
+    this.#wasClosedAtStartup ??= wasClosedAtStartup(this.#descriptor);
+    return this.#isPipeBroken || this.#wasClosedAtStartup;
   }
 
   get isWriting(): boolean {
@@ -88,12 +88,12 @@ export class SystemOutput implements OutputStream {
 
   write(bytes: Uint8Array | string): Promise<void> {
     // A stream that was closed at startup needs no check, because it writes to /dev/null.
-    if (this.#readerIsGone || bytes.length === 0) return Promise.resolve();
+    if (this.#isPipeBroken || bytes.length === 0) return Promise.resolve();
     this.#pendingWrites += 1;
     return new Promise((resolve, reject) => {
       const done = (error?: Error | null): void => {
         this.#pendingWrites -= 1;
-        if (!error || this.#isReaderGone(error)) resolve();
+        if (!error || this.#detectBrokenPipe(error)) resolve();
         else reject(fileError({ verb: "write", path: this.#name, error }));
       };
       this.#writer ??= this.#openWriter();
@@ -110,8 +110,8 @@ export class SystemOutput implements OutputStream {
     let isUnread: ((descriptor: number) => boolean) | null = null;
     void loadBunReaderCheck().then((found) => isUnread = found);
     const timer = setInterval(() => {
-      this.#readerIsGone ||= isUnread?.(this.#descriptor) ?? false;
-      if (!this.#readerIsGone) return;
+      this.#isPipeBroken ||= isUnread?.(this.#descriptor) ?? false;
+      if (!this.#isPipeBroken) return;
       clearInterval(timer);
       callback();
     }, READER_CHECK_MS);
@@ -123,24 +123,26 @@ export class SystemOutput implements OutputStream {
     return this.#descriptor === 1 ? "standard output" : "standard error";
   }
 
-  #isReaderGone(error: unknown): boolean {
-    if (READER_GONE.includes(systemErrorCode(error))) this.#readerIsGone = true;
-    return this.#readerIsGone;
+  #detectBrokenPipe(error: unknown): boolean {
+    if (READER_GONE.includes(systemErrorCode(error))) this.#isPipeBroken = true;
+    return this.#isPipeBroken;
   }
 
   #openWriter(): Writer {
     const descriptor = this.#descriptor;
     if ("deno" in process.versions) return new DenoOutput(descriptor);
-    if (descriptor === 2) return (this.isTerminal ? TerminalOutput.open(2) : null) ?? this.#get();
-    return isCompiled() && !this.isTerminal ? new BunOutput() : this.#get();
+    if (descriptor === 2) {
+      return (this.isTerminal ? TerminalOutput.open(2) : null) ?? this.#getProcessStream();
+    }
+    return isCompiled() && !this.isTerminal ? new BunOutput() : this.#getProcessStream();
   }
 
-  #get(): NodeJS.WriteStream {
+  #getProcessStream(): NodeJS.WriteStream {
     if (this.#stream !== null) return this.#stream;
     this.#stream = this.#descriptor === 1 ? process.stdout : process.stderr;
     // Without a listener, a closed pipe would crash the program. The write callback gets other
     // errors.
-    this.#stream.on("error", (error) => this.#isReaderGone(error));
+    this.#stream.on("error", (error) => this.#detectBrokenPipe(error));
     return this.#stream;
   }
 }
@@ -151,7 +153,7 @@ export class SystemInput implements InputStream {
   }
 
   get isClosed(): boolean {
-    return wasClosed(0);
+    return wasClosedAtStartup(0);
   }
 
   get isPipe(): boolean {
@@ -194,7 +196,7 @@ interface QueuedWrite {
 /** Queues the data that a terminal does not accept yet. */
 class TerminalOutput {
   readonly #descriptor: number;
-  readonly #queue: QueuedWrite[] = [];
+  readonly #writeQueue: QueuedWrite[] = [];
 
   private constructor(descriptor: number) {
     this.#descriptor = descriptor;
@@ -215,30 +217,30 @@ class TerminalOutput {
   }
 
   write(data: Uint8Array | string, done: (error?: Error) => void): void {
-    this.#queue.push({
+    this.#writeQueue.push({
       bytes: typeof data === "string" ? new TextEncoder().encode(data) : data,
       done,
     });
-    if (this.#queue.length === 1) this.#flush();
+    if (this.#writeQueue.length === 1) this.#flush();
   }
 
   #flush(): void {
-    for (let first = this.#queue[0]; first !== undefined; first = this.#queue[0]) {
+    for (let first = this.#writeQueue[0]; first !== undefined; first = this.#writeQueue[0]) {
       const { bytes, done } = first;
       try {
         const taken = fs.writeSync(this.#descriptor, bytes);
         if (taken < bytes.length) {
-          this.#queue[0] = { bytes: bytes.subarray(taken), done };
+          this.#writeQueue[0] = { bytes: bytes.subarray(taken), done };
           continue;
         }
-        this.#queue.shift();
+        this.#writeQueue.shift();
         done();
       } catch (error) {
         if (systemErrorCode(error) === "EAGAIN") {
           setTimeout(() => this.#flush(), RETRY_MS);
           return;
         }
-        this.#queue.shift();
+        this.#writeQueue.shift();
         done(error as Error);
       }
     }
@@ -277,7 +279,7 @@ interface DenoWriter {
 class DenoOutput {
   readonly #stream: DenoWriter;
   /** Writes are chained because each may need several calls. */
-  #previous: Promise<void> = Promise.resolve();
+  #previousWrite: Promise<void> = Promise.resolve();
 
   constructor(descriptor: 1 | 2) {
     const { Deno } = globalThis as unknown as { Deno: Record<"stdout" | "stderr", DenoWriter> };
@@ -286,7 +288,10 @@ class DenoOutput {
 
   write(data: Uint8Array | string, done: (error?: Error) => void): void {
     const bytes = typeof data === "string" ? new TextEncoder().encode(data) : data;
-    this.#previous = this.#previous.then(() => this.#writeAll(bytes)).then(() => done(), done);
+    this.#previousWrite = this.#previousWrite.then(() => this.#writeAll(bytes)).then(
+      () => done(),
+      done,
+    );
   }
 
   async #writeAll(bytes: Uint8Array): Promise<void> {

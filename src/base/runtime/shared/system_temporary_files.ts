@@ -13,23 +13,23 @@ export const systemTemporaryFiles: TemporaryFiles = { makeDirectory, removeDirec
 
 function makeDirectory(): string {
   const path = join(tmpdir(), "raft-machine-");
-  return attempt("create the temporary directory", path, () => fs.mkdtempSync(path));
+  return wrapFileErrors("create the temporary directory", path, () => fs.mkdtempSync(path));
 }
 
 function removeDirectory(path: string): void {
-  attempt("remove", path, () => fs.rmSync(path, { recursive: true, force: true }));
+  wrapFileErrors("remove", path, () => fs.rmSync(path, { recursive: true, force: true }));
 }
 
 function createFile(): TemporaryFile {
   const path = join(tmpdir(), `raft-${crypto.randomUUID()}`);
-  const descriptor = attempt("create the temporary file", path, () => {
+  const descriptor = wrapFileErrors("create the temporary file", path, () => {
     const opened = fs.openSync(path, "wx+", 0o600);
     fs.unlinkSync(path);
     return opened;
   });
   let size = 0;
   const transfer = (verb: string, length: number, some: (done: number) => number): void =>
-    attempt(`${verb} the temporary file`, path, () => {
+    wrapFileErrors(`${verb} the temporary file`, path, () => {
       for (let done = 0; done < length;) {
         const count = some(done);
         if (count === 0) {
@@ -54,7 +54,7 @@ function createFile(): TemporaryFile {
   };
 }
 
-function attempt<Result>(verb: string, path: string, call: () => Result): Result {
+function wrapFileErrors<Result>(verb: string, path: string, call: () => Result): Result {
   try {
     return call();
   } catch (error) {

@@ -33,11 +33,11 @@ let isCapable: boolean | undefined;
 export function mayChown(): boolean {
   if (process.platform === "win32") return false;
   const user = thisUser();
-  return user === null || user.userId === ROOT_ID && (isCapable ??= hasCapabilities());
+  return user === null || user.userId === ROOT_ID && (isCapable ??= hasRootCapabilities());
 }
 
 /** A container can drop capabilities even for root. */
-function hasCapabilities(): boolean {
+function hasRootCapabilities(): boolean {
   try {
     const last = /^CapEff:\s*\w*(\w)$/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1];
     return last === undefined || (parseInt(last, 16) & CAPABILITIES) === CAPABILITIES;

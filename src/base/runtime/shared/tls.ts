@@ -85,26 +85,28 @@ interface Handle {
 
 /** On Deno, a paused TLS socket keeps reading into memory unless its TCP handle is stopped too. */
 class EncryptedStream extends SocketStream {
-  readonly #source: Handle | null = null;
+  readonly #sourceHandle: Handle | null = null;
   #isPaused = false;
 
   constructor(socket: Socket, options: SocketStreamOptions) {
     super(socket, options);
     const { _handle } = socket as { readonly _handle?: Handle | null };
-    if ("Deno" in globalThis) this.#source = _handle?._parent ?? null;
+    if ("Deno" in globalThis) this.#sourceHandle = _handle?._parent ?? null;
   }
 
   override pause(): void {
     super.pause();
     this.#isPaused = true;
-    this.#source?.readStop?.();
+    this.#sourceHandle?.readStop?.();
     // Stop again later, because a read in progress restarts reading.
-    if (this.#source !== null) setImmediate(() => this.#isPaused && this.#source?.readStop?.());
+    if (this.#sourceHandle !== null) {
+      setImmediate(() => this.#isPaused && this.#sourceHandle?.readStop?.());
+    }
   }
 
   override resume(): void {
     this.#isPaused = false;
-    this.#source?.readStart?.();
+    this.#sourceHandle?.readStart?.();
     super.resume();
   }
 
@@ -126,7 +128,7 @@ export class TlsAcceptor {
     this.#server = tls.createServer(serverOptions(options.tls));
     this.#trust = readTrust(options.tls);
     this.#server.on("secureConnection", function (this: ServerView, socket) {
-      const result = checkSocket(socket, { ...this.trust, side: "dialer" });
+      const result = verifySocketPeer(socket, { ...this.trust, side: "dialer" });
       const certificate = isFailure(result) ? null : result;
       const stream = new EncryptedStream(socket, { certificate, isAccepted: true });
       if (isFailure(result)) this.opening.refuse(stream, result);
@@ -159,8 +161,8 @@ export class TlsAcceptor {
       if (beginsWithTls(first)) {
         opening.hasTlsStarted = true;
         const { beforeHandshake } = this.#options;
-        if (beforeHandshake === undefined) return this.#encrypt(socket, opening);
-        return void beforeHandshake().then(() => this.#encrypt(socket, opening));
+        if (beforeHandshake === undefined) return this.#upgradeToTls(socket, opening);
+        return void beforeHandshake().then(() => this.#upgradeToTls(socket, opening));
       }
       const stream = new SocketStream(socket, { isAccepted: true });
       if (this.#options.isTlsOptional === true) opening.attach(stream);
@@ -169,15 +171,15 @@ export class TlsAcceptor {
     this.#options.onConnection(opening);
   }
 
-  #encrypt(socket: Socket, opening: OpeningStream): void {
+  #upgradeToTls(socket: Socket, opening: OpeningStream): void {
     if (socket.destroyed) return;
-    const own = { opening, trust: this.#trust, ALPNProtocols: this.#protocols() };
+    const own = { opening, trust: this.#trust, ALPNProtocols: this.#encodeAlpnProtocols() };
     const view: ServerView = Object.assign(Object.create(this.#server), own);
     view.emit("connection", socket);
   }
 
   /** Returns the ALPN list in the TLS wire format. */
-  #protocols(): Buffer | undefined {
+  #encodeAlpnProtocols(): Buffer | undefined {
     const names = this.#options.protocols?.();
     return names &&
       Buffer.concat(names.map((name) => Buffer.from([name.length, ...Buffer.from(name)])));
@@ -201,7 +203,7 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
   return () => {
     const socket = tls.connect(secure);
     const open = (): ByteStream => {
-      const result = checkSocket(socket, { ...trust, side: "listener", host: serverName });
+      const result = verifySocketPeer(socket, { ...trust, side: "listener", host: serverName });
       if (!isFailure(result)) return new EncryptedStream(socket, { certificate: result });
       const { code, reason, reasonCode } = result;
       const stream = new SocketStream(socket);
@@ -214,7 +216,7 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
   };
 }
 
-function checkSocket(
+function verifySocketPeer(
   socket: tls.TLSSocket,
   options: Pick<Handshake, keyof Trust | "side" | "host">,
 ): PeerCertificate | TlsFailure {

@@ -14,12 +14,12 @@ const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g
 
 /** Throws a `NetworkError` with the code `ERR_TLS_OPTIONS` if the certificates are unusable. */
 export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
-  const chain = readAll("certificate", certificate);
-  const authorities = readAll("certificate authority", ca);
+  const chain = parsePemCertificates("certificate", certificate);
+  const authorities = parsePemCertificates("certificate authority", ca);
   const own = chain[0]!;
-  const privateKey = read("private key", () => createPrivateKey(key));
+  const privateKey = parsePemOrThrow("private key", () => createPrivateKey(key));
   if (!own.checkPrivateKey(privateKey)) {
-    throw unusable(
+    throw unusableCertificatesError(
       chain.some((one) => one.checkPrivateKey(privateKey))
         ? "the certificate that matches the private key must come first in its file"
         : "the private key does not match the certificate",
@@ -30,14 +30,14 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   const issuers = chain.map((below) => authorities.filter((one) => below.checkIssued(one)))
     .findLast(({ length }) => length > 0) ?? [];
   const path = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs: Date.now() });
-  const ends = (issuers.length > 0 ? issuers : authorities).map(factsOf);
+  const ends = (issuers.length > 0 ? issuers : authorities).map(extractCertificateFacts);
   return {
-    own: factsOf(own),
+    own: extractCertificateFacts(own),
     expiresAtMs: Math.min(...chain.map((one) => Date.parse(one.validTo))),
     authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
     isTrusted: issuers.length > 0,
-    signers: (path?.signers ?? chain.slice(1)).map(factsOf),
-    trusts: trustIn(authorities.filter(isAuthority)),
+    signers: (path?.signers ?? chain.slice(1)).map(extractCertificateFacts),
+    trusts: trustIn(authorities.filter(isCaCertificate)),
   };
 }
 
@@ -47,15 +47,15 @@ export function readTrust({ ca, revoked }: TlsOptions): Trust {
 
 /** Skips node and client certificates, because Deno would accept them as issuers. */
 export function readAuthorities(ca: string): X509Certificate[] {
-  return readAll("certificate authority", ca).filter(isAuthority);
+  return parsePemCertificates("certificate authority", ca).filter(isCaCertificate);
 }
 
 /** An old root certificate may not have the CA flag. */
-function isAuthority(certificate: X509Certificate): boolean {
+function isCaCertificate(certificate: X509Certificate): boolean {
   return certificate.ca || isRoot(certificate);
 }
 
-function factsOf(certificate: X509Certificate): CertificateFacts {
+function extractCertificateFacts(certificate: X509Certificate): CertificateFacts {
   const { subject, validFrom, validTo, raw } = certificate;
   const names: Record<string, string[]> = {};
   for (const line of subject.split("\n")) {
@@ -66,20 +66,20 @@ function factsOf(certificate: X509Certificate): CertificateFacts {
   return { ...readPeerCertificate(parts), startsAtMs: Date.parse(validFrom) };
 }
 
-function readAll(what: string, text: string): X509Certificate[] {
+function parsePemCertificates(what: string, text: string): X509Certificate[] {
   const parts = text.match(CERTIFICATE) ?? [];
-  if (parts.length === 0) throw unusable(`the ${what} is not valid PEM`);
-  return parts.map((part) => read(what, () => new X509Certificate(part)));
+  if (parts.length === 0) throw unusableCertificatesError(`the ${what} is not valid PEM`);
+  return parts.map((part) => parsePemOrThrow(what, () => new X509Certificate(part)));
 }
 
-function read<Result>(what: string, parse: () => Result): Result {
+function parsePemOrThrow<Result>(what: string, parse: () => Result): Result {
   try {
     return parse();
   } catch (cause) {
-    throw unusable(`the ${what} is not valid PEM`, cause);
+    throw unusableCertificatesError(`the ${what} is not valid PEM`, cause);
   }
 }
 
-function unusable(reason: string, cause?: unknown): NetworkError {
+function unusableCertificatesError(reason: string, cause?: unknown): NetworkError {
   return new NetworkError("ERR_TLS_OPTIONS", `Cannot use the certificates: ${reason}`, { cause });
 }

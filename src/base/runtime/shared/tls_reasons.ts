@@ -62,12 +62,12 @@ export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   const [shown] = chain;
   if (shown === undefined) {
     const reason = `the ${side === "dialer" ? "client" : side} presented no certificate`;
-    return { ...refusal(reason), reasonCode: "certificate_missing" };
+    return { ...certificateFailure(reason), reasonCode: "certificate_missing" };
   }
   const certificate = readPeerCertificate(shown);
   const name = certificate.commonName || certificate.hosts[0] || "?";
   const refuse = (...[problem, reasonCode]: Problem): TlsFailure => ({
-    ...refusal(`the certificate of "${name}" ${problem}`),
+    ...certificateFailure(`the certificate of "${name}" ${problem}`),
     ...(reasonCode && { reasonCode }),
   });
   const refuseFor = (verifyError: string): TlsFailure =>
@@ -89,7 +89,8 @@ export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   const peer = { raw: shown.raw, side, authorities };
   // Deno's crypto API cannot verify some signatures that its TLS handshake accepts, such as
   // RSA-PSS. If `chainValidity` finds no trusted chain, rely on a full handshake with the same CAs.
-  const validity = found ?? (!isResumed || wasVerifiedByCas(peer) ? validityOfAll(chain) : null);
+  const validity = found ??
+    (!isResumed || wasVerifiedByCas(peer) ? chainValidityPeriod(chain) : null);
   if (validity === null) return refuseFor("UNABLE_TO_VERIFY");
   if (validity.expiresAtMs <= nowMs) return refuseFor("EXPIRED");
   if (validity.startsAtMs > nowMs) return refuseFor("NOT_YET_VALID");
@@ -106,14 +107,14 @@ export function isFailure(result: PeerCertificate | TlsFailure): result is TlsFa
   return "reason" in result;
 }
 
-function validityOfAll(chain: readonly RawCertificate[]): Validity {
+function chainValidityPeriod(chain: readonly RawCertificate[]): Validity {
   return {
     startsAtMs: Math.max(...chain.map((one) => Date.parse(one.valid_from))),
     expiresAtMs: Math.min(...chain.map((one) => Date.parse(one.valid_to))),
   };
 }
 
-function refusal(reason: string): TlsFailure {
+function certificateFailure(reason: string): TlsFailure {
   return { code: "ETLSCERTIFICATE", reason };
 }
 
@@ -125,10 +126,12 @@ function rejectionReason(
   const shown = chain[0]!;
   const nowMs = Date.now();
   const startsAtMs = Date.parse(shown.valid_from);
-  if (expiresAtMs <= nowMs) return [`expired at ${timeOf(expiresAtMs)}`, "certificate_expired"];
+  if (expiresAtMs <= nowMs) {
+    return [`expired at ${formatIsoTime(expiresAtMs)}`, "certificate_expired"];
+  }
   if (startsAtMs > nowMs) {
     return [
-      `is not valid before ${timeOf(startsAtMs)}: ${CLOCK_QUESTION}`,
+      `is not valid before ${formatIsoTime(startsAtMs)}: ${CLOCK_QUESTION}`,
       "certificate_not_yet_valid",
     ];
   }
@@ -174,6 +177,6 @@ function issuerAdvice(
       "two CAs to ca.crt";
 }
 
-function timeOf(ms: number): string {
+function formatIsoTime(ms: number): string {
   return `${new Date(ms).toISOString().slice(0, -5)}Z`;
 }

@@ -38,12 +38,12 @@ export function trustAnchors(text: string): TrustAnchors {
   const tops = authorities.filter((one) =>
     !isRoot(one) && !authorities.some((other) => hasSigned(other, one))
   );
-  const ca = authorities.map(({ raw }) => pemOf("CERTIFICATE", raw)).join("");
+  const ca = authorities.map(({ raw }) => encodePem("CERTIFICATE", raw)).join("");
   if (tops.length === 0 || "Deno" in globalThis) return { ca };
   if ("Bun" in globalThis) return { ca, allowPartialTrustChain: true };
   return {
     ca: authorities.map((one) =>
-      tops.includes(one) ? withTrustSettings(one) : pemOf("CERTIFICATE", one.raw)
+      tops.includes(one) ? withTrustSettings(one) : encodePem("CERTIFICATE", one.raw)
     ).join(""),
   };
 }
@@ -54,18 +54,18 @@ export function trustAnchors(text: string): TrustAnchors {
  */
 function withTrustSettings({ raw }: X509Certificate): string {
   const uses = (Object.keys(USES) as Side[]).filter((side) => allowsSide(side, raw))
-    .flatMap((side) => shortValue(OBJECT_IDENTIFIER, USES[side].split(",").map(Number)));
-  if (uses.length === 0) return pemOf("CERTIFICATE", raw);
-  const settings = shortValue(SEQUENCE, shortValue(SEQUENCE, uses));
-  return pemOf("TRUSTED CERTIFICATE", Uint8Array.from([...raw, ...settings]));
+    .flatMap((side) => encodeShortDerValue(OBJECT_IDENTIFIER, USES[side].split(",").map(Number)));
+  if (uses.length === 0) return encodePem("CERTIFICATE", raw);
+  const settings = encodeShortDerValue(SEQUENCE, encodeShortDerValue(SEQUENCE, uses));
+  return encodePem("TRUSTED CERTIFICATE", Uint8Array.from([...raw, ...settings]));
 }
 
 /** Encodes a DER value whose content is shorter than 128 bytes. */
-function shortValue(tag: number, content: readonly number[]): number[] {
+function encodeShortDerValue(tag: number, content: readonly number[]): number[] {
   return [tag, content.length, ...content];
 }
 
-function pemOf(label: string, content: Uint8Array): string {
+function encodePem(label: string, content: Uint8Array): string {
   const lines = Buffer.from(content).toString("base64").match(/.{1,64}/g)!;
   return [`-----BEGIN ${label}-----`, ...lines, `-----END ${label}-----`, ""].join("\n");
 }

@@ -27,27 +27,27 @@ export interface PresentedCert {
 const verified = new Map<string, string>();
 
 export function noteVerified(cert: PresentedCert): void {
-  const key = keyOf(cert);
+  const key = certificateCacheKey(cert);
   verified.delete(key);
-  verified.set(key, authoritiesOf(cert));
+  verified.set(key, hashTrustedCas(cert));
   if (verified.size > VERIFIED_CERTIFICATES_MAX) verified.delete(verified.keys().next().value!);
 }
 
 /** True if the certificate was verified before, with any set of CAs. */
 export function wasVerified(cert: PresentedCert): boolean {
-  return verified.has(keyOf(cert));
+  return verified.has(certificateCacheKey(cert));
 }
 
 /** True if the last verification of the certificate used the same set of CAs. */
 export function wasVerifiedByCas(cert: PresentedCert): boolean {
-  return verified.get(keyOf(cert)) === authoritiesOf(cert);
+  return verified.get(certificateCacheKey(cert)) === hashTrustedCas(cert);
 }
 
-function keyOf({ side, raw }: PresentedCert): string {
+function certificateCacheKey({ side, raw }: PresentedCert): string {
   return createHash("sha256").update(side).update(raw).digest("base64");
 }
 
-function authoritiesOf({ authorities }: PresentedCert): string {
+function hashTrustedCas({ authorities }: PresentedCert): string {
   const sum = createHash("sha256");
   for (const { raw } of authorities) sum.update(raw);
   return sum.digest("base64");

@@ -28,31 +28,31 @@ export class ApplyLag {
   readonly #options: ApplyLagOptions;
   readonly #driver: ApplyLagDriver;
   /** The last index of the log at startup. Reset to 0 after the replay. */
-  #replayIndex: Index;
+  #replayEndIndex: Index;
   /** The leader's commit index when this node last regained contact with a leader. */
   #catchUpIndex: Index = 0;
-  #contactAtMs = -Infinity;
+  #leaderContactAtMs = -Infinity;
   #leaderCommit: Index = 0;
   /** The one entry whose apply delay is being measured. */
   #timedIndex: Index = 0;
   #timedSinceMs = 0;
   #isSlow = false;
   /** The value of `isBehind` that was last reported to the core. */
-  #reported = false;
+  #reportedIsBehind = false;
 
   constructor(options: ApplyLagOptions, driver: ApplyLagDriver) {
     this.#options = options;
     this.#driver = driver;
     const { lastIndex } = options.consensus;
     // The first entry is the initial configuration, so a new cluster has nothing to replay.
-    this.#replayIndex = lastIndex > 1 ? lastIndex : 0;
+    this.#replayEndIndex = lastIndex > 1 ? lastIndex : 0;
   }
 
   get isBehind(): boolean {
     const { appliedIndex, isRestoring } = this.#driver;
     if (this.#isSlow || isRestoring || appliedIndex < this.#catchUpIndex) return true;
     // A leader may truncate the end of the log that the node started with.
-    return appliedIndex < this.#replayIndex && appliedIndex < this.#options.consensus.lastIndex;
+    return appliedIndex < this.#replayEndIndex && appliedIndex < this.#options.consensus.lastIndex;
   }
 
   /**
@@ -67,15 +67,17 @@ export class ApplyLag {
   /** Call before the core processes `input`, so that its response reports the current lag. */
   beforeStep(input: Input): void {
     if (input.type === "message") {
-      if (input.message.type === "appendEntriesRequest") this.#measure(input.message.leaderCommit);
+      if (input.message.type === "appendEntriesRequest") {
+        this.#measureLag(input.message.leaderCommit);
+      }
     } else if (input.type === "timer" && input.timer === "heartbeat") {
-      this.#measure(this.#options.consensus.commitIndex);
+      this.#measureLag(this.#options.consensus.commitIndex);
     }
   }
 
   /** Call after entries were applied or a snapshot was restored. */
   applied(): void {
-    if (!this.#reported) return;
+    if (!this.#reportedIsBehind) return;
     if (this.#driver.appliedIndex >= this.#appliableIndex) this.#isSlow = false;
     if (!this.isBehind) this.#driver.wake();
   }
@@ -83,9 +85,9 @@ export class ApplyLag {
   /** Call only while the core can accept inputs. */
   report(): void {
     const { isBehind } = this;
-    if (isBehind === this.#reported) return;
-    this.#reported = isBehind;
-    if (!isBehind) this.#replayIndex = 0;
+    if (isBehind === this.#reportedIsBehind) return;
+    this.#reportedIsBehind = isBehind;
+    if (!isBehind) this.#replayEndIndex = 0;
     this.#options.consensus.step({ type: "applyLag", isBehind });
   }
 
@@ -94,11 +96,11 @@ export class ApplyLag {
     return Math.min(commitIndex, durableIndex);
   }
 
-  #measure(leaderCommit: Index): void {
+  #measureLag(leaderCommit: Index): void {
     const { clock, electionTimeoutMs } = this.#options;
     const nowMs = clock.nowMs();
-    if (nowMs - this.#contactAtMs > electionTimeoutMs) this.#catchUpIndex = leaderCommit;
-    this.#contactAtMs = nowMs;
+    if (nowMs - this.#leaderContactAtMs > electionTimeoutMs) this.#catchUpIndex = leaderCommit;
+    this.#leaderContactAtMs = nowMs;
     this.#leaderCommit = leaderCommit;
     const { appliedIndex } = this.#driver;
     const isLate = nowMs - this.#timedSinceMs > APPLY_LAG_ELECTION_TIMEOUTS * electionTimeoutMs;

@@ -114,34 +114,35 @@ export class ApplyLoop {
   #lastWriteIndex: Index = 0;
   /** The monotonic times of the last write and of the start of the current `#run` call. */
   #lastWriteAtMs = 0;
-  #runAtMs = 0;
+  #runStartedAtMs = 0;
   /** Entries up to this index come from a snapshot, or were in the log when the node started. */
   #replayedIndex: Index = 0;
   readonly #options: ApplyLoopOptions;
   readonly #listener: ApplyListener;
-  readonly #cache: TailCache;
+  readonly #tailCache: TailCache;
   readonly #proposals: Proposals;
   #appliedIndex: Index = 0;
   #appliedTerm: Term = 0;
   #appliedLogTimeMs: LogTimeMs = 0;
   #appliedBytes: number;
   #applyMs: number;
-  readonly #clockMask: number;
+  readonly #clockCheckMask: number;
   #configuration: IndexedConfiguration | null = null;
   #appliableIndex: Index;
-  readonly #hashPoints = new HashSchedule();
-  readonly #ahead: Prefetcher;
+  readonly #hashSchedule = new HashSchedule();
+  readonly #lookahead: Prefetcher;
   #running = false;
   #stopped = false;
-  #isPartial = false;
+  #isPartiallyApplied = false;
   /** The number of readers that have paused the loop with `hold`. */
   #pauseCount = 0;
   #isRestoring = false;
   #nextRestore: Restore | null = null;
   /** The batch of entries that was last read from storage. */
-  #batch: RecordBatch | null = null;
+  #lastReadBatch: RecordBatch | null = null;
   /** The next batch, which is read while the current batch is applied. */
-  #reading: { readonly firstIndex: Index; readonly batch: Promise<RecordBatch> } | null = null;
+  #pendingReadAhead: { readonly firstIndex: Index; readonly batch: Promise<RecordBatch> } | null =
+    null;
   /** Reused for every entry, to avoid allocations. */
   readonly #context = { index: 0, term: 0, logTimeMs: 0 };
 
@@ -153,12 +154,12 @@ export class ApplyLoop {
   ) {
     this.#options = options;
     this.#listener = listener;
-    this.#cache = cache;
+    this.#tailCache = cache;
     this.#proposals = proposals;
-    this.#ahead = new Prefetcher(options.gate);
+    this.#lookahead = new Prefetcher(options.gate);
     this.#appliedBytes = options.appliedPosition.appliedBytes;
     this.#applyMs = options.appliedPosition.applyMs;
-    this.#clockMask = options.gate.appliesInParts ? CLOCK_STRIDE_ENTRIES - 1 : 0;
+    this.#clockCheckMask = options.gate.appliesInParts ? CLOCK_STRIDE_ENTRIES - 1 : 0;
     this.#replayedIndex = options.log.lastIndex;
     this.#setPosition(options.appliedPosition);
     this.#appliableIndex = this.#appliedIndex;
@@ -205,7 +206,7 @@ export class ApplyLoop {
 
   /** True if the state corresponds exactly to `appliedIndex`. Only then may it be queried. */
   get isReadable(): boolean {
-    return !this.#isRestoring && !this.#isPartial;
+    return !this.#isRestoring && !this.#isPartiallyApplied;
   }
 
   /** Replaces the state with a snapshot. If a restore is already running, this one runs next. */
@@ -264,15 +265,15 @@ export class ApplyLoop {
     this.#lastWriteAtMs = this.#options.clock.nowMs();
     this.#replayedIndex = Math.max(this.#replayedIndex, index);
     this.#configuration = configuration;
-    this.#hashPoints.startAfter(index, logTimeMs);
-    this.#isPartial = false;
+    this.#hashSchedule.startAfter(index, logTimeMs);
+    this.#isPartiallyApplied = false;
   }
 
   #run(): void {
     let budget = APPLY_SLICE_ENTRIES;
     const { clock } = this.#options;
     let nowMs = clock.nowMs();
-    this.#runAtMs = nowMs;
+    this.#runStartedAtMs = nowMs;
     const endMs = nowMs + MACHINE_SLICE_MS;
     this.#running = true;
     while (this.#appliedIndex < this.#appliableIndex && this.#mayApply) {
@@ -305,25 +306,25 @@ export class ApplyLoop {
   }
 
   #batchAt(index: Index): RecordBatch | null {
-    const read = this.#batch;
+    const read = this.#lastReadBatch;
     if (read !== null && read.firstIndex <= index && index <= read.lastIndex) return read;
-    this.#batch = null;
-    return this.#cache.batchAt(index);
+    this.#lastReadBatch = null;
+    return this.#tailCache.batchAt(index);
   }
 
   /** Reads uncached entries from storage, as after a restart, then resumes the loop. */
   #readAndRun(): void {
     const firstIndex = this.#appliedIndex + 1;
-    const ahead = this.#reading;
-    this.#reading = null;
-    const reading = ahead?.firstIndex === firstIndex ? ahead.batch : this.#read(firstIndex);
+    const ahead = this.#pendingReadAhead;
+    this.#pendingReadAhead = null;
+    const reading = ahead?.firstIndex === firstIndex ? ahead.batch : this.#readBatch(firstIndex);
     reading.then((batch) => {
       // A snapshot may have replaced these entries during the read.
       const isCovered = this.#isRestoring || this.#appliedIndex >= firstIndex;
       if (this.#stopped) return;
       if (!isCovered) {
         this.#readAhead(batch.lastIndex + 1);
-        this.#batch = batch;
+        this.#lastReadBatch = batch;
       }
       this.#run();
     }, (error) => {
@@ -332,19 +333,19 @@ export class ApplyLoop {
     });
   }
 
-  #read(firstIndex: Index): Promise<RecordBatch> {
+  #readBatch(firstIndex: Index): Promise<RecordBatch> {
     const range = { firstIndex, lastIndex: this.#appliableIndex, bytesMax: APPEND_BYTES_MAX };
     return this.#options.log.read(range);
   }
 
   #readAhead(firstIndex: Index): void {
-    if (firstIndex > this.#appliableIndex || this.#cache.batchAt(firstIndex) !== null) {
+    if (firstIndex > this.#appliableIndex || this.#tailCache.batchAt(firstIndex) !== null) {
       return;
     }
-    const batch = this.#read(firstIndex);
+    const batch = this.#readBatch(firstIndex);
     // Prevent an unhandled rejection if the batch is never used.
     batch.catch(() => {});
-    this.#reading = { firstIndex, batch };
+    this.#pendingReadAhead = { firstIndex, batch };
   }
 
   async #runRestores(): Promise<void> {
@@ -364,17 +365,17 @@ export class ApplyLoop {
     const { clock } = this.#options;
     let index = this.#appliedIndex + 1;
     const last = Math.min(batch.lastIndex, this.#appliableIndex, this.#appliedIndex + countMax);
-    const clockMask = this.#clockMask;
+    const clockMask = this.#clockCheckMask;
     let offset = offsetOf(batch, index);
     this.#appliedBytes -= offset;
     try {
       for (let groupEnd = index; index <= last && this.#pauseCount === 0; index += 1) {
         if (index === groupEnd) {
-          groupEnd = this.#ahead.prefetch(batch.bytes, offset, index, last);
+          groupEnd = this.#lookahead.prefetch(batch.bytes, offset, index, last);
         }
-        const wasPartial = this.#isPartial;
-        this.#isPartial = !this.#applyRecord(batch.bytes, offset);
-        if (this.#isPartial) {
+        const wasPartial = this.#isPartiallyApplied;
+        this.#isPartiallyApplied = !this.#applyRecord(batch.bytes, offset);
+        if (this.#isPartiallyApplied) {
           // Do not report the preceding entries yet. The state is inconsistent until this entry is
           // complete.
           this.#appliedBytes += offset;
@@ -382,7 +383,7 @@ export class ApplyLoop {
           return false;
         }
         this.#appliedIndex = index;
-        if (this.#hashPoints.isNext(index, this.#appliedLogTimeMs)) this.#listener.hashDue(index);
+        if (this.#hashSchedule.isNext(index, this.#appliedLogTimeMs)) this.#listener.hashDue(index);
         offset = recordEnd(batch.bytes, offset);
         // Stop after a long entry or at the end of the time slice, so that the changes so far are
         // reported before more entries are applied.
@@ -392,7 +393,7 @@ export class ApplyLoop {
     } catch (error) {
       this.#appliedBytes += offset;
       if (error instanceof FileError) this.#options.persistent?.reportDamage(error);
-      if (!this.#isRestoring) this.#failAt(batch.bytes, offset, error);
+      if (!this.#isRestoring) this.#failAtEntry(batch.bytes, offset, error);
       return false;
     }
     return true;
@@ -402,7 +403,9 @@ export class ApplyLoop {
   #applyRecord(bytes: Uint8Array, offset: number): boolean {
     const header = recordHeader(bytes, offset);
     assert(header.index === this.#appliedIndex + 1, "entry {} is out of order", header.index);
-    if (!this.#isPartial) this.#options.observer?.applying(header, recordPayload(bytes, offset));
+    if (!this.#isPartiallyApplied) {
+      this.#options.observer?.applying(header, recordPayload(bytes, offset));
+    }
     const context = this.#context;
     context.index = header.index;
     context.term = header.term;
@@ -435,9 +438,9 @@ export class ApplyLoop {
     // A result from damaged files must not reach the client.
     if (this.#options.persistent?.damage) throw this.#options.persistent.damage;
     this.#lastWriteIndex = context.index;
-    this.#lastWriteAtMs = this.#runAtMs;
+    this.#lastWriteAtMs = this.#runStartedAtMs;
     const proposal = this.#proposals.takeLogged(context.index);
-    if (proposal !== null) respond(proposal, outcome, context);
+    if (proposal !== null) respondToProposal(proposal, outcome, context);
     return true;
   }
 
@@ -445,10 +448,10 @@ export class ApplyLoop {
    * Reports a state machine error with a description of the entry. Passes other errors on
    * unchanged.
    */
-  #failAt(bytes: Uint8Array, offset: number, error: unknown): void {
+  #failAtEntry(bytes: Uint8Array, offset: number, error: unknown): void {
     const isOwn = error instanceof AssertionError || error instanceof BadDataError;
     // The failed entry may be partially applied, so the state must not be read or saved.
-    this.#isPartial = true;
+    this.#isPartiallyApplied = true;
     if (isOwn || this.#stopped) return this.#fail(error);
     const { index } = recordHeader(bytes, offset);
     const thrown = error instanceof Error ? error.message || error.name : String(error);
@@ -477,7 +480,7 @@ function describeEntry(bytes: Uint8Array, offset: number): string {
   return `a command of ${size}, ${describeCommandId(payload.subarray(0, COMMAND_ID_BYTES))}`;
 }
 
-function respond(
+function respondToProposal(
   { sink, correlationId }: Proposal,
   outcome: ApplyOutcome,
   { index, term }: { readonly index: Index; readonly term: Term },
@@ -552,7 +555,7 @@ const PREFETCH_MIN = 4;
 export class Prefetcher {
   readonly #gate: CommandGate;
   /** Reused for every call, to avoid allocations. */
-  readonly #ahead = {
+  readonly #lookahead = {
     bytes: new Uint8Array(0) as Uint8Array,
     count: 0,
     starts: new Int32Array(COMMANDS_AHEAD_MAX),
@@ -570,7 +573,7 @@ export class Prefetcher {
   prefetch(bytes: Uint8Array, offset: number, index: Index, last: Index): Index {
     const end = Math.min(last + 1, index + COMMANDS_AHEAD_MAX);
     if (end - index < PREFETCH_MIN) return end;
-    const ahead = this.#ahead;
+    const ahead = this.#lookahead;
     ahead.bytes = bytes;
     ahead.count = 0;
     let at = offset;

@@ -64,9 +64,11 @@ export async function restoreState(
   }
   const { directory } = storage;
   const { renumberTo } = directory.identity;
-  let position = await readSnapshot(storage, parts);
+  let position = await restoreLatestSnapshot(storage, parts);
   if (renumberTo === 0) return position;
-  if (isUntouched(storage)) position = await renumber(runtime, storage, { ...parts, position });
+  if (isSafeToRenumber(storage)) {
+    position = await renumberLog(runtime, storage, { ...parts, position });
+  }
   await directory.saveIdentity({ ...directory.identity, renumberTo: 0 });
   return position;
 }
@@ -75,7 +77,7 @@ export async function restoreState(
  * Restores the newest snapshot, and discards the log if it does not continue from that snapshot. A
  * witness's snapshot (a base) has no state to restore.
  */
-async function readSnapshot(
+async function restoreLatestSnapshot(
   { log, snapshots }: RaftStorage,
   { gate, logger }: RestoreParts,
 ): Promise<AppliedPosition> {
@@ -118,7 +120,7 @@ export function positionOf(meta: SnapshotMeta): AppliedPosition {
  * older release ignores `renumberTo`. If such a release ran in between, other nodes may have
  * joined.
  */
-function isUntouched({ log, directory: { identity } }: RaftStorage): boolean {
+function isSafeToRenumber({ log, directory: { identity } }: RaftStorage): boolean {
   if (log.lastIndex === identity.renumberTo - 1) return true;
   const last = log.recovery.configurations.at(-1);
   if (last === undefined || last.index !== log.lastIndex) return false;
@@ -128,7 +130,7 @@ function isUntouched({ log, directory: { identity } }: RaftStorage): boolean {
     memberOf(configuration, nodeId)?.instanceId === instanceId;
 }
 
-async function renumber(
+async function renumberLog(
   runtime: Runtime,
   storage: RaftStorage,
   options: RestoreParts & { readonly position: AppliedPosition },
@@ -202,7 +204,7 @@ export async function replayLog(
         if (persistent) persistent.replaySource = null;
       };
       // The state machine may need saves to limit its memory during a long replay.
-      if (persistent) persistent.replaySource = () => markPositionOf(loop);
+      if (persistent) persistent.replaySource = () => replayMarkPosition(loop);
       loop.advance(lastIndex);
     });
   } finally {
@@ -211,7 +213,7 @@ export async function replayLog(
 }
 
 /** A replay starts at the newest snapshot, so all its bytes count towards the next one. */
-function markPositionOf({ isReadable, position }: ApplyLoop): ReturnType<MarkSource> {
+function replayMarkPosition({ isReadable, position }: ApplyLoop): ReturnType<MarkSource> {
   const { appliedBytes: bytes } = position;
   if (!isReadable) return null;
   return { ...position, sinceStoredBytes: bytes, begunIndex: 0, sinceBegunBytes: bytes };

@@ -87,17 +87,17 @@ export class StateComparison {
   readonly #nodeId: NodeId;
   /** The known state hashes by log index and node, including this node's own hashes. */
   readonly #hashes = new Map<Index, Map<NodeId, StateHashes>>();
-  readonly #commands = new CommandRanges();
+  readonly #commandRanges = new CommandRanges();
   /** The active alarms, keyed by the id of the diverged node or by `UNDECIDED`. */
   readonly #alarms = new Map<NodeId, RaisedAlarm>();
   /** The data directory of each member. Hashes from a directory that was replaced are discarded. */
-  #instances: ReadonlyMap<NodeId, InstanceId | ""> = new Map();
-  #divergedSince: Index;
+  #memberInstanceIds: ReadonlyMap<NodeId, InstanceId | ""> = new Map();
+  #divergedSinceIndex: Index;
   /** The index at which this node last hashed its state. */
   #hashedIndex: Index = 0;
   /** The applied index when the idle timer was started. */
-  #armedIndex: Index = 0;
-  #timer: TimerHandle | null = null;
+  #idleTimerStartIndex: Index = 0;
+  #idleTimer: TimerHandle | null = null;
   #isClosed = false;
 
   /** Raises an alarm immediately if a divergence of this node was detected before the restart. */
@@ -111,14 +111,14 @@ export class StateComparison {
     this.#reads = reads;
     this.#nodeId = options.consensus.nodeId;
     const { deviatesSince } = options;
-    this.#divergedSince = deviatesSince;
+    this.#divergedSinceIndex = deviatesSince;
     this.#loadInstances();
-    if (deviatesSince > 0) this.#add(this.#alarmFor(this.#nodeId, deviatesSince));
+    if (deviatesSince > 0) this.#addAlarm(this.#alarmFor(this.#nodeId, deviatesSince));
   }
 
   start(): void {
-    if (this.#divergedSince > 0) this.#stopServing(this.#divergedSince);
-    if (this.#hasHistory) this.applied(this.#driver.readableIndex);
+    if (this.#divergedSinceIndex > 0) this.#stopServing(this.#divergedSinceIndex);
+    if (this.#hasWriteHistory) this.applied(this.#driver.readableIndex);
   }
 
   get alarms(): readonly WireAlarm[] {
@@ -133,7 +133,7 @@ export class StateComparison {
 
   /** The index at which this node's divergence was detected, or 0. */
   get divergedSince(): Index {
-    return this.#divergedSince;
+    return this.#divergedSinceIndex;
   }
 
   /**
@@ -153,16 +153,16 @@ export class StateComparison {
       origin: history?.origin || undefined,
     };
     if (history !== null) {
-      this.#commands.add(index, history);
+      this.#commandRanges.add(index, history);
       // A difference from before the history began must not stop a node that replays its log.
       for (const known of this.#hashes.values()) {
         if (known.get(this.#nodeId)?.machineVersion === 0) known.delete(this.#nodeId);
       }
     }
-    this.#record(index, this.#nodeId, own);
-    this.#broadcast(index);
+    this.#recordHashes(index, this.#nodeId, own);
+    this.#broadcastHashes(index);
     // Also compare the earlier indexes, without waiting any longer for missing hashes.
-    for (const known of this.#indexes) this.#compare(known);
+    for (const known of this.#indexesWithHashes) this.#compareHashesAt(known);
   }
 
   /**
@@ -171,9 +171,9 @@ export class StateComparison {
   applied(index: Index): void {
     if (!this.awaitsEntries || this.#isClosed || index <= this.#hashedIndex) return;
     this.awaitsEntries = false;
-    this.#armedIndex = index;
-    const delayMs = this.#hasHistory ? WRITE_HASH_IDLE_MS : STATE_HASH_INTERVAL_MS;
-    this.#timer = this.#options.clock.setTimer(() => this.#expired(), delayMs);
+    this.#idleTimerStartIndex = index;
+    const delayMs = this.#hasWriteHistory ? WRITE_HASH_IDLE_MS : STATE_HASH_INTERVAL_MS;
+    this.#idleTimer = this.#options.clock.setTimer(() => this.#onIdleTimeout(), delayMs);
   }
 
   /**
@@ -188,16 +188,16 @@ export class StateComparison {
   restored(): void {
     for (const known of this.#hashes.values()) known.delete(this.#nodeId);
     this.#hashedIndex = 0;
-    if (this.#hasHistory) this.applied(this.#driver.readableIndex);
+    if (this.#hasWriteHistory) this.applied(this.#driver.readableIndex);
   }
 
   /** Resends the hashes of a write history, because the peer may have restarted with other code. */
   connected(peer: NodeId): void {
-    if (!this.#hasHistory) return;
+    if (!this.#hasWriteHistory) return;
     // The connection accepts messages only after the handshake callback has returned.
     this.#options.clock.defer(() => {
       if (this.#isClosed) return;
-      for (const index of this.#indexes) this.#send(peer, index);
+      for (const index of this.#indexesWithHashes) this.#sendHashes(peer, index);
       this.#options.transport.flush();
     });
   }
@@ -206,71 +206,75 @@ export class StateComparison {
   forget(peer: NodeId): void {
     if (this.#isClosed) return;
     for (const known of this.#hashes.values()) known.delete(peer);
-    this.#compare(this.#hashedIndex);
+    this.#compareHashesAt(this.#hashedIndex);
   }
 
   receive(from: NodeId, message: StateHashMessage): void {
     const { index, deviatesSince } = message;
-    if (this.#isClosed || !this.#instances.has(from)) return;
-    if (deviatesSince > 0) this.#raise(from, deviatesSince, { comparedTo: this.#nodeId });
+    if (this.#isClosed || !this.#memberInstanceIds.has(from)) return;
+    if (deviatesSince > 0) {
+      this.#raiseDivergenceAlarm(from, deviatesSince, { comparedTo: this.#nodeId });
+    }
     // The peer may have missed this node's hash while it was starting, or may have discarded it.
-    if (this.#hasHistory && this.#hashes.get(index)?.has(from) === false) {
-      this.#send(from, index);
+    if (this.#hasWriteHistory && this.#hashes.get(index)?.has(from) === false) {
+      this.#sendHashes(from, index);
       this.#options.transport.flush();
     }
-    this.#record(index, from, message);
+    this.#recordHashes(index, from, message);
     // If this node is at the same index, as in an idle cluster, hash the state now for comparison.
     if (index === this.#driver.readableIndex && index !== this.#hashedIndex) this.hashAt(index);
-    else this.#compare(index);
+    else this.#compareHashesAt(index);
   }
 
   /** Clears the alarms and hashes of data directories that were removed or replaced. */
   membersChanged(): void {
-    const before = this.#instances;
+    const before = this.#memberInstanceIds;
     this.#loadInstances();
     for (const [about, { nodes }] of this.#alarms) {
-      const isOver = [...nodes].some(([id, instanceId]) => this.#instanceOf(id) !== instanceId);
+      const isOver = [...nodes].some(([id, instanceId]) =>
+        this.#memberInstanceId(id) !== instanceId
+      );
       if (isOver && about !== this.#nodeId) this.#alarms.delete(about);
     }
     for (const [id, instanceId] of before) {
-      if (this.#instances.get(id) === instanceId) continue;
+      if (this.#memberInstanceIds.get(id) === instanceId) continue;
       for (const known of this.#hashes.values()) known.delete(id);
     }
   }
 
   close(): void {
     this.#isClosed = true;
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
+    if (this.#idleTimer !== null) this.#options.clock.clearTimer(this.#idleTimer);
   }
 
-  #expired(): void {
-    this.#timer = null;
+  #onIdleTimeout(): void {
+    this.#idleTimer = null;
     this.awaitsEntries = true;
     const index = this.#driver.readableIndex;
     if (index < 0) return;
-    if (index === this.#armedIndex) this.hashAt(index);
+    if (index === this.#idleTimerStartIndex) this.hashAt(index);
     else this.applied(index);
   }
 
-  get #hasHistory(): boolean {
+  get #hasWriteHistory(): boolean {
     return this.#options.gate.writeHistory !== null;
   }
 
   /** The indexes for which a hash is known, in ascending order. */
-  get #indexes(): Index[] {
+  get #indexesWithHashes(): Index[] {
     return [...this.#hashes.keys()].sort((a, b) => a - b);
   }
 
-  #broadcast(index: Index): void {
+  #broadcastHashes(index: Index): void {
     const { consensus, transport } = this.#options;
     for (const { id } of allMembers(consensus.configuration)) {
-      if (id !== this.#nodeId) this.#send(id, index);
+      if (id !== this.#nodeId) this.#sendHashes(id, index);
     }
     transport.flush();
   }
 
   /** Sends this node's hashes at `index`, if it has any. */
-  #send(peer: NodeId, index: Index): void {
+  #sendHashes(peer: NodeId, index: Index): void {
     const hashes = this.#hashes.get(index)?.get(this.#nodeId);
     if (hashes === undefined) return;
     const { transport } = this.#options;
@@ -278,31 +282,33 @@ export class StateComparison {
     if (protocol < STATE_HASH_PROTOCOL || !transport.isConnected(peer)) return;
     if (peer === this.#options.consensus.configuration.witness) return;
     const { term } = this.#driver;
-    const deviatesSince = this.#divergedSince;
+    const deviatesSince = this.#divergedSinceIndex;
     transport.send(peer, { type: "stateHash", term, index, ...hashes, deviatesSince }, []);
   }
 
-  #record(index: Index, from: NodeId, hashes: StateHashes): void {
+  #recordHashes(index: Index, from: NodeId, hashes: StateHashes): void {
     const known = this.#hashes.get(index) ?? new Map<NodeId, StateHashes>();
     known.set(from, hashes);
     this.#hashes.set(index, known);
     if (this.#hashes.size <= STATE_HASHES_KEPT) return;
-    this.#hashes.delete(this.#indexes[0]!);
+    this.#hashes.delete(this.#indexesWithHashes[0]!);
   }
 
-  #compare(index: Index): void {
+  #compareHashesAt(index: Index): void {
     const known = this.#hashes.get(index);
     const own = known?.get(this.#nodeId);
     if (known === undefined || own === undefined) return;
-    this.#clearUndecided();
+    this.#maybeClearUndecidedAlarm();
     const comparable = [...known].filter(([id, hashes]) =>
-      !this.#alarms.has(id) && isComparable(hashes, own)
+      !this.#alarms.has(id) && haveSameHashVersions(hashes, own)
     );
-    if (areSame(comparable.map(([, hashes]) => hashes))) return;
+    if (allHashesEqual(comparable.map(([, hashes]) => hashes))) return;
     const { consensus, transport } = this.#options;
     const voters = votingServers(consensus.configuration).map(({ id }) => id);
     const right = comparable.find(([, hashes]) => {
-      const same = comparable.filter(([id, other]) => voters.includes(id) && isSame(other, hashes));
+      const same = comparable.filter(([id, other]) =>
+        voters.includes(id) && hashesEqual(other, hashes)
+      );
       return same.length >= majority(voters.length);
     });
     if (right === undefined) {
@@ -313,42 +319,48 @@ export class StateComparison {
     } else {
       const [comparedTo, expected] = right;
       for (const [id, hashes] of comparable) {
-        if (hashes.origin !== expected.origin || isSame(hashes, expected)) continue;
-        this.#raise(id, index, { comparedTo });
+        if (hashes.origin !== expected.origin || hashesEqual(hashes, expected)) continue;
+        this.#raiseDivergenceAlarm(id, index, { comparedTo });
       }
     }
     const serving = new Map(comparable.filter(([id]) => !this.#alarms.has(id)));
-    if (!areSame([...serving.values()])) this.#raiseUndecided(index, serving);
+    if (!allHashesEqual([...serving.values()])) this.#raiseUndecidedAlarm(index, serving);
   }
 
   /** Returns the last index below `limit` at which these nodes are known to agree, or 0. */
   #agreedIndex(ids: readonly NodeId[], limit: Index = Infinity): Index {
-    return this.#indexes.findLast((index) => {
+    return this.#indexesWithHashes.findLast((index) => {
       const hashes = ids.flatMap((id) => this.#hashes.get(index)!.get(id) ?? []);
-      return index < limit && hashes.length === ids.length && areSame(hashes);
+      return index < limit && hashes.length === ids.length && allHashesEqual(hashes);
     }) ?? 0;
   }
 
   /** Equal write histories at `index` or later prove that the difference no longer exists. */
-  #isResolved(ids: readonly NodeId[], index: Index): boolean {
-    return this.#hasHistory && this.#agreedIndex(ids) >= index;
+  #isDivergenceResolved(ids: readonly NodeId[], index: Index): boolean {
+    return this.#hasWriteHistory && this.#agreedIndex(ids) >= index;
   }
 
-  #clearUndecided(): void {
+  #maybeClearUndecidedAlarm(): void {
     const alarm = this.#alarms.get(UNDECIDED);
     if (alarm === undefined) return;
-    if (this.#isResolved([...alarm.nodes.keys()], alarm.index)) this.#alarms.delete(UNDECIDED);
+    if (this.#isDivergenceResolved([...alarm.nodes.keys()], alarm.index)) {
+      this.#alarms.delete(UNDECIDED);
+    }
   }
 
-  #raise(id: NodeId, index: Index, { comparedTo }: { readonly comparedTo: NodeId }): void {
+  #raiseDivergenceAlarm(
+    id: NodeId,
+    index: Index,
+    { comparedTo }: { readonly comparedTo: NodeId },
+  ): void {
     if (this.#alarms.has(id)) return;
     this.#alarms.delete(UNDECIDED);
-    this.#add(this.#alarmFor(id, index, this.#rangeText([id, comparedTo], index)));
+    this.#addAlarm(this.#alarmFor(id, index, this.#divergenceRangeText([id, comparedTo], index)));
     if (id !== this.#nodeId) return;
-    this.#divergedSince = index;
+    this.#divergedSinceIndex = index;
     this.#stopServing(index);
     // The peers must stop counting this node now. A quiet cluster has no next hash.
-    if (this.#hasHistory) this.#broadcast(index);
+    if (this.#hasWriteHistory) this.#broadcastHashes(index);
   }
 
   #stopServing(index: Index): void {
@@ -362,18 +374,18 @@ export class StateComparison {
       nodeId: id,
       index,
       message: divergenceMessage(id, index, this.#versionsText + range),
-      nodes: new Map([[id, this.#instanceOf(id)]]),
+      nodes: new Map([[id, this.#memberInstanceId(id)]]),
     };
   }
 
-  #raiseUndecided(index: Index, hashes: ReadonlyMap<NodeId, StateHashes>): void {
+  #raiseUndecidedAlarm(index: Index, hashes: ReadonlyMap<NodeId, StateHashes>): void {
     const nodes = [...hashes.keys()].sort((a, b) => a - b);
-    if (this.#alarms.has(UNDECIDED) || this.#isResolved(nodes, index)) return;
+    if (this.#alarms.has(UNDECIDED) || this.#isDivergenceResolved(nodes, index)) return;
     const origins = new Set(nodes.map((id) => hashes.get(id)!.origin));
     const groups = [...origins].map((origin) =>
       namedNodes(nodes.filter((id) => hashes.get(id)!.origin === origin))
     );
-    const fix = this.#hasHistory
+    const fix = this.#hasWriteHistory
       ? `run the same deterministic code on all nodes. If the alarm remains, ${COPY_STATE_FIX}`
       : UNDECIDED_STATE_FIX;
     const message = groups.length > 1
@@ -382,22 +394,22 @@ export class StateComparison {
         `results. To repair the cluster, ${COPY_STATE_FIX}`
       : `The states of nodes ${nodes.join(", ")} have diverged since entry ${index}, and ` +
         `no majority of the voters agrees on one state${this.#versionsText}` +
-        `${this.#rangeText(nodes, index)}: ${fix}`;
-    this.#add({
+        `${this.#divergenceRangeText(nodes, index)}: ${fix}`;
+    this.#addAlarm({
       nodeId: UNDECIDED,
       index,
       message,
-      nodes: new Map(nodes.map((id) => [id, this.#instanceOf(id)])),
+      nodes: new Map(nodes.map((id) => [id, this.#memberInstanceId(id)])),
     });
   }
 
   /** Names the entries and commands since these nodes last agreed. Empty without a history. */
-  #rangeText(ids: readonly NodeId[], index: Index): string {
-    const range = this.#commands.describe(this.#agreedIndex(ids, index), index);
+  #divergenceRangeText(ids: readonly NodeId[], index: Index): string {
+    const range = this.#commandRanges.describe(this.#agreedIndex(ids, index), index);
     return range === "" ? "" : `. The difference began in ${range}`;
   }
 
-  #add(alarm: RaisedAlarm): void {
+  #addAlarm(alarm: RaisedAlarm): void {
     this.#alarms.set(alarm.nodeId, alarm);
     const { nodeId, index, message } = alarm;
     const fields = { event: "alarm", node: nodeId, index, reason: message };
@@ -410,7 +422,7 @@ export class StateComparison {
   get #versionsText(): string {
     const { transport, version: own } = this.#options;
     const runners = new Map<string, NodeId[]>();
-    for (const id of this.#instances.keys()) {
+    for (const id of this.#memberInstanceIds.keys()) {
       const version = id === this.#nodeId ? own : transport.peerReply(id)?.version;
       if (version) runners.set(version, [...runners.get(version) ?? [], id]);
     }
@@ -422,24 +434,24 @@ export class StateComparison {
 
   #loadInstances(): void {
     const members = allMembers(this.#options.consensus.configuration);
-    this.#instances = new Map(members.map(({ id, instanceId }) => [id, instanceId]));
+    this.#memberInstanceIds = new Map(members.map(({ id, instanceId }) => [id, instanceId]));
   }
 
-  #instanceOf(id: NodeId): InstanceId | "" {
-    return this.#instances.get(id) ?? "";
+  #memberInstanceId(id: NodeId): InstanceId | "" {
+    return this.#memberInstanceIds.get(id) ?? "";
   }
 }
 
 /** With different hash versions, equal states can have different hashes. */
-function isComparable(one: StateHashes, other: StateHashes): boolean {
+function haveSameHashVersions(one: StateHashes, other: StateHashes): boolean {
   return one.tablesVersion === other.tablesVersion && one.machineVersion === other.machineVersion;
 }
 
-function isSame(one: StateHashes, other: StateHashes): boolean {
+function hashesEqual(one: StateHashes, other: StateHashes): boolean {
   return one.tables === other.tables && one.machine === other.machine &&
     one.origin === other.origin;
 }
 
-function areSame(all: readonly StateHashes[]): boolean {
-  return all.every((hashes) => isSame(hashes, all[0]!));
+function allHashesEqual(all: readonly StateHashes[]): boolean {
+  return all.every((hashes) => hashesEqual(hashes, all[0]!));
 }

@@ -61,16 +61,16 @@ type ApplyFailure = Pick<StuckMessage, "index" | "reason">;
 export class StuckNodes {
   readonly #options: StuckNodesOptions;
   readonly #driver: StuckDriver;
-  readonly #peers = new Map<NodeId, ApplyFailure & { readonly receivedMs: number }>();
+  readonly #peerFailures = new Map<NodeId, ApplyFailure & { readonly receivedMs: number }>();
   /** The highest index that each peer is known to have applied, even before a restart. */
-  readonly #applied = new Map<NodeId, Index>();
+  readonly #peerAppliedIndexes = new Map<NodeId, Index>();
   /** The highest index that some node has applied, as relayed by stuck peers. */
-  #relayed: { readonly id: NodeId; readonly index: Index } = { id: 0, index: 0 };
+  #relayedHighestApplied: { readonly id: NodeId; readonly index: Index } = { id: 0, index: 0 };
   #ownFailure: ApplyFailure | null = null;
   /** The last logged alarm about this node, kept to avoid duplicate log lines. */
-  #logged = "";
+  #lastLoggedAlarm = "";
   #isTransferring = false;
-  #timer: TimerHandle | null = null;
+  #noticeTimer: TimerHandle | null = null;
 
   constructor(options: StuckNodesOptions, driver: StuckDriver) {
     this.#options = options;
@@ -82,11 +82,11 @@ export class StuckNodes {
   }
 
   get all(): StuckNode[] {
-    return this.#memberIds.flatMap((nodeId) => {
-      const stuck = this.#stuckOf(nodeId);
+    return this.#nonWitnessIds.flatMap((nodeId) => {
+      const stuck = this.#currentApplyFailure(nodeId);
       if (stuck === null) return [];
       const { index, reason } = stuck;
-      return [{ nodeId, index, reason, passed: this.#progressPast(nodeId, index).passed }];
+      return [{ nodeId, index, reason, passed: this.#progressPastEntry(nodeId, index).passed }];
     });
   }
 
@@ -105,64 +105,71 @@ export class StuckNodes {
       stuck: true,
       thrown: topFrames(cause).join(", ").slice(0, STUCK_REASON_LENGTH_MAX),
     });
-    this.#notify(this.#ownFailure);
+    this.#broadcastOwnFailure(this.#ownFailure);
     node.alarmRaised?.();
   }
 
   receive(from: NodeId, { index, reason, passedBy }: StuckMessage): void {
-    if (!this.#memberIds.includes(from)) return;
-    if (this.#stuckOf(from)?.index !== index) this.#options.node.alarmRaised?.();
-    if (passedBy > 0 && index > this.#relayed.index) this.#relayed = { id: passedBy, index };
-    this.#peers.set(from, { index, reason, receivedMs: this.#options.clock.nowMs() });
+    if (!this.#nonWitnessIds.includes(from)) return;
+    if (this.#currentApplyFailure(from)?.index !== index) this.#options.node.alarmRaised?.();
+    if (passedBy > 0 && index > this.#relayedHighestApplied.index) {
+      this.#relayedHighestApplied = { id: passedBy, index };
+    }
+    this.#peerFailures.set(from, { index, reason, receivedMs: this.#options.clock.nowMs() });
     this.applied(from, index - 1);
   }
 
   applied(from: NodeId, index: Index): void {
-    if (!this.#memberIds.includes(from)) return;
-    this.#applied.set(from, Math.max(index, this.#applied.get(from) ?? 0));
-    if (index >= (this.#peers.get(from)?.index ?? Infinity)) this.#peers.delete(from);
-    if (this.#ownFailure !== null && this.#timer !== null) this.#update(this.#ownFailure);
+    if (!this.#nonWitnessIds.includes(from)) return;
+    this.#peerAppliedIndexes.set(from, Math.max(index, this.#peerAppliedIndexes.get(from) ?? 0));
+    if (index >= (this.#peerFailures.get(from)?.index ?? Infinity)) this.#peerFailures.delete(from);
+    if (this.#ownFailure !== null && this.#noticeTimer !== null) {
+      this.#handleOwnFailure(this.#ownFailure);
+    }
   }
 
   close(): void {
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
-    this.#timer = null;
+    if (this.#noticeTimer !== null) this.#options.clock.clearTimer(this.#noticeTimer);
+    this.#noticeTimer = null;
   }
 
-  #notify(own: ApplyFailure): void {
+  #broadcastOwnFailure(own: ApplyFailure): void {
     const { clock, electionTimeoutMs, transport } = this.#options;
-    this.#timer = clock.setTimer(() => this.#notify(own), electionTimeoutMs / NOTICES_PER_TIMEOUT);
-    const [passedBy = 0] = this.#nodesPast(this.#options.consensus.nodeId, own.index);
-    for (const id of this.#memberIds) {
+    this.#noticeTimer = clock.setTimer(
+      () => this.#broadcastOwnFailure(own),
+      electionTimeoutMs / NOTICES_PER_TIMEOUT,
+    );
+    const [passedBy = 0] = this.#nodesPastEntry(this.#options.consensus.nodeId, own.index);
+    for (const id of this.#nonWitnessIds) {
       const isUnderstood = (transport.peerReply(id)?.protocol ?? 0) >= STUCK_PROTOCOL;
       if (!isUnderstood || !transport.isConnected(id)) continue;
       transport.send(id, { type: "stuck", term: this.#driver.term, ...own, passedBy }, []);
     }
     transport.flush();
-    this.#update(own);
+    this.#handleOwnFailure(own);
   }
 
   /**
    * Updates the alarm and the error that clients receive. If this node is the leader, it transfers
    * leadership to a voter that has applied the failed entry.
    */
-  #update(own: ApplyFailure): void {
+  #handleOwnFailure(own: ApplyFailure): void {
     const { consensus, logger, observer, transport } = this.#options;
     const alarm = this.#alarmFor(consensus.nodeId, own);
-    const able = this.#memberIds.filter((id) =>
-      this.#stuckOf(id) === null && transport.isConnected(id)
+    const able = this.#nonWitnessIds.filter((id) =>
+      this.#currentApplyFailure(id) === null && transport.isConnected(id)
     );
     // If another node may be able to serve the client, return an error that makes the client try
     // that node. Otherwise reject the request immediately with the reason.
     const { message } = alarm;
-    const fix = stuckAdvice(this.#progressPast(consensus.nodeId, own.index));
+    const fix = stuckAdvice(this.#progressPastEntry(consensus.nodeId, own.index));
     const coded: CodedReason = { reasonCode: "node_stuck", reasonArgs: [own.reason, fix] };
     const error = able.length > 0
       ? new NoQuorumError(message, coded)
       : new RefusedError(message, [], coded);
     this.#driver.refuseRequests(error);
-    if (message !== this.#logged) {
-      this.#logged = message;
+    if (message !== this.#lastLoggedAlarm) {
+      this.#lastLoggedAlarm = message;
       logger.warn(
         "This node is stuck: it still votes and stores log entries, but rejects client requests",
         { event: "stuck", index: own.index, fix },
@@ -170,7 +177,7 @@ export class StuckNodes {
       observer?.alarmed?.(alarm, "stuck");
     }
     const target = consensus.configuration.voters.find(({ id }) =>
-      able.includes(id) && this.#appliedAt(id) >= own.index
+      able.includes(id) && this.#knownAppliedIndex(id) >= own.index
     );
     if (target === undefined || !this.#driver.isLeader || this.#isTransferring) return;
     this.#isTransferring = true;
@@ -181,15 +188,15 @@ export class StuckNodes {
   }
 
   #alarmFor(nodeId: NodeId, { index, reason }: ApplyFailure): WireAlarm {
-    const message = stuckMessage([nodeId], { reason, ...this.#progressPast(nodeId, index) });
+    const message = stuckMessage([nodeId], { reason, ...this.#progressPastEntry(nodeId, index) });
     return { nodeId, index, message };
   }
 
-  #progressPast(nodeId: NodeId, index: Index): PastEntry {
-    const others = this.#memberIds.filter((id) => id !== nodeId);
+  #progressPastEntry(nodeId: NodeId, index: Index): PastEntry {
+    const others = this.#nonWitnessIds.filter((id) => id !== nodeId);
     return {
-      passed: this.#nodesPast(nodeId, index),
-      unknown: others.filter((id) => this.#stuckOf(id) === null),
+      passed: this.#nodesPastEntry(nodeId, index),
+      unknown: others.filter((id) => this.#currentApplyFailure(id) === null),
     };
   }
 
@@ -197,27 +204,31 @@ export class StuckNodes {
    * Returns the nodes known to have applied the entry at which `nodeId` is stuck. The result can be
    * `nodeId` itself, if it applied the entry before a restart.
    */
-  #nodesPast(nodeId: NodeId, index: Index): NodeId[] {
-    const seen = this.#memberIds.filter((id) => id !== nodeId && this.#appliedAt(id) >= index);
-    return seen.length === 0 && this.#relayed.index >= index ? [this.#relayed.id] : seen;
+  #nodesPastEntry(nodeId: NodeId, index: Index): NodeId[] {
+    const seen = this.#nonWitnessIds.filter((id) =>
+      id !== nodeId && this.#knownAppliedIndex(id) >= index
+    );
+    return seen.length === 0 && this.#relayedHighestApplied.index >= index
+      ? [this.#relayedHighestApplied.id]
+      : seen;
   }
 
-  #appliedAt(id: NodeId): Index {
+  #knownAppliedIndex(id: NodeId): Index {
     const isOwn = id === this.#options.consensus.nodeId;
-    return isOwn ? this.#driver.appliedIndex : this.#applied.get(id) ?? 0;
+    return isOwn ? this.#driver.appliedIndex : this.#peerAppliedIndexes.get(id) ?? 0;
   }
 
   /** Ignores an old report, because the peer may have restarted with different code. */
-  #stuckOf(id: NodeId): ApplyFailure | null {
+  #currentApplyFailure(id: NodeId): ApplyFailure | null {
     const { clock, consensus, electionTimeoutMs } = this.#options;
     if (id === consensus.nodeId) return this.#ownFailure;
-    const stuck = this.#peers.get(id);
+    const stuck = this.#peerFailures.get(id);
     const sinceMs = clock.nowMs() - EXPIRY_TIMEOUTS * electionTimeoutMs;
     return stuck !== undefined && stuck.receivedMs >= sinceMs ? stuck : null;
   }
 
   /** Excludes the witness, which applies no entries and serves no clients. */
-  get #memberIds(): NodeId[] {
+  get #nonWitnessIds(): NodeId[] {
     const { configuration } = this.#options.consensus;
     return allMembers(configuration).map(({ id }) => id).filter((id) =>
       id !== configuration.witness

@@ -39,16 +39,16 @@ export class PersistentState {
   readonly #parts: PersistentParts;
   readonly #files: MachineFiles;
   /** Identifies the current `openFiles` call, so that late reports about old files are ignored. */
-  #opening: object | null = null;
-  #damage: Error | null = null;
+  #openFilesToken: object | null = null;
+  #damageError: Error | null = null;
   #savedIndex = 0;
   #isComplete = false;
   /** False if the next start must not resume from the current files. */
-  #isTrusted = true;
+  #mayResumeFromFiles = true;
   #isClosed = false;
   #hasSaveFailed = false;
   /** Serializes the operations on the files. It never rejects. */
-  #queue: Promise<unknown> = Promise.resolve();
+  #fileOperationQueue: Promise<unknown> = Promise.resolve();
   /** A save that has not taken its mark yet. */
   #nextSave: Promise<void> | null = null;
 
@@ -61,15 +61,15 @@ export class PersistentState {
 
   /** Null unless the current files are known to be corrupt. */
   get damage(): Error | null {
-    return this.#damage;
+    return this.#damageError;
   }
 
-  get #position(): ReturnType<MarkSource> {
+  get #markPosition(): ReturnType<MarkSource> {
     return (this.replaySource ?? this.source)();
   }
 
   get hasUnsaved(): boolean {
-    return (this.#position?.index ?? 0) > this.#savedIndex;
+    return (this.#markPosition?.index ?? 0) > this.#savedIndex;
   }
 
   freeBytes(): Promise<number | null> {
@@ -80,7 +80,9 @@ export class PersistentState {
   async open(): Promise<void> {
     const { logger, storage: { snapshots } } = this.#parts;
     if (await this.#files.isComplete()) {
-      const reason = await this.#resume().catch((error) => String(error?.message ?? error));
+      const reason = await this.#tryResumeFromFiles().catch((error) =>
+        String(error?.message ?? error)
+      );
       if (reason === null) return;
       logger.warn("Cannot resume from the state machine's files: rebuilding the state", {
         event: "state_discarded",
@@ -95,12 +97,12 @@ export class PersistentState {
   }
 
   /** Returns why the files cannot be used, or null. */
-  async #resume(): Promise<string | null> {
+  async #tryResumeFromFiles(): Promise<string | null> {
     const { gate, storage } = this.#parts;
     const bytes = await this.#openFiles();
     if (bytes === null) return "the files have no saved log position (mark)";
     const mark = decodeMark(bytes);
-    const fault = this.#damage?.message ?? markFault(mark, storage);
+    const fault = this.#damageError?.message ?? markFault(mark, storage);
     if (fault !== null) return fault;
     const { tables, ...resumed } = mark;
     await gate.resume(tables, { ...mark.meta.configuration, firstVersion: mark.firstVersion });
@@ -117,10 +119,10 @@ export class PersistentState {
       await this.#closeFiles().catch(() => {});
       if (this.#isClosed) throw new ShutdownError("The state machine was closed");
       await this.#files.reset();
-      this.#damage = null;
+      this.#damageError = null;
       this.#savedIndex = 0;
       this.#isComplete = false;
-      this.#isTrusted = true;
+      this.#mayResumeFromFiles = true;
       await this.#openFiles();
       if (!this.#isClosed) this.#parts.gate.reopen();
     });
@@ -129,7 +131,9 @@ export class PersistentState {
   /** See `PersistentContext.save`. The caller may ignore the result. */
   save(): Promise<void> {
     // Do not queue this request, because `openFiles` or `closeFiles` may be waiting for it.
-    if (this.#isClosed || this.#position === null) return handled(Promise.reject(noMarkError()));
+    if (this.#isClosed || this.#markPosition === null) {
+      return suppressUnhandledRejection(Promise.reject(noMarkError()));
+    }
     return this.#nextSave ??= this.#enqueue(() => {
       this.#nextSave = null;
       return this.#save();
@@ -138,8 +142,10 @@ export class PersistentState {
 
   async #save(): Promise<void> {
     const { gate, logger, storage: { directory: { identity } } } = this.#parts;
-    const position = this.#damage === null && !gate.activeVersion.isTooOld ? this.#position : null;
-    if (!position?.configuration || this.#opening === null) throw noMarkError();
+    const position = this.#damageError === null && !gate.activeVersion.isTooOld
+      ? this.#markPosition
+      : null;
+    if (!position?.configuration || this.#openFilesToken === null) throw noMarkError();
     const meta = {
       snapshotId: identity.instanceId,
       clusterId: identity.clusterId,
@@ -154,7 +160,7 @@ export class PersistentState {
       await this.#machine.saveState(
         encodeMark({ ...position, meta, tables, firstVersion: gate.activeVersion.first }),
       );
-      if (this.#isTrusted && !this.#isComplete) await this.#files.setComplete();
+      if (this.#mayResumeFromFiles && !this.#isComplete) await this.#files.setComplete();
     } catch (error) {
       // After a failed write or sync, the content of the files is unknown.
       if (error instanceof FileError && !isShortage(error)) this.reportDamage(error);
@@ -174,21 +180,24 @@ export class PersistentState {
 
   /** Reports a failure as damage, and never rejects. */
   async verify(): Promise<void> {
-    const opening = this.#opening;
+    const opening = this.#openFilesToken;
     try {
       await this.#machine.verifyFiles?.();
     } catch (error) {
-      if (this.#opening === opening) this.reportDamage(error);
+      if (this.#openFilesToken === opening) this.reportDamage(error);
     }
   }
 
   reportDamage(cause: unknown): void {
-    if (this.#damage !== null) return;
+    if (this.#damageError !== null) return;
     const reason = cause instanceof Error ? cause.message : String(cause);
-    this.#damage = new StorageError(`Cannot use the files in "${this.#files.path}": ${reason}`, {
-      cause,
-      fix: ["check the disk, and start the node again: it rebuilds the files from its snapshot"],
-    });
+    this.#damageError = new StorageError(
+      `Cannot use the files in "${this.#files.path}": ${reason}`,
+      {
+        cause,
+        fix: ["check the disk, and start the node again: it rebuilds the files from its snapshot"],
+      },
+    );
     // A snapshot of damaged files must never replace an intact one.
     void this.#parts.gate.endCalls();
     this.distrust();
@@ -197,8 +206,8 @@ export class PersistentState {
 
   /** Makes the next start rebuild the state. */
   distrust(): void {
-    if (!this.#isTrusted) return;
-    this.#isTrusted = false;
+    if (!this.#mayResumeFromFiles) return;
+    this.#mayResumeFromFiles = false;
     void this.#enqueue(() => this.#files.invalidate());
   }
 
@@ -213,12 +222,12 @@ export class PersistentState {
       (error) => storageError("The state machine's closeFiles method failed", error),
     );
     // The last save may have found damage.
-    await this.#queue;
+    await this.#fileOperationQueue;
     return failure;
   }
 
   async #openFiles(): Promise<Uint8Array | null> {
-    const opening = this.#opening = {};
+    const opening = this.#openFilesToken = {};
     try {
       return await this.#machine.openFiles({
         dataPath: this.#files.path,
@@ -226,7 +235,7 @@ export class PersistentState {
         clock: this.#parts.clock,
         save: () => this.save(),
         reportDamage: (error) => {
-          if (this.#opening === opening) this.reportDamage(error);
+          if (this.#openFilesToken === opening) this.reportDamage(error);
         },
       }) ?? null;
     } catch (error) {
@@ -235,20 +244,20 @@ export class PersistentState {
   }
 
   async #closeFiles(): Promise<void> {
-    if (this.#opening === null) return;
-    this.#opening = null;
+    if (this.#openFilesToken === null) return;
+    this.#openFilesToken = null;
     await this.#parts.gate.endCalls();
     await this.#machine.closeFiles();
   }
 
   #enqueue<Result>(operation: () => Promise<Result>): Promise<Result> {
-    const result = this.#queue.then(operation);
-    this.#queue = result.catch(() => {});
+    const result = this.#fileOperationQueue.then(operation);
+    this.#fileOperationQueue = result.catch(() => {});
     return result;
   }
 }
 
-function handled(promise: Promise<void>): Promise<void> {
+function suppressUnhandledRejection(promise: Promise<void>): Promise<void> {
   promise.catch(() => {});
   return promise;
 }

@@ -81,7 +81,7 @@ export class Admission {
     const { gate, consensus } = this.#options;
     const { isLeader, configuration: { format } } = consensus;
     if (this.refusal !== null) return isLeader ? this.refusal : this.#leaderContact.notLeader();
-    const early = gate.activeVersion.isVersioned ? this.#earlyError(proposal) : null;
+    const early = gate.activeVersion.isVersioned ? this.#versionNotActiveError(proposal) : null;
     if (early !== null) return isLeader ? early : this.#leaderContact.notLeader();
     // Skip inspecting the command if the cluster already uses the newest format.
     if (format < FORMAT_MAX && isLeader && gate.formatOf(command) > format) {
@@ -91,17 +91,17 @@ export class Admission {
     // A follower redirects instead of rejecting, because a leader on a newer version may accept the
     // command.
     if (refusal !== null) {
-      return isLeader ? this.#refusedError(refusal) : this.#leaderContact.notLeader();
+      return isLeader ? this.#machineRefusalError(refusal) : this.#leaderContact.notLeader();
     }
-    return this.#denialOf(proposal) ?? (isLeader ? this.#quotaError(proposal) : null) ??
-      (isLeader ? this.#withinShare(proposal) : proposal);
+    return this.#authorizationError(proposal) ?? (isLeader ? this.#quotaError(proposal) : null) ??
+      (isLeader ? this.#enforceClientLimit(proposal) : proposal);
   }
 
   /**
    * Rejects a command that needs a newer state machine version. The check uses the version in the
    * applied state, because no other leader can revert it and `gate.refusal` validates against it.
    */
-  #earlyError({ commandId, command }: Proposal): RaftError | null {
+  #versionNotActiveError({ commandId, command }: Proposal): RaftError | null {
     const { gate, consensus } = this.#options;
     const { version, versions } = gate.activeVersion;
     const needed = Math.max(versions.oldest, gate.versionOf(commandId, command));
@@ -121,7 +121,7 @@ export class Admission {
 
   /** Returns the error for a command that the state machine rejected as it left the queue. */
   stampError({ reason, neededVersion }: StampRefusal): RaftError {
-    if (neededVersion === null) return this.#refusedError(reason);
+    if (neededVersion === null) return this.#machineRefusalError(reason);
     const { gate: { activeVersion }, consensus } = this.#options;
     const why = versionError(consensus, neededVersion)?.why;
     if (why === undefined && neededVersion <= activeVersion.versions.newest) {
@@ -136,7 +136,7 @@ export class Admission {
   }
 
   /** Accounts for a pending upgrade, because the next version may accept the command. */
-  #refusedError(refusal: string): RaftError {
+  #machineRefusalError(refusal: string): RaftError {
     const { gate: { activeVersion }, consensus } = this.#options;
     const { version, versions } = activeVersion;
     const waits = versionError(consensus, version + 1)?.why.join("; ");
@@ -150,11 +150,11 @@ export class Admission {
     );
   }
 
-  #denialOf({ sink, commandId, command }: Proposal): RaftError | null {
+  #authorizationError({ sink, commandId, command }: Proposal): RaftError | null {
     const { authorizer = null } = sink;
     if (authorizer === null) return null;
     const { isLeader } = this.#driver;
-    if (authorizer.usesAccessRules && isLeader && !this.#hasAppliedAll) {
+    if (authorizer.usesAccessRules && isLeader && !this.#hasAppliedEarlierTerms) {
       return new OverloadedError(
         "Cannot check the command's permissions until the new leader has applied its log",
       );
@@ -170,7 +170,7 @@ export class Admission {
     if (error === null) return null;
     // The command may be a retry that a previous leader has already appended. It would then be
     // applied, so a definite rejection would be wrong.
-    if (!this.#hasAppliedAll) {
+    if (!this.#hasAppliedEarlierTerms) {
       return new OverloadedError(
         "Cannot accept the command until the new leader has applied its log",
       );
@@ -181,7 +181,7 @@ export class Admission {
   }
 
   /** Enforces the per-client limit if the command creates a session or a lease. */
-  #withinShare(proposal: Proposal): Proposal | RaftError {
+  #enforceClientLimit(proposal: Proposal): Proposal | RaftError {
     const { sink, commandId, command } = proposal;
     if (sink.clientName === undefined) return proposal;
     const grant = this.#options.gate.grantOf(commandId, command);
@@ -191,7 +191,7 @@ export class Admission {
   }
 
   /** True if this leader has applied all entries from earlier terms. */
-  get #hasAppliedAll(): boolean {
+  get #hasAppliedEarlierTerms(): boolean {
     return this.#driver.appliedTerm === this.#driver.term;
   }
 }

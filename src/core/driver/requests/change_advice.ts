@@ -31,10 +31,10 @@ const FEATURES = { "spare": "add a spare", "any_id": "assign an id", "witness": 
 const REMOVE_FIRST = "remove it first, or use another id";
 
 export function describeRefusal({ cause }: ChangeRefusal): RefusalText {
-  return { message: messageOf(cause), why: [], ...detailsOf(cause) };
+  return { message: refusalMessage(cause), why: [], ...refusalDetails(cause) };
 }
 
-function messageOf(cause: RefusalCause): string {
+function refusalMessage(cause: RefusalCause): string {
   switch (cause.code) {
     case "not_leader":
       return "This node is not the leader";
@@ -45,7 +45,9 @@ function messageOf(cause: RefusalCause): string {
     case "nothing_committed_in_term":
       return "The new leader has not committed an entry in its term yet: try again";
     case "awaiting_response":
-      return `The leader is still waiting for a response from node ${list(cause.ids)}: try again`;
+      return `The leader is still waiting for a response from node ${
+        joinWithCommas(cause.ids)
+      }: try again`;
     case "no_changes":
       return "Cannot change the membership: expected at least one change";
     case "changed_twice":
@@ -64,7 +66,9 @@ function messageOf(cause: RefusalCause): string {
         `format ${cause.format}${waits.join("")}`;
     }
     case "joiner_too_old":
-      return `Node ${list(cause.ids)} runs an older raft release that supports formats up to ` +
+      return `Node ${
+        joinWithCommas(cause.ids)
+      } runs an older raft release that supports formats up to ` +
         `${cause.formatMax}, but the cluster uses format ${cause.format}: ` +
         "start it with the release that the other nodes run";
     case "witness_vote_is_automatic":
@@ -78,20 +82,23 @@ function messageOf(cause: RefusalCause): string {
       return `Cannot add node ${cause.id} as a witness because node ${cause.other} is already ` +
         "the witness: remove it first";
     case "servers_down":
-      return `${serversLag(cause.ids)}: start it first`;
+      return `${laggingServersMessage(cause.ids)}: start it first`;
     case "servers_behind":
-      return `${serversLag(cause.ids)}: try again when it has caught up`;
+      return `${laggingServersMessage(cause.ids)}: try again when it has caught up`;
     case "removed_after_join":
       return `Node ${cause.id} joined at log index ${cause.joinIndex}, and was later removed`;
     case "not_member":
-      return `Node ${cause.id} is not a member: the members are ${list(cause.members)}`;
+      return `Node ${cause.id} is not a member: the members are ${joinWithCommas(cause.members)}`;
     case "already_member":
       return `Node ${cause.member.id} is already a member, at ${cause.member.address}`;
     case "id_in_use": {
       const { holder, replaces } = cause;
       if (replaces === null) return idInUse(holder, holder.instanceId || "unknown");
       const registered = holder.instanceId || "none";
-      return idInUse(holder, `${registered}, but this directory replaces ${list(replaces)}`);
+      return idInUse(
+        holder,
+        `${registered}, but this directory replaces ${joinWithCommas(replaces)}`,
+      );
     }
     case "drain_peer_down":
       return `Cannot drain node ${cause.id} because node ${cause.other} is unreachable: ` +
@@ -102,18 +109,22 @@ function messageOf(cause: RefusalCause): string {
       return `Node ${cause.id} cannot rejoin yet, because a process with its old data directory ` +
         "recently responded to the leader: try again after that process has stopped";
     case "rejoin_without_quorum":
-      return `Cannot let node ${list(cause.ids)} rejoin because the other voters have no quorum: ` +
+      return `Cannot let node ${
+        joinWithCommas(cause.ids)
+      } rejoin because the other voters have no quorum: ` +
         `${cause.up} of ${counted(cause.voters, "voter")} ${isOrAre(cause.up)} reachable, ` +
         `and ${cause.needed} ${isOrAre(cause.needed)} needed`;
     case "suspend_unidentified":
-      return `${cannotSuspend(cause.id)}: the request must identify its data directory or ` +
+      return `${cannotSuspendMessage(cause.id)}: the request must identify its data directory or ` +
         "its address";
     case "suspend_other_instance":
-      return `${cannotSuspend(cause.id)} because it is registered with another data directory`;
+      return `${
+        cannotSuspendMessage(cause.id)
+      } because it is registered with another data directory`;
     case "suspend_still_up":
-      return `${cannotSuspend(cause.id)} because it responded recently`;
+      return `${cannotSuspendMessage(cause.id)} because it responded recently`;
     case "suspend_waits":
-      return `${cannotSuspend(cause.id)} until node ${cause.other} has become a voter`;
+      return `${cannotSuspendMessage(cause.id)} until node ${cause.other} has become a voter`;
     case "address_unknown":
       return `Cannot change the membership until node ${cause.id} has reported its address`;
     case "bad_address":
@@ -129,11 +140,13 @@ function messageOf(cause: RefusalCause): string {
     case "quorum_lost":
       return "Cannot change the voters because the quorum would be lost: after the change, " +
         `${cause.up} of ${counted(cause.voters, "voter")} would be reachable, and ` +
-        `${cause.needed} ${isOrAre(cause.needed)} needed; unreachable: node ${list(cause.down)}`;
+        `${cause.needed} ${isOrAre(cause.needed)} needed; unreachable: node ${
+          joinWithCommas(cause.down)
+        }`;
   }
 }
 
-function detailsOf(cause: RefusalCause): Partial<RefusalText> {
+function refusalDetails(cause: RefusalCause): Partial<RefusalText> {
   switch (cause.code) {
     case "ids_exhausted":
       return { fix: ["choose an unused id for this node, and join with that id"] };
@@ -194,15 +207,17 @@ export function notCaughtUpFix(id: NodeId): Words {
   };
 }
 
-function serversLag(ids: readonly NodeId[]): string {
-  return `Cannot change the voters because node ${list(ids)} lacks committed entries, and could ` +
+function laggingServersMessage(ids: readonly NodeId[]): string {
+  return `Cannot change the voters because node ${
+    joinWithCommas(ids)
+  } lacks committed entries, and could ` +
     "form a quorum with the witness";
 }
 
-function cannotSuspend(id: NodeId): string {
+function cannotSuspendMessage(id: NodeId): string {
   return `Cannot suspend the vote of node ${id} for a repair`;
 }
 
-function list(items: readonly (number | string)[]): string {
+function joinWithCommas(items: readonly (number | string)[]): string {
   return items.join(", ");
 }

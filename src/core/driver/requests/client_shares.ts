@@ -31,7 +31,7 @@ const SCAN_IDS_PER_MS = 1000;
 /** Tracks either the sessions or the leases of one client. */
 class OwnedIds {
   readonly #ids = new Set<Index>();
-  #pruneAt = PRUNE_IDS_MIN;
+  #pruneAtSize = PRUNE_IDS_MIN;
   #prunedAtMs = -Infinity;
   /** The number of pending commands that would each create another session or lease. */
   pendingCount = 0;
@@ -42,7 +42,7 @@ class OwnedIds {
 
   add(id: Index, exists: Exists): void {
     this.#ids.add(id);
-    if (this.#ids.size >= this.#pruneAt) this.#prune(exists);
+    if (this.#ids.size >= this.#pruneAtSize) this.#prune(exists);
   }
 
   /** At the limit, first prunes ids that no longer exist, subject to a rate limit. */
@@ -57,7 +57,7 @@ class OwnedIds {
 
   #prune(exists: Exists): void {
     for (const id of this.#ids) if (!exists(id)) this.#ids.delete(id);
-    this.#pruneAt = Math.max(PRUNE_IDS_MIN, 2 * this.#ids.size);
+    this.#pruneAtSize = Math.max(PRUNE_IDS_MIN, 2 * this.#ids.size);
   }
 }
 
@@ -83,7 +83,7 @@ export interface ClientSharesOptions extends ClientBounds {
 export class ClientShares {
   readonly #options: ClientSharesOptions;
   readonly #clients = new Map<string, ClientShare>();
-  #clientsMax = PRUNE_CLIENTS_MIN;
+  #pruneAtClientCount = PRUNE_CLIENTS_MIN;
 
   constructor(options: ClientSharesOptions) {
     this.#options = options;
@@ -92,14 +92,14 @@ export class ClientShares {
   /** Returns an error if the client is at its limit. */
   beginWatch(client: string): RaftError | null {
     const max = this.#options.watchesPerClient ?? WATCHES_MAX * CLIENT_SHARE;
-    const share = this.#shareOf(client);
-    if (share.watchCount >= max) return this.#refusal(client, WATCH_TEXT, max);
+    const share = this.#getOrCreateShare(client);
+    if (share.watchCount >= max) return this.#clientLimitError(client, WATCH_TEXT, max);
     share.watchCount += 1;
     return null;
   }
 
   endWatch(client: string): void {
-    this.#shareOf(client).watchCount -= 1;
+    this.#getOrCreateShare(client).watchCount -= 1;
   }
 
   /**
@@ -111,10 +111,10 @@ export class ClientShares {
     const max = grant === "session"
       ? sessionsPerClient ?? SESSIONS_MAX * CLIENT_SHARE
       : leasesPerClient ?? LEASES_MAX * CLIENT_SHARE;
-    const holding = this.#shareOf(client)[grant];
+    const holding = this.#getOrCreateShare(client)[grant];
     const isGranted = (id: Index): boolean => exists(grant, id);
     if (!holding.isBelow(max, { nowMs: clock.nowMs(), exists: isGranted })) {
-      return this.#refusal(client, GRANT_TEXT[grant], max);
+      return this.#clientLimitError(client, GRANT_TEXT[grant], max);
     }
     holding.pendingCount += 1;
     return {
@@ -131,19 +131,23 @@ export class ClientShares {
     };
   }
 
-  #shareOf(client: string): ClientShare {
+  #getOrCreateShare(client: string): ClientShare {
     let share = this.#clients.get(client);
     if (share !== undefined) return share;
-    if (this.#clients.size >= this.#clientsMax) {
+    if (this.#clients.size >= this.#pruneAtClientCount) {
       for (const [name, { isEmpty }] of this.#clients) if (isEmpty) this.#clients.delete(name);
-      this.#clientsMax = Math.max(PRUNE_CLIENTS_MIN, 2 * this.#clients.size);
+      this.#pruneAtClientCount = Math.max(PRUNE_CLIENTS_MIN, 2 * this.#clients.size);
     }
     share = new ClientShare();
     this.#clients.set(client, share);
     return share;
   }
 
-  #refusal(client: string, { limit, option, what, fix }: LimitText, max: number): RaftError {
+  #clientLimitError(
+    client: string,
+    { limit, option, what, fix }: LimitText,
+    max: number,
+  ): RaftError {
     const reason = `${client} has reached the per-client limit for ${what}: ${max}`;
     const fixes = [fix, allowMoreFix(option)];
     const report = { client, reason, fix: fixes.map(cliText).join(", ") };

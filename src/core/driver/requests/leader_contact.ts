@@ -43,12 +43,12 @@ type LeaderContactOptions = Pick<DriverOptions, "clock" | "consensus" | "random"
 export class LeaderContact {
   readonly #options: LeaderContactOptions;
   readonly #driver: DriverView;
-  readonly #tokens: AgeTokens;
+  readonly #ageTokens: AgeTokens;
   readonly #freshness: Freshness;
   #contactAtMs = -Infinity;
   /** The age token in the core's responses, and the latest token that the leader has confirmed. */
-  #token = 0;
-  #provenToken = 0;
+  #currentAgeToken = 0;
+  #confirmedAgeToken = 0;
   /** The time at which this node won its latest election. Null after the term's first commit. */
   #electedAt: Moment | null = null;
   #knewLeader = false;
@@ -58,7 +58,7 @@ export class LeaderContact {
   constructor(options: LeaderContactOptions, driver: DriverView) {
     this.#options = options;
     this.#driver = driver;
-    this.#tokens = new AgeTokens(options.clock, options.random.uint32());
+    this.#ageTokens = new AgeTokens(options.clock, options.random.uint32());
     this.#freshness = new Freshness(options.clock);
   }
 
@@ -119,13 +119,13 @@ export class LeaderContact {
     const isRequest = input.type === "message" && input.message.type === "appendEntriesRequest";
     // Take the timestamp first, so that it precedes everything that the core learns in this step.
     if (isRequest || (input.type === "timer" && input.timer === "heartbeat")) {
-      this.#updateToken(clock.nowMs());
+      this.#updateAgeToken(clock.nowMs());
     }
     consensus.step(input);
     if (consensus.isLeader) {
       if (consensus.term !== ledTerm) this.#electedAt = this.#now;
-      this.#proveElection();
-      this.#proven(consensus.provenToken, consensus.term, consensus.commitIndex);
+      this.#proveFreshnessAtElection();
+      this.#onAgeTokenConfirmed(consensus.provenToken, consensus.term, consensus.commitIndex);
     }
     if (ledTerm !== null && (!consensus.isLeader || consensus.term !== ledTerm)) {
       this.#contactAtMs = clock.nowMs();
@@ -134,7 +134,7 @@ export class LeaderContact {
     const { message } = input;
     if (message.type === "appendEntriesRequest") {
       this.#contactAtMs = clock.nowMs();
-      this.#proven(message.provenToken, message.term, message.leaderCommit);
+      this.#onAgeTokenConfirmed(message.provenToken, message.term, message.leaderCommit);
     } else if (message.type === "installSnapshotRequest") this.#contactAtMs = clock.nowMs();
   }
 
@@ -149,25 +149,25 @@ export class LeaderContact {
     return { atMs: clock.nowMs(), wallMs: clock.wallMs() };
   }
 
-  #proveElection(): void {
+  #proveFreshnessAtElection(): void {
     const { consensus } = this.#options;
     if (this.#electedAt === null || !consensus.committedInTerm) return;
     this.#freshness.proven(this.#electedAt, consensus.term, consensus.commitIndex);
     this.#electedAt = null;
   }
 
-  #updateToken(nowMs: number): void {
-    const token = this.#tokens.at(nowMs);
-    if (token === this.#token) return;
-    this.#token = token;
+  #updateAgeToken(nowMs: number): void {
+    const token = this.#ageTokens.at(nowMs);
+    if (token === this.#currentAgeToken) return;
+    this.#currentAgeToken = token;
     this.#options.consensus.step({ type: "ageToken", token });
   }
 
   /** Uses only the first message with a token, because later ones need a higher commit index. */
-  #proven(token: number, term: Term, commitIndex: Index): void {
-    if (token === this.#provenToken) return;
-    this.#provenToken = token;
-    const moment = this.#tokens.momentOf(token);
+  #onAgeTokenConfirmed(token: number, term: Term, commitIndex: Index): void {
+    if (token === this.#confirmedAgeToken) return;
+    this.#confirmedAgeToken = token;
+    const moment = this.#ageTokens.momentOf(token);
     if (moment === null) return;
     this.#trackApplied();
     this.#freshness.proven(moment, term, commitIndex);
@@ -188,11 +188,11 @@ interface Moment {
 export class AgeTokens {
   readonly #clock: Clock;
   /** Ring buffers of timestamps, indexed by the token modulo their length. */
-  readonly #atMs = new Float64Array(AGE_TOKENS_KEPT);
-  readonly #wallMs = new Float64Array(AGE_TOKENS_KEPT);
+  readonly #monotonicTimesMs = new Float64Array(AGE_TOKENS_KEPT);
+  readonly #wallTimesMs = new Float64Array(AGE_TOKENS_KEPT);
   #latest: number;
   #latestAtMs = -Infinity;
-  #count = 0;
+  #tokenCount = 0;
 
   constructor(clock: Clock, start: number) {
     this.#clock = clock;
@@ -205,20 +205,20 @@ export class AgeTokens {
     // Skip 0 on wraparound, because it means "no token".
     const step = this.#latest === 0xffffffff ? 2 : 1;
     this.#latest = (this.#latest + step) >>> 0;
-    this.#count += step;
+    this.#tokenCount += step;
     const slot = this.#latest % AGE_TOKENS_KEPT;
     this.#latestAtMs = nowMs;
-    this.#atMs[slot] = nowMs;
-    this.#wallMs[slot] = this.#clock.wallMs();
+    this.#monotonicTimesMs[slot] = nowMs;
+    this.#wallTimesMs[slot] = this.#clock.wallMs();
     return this.#latest;
   }
 
   /** Returns null if the token is too old or was never issued. */
   momentOf(token: number): Moment | null {
     const distance = (this.#latest - token) >>> 0;
-    if (token === 0 || distance >= Math.min(this.#count, AGE_TOKENS_KEPT)) return null;
+    if (token === 0 || distance >= Math.min(this.#tokenCount, AGE_TOKENS_KEPT)) return null;
     const slot = token % AGE_TOKENS_KEPT;
-    return { atMs: this.#atMs[slot]!, wallMs: this.#wallMs[slot]! };
+    return { atMs: this.#monotonicTimesMs[slot]!, wallMs: this.#wallTimesMs[slot]! };
   }
 }
 
@@ -235,9 +235,9 @@ interface Proof {
 export class Freshness {
   readonly #clock: Clock;
   /** The latest time for which the state is known to include all committed entries. */
-  #completeAt: Moment | null = null;
+  #upToDateAt: Moment | null = null;
   /** The proof that is waiting for its entries to be applied, and the most recent proof. */
-  #waiting: Proof | null = null;
+  #proofAwaitingApply: Proof | null = null;
   #latest: Proof | null = null;
 
   constructor(clock: Clock) {
@@ -245,7 +245,7 @@ export class Freshness {
   }
 
   get ageMs(): number {
-    const completeAt = this.#completeAt;
+    const completeAt = this.#upToDateAt;
     if (completeAt === null) return Infinity;
     const { atMs, wallMs } = completeAt;
     return Math.max(this.#clock.nowMs() - atMs, this.#clock.wallMs() - wallMs);
@@ -253,17 +253,17 @@ export class Freshness {
 
   proven(moment: Moment, term: Term, commitIndex: Index): void {
     this.#latest = { moment, term, commitIndex };
-    this.#waiting ??= this.#latest;
+    this.#proofAwaitingApply ??= this.#latest;
   }
 
   applied(index: Index, term: Term): void {
     for (;;) {
-      const waiting = this.#waiting;
+      const waiting = this.#proofAwaitingApply;
       if (waiting === null || waiting.commitIndex > index || waiting.term > term) return;
-      if (waiting.moment.atMs > (this.#completeAt?.atMs ?? -Infinity)) {
-        this.#completeAt = waiting.moment;
+      if (waiting.moment.atMs > (this.#upToDateAt?.atMs ?? -Infinity)) {
+        this.#upToDateAt = waiting.moment;
       }
-      this.#waiting = waiting === this.#latest ? null : this.#latest;
+      this.#proofAwaitingApply = waiting === this.#latest ? null : this.#latest;
     }
   }
 }

@@ -63,35 +63,35 @@ const STOPPED_IN_CHANGE =
 
 export class LeaderRequests {
   readonly #driver: Inbox;
-  readonly #contact: LeaderContact;
-  readonly #changes = new Set<Change>();
-  readonly #transfers = new Set<Transfer>();
+  readonly #leaderContact: LeaderContact;
+  readonly #pendingChanges = new Set<Change>();
+  readonly #pendingTransfers = new Set<Transfer>();
 
   constructor(driver: Inbox, contact: LeaderContact) {
     this.#driver = driver;
-    this.#contact = contact;
+    this.#leaderContact = contact;
   }
 
   /** Resolves after the change is committed. `unconnected` lists the peers without a connection. */
   change(request: MembershipRequest, unconnected: readonly NodeId[]): Promise<Index> {
     return new Promise((resolve, reject) => {
       const change: Change = { resolve, reject };
-      this.#changes.add(change);
+      this.#pendingChanges.add(change);
       this.#driver.push({ type: "changeMembership", ...request, unconnected, source: change });
     });
   }
 
   changed(outcome: ChangeOutcome): void {
     const change = outcome.source as Change;
-    if (!this.#changes.delete(change)) return;
+    if (!this.#pendingChanges.delete(change)) return;
     if (outcome.type === "done") change.resolve(outcome.configurationIndex);
-    else if (outcome.type === "refused") change.reject(this.#refusal(outcome.refusal));
+    else if (outcome.type === "refused") change.reject(this.#changeRefusalError(outcome.refusal));
     else change.reject(new LeadershipLostError(LOST_IN_CHANGE));
   }
 
   /** The caller shares a pending transfer if it has the same target, or if `target` is null. */
   transfer(target: NodeId | null): Promise<TransferResult> {
-    for (const transfer of this.#transfers) {
+    for (const transfer of this.#pendingTransfers) {
       if (target === null || target === transfer.target) return transfer.result;
     }
     let settle: Pick<Transfer, "resolve" | "reject"> | null = null;
@@ -99,7 +99,7 @@ export class LeaderRequests {
     // Avoid an unhandled rejection if the caller is no longer waiting.
     result.catch(() => {});
     const transfer: Transfer = { target, result, ...settle! };
-    this.#transfers.add(transfer);
+    this.#pendingTransfers.add(transfer);
     this.#driver.push({ type: "transferLeadership", target, source: transfer });
     return result;
   }
@@ -107,8 +107,8 @@ export class LeaderRequests {
   /** Ignores transfers that the core started by itself. */
   transferred(outcome: TransferOutcome): void {
     const transfer = outcome.source as Transfer;
-    if (!this.#transfers.delete(transfer)) return;
-    const [next] = this.#transfers;
+    if (!this.#pendingTransfers.delete(transfer)) return;
+    const [next] = this.#pendingTransfers;
     if (outcome.failure === null) {
       transfer.resolve({ leaderId: outcome.leaderId, term: outcome.term });
     } else if (outcome.failure === "replaced" && transfer.target === null && next !== undefined) {
@@ -118,17 +118,19 @@ export class LeaderRequests {
   }
 
   failAll(error: () => RaftError): void {
-    for (const { reject } of this.#changes) reject(new LeadershipLostError(STOPPED_IN_CHANGE));
-    for (const { reject } of this.#transfers) reject(error());
-    this.#changes.clear();
-    this.#transfers.clear();
+    for (const { reject } of this.#pendingChanges) {
+      reject(new LeadershipLostError(STOPPED_IN_CHANGE));
+    }
+    for (const { reject } of this.#pendingTransfers) reject(error());
+    this.#pendingChanges.clear();
+    this.#pendingTransfers.clear();
   }
 
-  #refusal(refusal: ChangeRefusal): RaftError {
+  #changeRefusalError(refusal: ChangeRefusal): RaftError {
     const { message, why, fix = [], reasonCode } = describeRefusal(refusal);
     switch (refusal.reason) {
       case "not_leader":
-        return this.#contact.notLeader();
+        return this.#leaderContact.notLeader();
       case "in_progress":
         return new ChangeInProgressError(message);
       case "not_found":
@@ -141,7 +143,7 @@ export class LeaderRequests {
   }
 
   #transferError(failure: TransferFailure, target: NodeId | null): RaftError {
-    if (failure === "not_leader") return this.#contact.notLeader();
+    if (failure === "not_leader") return this.#leaderContact.notLeader();
     const suffix = target === null ? "" : ` to node ${target}`;
     if (failure === "leader_unknown") {
       return new LeadershipLostError(

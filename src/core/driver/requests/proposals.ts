@@ -41,28 +41,28 @@ export interface ProposalBatch {
 }
 
 export class Proposals {
-  #waiting: Proposal[] = [];
-  /** Proposals that did not fit into an earlier batch. They are older than those in `#waiting`. */
-  readonly #leftOver = new FairQueue<Proposal>();
-  /** The number and size of the proposals in `#waiting` and `#leftOver` together. */
+  #waitingProposals: Proposal[] = [];
+  /** Proposals that did not fit into an earlier batch. They are older than those in `#waitingProposals`. */
+  readonly #leftoverProposals = new FairQueue<Proposal>();
+  /** The number and size of the proposals in `#waitingProposals` and `#leftoverProposals` together. */
   #waitingCount = 0;
   #waitingBytes = 0;
   /** The batch that was passed to the core and has not been appended or rejected yet. */
   #pendingBatch: ProposalBatch | null = null;
-  /** The batches in the log, in index order. Batches before `#head` have received their results. */
-  #logged: ProposalBatch[] = [];
-  #head = 0;
+  /** The batches in the log, in index order. Batches before `#firstUnresolvedBatch` have received their results. */
+  #batchesInLog: ProposalBatch[] = [];
+  #firstUnresolvedBatch = 0;
   #loggedCount = 0;
   #inLogCount = 0;
   #refusedCount = 0;
-  #unknownCount = 0;
+  #unknownOutcomeCount = 0;
 
   get readings(): ProposalReadings {
     return {
       logged: this.#loggedCount,
       pending: this.pendingCount,
       refused: this.#refusedCount,
-      unknown: this.#unknownCount,
+      unknown: this.#unknownOutcomeCount,
     };
   }
 
@@ -84,7 +84,8 @@ export class Proposals {
   }
 
   get isEmpty(): boolean {
-    return this.waitingCount === 0 && this.#pendingBatch === null && this.#logged.length === 0;
+    return this.waitingCount === 0 && this.#pendingBatch === null &&
+      this.#batchesInLog.length === 0;
   }
 
   add(proposal: Proposal): void {
@@ -99,7 +100,7 @@ export class Proposals {
       proposal.sink.proposalFailed(proposal.correlationId, new OverloadedError(message));
       return;
     }
-    this.#waiting.push(proposal);
+    this.#waitingProposals.push(proposal);
     this.#waitingCount += 1;
     this.#waitingBytes += bytes;
   }
@@ -111,22 +112,22 @@ export class Proposals {
   takeWaiting(bytesMax: number): Proposal[] {
     assert(this.isWaiting, "no proposal is waiting");
     const fits = this.waitingCount <= PROPOSALS_BATCH_MAX && this.#waitingBytes <= bytesMax;
-    if (fits && this.#waiting.length === this.#waitingCount) {
-      const all = this.#waiting;
-      this.#waiting = [];
+    if (fits && this.#waitingProposals.length === this.#waitingCount) {
+      const all = this.#waitingProposals;
+      this.#waitingProposals = [];
       this.#waitingCount = 0;
       this.#waitingBytes = 0;
       return all;
     }
-    this.#leftOver.addAll(this.#waiting);
-    this.#waiting = [];
+    this.#leftoverProposals.addAll(this.#waitingProposals);
+    this.#waitingProposals = [];
     const taken: Proposal[] = [];
     let bytes = 0;
-    while (this.#leftOver.size > 0 && taken.length < PROPOSALS_BATCH_MAX) {
-      const next = this.#leftOver.peek().command.length;
+    while (this.#leftoverProposals.size > 0 && taken.length < PROPOSALS_BATCH_MAX) {
+      const next = this.#leftoverProposals.peek().command.length;
       if (taken.length > 0 && bytes + next > bytesMax) break;
       bytes += next;
-      taken.push(this.#leftOver.take());
+      taken.push(this.#leftoverProposals.take());
     }
     this.#waitingCount -= taken.length;
     this.#waitingBytes -= bytes;
@@ -150,29 +151,31 @@ export class Proposals {
     batch.firstIndex = firstIndex;
     this.#loggedCount += batch.proposals.length;
     this.#inLogCount += batch.proposals.length;
-    this.#logged.push(batch);
+    this.#batchesInLog.push(batch);
   }
 
   /** Returns null if no client of this node is waiting for the entry. */
   takeLogged(index: Index): Proposal | null {
-    const batch = this.#logged[this.#head];
+    const batch = this.#batchesInLog[this.#firstUnresolvedBatch];
     if (batch === undefined || index < batch.firstIndex) return null;
     const position = index - batch.firstIndex;
     assert(position < batch.proposals.length, "entry {} was skipped", index);
     this.#inLogCount -= 1;
-    if (position === batch.proposals.length - 1) this.#advance();
+    if (position === batch.proposals.length - 1) this.#dropResolvedBatch();
     return batch.proposals[position]!;
   }
 
   /** Like `takeLogged`, but does not remove the proposal. */
   loggedAt(index: Index): Proposal | null {
-    const batch = this.#logged[this.#head];
+    const batch = this.#batchesInLog[this.#firstUnresolvedBatch];
     return batch?.proposals[index - batch.firstIndex] ?? null;
   }
 
   /** Searches the batches in the log that are not completely applied. */
   someLogged(matches: (proposal: Proposal) => boolean): boolean {
-    return this.#logged.slice(this.#head).some(({ proposals }) => proposals.some(matches));
+    return this.#batchesInLog.slice(this.#firstUnresolvedBatch).some(({ proposals }) =>
+      proposals.some(matches)
+    );
   }
 
   /** Fails a batch that was not appended. Each command receives its own error instance. */
@@ -185,9 +188,9 @@ export class Proposals {
   /** Fails all commands that are not in the log yet. None of them was applied. */
   failWaiting(error: () => RaftError): void {
     const taken = this.#pendingBatch?.proposals ?? [];
-    const waiting = [...taken, ...this.#leftOver.takeAll(), ...this.#waiting];
+    const waiting = [...taken, ...this.#leftoverProposals.takeAll(), ...this.#waitingProposals];
     this.#pendingBatch = null;
-    this.#waiting = [];
+    this.#waitingProposals = [];
     this.#waitingCount = 0;
     this.#waitingBytes = 0;
     this.#refusedCount += waiting.length;
@@ -196,27 +199,27 @@ export class Proposals {
 
   /** The outcome is unknown, because another leader may commit or overwrite these commands. */
   failLogged(appliedIndex: Index, reason: string): void {
-    const batches = this.#logged.slice(this.#head);
-    this.#logged = [];
-    this.#head = 0;
+    const batches = this.#batchesInLog.slice(this.#firstUnresolvedBatch);
+    this.#batchesInLog = [];
+    this.#firstUnresolvedBatch = 0;
     this.#inLogCount = 0;
     for (const { firstIndex, proposals } of batches) {
       for (let i = Math.max(0, appliedIndex + 1 - firstIndex); i < proposals.length; i += 1) {
         const { sink, correlationId } = proposals[i]!;
-        this.#unknownCount += 1;
+        this.#unknownOutcomeCount += 1;
         sink.proposalFailed(correlationId, new LeadershipLostError(reason));
       }
     }
   }
 
-  #advance(): void {
-    this.#head += 1;
-    if (this.#head === this.#logged.length) {
-      this.#logged = [];
-      this.#head = 0;
-    } else if (this.#head > 1024) {
-      this.#logged = this.#logged.slice(this.#head);
-      this.#head = 0;
+  #dropResolvedBatch(): void {
+    this.#firstUnresolvedBatch += 1;
+    if (this.#firstUnresolvedBatch === this.#batchesInLog.length) {
+      this.#batchesInLog = [];
+      this.#firstUnresolvedBatch = 0;
+    } else if (this.#firstUnresolvedBatch > 1024) {
+      this.#batchesInLog = this.#batchesInLog.slice(this.#firstUnresolvedBatch);
+      this.#firstUnresolvedBatch = 0;
     }
   }
 }
@@ -232,10 +235,10 @@ export class Backlog {
   readonly #clock: Clock;
   readonly #proposals: Proposals;
   /** True while queued commands must wait until some commands in the log are applied. */
-  #isHolding = false;
+  #isHoldingProposals = false;
   /** The shortest observed time from appending a command to applying it. */
-  #commitMs = 0;
-  #measured: { readonly index: Index; readonly atMs: number } | null = null;
+  #minCommitLatencyMs = 0;
+  #timedEntry: { readonly index: Index; readonly atMs: number } | null = null;
 
   constructor(clock: Clock, proposals: Proposals) {
     this.#clock = clock;
@@ -243,24 +246,26 @@ export class Backlog {
   }
 
   holds(mayHold: boolean): boolean {
-    this.#isHolding = mayHold && this.#isFull;
-    return this.#isHolding;
+    this.#isHoldingProposals = mayHold && this.#isFull;
+    return this.#isHoldingProposals;
   }
 
   appended(index: Index): void {
-    this.#measured ??= { index, atMs: this.#clock.nowMs() };
+    this.#timedEntry ??= { index, atMs: this.#clock.nowMs() };
   }
 
   /** Returns true if held commands can now proceed. */
   applied(index: Index): boolean {
-    if (this.#measured !== null && index >= this.#measured.index) {
-      const tookMs = this.#clock.nowMs() - this.#measured.atMs;
-      this.#measured = null;
+    if (this.#timedEntry !== null && index >= this.#timedEntry.index) {
+      const tookMs = this.#clock.nowMs() - this.#timedEntry.atMs;
+      this.#timedEntry = null;
       this.timed.count += 1;
       this.timed.totalMs += tookMs;
-      this.#commitMs = this.#commitMs === 0 ? tookMs : Math.min(this.#commitMs, tookMs);
+      this.#minCommitLatencyMs = this.#minCommitLatencyMs === 0
+        ? tookMs
+        : Math.min(this.#minCommitLatencyMs, tookMs);
     }
-    return this.#isHolding && !this.#isFull;
+    return this.#isHoldingProposals && !this.#isFull;
   }
 
   /**
@@ -268,13 +273,13 @@ export class Backlog {
    * held, which this node may now have to reject.
    */
   roleChanged(): boolean {
-    this.#measured = null;
-    this.#commitMs = 0;
-    return this.#isHolding;
+    this.#timedEntry = null;
+    this.#minCommitLatencyMs = 0;
+    return this.#isHoldingProposals;
   }
 
   get #isFull(): boolean {
-    const inFlightMax = PROPOSALS_PER_MS_MAX * this.#commitMs;
+    const inFlightMax = PROPOSALS_PER_MS_MAX * this.#minCommitLatencyMs;
     return this.#proposals.inLogCount >= Math.max(PROPOSALS_BATCH_MAX, inFlightMax);
   }
 }

@@ -94,23 +94,23 @@ export class Reads {
   readonly #options: ReadsOptions;
   readonly #driver: DriverView & Inbox;
   readonly #parts: ReadsParts;
-  #refusal: RaftError | null = null;
+  #refusalError: RaftError | null = null;
   #confirmedCount = 0;
   #nextReadId: number;
   /** The number of queries that shared the last ReadIndex confirmation. */
-  #batchSize = 0;
-  #waiting: Query[] = [];
-  #inFlight: (QueryBatch & { readonly readId: number }) | null = null;
+  #lastBatchSize = 0;
+  #unconfirmedQueries: Query[] = [];
+  #inFlightBatch: (QueryBatch & { readonly readId: number }) | null = null;
   /** Stale reads that wait until the state is readable. */
-  #stale: { readonly query: Query; readonly maxAgeMs: number }[] = [];
+  #waitingStaleReads: { readonly query: Query; readonly maxAgeMs: number }[] = [];
   /** Confirmed queries that wait for their read index to be applied, in index order. */
-  #confirmed: (QueryBatch & { readonly readIndex: Index })[] = [];
+  #confirmedBatches: (QueryBatch & { readonly readIndex: Index })[] = [];
   /** Queries that can be served but did not fit into the current time slice. */
-  readonly #ready = new FairQueue<ReadyQuery>();
+  readonly #readyQueries = new FairQueue<ReadyQuery>();
   /** The result bytes and the time used in the current time slice. */
-  #servedBytes = 0;
-  #servedMs = 0;
-  #untimedCount = 0;
+  #sliceUsedBytes = 0;
+  #sliceUsedMs = 0;
+  #untimedQueryCount = 0;
   #isServing = false;
   /** Only one multi-step query runs at a time, because it pauses applying entries. */
   #longRead: LongRead | null = null;
@@ -126,31 +126,33 @@ export class Reads {
   }
 
   get isDue(): boolean {
-    return this.#inFlight === null && this.#waiting.length > 0;
+    return this.#inFlightBatch === null && this.#unconfirmedQueries.length > 0;
   }
 
   get waitingCount(): number {
-    return this.#waiting.length;
+    return this.#unconfirmedQueries.length;
   }
 
   /** Estimates the number of concurrent readers. */
   get pendingCount(): number {
-    return Math.max(this.#waiting.length, this.#batchSize);
+    return Math.max(this.#unconfirmedQueries.length, this.#lastBatchSize);
   }
 
   get isEmpty(): boolean {
-    return this.#inFlight === null && this.#waiting.length === 0 && this.#confirmed.length === 0 &&
-      this.#stale.length === 0 && this.#ready.size === 0 && this.#longRead === null &&
+    return this.#inFlightBatch === null && this.#unconfirmedQueries.length === 0 &&
+      this.#confirmedBatches.length === 0 &&
+      this.#waitingStaleReads.length === 0 && this.#readyQueries.size === 0 &&
+      this.#longRead === null &&
       this.#queuedLongReads.length === 0;
   }
 
   get refusal(): RaftError | null {
-    return this.#refusal;
+    return this.#refusalError;
   }
 
   /** Rejects all future queries with this error, because the local state cannot be trusted. */
   refuse(error: RaftError): void {
-    this.#refusal = error;
+    this.#refusalError = error;
   }
 
   /** Starting watches wait in the same queues, but do not count against the limit. */
@@ -160,17 +162,21 @@ export class Reads {
 
   add(query: Query): void {
     this.hasQueries = true;
-    const { length } = this.#waiting;
-    if (length < this.#waitingMax) this.#waiting.push(query);
-    else refuse(query, `${length} reads are waiting for the leader's confirmation`);
+    const { length } = this.#unconfirmedQueries;
+    if (length < this.#waitingMax) this.#unconfirmedQueries.push(query);
+    else rejectAsOverloaded(query, `${length} reads are waiting for the leader's confirmation`);
   }
 
   /** A stale read needs no confirmation, and is served as soon as the state is readable. */
   addStale(query: Query, maxAgeMs: number): void {
     this.hasQueries = true;
-    if (this.#driver.readableIndex >= 0) this.#serveStaleInTurn(query, maxAgeMs);
-    else if (this.#stale.length < this.#waitingMax) this.#stale.push({ query, maxAgeMs });
-    else refuse(query, `${this.#stale.length} reads are waiting until the state is readable`);
+    if (this.#driver.readableIndex >= 0) this.#serveOrQueueStale(query, maxAgeMs);
+    else if (this.#waitingStaleReads.length < this.#waitingMax) {
+      this.#waitingStaleReads.push({ query, maxAgeMs });
+    } else {rejectAsOverloaded(
+        query,
+        `${this.#waitingStaleReads.length} reads are waiting until the state is readable`,
+      );}
   }
 
   /** Accepts a query whose read index is already known. */
@@ -179,47 +185,51 @@ export class Reads {
     if (readIndex <= this.#driver.readableIndex) {
       if (this.#mustWaitForTurn) this.#waitForTurn(query);
       else this.#serve(query);
-    } else if (this.#confirmedCount < this.#waitingMax) this.#confirm(readIndex, [query]);
-    else refuse(query, `${this.#confirmedCount} reads are waiting to be served`);
+    } else if (this.#confirmedCount < this.#waitingMax) this.#addConfirmedBatch(readIndex, [query]);
+    else rejectAsOverloaded(query, `${this.#confirmedCount} reads are waiting to be served`);
   }
 
   /** Starts a confirmation for all waiting queries. Returns the read id to pass to the core. */
   startBatch(): number {
     const readId = this.#nextReadId;
     this.#nextReadId += 1;
-    this.#inFlight = { readId, queries: this.#waiting, atMs: this.#options.clock.nowMs() };
-    this.#batchSize = this.#waiting.length;
-    this.#waiting = [];
+    this.#inFlightBatch = {
+      readId,
+      queries: this.#unconfirmedQueries,
+      atMs: this.#options.clock.nowMs(),
+    };
+    this.#lastBatchSize = this.#unconfirmedQueries.length;
+    this.#unconfirmedQueries = [];
     return readId;
   }
 
   outcome(outcome: ReadOutcome): void {
-    const inFlight = this.#inFlight;
+    const inFlight = this.#inFlightBatch;
     if (inFlight === null || inFlight.readId !== outcome.readId) return;
-    this.#inFlight = null;
+    this.#inFlightBatch = null;
     if (outcome.readIndex !== null) {
-      this.#confirm(outcome.readIndex, inFlight.queries);
+      this.#addConfirmedBatch(outcome.readIndex, inFlight.queries);
       this.applied();
-      if (this.#waiting.length > 0) this.#driver.wake();
+      if (this.#unconfirmedQueries.length > 0) this.#driver.wake();
     } else if (outcome.reason === "no_leader") {
-      fail(inFlight.queries, "this node has no leader");
+      rejectWithNoQuorum(inFlight.queries, "this node has no leader");
     } else {
       // Leadership changed during the confirmation. Retry with the new leader.
-      this.#waiting = [...inFlight.queries, ...this.#waiting];
+      this.#unconfirmedQueries = [...inFlight.queries, ...this.#unconfirmedQueries];
     }
   }
 
   /** Serves the waiting queries that the current applied index allows. */
   applied(): void {
-    this.#servedBytes = 0;
-    if (this.#stale.length > 0 && this.#driver.readableIndex >= 0) {
-      for (const { query, maxAgeMs } of this.#stale.splice(0)) {
-        this.#serveStaleInTurn(query, maxAgeMs);
+    this.#sliceUsedBytes = 0;
+    if (this.#waitingStaleReads.length > 0 && this.#driver.readableIndex >= 0) {
+      for (const { query, maxAgeMs } of this.#waitingStaleReads.splice(0)) {
+        this.#serveOrQueueStale(query, maxAgeMs);
       }
     }
     this.#serveConfirmed();
-    if (this.#ready.size > 0) this.#serveReady();
-    if (this.#confirmed.length > 0) return;
+    if (this.#readyQueries.size > 0) this.#serveReady();
+    if (this.#confirmedBatches.length > 0) return;
     if (
       this.#longRead === null && this.#queuedLongReads.length > 0 && this.#driver.readableIndex >= 0
     ) {
@@ -230,39 +240,42 @@ export class Reads {
   }
 
   #serveConfirmed(): void {
-    while (this.#confirmed.length > 0) {
-      if (this.#confirmed[0]!.readIndex > this.#driver.readableIndex) return;
-      const { queries } = this.#confirmed.shift()!;
+    while (this.#confirmedBatches.length > 0) {
+      if (this.#confirmedBatches[0]!.readIndex > this.#driver.readableIndex) return;
+      const { queries } = this.#confirmedBatches.shift()!;
       this.#confirmedCount -= queries.length;
-      if (queries.length > READS_SERVED_MAX || this.#ready.size > 0) this.#ready.addAll(queries);
-      else this.#serveAtOnce(queries);
+      if (queries.length > READS_SERVED_MAX || this.#readyQueries.size > 0) {
+        this.#readyQueries.addAll(queries);
+      } else this.#serveAtOnce(queries);
     }
   }
 
   get #isSliceOver(): boolean {
-    return this.#servedBytes >= READS_SERVED_BYTES_MAX || this.#servedMs >= MACHINE_SLICE_MS;
+    return this.#sliceUsedBytes >= READS_SERVED_BYTES_MAX || this.#sliceUsedMs >= MACHINE_SLICE_MS;
   }
 
   /** After the time slice is used up, even a query that needs no confirmation must queue. */
   get #mustWaitForTurn(): boolean {
-    return this.#servedMs >= MACHINE_SLICE_MS;
+    return this.#sliceUsedMs >= MACHINE_SLICE_MS;
   }
 
   #waitForTurn(query: ReadyQuery): void {
-    const { size } = this.#ready;
-    if (size >= this.#waitingMax) return refuse(query, `${size} reads are waiting to be served`);
-    this.#ready.addAll([query]);
+    const { size } = this.#readyQueries;
+    if (size >= this.#waitingMax) {
+      return rejectAsOverloaded(query, `${size} reads are waiting to be served`);
+    }
+    this.#readyQueries.addAll([query]);
     this.#serveReady();
   }
 
-  #serveStaleInTurn(query: Query, maxAgeMs: number): void {
+  #serveOrQueueStale(query: Query, maxAgeMs: number): void {
     if (this.#mustWaitForTurn) this.#waitForTurn({ ...query, maxAgeMs });
     else this.#serveStale(query, maxAgeMs);
   }
 
   #serveAtOnce(queries: Query[]): void {
     for (let at = 0; at < queries.length; at += 1) {
-      if (this.#isSliceOver) return this.#ready.addAll(queries.slice(at));
+      if (this.#isSliceOver) return this.#readyQueries.addAll(queries.slice(at));
       this.#serve(queries[at]!);
     }
   }
@@ -270,19 +283,19 @@ export class Reads {
   /** Serves ready queries round-robin across clients for one time slice, and defers the rest. */
   #serveReady(): void {
     if (this.#isServing || this.#driver.readableIndex < 0) return;
-    for (let served = 0; served < READS_SERVED_MAX && this.#ready.size > 0; served += 1) {
+    for (let served = 0; served < READS_SERVED_MAX && this.#readyQueries.size > 0; served += 1) {
       if (this.#isSliceOver) break;
-      const query = this.#ready.take();
+      const query = this.#readyQueries.take();
       if (query.maxAgeMs === undefined) this.#serve(query);
       else this.#serveStale(query, query.maxAgeMs);
     }
-    this.#isServing = this.#ready.size > 0;
+    this.#isServing = this.#readyQueries.size > 0;
     if (!this.#isServing) return this.#driver.wake();
     this.#options.clock.defer(() => {
       this.#isServing = false;
-      this.#servedBytes = 0;
-      this.#servedMs = 0;
-      if (this.#ready.size > 0) this.#serveReady();
+      this.#sliceUsedBytes = 0;
+      this.#sliceUsedMs = 0;
+      if (this.#readyQueries.size > 0) this.#serveReady();
     });
   }
 
@@ -292,50 +305,50 @@ export class Reads {
   expire(): void {
     const { clock, electionTimeoutMs } = this.#options;
     const nowMs = clock.nowMs();
-    if (this.#inFlight !== null && nowMs - this.#inFlight.atMs >= electionTimeoutMs) {
-      this.#waiting = [...this.#inFlight.queries, ...this.#waiting];
-      this.#inFlight = null;
+    if (this.#inFlightBatch !== null && nowMs - this.#inFlightBatch.atMs >= electionTimeoutMs) {
+      this.#unconfirmedQueries = [...this.#inFlightBatch.queries, ...this.#unconfirmedQueries];
+      this.#inFlightBatch = null;
     }
     this.#expireConfirmed(nowMs);
     const isOld = (query: Query) => nowMs - query.arrivedAtMs >= 2 * electionTimeoutMs;
-    const old = this.#waiting.filter(isOld);
+    const old = this.#unconfirmedQueries.filter(isOld);
     if (old.length === 0) return;
-    this.#waiting = this.#waiting.filter((query) => !isOld(query));
-    fail(old, `no quorum confirmed the leader within ${2 * electionTimeoutMs} ms`);
+    this.#unconfirmedQueries = this.#unconfirmedQueries.filter((query) => !isOld(query));
+    rejectWithNoQuorum(old, `no quorum confirmed the leader within ${2 * electionTimeoutMs} ms`);
   }
 
   failAll(error: () => RaftError): void {
     const queries = [
-      ...this.#ready.takeAll(),
-      ...this.#confirmed.flatMap((read) => read.queries),
-      ...(this.#inFlight?.queries ?? []),
-      ...this.#waiting,
-      ...this.#stale.map(({ query }) => query),
+      ...this.#readyQueries.takeAll(),
+      ...this.#confirmedBatches.flatMap((read) => read.queries),
+      ...(this.#inFlightBatch?.queries ?? []),
+      ...this.#unconfirmedQueries,
+      ...this.#waitingStaleReads.map(({ query }) => query),
       ...this.#queuedLongReads.map(({ query }) => query),
       ...(this.#longRead === null ? [] : [this.#longRead.query]),
     ];
     this.#longRead = null;
     this.#queuedLongReads = [];
-    this.#stale = [];
-    this.#confirmed = [];
+    this.#waitingStaleReads = [];
+    this.#confirmedBatches = [];
     this.#confirmedCount = 0;
-    this.#inFlight = null;
-    this.#waiting = [];
-    for (const query of queries) reject(query, error());
+    this.#inFlightBatch = null;
+    this.#unconfirmedQueries = [];
+    for (const query of queries) rejectQuery(query, error());
   }
 
-  #confirm(readIndex: Index, queries: Query[]): void {
-    this.#confirmed.push({ readIndex, queries, atMs: this.#options.clock.nowMs() });
+  #addConfirmedBatch(readIndex: Index, queries: Query[]): void {
+    this.#confirmedBatches.push({ readIndex, queries, atMs: this.#options.clock.nowMs() });
     this.#confirmedCount += queries.length;
   }
 
   /** The entries of a confirmed query may never arrive if the leader has failed. */
   #expireConfirmed(nowMs: number): void {
     const waitMs = CONFIRMED_ELECTION_TIMEOUTS * this.#options.electionTimeoutMs;
-    while (this.#confirmed.length > 0 && nowMs - this.#confirmed[0]!.atMs >= waitMs) {
-      const { queries, readIndex } = this.#confirmed.shift()!;
+    while (this.#confirmedBatches.length > 0 && nowMs - this.#confirmedBatches[0]!.atMs >= waitMs) {
+      const { queries, readIndex } = this.#confirmedBatches.shift()!;
       this.#confirmedCount -= queries.length;
-      fail(
+      rejectWithNoQuorum(
         queries,
         `this node did not apply entry ${readIndex} within ${waitMs} ms: the last applied entry ` +
           `is ${this.#driver.readableIndex}`,
@@ -345,52 +358,52 @@ export class Reads {
 
   /** `ageMs` is the age of the state for a stale read. */
   #serve(query: Query, ageMs = 0): void {
-    if (this.#refusal !== null) return reject(query, this.#refusal);
-    if (this.#driver.isRestoring) return fail([query], REBUILDING);
+    if (this.#refusalError !== null) return rejectQuery(query, this.#refusalError);
+    if (this.#driver.isRestoring) return rejectWithNoQuorum([query], REBUILDING);
     let result: Uint8Array = READ_POINT;
     if (query.query !== READ_POINT) {
       if (this.#options.gate.isTooEarly(query.query)) {
-        return reject(query, this.#parts.tooEarlyError());
+        return rejectQuery(query, this.#parts.tooEarlyError());
       }
       const denied = query.sink.authorizer?.queryError(query.query) ?? null;
-      if (denied !== null) return reject(query, denied);
+      if (denied !== null) return rejectQuery(query, denied);
       const mayBlock = !this.#options.gate.answersInParts;
       if (mayBlock && query.sink.beforeBlockingQuery?.() === false) {
         const error = new ShutdownError("The query was not run because its client disconnected");
-        return reject(query, error);
+        return rejectQuery(query, error);
       }
       try {
-        const answer = this.#run(query.query, mayBlock ? 1 : TIMED_QUERY_STRIDE);
+        const answer = this.#runQuery(query.query, mayBlock ? 1 : TIMED_QUERY_STRIDE);
         if (!(answer instanceof Uint8Array)) return this.#beginLongRead(query, ageMs, answer);
         result = answer;
       } catch (error) {
         // An invalid query fails only its caller, not the node.
         if (!(error instanceof InvalidRequestError)) throw error;
-        if (!this.#driver.isRestoring) return reject(query, error);
+        if (!this.#driver.isRestoring) return rejectQuery(query, error);
       }
       // This query has found damage in the state machine's files.
-      if (this.#driver.isRestoring) return fail([query], REBUILDING);
+      if (this.#driver.isRestoring) return rejectWithNoQuorum([query], REBUILDING);
     }
     this.#respond({ query, ageMs, index: this.#driver.appliedIndex }, result);
   }
 
   /** Times one in `stride` queries, and counts its duration `stride` times against the slice. */
-  #run(query: Uint8Array, stride: number): Uint8Array | LongWork<Uint8Array> {
+  #runQuery(query: Uint8Array, stride: number): Uint8Array | LongWork<Uint8Array> {
     const { clock, gate } = this.#options;
     const context = { logTimeMs: this.#driver.logTimeMs };
-    this.#untimedCount += 1;
-    if (this.#untimedCount < stride) return gate.beginQuery(query, context);
-    this.#untimedCount = 0;
+    this.#untimedQueryCount += 1;
+    if (this.#untimedQueryCount < stride) return gate.beginQuery(query, context);
+    this.#untimedQueryCount = 0;
     const startMs = clock.nowMs();
     try {
       return gate.beginQuery(query, context);
     } finally {
-      this.#servedMs += stride * (clock.nowMs() - startMs);
+      this.#sliceUsedMs += stride * (clock.nowMs() - startMs);
     }
   }
 
   #respond({ query, ageMs, index }: Omit<LongRead, "work">, result: Uint8Array): void {
-    this.#servedBytes += result.length;
+    this.#sliceUsedBytes += result.length;
     const servedBy = this.#options.consensus.nodeId;
     query.sink.queryAnswered(query.correlationId, { servedBy, index, ageMs, result });
   }
@@ -432,20 +445,22 @@ export class Reads {
     const ageMs = Math.ceil(this.#driver.stateAgeMs);
     const isFresh = ageMs !== Infinity && (maxAgeMs === 0 || ageMs <= maxAgeMs);
     if (isFresh) this.#serve(query, ageMs);
-    else reject(query, staleReadError(ageMs, maxAgeMs));
+    else rejectQuery(query, staleReadError(ageMs, maxAgeMs));
   }
 }
 
-function reject({ sink, correlationId }: Query, error: RaftError): void {
+function rejectQuery({ sink, correlationId }: Query, error: RaftError): void {
   sink.queryFailed(correlationId, error);
 }
 
-function refuse(query: Query, why: string): void {
-  reject(query, new OverloadedError(`Cannot accept the query because ${why}`));
+function rejectAsOverloaded(query: Query, why: string): void {
+  rejectQuery(query, new OverloadedError(`Cannot accept the query because ${why}`));
 }
 
-function fail(queries: readonly Query[], why: string): void {
-  for (const query of queries) reject(query, new NoQuorumError(`Cannot serve the read: ${why}`));
+function rejectWithNoQuorum(queries: readonly Query[], why: string): void {
+  for (const query of queries) {
+    rejectQuery(query, new NoQuorumError(`Cannot serve the read: ${why}`));
+  }
 }
 
 export function staleReadError(ageMs: number, maxAgeMs: number): StaleReadError {

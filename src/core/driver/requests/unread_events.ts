@@ -33,10 +33,10 @@ export class UnreadEvents {
   readonly #clock: Pick<Clock, "nowMs">;
   /** The connections that were sent events since their buffer was last seen empty. */
   readonly #connections = new Set<WatchConnection>();
-  #pruneAt = PRUNE_MIN;
+  #pruneAtSize = PRUNE_MIN;
   /** An upper bound on the unread bytes of all connections. */
-  #bytes = 0;
-  #bytesSinceCount = 0;
+  #unreadBytesUpperBound = 0;
+  #bytesSinceRecount = 0;
   #countedAtMs = -Infinity;
 
   constructor(clock: Pick<Clock, "nowMs">) {
@@ -48,29 +48,29 @@ export class UnreadEvents {
   }
 
   maySend(connection: WatchConnection): boolean {
-    if (this.#bytes < WATCHES_UNREAD_BYTES_MAX) return true;
-    const isOld = this.#bytesSinceCount >= COUNT_BYTES ||
+    if (this.#unreadBytesUpperBound < WATCHES_UNREAD_BYTES_MAX) return true;
+    const isOld = this.#bytesSinceRecount >= COUNT_BYTES ||
       this.#clock.nowMs() - this.#countedAtMs >= COUNT_MS;
-    if (isOld) this.#count();
-    return this.#bytes < WATCHES_UNREAD_BYTES_MAX || connection.unreadBytes === 0;
+    if (isOld) this.#recountUnreadBytes();
+    return this.#unreadBytesUpperBound < WATCHES_UNREAD_BYTES_MAX || connection.unreadBytes === 0;
   }
 
   sent(connection: WatchConnection, bytes: number): void {
-    if (this.#connections.size >= this.#pruneAt) this.#count();
+    if (this.#connections.size >= this.#pruneAtSize) this.#recountUnreadBytes();
     this.#connections.add(connection);
-    this.#bytes += bytes;
-    this.#bytesSinceCount += bytes;
+    this.#unreadBytesUpperBound += bytes;
+    this.#bytesSinceRecount += bytes;
   }
 
-  #count(): void {
-    this.#bytes = 0;
-    this.#bytesSinceCount = 0;
+  #recountUnreadBytes(): void {
+    this.#unreadBytesUpperBound = 0;
+    this.#bytesSinceRecount = 0;
     this.#countedAtMs = this.#clock.nowMs();
     for (const conn of this.#connections) {
       const { unreadBytes } = conn;
       if (unreadBytes === 0) this.#connections.delete(conn);
-      this.#bytes += unreadBytes;
+      this.#unreadBytesUpperBound += unreadBytes;
     }
-    this.#pruneAt = Math.max(PRUNE_MIN, 2 * this.#connections.size);
+    this.#pruneAtSize = Math.max(PRUNE_MIN, 2 * this.#connections.size);
   }
 }

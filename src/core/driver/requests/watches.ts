@@ -62,12 +62,12 @@ class Reader implements WatchReader {
   readonly sink: WatchSink;
   readonly watches = new Map<number, OpenWatch>();
   readonly #clientShares: ClientShares;
-  readonly #unread: UnreadEvents;
+  readonly #unreadEvents: UnreadEvents;
 
   constructor(sink: WatchSink, clientShares: ClientShares, unread: UnreadEvents) {
     this.sink = sink;
     this.#clientShares = clientShares;
-    this.#unread = unread;
+    this.#unreadEvents = unread;
   }
 
   /** Returns an error if the client has reached its watch limit. */
@@ -86,12 +86,12 @@ class Reader implements WatchReader {
 
   get takesMore(): boolean {
     const { connection, takesMore } = this.sink;
-    return takesMore && (connection === undefined || this.#unread.maySend(connection));
+    return takesMore && (connection === undefined || this.#unreadEvents.maySend(connection));
   }
 
   told(watches: readonly NamedWatch[], result: Uint8Array): void {
     const { connection } = this.sink;
-    if (connection !== undefined) this.#unread.sent(connection, result.length);
+    if (connection !== undefined) this.#unreadEvents.sent(connection, result.length);
     this.sink.watchEvent(watches, result);
   }
 
@@ -152,22 +152,22 @@ export class Watches {
   readonly #driver: DriverView;
   readonly #parts: WatchesParts;
   readonly #readers = new Map<WatchSink, Reader>();
-  readonly #unread: UnreadEvents;
-  /** True while applying is paused for `#follow`. */
-  #isFollowing = false;
+  readonly #unreadEvents: UnreadEvents;
+  /** True while applying is paused for `#deliverAppliedChanges`. */
+  #isDeliveringChanges = false;
   #isCatchingUp = false;
-  #isRecheckDue = false;
-  #slowTimer: TimerHandle | null = null;
-  #timer: TimerHandle | null = null;
+  #isAccessRecheckDue = false;
+  #slowReaderTimer: TimerHandle | null = null;
+  #periodicCheckTimer: TimerHandle | null = null;
   #progressAtMs = 0;
   /** True if some watch may have a maximum state age. Otherwise one check covers all watches. */
-  #hasMaxAge = false;
+  #mayHaveMaxAgeWatch = false;
 
   constructor(options: WatchesOptions, driver: DriverView, parts: WatchesParts) {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
-    this.#unread = new UnreadEvents(options.clock);
+    this.#unreadEvents = new UnreadEvents(options.clock);
     // Recheck permissions synchronously, so that no change made under the new access rules is
     // delivered under the old ones.
     const { access } = options.gate;
@@ -193,10 +193,10 @@ export class Watches {
     // If the subscriber has seen a later index, this node is behind or the cluster was restored. In
     // both cases, the result of a linearizable read is the newest that exists.
     const isBehind = (subscription?.index ?? 0) > this.#driver.appliedIndex;
-    this.#start({ request, freshness, isBehind }, sink, correlationId);
+    this.#startWatch({ request, freshness, isBehind }, sink, correlationId);
   }
 
-  #start(
+  #startWatch(
     { request, freshness, isBehind }: WatchStart,
     sink: WatchSink,
     correlationId: number,
@@ -208,19 +208,19 @@ export class Watches {
       return sink.watchFailed(correlationId, new OverloadedError(message));
     }
     const reader = this.#readers.get(sink) ??
-      new Reader(sink, this.#parts.clientShares, this.#unread);
+      new Reader(sink, this.#parts.clientShares, this.#unreadEvents);
     this.#readers.set(sink, reader);
     this.hasReaders = true;
     const { consistency, maxAgeMs } = freshness;
     const isChecked = (sink.authorizer ?? null) !== null;
     const kept = isChecked ? request.slice() : null;
     const watch: OpenWatch = { consistency, maxAgeMs, request: kept, handle: null };
-    this.#arm();
+    this.#armPeriodicCheck();
     const refusal = reader.add(correlationId, watch);
     if (refusal !== null) return sink.watchFailed(correlationId, refusal);
     const isOpen = (): boolean => reader.watches.get(correlationId) === watch;
     const fail = (error: RaftError): void => {
-      if (isOpen()) this.#fail(reader, correlationId, error);
+      if (isOpen()) this.#failWatch(reader, correlationId, error);
     };
     const startSink = {
       client: sink,
@@ -246,7 +246,7 @@ export class Watches {
       },
     };
     reads.watchCount += 1;
-    this.#hasMaxAge ||= consistency === "stale" && maxAgeMs > 0;
+    this.#mayHaveMaxAgeWatch ||= consistency === "stale" && maxAgeMs > 0;
     const arrivedAtMs = this.#options.clock.nowMs();
     const query = { query: READ_POINT, sink: startSink, correlationId, arrivedAtMs };
     this.#parts.submit(query, isBehind ? LINEARIZABLE : freshness);
@@ -270,12 +270,12 @@ export class Watches {
 
   /** Called after entries were applied or a snapshot was restored. */
   applied(): void {
-    if (this.#isRecheckDue) this.#recheckAccess();
+    if (this.#isAccessRecheckDue) this.#recheckAccess();
     this.hasReaders = this.#readers.size > 0;
     if (!this.hasReaders) return;
     const { refusal } = this.#parts.reads;
     if (refusal !== null) return this.failAll(() => refusal);
-    this.#follow();
+    this.#deliverAppliedChanges();
     this.#deferCatchUp();
   }
 
@@ -283,13 +283,13 @@ export class Watches {
    * Delivers the applied changes to up-to-date watches. A large delivery is spread over several
    * event loop iterations, and applying is paused until it completes.
    */
-  #follow(): void {
+  #deliverAppliedChanges(): void {
     const { clock, gate } = this.#options;
-    if (this.#isFollowing || !gate.watches?.follow()) return;
-    this.#isFollowing = true;
+    if (this.#isDeliveringChanges || !gate.watches?.follow()) return;
+    this.#isDeliveringChanges = true;
     this.#parts.hold(true);
     clock.defer(() => {
-      this.#isFollowing = false;
+      this.#isDeliveringChanges = false;
       // If a snapshot is being restored, the watches are notified after the restore instead.
       if (this.#driver.readableIndex >= 0) this.applied();
       this.#parts.hold(false);
@@ -300,27 +300,29 @@ export class Watches {
     for (const reader of [...this.#readers.values()]) {
       for (const [correlationId, watch] of [...reader.watches]) {
         const error = errorOf(watch, reader.sink);
-        if (error !== null) this.#fail(reader, correlationId, error);
+        if (error !== null) this.#failWatch(reader, correlationId, error);
       }
     }
   }
 
   close(): void {
     const { clock } = this.#options;
-    for (const timer of [this.#timer, this.#slowTimer]) if (timer !== null) clock.clearTimer(timer);
+    for (const timer of [this.#periodicCheckTimer, this.#slowReaderTimer]) {
+      if (timer !== null) clock.clearTimer(timer);
+    }
   }
 
   /** A watch that has not started is checked when it starts. */
   #recheckAccess(): void {
     // The rules are unknown while a snapshot replaces the state, and no changes are delivered.
-    this.#isRecheckDue = this.#driver.isRestoring;
-    if (this.#isRecheckDue) return;
+    this.#isAccessRecheckDue = this.#driver.isRestoring;
+    if (this.#isAccessRecheckDue) return;
     this.failAll(({ request, handle }, sink) =>
       request === null || handle === null ? null : sink.authorizer?.watchError(request) ?? null
     );
   }
 
-  #fail(reader: Reader, correlationId: number, error: RaftError): void {
+  #failWatch(reader: Reader, correlationId: number, error: RaftError): void {
     this.cancel(reader.sink, correlationId);
     reader.sink.watchFailed(correlationId, error);
   }
@@ -337,22 +339,22 @@ export class Watches {
     if (this.#driver.readableIndex < 0 || this.#readers.size === 0) return;
     const endMs = clock.nowMs() + CATCH_UP_SLICE_MS;
     while (gate.watches!.catchUp()) if (clock.nowMs() >= endMs) return this.#deferCatchUp();
-    if (!gate.watches!.isBehind || this.#slowTimer !== null) return;
-    this.#slowTimer = clock.setTimer(() => {
-      this.#slowTimer = null;
+    if (!gate.watches!.isBehind || this.#slowReaderTimer !== null) return;
+    this.#slowReaderTimer = clock.setTimer(() => {
+      this.#slowReaderTimer = null;
       this.#deferCatchUp();
     }, SLOW_READER_CHECK_MS);
   }
 
   /** The periodic timer fails watches if this node is out of date, and reports progress. */
-  #arm(): void {
+  #armPeriodicCheck(): void {
     const { clock, electionTimeoutMs } = this.#options;
-    this.#timer ??= clock.setTimer(() => {
-      this.#timer = null;
-      if (this.#hasMaxAge || this.#staleError(LINEARIZABLE) !== null) {
-        this.#hasMaxAge = false;
+    this.#periodicCheckTimer ??= clock.setTimer(() => {
+      this.#periodicCheckTimer = null;
+      if (this.#mayHaveMaxAgeWatch || this.#staleError(LINEARIZABLE) !== null) {
+        this.#mayHaveMaxAgeWatch = false;
         this.failAll((watch) => {
-          this.#hasMaxAge ||= watch.consistency === "stale" && watch.maxAgeMs > 0;
+          this.#mayHaveMaxAgeWatch ||= watch.consistency === "stale" && watch.maxAgeMs > 0;
           return this.#staleError(watch);
         });
       }
@@ -364,7 +366,7 @@ export class Watches {
         this.#progressAtMs = clock.nowMs();
         this.#options.gate.watches?.tellProgress();
       }
-      this.#arm();
+      this.#armPeriodicCheck();
     }, electionTimeoutMs);
   }
 

@@ -59,11 +59,11 @@ export class SnapshotFaults {
   /** The latest failure to store a snapshot from the leader. Null after a success. */
   #receptionFault: Fault | null = null;
   /** The id of the last snapshot that was verified after a follower rejected it. */
-  #verifiedId = "";
+  #lastVerifiedSnapshotId = "";
   /** Set while a replacement for the newest snapshot is being taken. */
-  #replacing: Promise<void> | null = null;
-  #timer: TimerHandle | null = null;
-  #unusable: Fault | null = null;
+  #pendingReplacement: Promise<void> | null = null;
+  #retryTimer: TimerHandle | null = null;
+  #lastUnusableFault: Fault | null = null;
   #unusableCount = 0;
   #receivedCount = 0;
 
@@ -74,8 +74,8 @@ export class SnapshotFaults {
   }
 
   get notes(): Note[] {
-    const fault = this.#recentFault;
-    const unusable = this.#recentlyUnusable;
+    const fault = this.#recentReceptionFault;
+    const unusable = this.#recentUnusableReason;
     return [
       ...(fault === null ? [] : [fault]),
       ...(unusable === null ? [] : [
@@ -88,9 +88,9 @@ export class SnapshotFaults {
   get readings(): Omit<SnapshotReadings, "taken" | "takenSeconds" | "failed" | "lastFailed"> {
     return {
       received: this.#receivedCount,
-      notReceived: this.#recentFault !== null,
+      notReceived: this.#recentReceptionFault !== null,
       unusable: this.#unusableCount,
-      recentlyUnusable: this.#recentlyUnusable !== null,
+      recentlyUnusable: this.#recentUnusableReason !== null,
     };
   }
 
@@ -108,7 +108,7 @@ export class SnapshotFaults {
     const { clock, logger } = this.#options;
     const reason = error.message;
     // The leader keeps retrying, so do not log an error again if only its numbers differ.
-    const isNew = withoutNumbers(this.#recentFault ?? "") !== withoutNumbers(reason);
+    const isNew = withoutNumbers(this.#recentReceptionFault ?? "") !== withoutNumbers(reason);
     this.#receptionFault = { reason, atMs: clock.nowMs() };
     if (isNew) {
       logger.warn("Could not receive a snapshot: the leader will send it again", {
@@ -124,10 +124,10 @@ export class SnapshotFaults {
    */
   async refused(snapshot: StoredSnapshot): Promise<void> {
     const { snapshotId } = snapshot.meta;
-    if (!this.#isLatest(snapshot) || this.#verifiedId === snapshotId) return;
-    this.#verifiedId = snapshotId;
-    // Ignore the error, because `#verified` has already logged and handled it.
-    await this.#verified(snapshot).catch(() => {});
+    if (!this.#isLatest(snapshot) || this.#lastVerifiedSnapshotId === snapshotId) return;
+    this.#lastVerifiedSnapshotId = snapshotId;
+    // Ignore the error, because `#verifyOrReplace` has already logged and handled it.
+    await this.#verifyOrReplace(snapshot).catch(() => {});
   }
 
   /** Replaces the newest snapshot if it is corrupt. Never rejects. */
@@ -146,7 +146,7 @@ export class SnapshotFaults {
    * Resolves to the snapshot if it is intact, or else to its replacement. Rejects with the read
    * error if it cannot be replaced.
    */
-  async #verified(snapshot: StoredSnapshot): Promise<StoredSnapshot> {
+  async #verifyOrReplace(snapshot: StoredSnapshot): Promise<StoredSnapshot> {
     try {
       const chunks = this.#options.snapshots.state(snapshot)[Symbol.asyncIterator]();
       while (!(await chunks.next()).done);
@@ -170,7 +170,7 @@ export class SnapshotFaults {
    */
   async openNewest(): Promise<SnapshotReader> {
     try {
-      return await this.#openStored();
+      return await this.#openStoredSnapshot();
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
       return await this.#taker.openStreamed().catch(() => {
@@ -179,15 +179,15 @@ export class SnapshotFaults {
     }
   }
 
-  async #openStored(): Promise<SnapshotReader> {
+  async #openStoredSnapshot(): Promise<SnapshotReader> {
     const { snapshots } = this.#options;
     for (let attempt = 1;; attempt += 1) {
       const before = snapshots.latest;
       let snapshot = await this.#taker.trigger();
       try {
         // An existing file may have become corrupt on disk.
-        if (snapshot === before) snapshot = await this.#verified(snapshot);
-        return this.#replacingUnusable(await snapshots.openReader(snapshot));
+        if (snapshot === before) snapshot = await this.#verifyOrReplace(snapshot);
+        return this.#withReplaceOnReadError(await snapshots.openReader(snapshot));
       } catch (error) {
         // Retry if the file is missing, because a newer snapshot has replaced it meanwhile.
         const isGone = error instanceof StorageError && error.cause instanceof FileError &&
@@ -198,7 +198,7 @@ export class SnapshotFaults {
   }
 
   /** Wraps a reader so that a read error triggers the replacement of the snapshot. */
-  #replacingUnusable(reader: SnapshotReader): SnapshotReader {
+  #withReplaceOnReadError(reader: SnapshotReader): SnapshotReader {
     const { snapshot } = reader;
     return {
       snapshot,
@@ -220,17 +220,17 @@ export class SnapshotFaults {
     if (error instanceof AssertionError) this.#driver.fail(error);
     if (error instanceof AssertionError || !this.#isLatest(snapshot)) return Promise.resolve();
     // Share one replacement, because transfers to several followers may fail on the same file.
-    this.#replacing ??= this.#replace(snapshot, asError(error)).finally(() => {
-      this.#replacing = null;
+    this.#pendingReplacement ??= this.#replaceSnapshot(snapshot, asError(error)).finally(() => {
+      this.#pendingReplacement = null;
     });
-    return this.#replacing;
+    return this.#pendingReplacement;
   }
 
-  async #replace(snapshot: StoredSnapshot, error: Error): Promise<void> {
-    if (isDirectoryLost(error)) return await this.#pause();
+  async #replaceSnapshot(snapshot: StoredSnapshot, error: Error): Promise<void> {
+    if (isDirectoryLost(error)) return await this.#waitBeforeRetry();
     const { clock, logger } = this.#options;
     const { message: reason } = error;
-    this.#unusable = { reason, atMs: clock.nowMs() };
+    this.#lastUnusableFault = { reason, atMs: clock.nowMs() };
     this.#unusableCount += 1;
     logger.error("The newest snapshot is damaged or unreadable: a new snapshot will replace it", {
       event: "snapshot_damaged",
@@ -243,30 +243,30 @@ export class SnapshotFaults {
       if (failure instanceof ShutdownError) return;
       const isFatal = failure instanceof StorageError && !isShortage(failure.cause);
       if (isFatal) return this.#driver.fail(failure);
-      await this.#pause();
+      await this.#waitBeforeRetry();
     }
   }
 
-  #pause(): Promise<void> {
+  #waitBeforeRetry(): Promise<void> {
     return new Promise((resolve) => {
-      this.#timer = this.#options.clock.setTimer(resolve, SPACE_RETRY_MS_MAX);
+      this.#retryTimer = this.#options.clock.setTimer(resolve, SPACE_RETRY_MS_MAX);
     });
   }
 
   close(): void {
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
-    this.#timer = null;
+    if (this.#retryTimer !== null) this.#options.clock.clearTimer(this.#retryTimer);
+    this.#retryTimer = null;
   }
 
-  get #recentFault(): string | null {
-    return this.#reasonWithin(RECENT_MS, this.#receptionFault);
+  get #recentReceptionFault(): string | null {
+    return this.#faultReasonIfRecent(RECENT_MS, this.#receptionFault);
   }
 
-  get #recentlyUnusable(): string | null {
-    return this.#reasonWithin(UNUSABLE_MS, this.#unusable);
+  get #recentUnusableReason(): string | null {
+    return this.#faultReasonIfRecent(UNUSABLE_MS, this.#lastUnusableFault);
   }
 
-  #reasonWithin(durationMs: number, fault: Fault | null): string | null {
+  #faultReasonIfRecent(durationMs: number, fault: Fault | null): string | null {
     const isRecent = fault !== null && this.#options.clock.nowMs() - fault.atMs < durationMs;
     return isRecent ? fault.reason : null;
   }

@@ -42,10 +42,10 @@ export class SnapshotIntake {
   readonly #options: SnapshotIntakeOptions;
   readonly #driver: Inbox & DriverView;
   readonly #faults: Faults;
-  #queue: SnapshotChunk[] = [];
+  #chunkQueue: SnapshotChunk[] = [];
   #queuedBytes = 0;
   #receiver: SnapshotReceiver | null = null;
-  #startMs = 0;
+  #receptionStartMs = 0;
   #isBusy = false;
   #stopped = false;
 
@@ -63,30 +63,30 @@ export class SnapshotIntake {
     if (this.#isWitness && (this.#isBusy || lastIncludedIndex <= storedIndex)) return;
     // Drop chunks far beyond the leader's send window. The leader will send them again.
     if (bytes > 0 && this.#queuedBytes + bytes > 2 * SNAPSHOT_WINDOW_BYTES_MAX) return;
-    this.#queue.push(chunk);
+    this.#chunkQueue.push(chunk);
     this.#queuedBytes += bytes;
-    if (!this.#isBusy) void this.#work();
+    if (!this.#isBusy) void this.#drainChunkQueue();
   }
 
   /** The chunks that are already stored remain on disk for the next start. */
   stop(): void {
     this.#stopped = true;
-    this.#queue = [];
+    this.#chunkQueue = [];
   }
 
   get #isWitness(): boolean {
     return this.#options.consensus?.isWitness ?? false;
   }
 
-  async #work(): Promise<void> {
+  async #drainChunkQueue(): Promise<void> {
     this.#isBusy = true;
-    while (this.#queue.length > 0 && !this.#stopped) {
-      const chunk = this.#queue.shift()!;
+    while (this.#chunkQueue.length > 0 && !this.#stopped) {
+      const chunk = this.#chunkQueue.shift()!;
       this.#queuedBytes -= chunk.request.data.length;
       // Skip chunks from a deposed leader. The current leader decides which snapshot to send.
       if (chunk.request.term < this.#driver.term) continue;
       try {
-        await this.#store(chunk);
+        await this.#storeChunk(chunk);
       } catch (error) {
         this.#receiver = null;
         if (this.#stopped) break;
@@ -97,11 +97,11 @@ export class SnapshotIntake {
     this.#isBusy = false;
   }
 
-  async #store(chunk: SnapshotChunk): Promise<void> {
+  async #storeChunk(chunk: SnapshotChunk): Promise<void> {
     const { snapshotId, totalBytes, offset, data } = chunk.request;
     if (this.#receiver?.snapshotId !== snapshotId) {
       this.#receiver = null;
-      this.#receiver = await this.#begin(chunk);
+      this.#receiver = await this.#beginReception(chunk);
     }
     const receiver = this.#receiver;
     if (offset === receiver.storedBytes && data.length > 0) await receiver.append(offset, data);
@@ -111,16 +111,16 @@ export class SnapshotIntake {
     this.#receiver = null;
     const stored = await receiver.finish();
     if (this.#stopped) return;
-    const source: ReceivedSnapshot = { stored, from: chunk.from, startMs: this.#startMs };
+    const source: ReceivedSnapshot = { stored, from: chunk.from, startMs: this.#receptionStartMs };
     this.#faults.received();
     // The core sends the final response to the leader.
     this.#driver.push({ type: "snapshotReceived", snapshot: stored.meta, source });
   }
 
-  async #begin({ from, request }: SnapshotChunk): Promise<SnapshotReceiver> {
+  async #beginReception({ from, request }: SnapshotChunk): Promise<SnapshotReceiver> {
     const { clock, logger, snapshots } = this.#options;
     const { snapshotId, lastIncludedIndex, totalBytes } = request;
-    this.#startMs = clock.nowMs();
+    this.#receptionStartMs = clock.nowMs();
     const reception = { snapshotId, lastIncludedIndex, totalBytes };
     if (this.#isWitness) return await snapshots.receive({ ...reception, isBase: true });
     const receiver = await snapshots.receive(reception);

@@ -71,7 +71,7 @@ export class SnapshotSender {
   readonly #faults: Faults;
   readonly #transfers = new Map<NodeId, Transfer>();
   /** Backoff timers that delay reporting the end of a failed attempt to the core. */
-  readonly #pauses = new Set<TimerHandle>();
+  readonly #backoffTimers = new Set<TimerHandle>();
 
   constructor(options: SnapshotSenderOptions, driver: Inbox & DriverView, faults: Faults) {
     this.#options = options;
@@ -82,14 +82,16 @@ export class SnapshotSender {
   send(effect: SendSnapshot): void {
     const { transport, snapshots } = this.#options;
     const { latest } = snapshots;
-    if (latest === null || !transport.isConnected(effect.to)) return this.#report(effect);
-    const transfer = this.#usable(effect.to) ?? this.#open(effect.to, latest);
+    if (latest === null || !transport.isConnected(effect.to)) {
+      return this.#reportAttemptEnded(effect);
+    }
+    const transfer = this.#resumableTransfer(effect.to) ?? this.#openTransfer(effect.to, latest);
     // An attempt still in progress belongs to an older session, so its end need not be reported.
     this.#clearTimer(transfer);
     transfer.effect = effect;
     transfer.started = false;
     transfer.retries = 0;
-    this.#probe(transfer);
+    this.#probeStoredBytes(transfer);
   }
 
   onResponse(from: NodeId, response: InstallSnapshotResponse): void {
@@ -99,11 +101,11 @@ export class SnapshotSender {
     const { snapshotId } = transfer.snapshot.meta;
     if (response.term !== effect.term || response.session !== effect.session) return;
     if (response.snapshotId !== snapshotId) return;
-    if (response.status === "refused") return this.#refused(transfer);
+    if (response.status === "refused") return this.#onSnapshotRejected(transfer);
     if (response.status === "installed") {
       this.#logInstalled(transfer);
-      this.#end(transfer);
-      this.#close(transfer);
+      this.#endAttempt(transfer);
+      this.#closeTransfer(transfer);
       return;
     }
     const { storedBytes } = response;
@@ -112,7 +114,7 @@ export class SnapshotSender {
       transfer.offset = storedBytes;
     } else if (storedBytes < transfer.storedBytes) {
       // The follower has lost stored bytes. End this attempt, so that the next one probes again.
-      return this.#end(transfer);
+      return this.#endAttempt(transfer);
     } else if (transfer.retries > 0) {
       // This responds to a retried probe. Chunks that were sent before the probe and are not stored
       // were lost, so rewind.
@@ -121,36 +123,36 @@ export class SnapshotSender {
     transfer.retries = 0;
     transfer.storedBytes = storedBytes;
     transfer.offset = Math.max(transfer.offset, storedBytes);
-    this.#armTimer(transfer);
-    this.#pump(transfer);
+    this.#armProbeTimer(transfer);
+    this.#sendMoreChunks(transfer);
   }
 
   /** Ends the attempt, because chunks in flight may be lost. */
   connectionLost(peer: NodeId): void {
     const transfer = this.#transfers.get(peer);
-    if (transfer !== undefined) this.#end(transfer);
+    if (transfer !== undefined) this.#endAttempt(transfer);
   }
 
   /** Called when this node loses leadership or stops. */
   stop(): void {
     for (const transfer of this.#transfers.values()) {
-      this.#end(transfer);
-      this.#close(transfer);
+      this.#endAttempt(transfer);
+      this.#closeTransfer(transfer);
     }
-    for (const timer of this.#pauses) this.#options.clock.clearTimer(timer);
-    this.#pauses.clear();
+    for (const timer of this.#backoffTimers) this.#options.clock.clearTimer(timer);
+    this.#backoffTimers.clear();
   }
 
   #isCurrent(transfer: Transfer): boolean {
     return this.#transfers.get(transfer.to) === transfer;
   }
 
-  #usable(to: NodeId): Transfer | null {
+  #resumableTransfer(to: NodeId): Transfer | null {
     const transfer = this.#transfers.get(to);
     if (transfer === undefined) return null;
     // The follower can continue from the snapshot only if the log has all entries after it.
     const isUsable = transfer.snapshot.meta.lastIncludedIndex >= this.#options.log.firstIndex - 1;
-    if (!isUsable) this.#close(transfer);
+    if (!isUsable) this.#closeTransfer(transfer);
     return isUsable ? transfer : null;
   }
 
@@ -165,7 +167,7 @@ export class SnapshotSender {
     });
   }
 
-  #open(to: NodeId, snapshot: StoredSnapshot): Transfer {
+  #openTransfer(to: NodeId, snapshot: StoredSnapshot): Transfer {
     const { meta, totalBytes } = snapshot;
     const { logger, clock } = this.#options;
     logger.info("Sending a snapshot", {
@@ -194,12 +196,12 @@ export class SnapshotSender {
   }
 
   /** The follower responds to an empty chunk with the number of bytes that it has stored. */
-  #probe(transfer: Transfer): void {
+  #probeStoredBytes(transfer: Transfer): void {
     this.#sendChunk(transfer, 0, NO_BYTES);
-    this.#armTimer(transfer);
+    this.#armProbeTimer(transfer);
   }
 
-  #pump(transfer: Transfer): void {
+  #sendMoreChunks(transfer: Transfer): void {
     const { snapshot: { totalBytes }, offset, storedBytes, effect } = transfer;
     const isFull = offset - storedBytes >= SNAPSHOT_WINDOW_BYTES_MAX;
     if (transfer.reading || !transfer.started || isFull || offset >= totalBytes) return;
@@ -214,7 +216,7 @@ export class SnapshotSender {
           if (!this.#sendChunk(transfer, offset, data)) return;
           transfer.offset = offset + data.length;
         }
-        this.#pump(transfer);
+        this.#sendMoreChunks(transfer);
       }, (error) => this.#readFailed(transfer, error));
   }
 
@@ -224,7 +226,7 @@ export class SnapshotSender {
     const { to, effect, snapshot: { meta, totalBytes } } = transfer;
     if (effect === null) return false;
     if (!this.#driver.isLeader || this.#driver.term !== effect.term) {
-      this.#end(transfer);
+      this.#endAttempt(transfer);
       return false;
     }
     transport.send(to, {
@@ -243,7 +245,7 @@ export class SnapshotSender {
     return true;
   }
 
-  #end(transfer: Transfer): void {
+  #endAttempt(transfer: Transfer): void {
     this.#clearTimer(transfer);
     const { effect } = transfer;
     transfer.effect = null;
@@ -251,12 +253,12 @@ export class SnapshotSender {
     const { clock, electionTimeoutMs } = this.#options;
     transfer.timer = clock.setTimer(() => {
       transfer.timer = null;
-      this.#close(transfer);
+      this.#closeTransfer(transfer);
     }, KEPT_ELECTION_TIMEOUTS * electionTimeoutMs);
-    if (effect !== null && this.#isCurrent(transfer)) this.#report(effect);
+    if (effect !== null && this.#isCurrent(transfer)) this.#reportAttemptEnded(effect);
   }
 
-  #close(transfer: Transfer): void {
+  #closeTransfer(transfer: Transfer): void {
     this.#clearTimer(transfer);
     transfer.effect = null;
     if (this.#isCurrent(transfer)) this.#transfers.delete(transfer.to);
@@ -269,18 +271,18 @@ export class SnapshotSender {
   #readFailed(transfer: Transfer, error: unknown): void {
     if (!this.#isCurrent(transfer)) return;
     const { effect, snapshot } = transfer;
-    this.#close(transfer);
-    this.#reportAfter(effect, this.#faults.unusable(snapshot, error));
+    this.#closeTransfer(transfer);
+    this.#reportEndedAfter(effect, this.#faults.unusable(snapshot, error));
   }
 
   /**
    * The follower cannot store the snapshot, or it is corrupt. An immediate retry would fail too.
    */
-  #refused(transfer: Transfer): void {
+  #onSnapshotRejected(transfer: Transfer): void {
     const { snapshots, logger } = this.#options;
     const { effect, snapshot: { meta } } = transfer;
     transfer.effect = null;
-    this.#end(transfer);
+    this.#endAttempt(transfer);
     if (!transfer.isRefused) {
       const message =
         "A follower rejected the snapshot: see the follower's log output for the reason";
@@ -291,41 +293,41 @@ export class SnapshotSender {
       });
       transfer.isRefused = true;
     }
-    if (snapshots.latest?.meta.snapshotId !== meta.snapshotId) this.#close(transfer);
-    const settled = [this.#pause(), this.#faults.refused(transfer.snapshot)];
-    this.#reportAfter(effect, Promise.all(settled));
+    if (snapshots.latest?.meta.snapshotId !== meta.snapshotId) this.#closeTransfer(transfer);
+    const settled = [this.#waitForBackoff(), this.#faults.refused(transfer.snapshot)];
+    this.#reportEndedAfter(effect, Promise.all(settled));
   }
 
   /** Resolves after one election timeout. Never resolves if `stop` is called first. */
-  #pause(): Promise<void> {
+  #waitForBackoff(): Promise<void> {
     const { clock, electionTimeoutMs } = this.#options;
     return new Promise((resolve) => {
       const timer = clock.setTimer(() => {
-        this.#pauses.delete(timer);
+        this.#backoffTimers.delete(timer);
         resolve();
       }, electionTimeoutMs);
-      this.#pauses.add(timer);
+      this.#backoffTimers.add(timer);
     });
   }
 
-  #reportAfter(effect: SendSnapshot | null, settled: Promise<unknown>): void {
+  #reportEndedAfter(effect: SendSnapshot | null, settled: Promise<unknown>): void {
     void settled.then(() => {
-      if (effect !== null) this.#report(effect);
+      if (effect !== null) this.#reportAttemptEnded(effect);
     });
   }
 
-  #report({ to: peer, term, session }: SendSnapshot): void {
+  #reportAttemptEnded({ to: peer, term, session }: SendSnapshot): void {
     this.#driver.push({ type: "snapshotEnded", peer, term, session });
   }
 
-  #armTimer(transfer: Transfer): void {
+  #armProbeTimer(transfer: Transfer): void {
     const { clock, electionTimeoutMs } = this.#options;
     this.#clearTimer(transfer);
     transfer.timer = clock.setTimer(() => {
       transfer.timer = null;
       transfer.retries += 1;
-      if (transfer.retries > PROBE_RETRIES_MAX) this.#end(transfer);
-      else this.#probe(transfer);
+      if (transfer.retries > PROBE_RETRIES_MAX) this.#endAttempt(transfer);
+      else this.#probeStoredBytes(transfer);
     }, electionTimeoutMs);
   }
 

@@ -101,26 +101,26 @@ export class SnapshotTaker {
   readonly #everyReplayMs: number;
   readonly #trailingEntries: number;
   readonly #trailingBytes: number;
-  #position: AppliedPosition;
+  #appliedPosition: AppliedPosition;
   #lastBaseline: Baseline;
   /** The value of `appliedBytes` at the newest snapshot that is complete. */
-  #storedAtBytes = 0;
+  #appliedBytesAtSnapshot = 0;
   /** The random fraction by which the next snapshot is delayed. */
   #jitter = 0;
   /** The duration of the last snapshot, excluding the time spent applying entries meanwhile. */
-  #costMs = 0;
+  #lastSnapshotCostMs = 0;
   #isTaking = false;
   #isStopped = false;
   /** Set after the node has become stuck. */
-  #refusal: Error | null = null;
-  #unusable: StoredSnapshot | null = null;
+  #stuckError: Error | null = null;
+  #unusableSnapshot: StoredSnapshot | null = null;
   /** The value of `appliedBytes` at the last check of free disk space. */
-  #checkedAtBytes = 0;
+  #appliedBytesAtSpaceCheck = 0;
   #isReclaiming = false;
   #notBeforeMs = -Infinity;
-  #retry: TimerHandle | null = null;
+  #spaceRecheckTimer: TimerHandle | null = null;
   /** The last time that a snapshot was considered while the disk was too full for the log. */
-  #fullAttemptMs = -Infinity;
+  #diskFullAttemptAtMs = -Infinity;
   /** The callers that need a snapshot that starts after their request. */
   #waiters: Waiter[] = [];
   readonly #counts = { taken: 0, takenSeconds: 0, failed: 0, lastFailed: false };
@@ -143,12 +143,12 @@ export class SnapshotTaker {
       this.#trailingEntries >= 0,
       () => `the number of trailing entries is negative: ${this.#trailingEntries}`,
     );
-    this.#position = options.appliedPosition;
+    this.#appliedPosition = options.appliedPosition;
     // A resumed state is ahead of the snapshot, from which the interval counts.
     const index = options.snapshots.latest?.meta.lastIncludedIndex ?? 0;
     const atSnapshot = options.persistent && { index, appliedBytes: 0 };
-    this.#lastBaseline = this.#baseline({ ...this.#position, ...atSnapshot });
-    this.#checkedAtBytes = this.#position.appliedBytes;
+    this.#lastBaseline = this.#baselineAt({ ...this.#appliedPosition, ...atSnapshot });
+    this.#appliedBytesAtSpaceCheck = this.#appliedPosition.appliedBytes;
   }
 
   get readings(): Pick<SnapshotReadings, "taken" | "takenSeconds" | "failed" | "lastFailed"> {
@@ -156,9 +156,9 @@ export class SnapshotTaker {
   }
 
   get growth(): LogGrowth {
-    const { appliedBytes } = this.#position;
+    const { appliedBytes } = this.#appliedPosition;
     return {
-      sinceStoredBytes: appliedBytes - this.#storedAtBytes,
+      sinceStoredBytes: appliedBytes - this.#appliedBytesAtSnapshot,
       begunIndex: this.#lastBaseline.index,
       sinceBegunBytes: appliedBytes - this.#lastBaseline.appliedBytes,
     };
@@ -167,33 +167,35 @@ export class SnapshotTaker {
   /** Starts no snapshot until `ready` resolves. Call it before any entry is applied. */
   postpone(ready: Promise<void>): void {
     this.#isTaking = true;
-    void ready.then(() => this.#finished());
+    void ready.then(() => this.#onSnapshotFinished());
   }
 
   /** Starts a snapshot if one is due. Called between two batches of applied entries. */
   applied(position: AppliedPosition): void {
-    this.#position = position;
+    this.#appliedPosition = position;
     this.#beginForWaiters();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
-    if (this.#isDue(position)) this.#begin();
-    else if (position.appliedBytes - this.#checkedAtBytes >= SPACE_CHECK_BYTES) this.reclaim();
+    if (this.#isDue(position)) this.#beginSnapshot();
+    else if (position.appliedBytes - this.#appliedBytesAtSpaceCheck >= SPACE_CHECK_BYTES) {
+      this.reclaim();
+    }
   }
 
   /** If disk space is low, deletes old snapshots, compacts the log or takes a snapshot. */
   reclaim(): void {
     if (this.#isReclaiming || this.#isStopped || this.#driver.isRestoring) return;
     this.#isReclaiming = true;
-    this.#checkedAtBytes = this.#position.appliedBytes;
-    void this.#reclaim().finally(() => this.#isReclaiming = false);
+    this.#appliedBytesAtSpaceCheck = this.#appliedPosition.appliedBytes;
+    void this.#reclaimDiskSpace().finally(() => this.#isReclaiming = false);
   }
 
   restored(position: AppliedPosition): void {
     const { persistent, snapshots: { latest } } = this.#options;
-    this.#position = position;
+    this.#appliedPosition = position;
     // A rebuilt state is ahead of the snapshot, so the interval continues.
     if (persistent === undefined || position.index === latest?.meta.lastIncludedIndex) {
-      this.#lastBaseline = this.#baseline(position);
-      this.#storedAtBytes = position.appliedBytes;
+      this.#lastBaseline = this.#baselineAt(position);
+      this.#appliedBytesAtSnapshot = position.appliedBytes;
     }
     this.#beginForWaiters();
   }
@@ -208,14 +210,14 @@ export class SnapshotTaker {
   trigger(): Promise<StoredSnapshot> {
     if (this.#isStopped) return Promise.reject(stoppingError());
     const { latest } = this.#options.snapshots;
-    if (latest !== null && latest.meta.lastIncludedIndex >= this.#position.index) {
+    if (latest !== null && latest.meta.lastIncludedIndex >= this.#appliedPosition.index) {
       return Promise.resolve(latest);
     }
-    if (this.#position.index === 0) {
+    if (this.#appliedPosition.index === 0) {
       const message = "Cannot take a snapshot because no log entry has been applied yet";
       return Promise.reject(new InvalidRequestError(message));
     }
-    return this.#wait();
+    return this.#waitForNextSnapshot();
   }
 
   /**
@@ -226,10 +228,10 @@ export class SnapshotTaker {
    */
   replace(unusable: StoredSnapshot): Promise<StoredSnapshot> {
     if (this.#isStopped) return Promise.reject(stoppingError());
-    this.#unusable = unusable;
+    this.#unusableSnapshot = unusable;
     const { latest } = this.#options.snapshots;
     if (latest !== null && latest !== unusable) return Promise.resolve(latest);
-    return this.#wait();
+    return this.#waitForNextSnapshot();
   }
 
   /**
@@ -240,10 +242,10 @@ export class SnapshotTaker {
    */
   openStreamed(): Promise<SnapshotReader> {
     const { clock, gate } = this.#options;
-    const position = this.#position;
+    const position = this.#appliedPosition;
     return openStreamedSnapshot({
       clock,
-      meta: this.#metaOf(position),
+      meta: this.#buildSnapshotMeta(position),
       takeChunks: () => {
         const { index } = position;
         if (this.#driver.readableIndex === index) return gate.takeSnapshot();
@@ -258,18 +260,18 @@ export class SnapshotTaker {
   /** A write in progress ends when the snapshot store closes. */
   stop(): void {
     this.#isStopped = true;
-    if (this.#retry !== null) this.#options.clock.clearTimer(this.#retry);
+    if (this.#spaceRecheckTimer !== null) this.#options.clock.clearTimer(this.#spaceRecheckTimer);
     for (const { reject } of this.#waiters.splice(0)) reject(stoppingError());
   }
 
   /** Rejects current and future requests, because the state is permanently inconsistent. */
   refuse(error: Error): void {
-    this.#refusal = error;
+    this.#stuckError = error;
     for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
 
   /** The newest snapshot, if any, must be at this position. */
-  #baseline({ index, appliedBytes, applyMs }: AppliedPosition): Baseline {
+  #baselineAt({ index, appliedBytes, applyMs }: AppliedPosition): Baseline {
     const stateBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     return { index, appliedBytes, applyMs, stateBytes };
   }
@@ -277,7 +279,7 @@ export class SnapshotTaker {
   #isDue({ index, appliedBytes, applyMs }: AppliedPosition): boolean {
     const isLong = index - this.#lastBaseline.index >= this.#everyEntries ||
       appliedBytes - this.#lastBaseline.appliedBytes >= this.#everyBytes;
-    const isDue = (isLong && this.#isWorthwhile(appliedBytes)) || this.#isReplaySlow(applyMs);
+    const isDue = (isLong && this.#hasLogGrownEnough(appliedBytes)) || this.#isReplaySlow(applyMs);
     return isDue && this.#options.clock.nowMs() >= this.#notBeforeMs;
   }
 
@@ -285,7 +287,7 @@ export class SnapshotTaker {
     const replayMs = applyMs - this.#lastBaseline.applyMs;
     if (replayMs < this.#everyReplayMs) return false;
     const bytes = this.#options.snapshots.latest?.totalBytes ?? 0;
-    const costMs = Math.max(this.#costMs, bytes / SNAPSHOT_BYTES_PER_MS);
+    const costMs = Math.max(this.#lastSnapshotCostMs, bytes / SNAPSHOT_BYTES_PER_MS);
     const limitMs = Math.max(this.#everyReplayMs, REPLAY_PER_SNAPSHOT_COST * costMs);
     return replayMs >= limitMs * (1 + this.#jitter);
   }
@@ -295,20 +297,20 @@ export class SnapshotTaker {
    * must grow by at least the snapshot's size, so that snapshots at most double the bytes written.
    * It must also grow by `SNAPSHOT_BYTES_APART_MIN`, because a log of that size is cheap to keep.
    */
-  #isWorthwhile(appliedBytes: number): boolean {
+  #hasLogGrownEnough(appliedBytes: number): boolean {
     const bytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     if (bytes < SNAPSHOT_BYTES_LARGE) return true;
     const apart = Math.max(bytes, SNAPSHOT_BYTES_APART_MIN) * (1 + this.#jitter);
     return appliedBytes - this.#lastBaseline.appliedBytes >= apart;
   }
 
-  async #reclaim(): Promise<void> {
+  async #reclaimDiskSpace(): Promise<void> {
     const { log, snapshots: store } = this.#options;
     // Always reserve enough disk space for the next snapshot.
     if (!this.#isTaking) log.keepFree?.(this.#laterSnapshotBytes);
     const latestIndex = store.latest?.meta.lastIncludedIndex ?? 0;
     // A snapshot that was just received may be ahead of the applied index. Keep unapplied entries.
-    const covered = Math.min(latestIndex, this.#position.index, log.lastIndex);
+    const covered = Math.min(latestIndex, this.#appliedPosition.index, log.lastIndex);
     if (store.older?.length && this.#isSpaceLow(await store.freeBytes())) {
       await store.removeOlder?.();
     }
@@ -316,24 +318,24 @@ export class SnapshotTaker {
     // followers would then need a snapshot.
     for (const index of [Math.min(covered, this.#driver.compactableIndex), covered]) {
       if (!this.#isSpaceLow(await store.freeBytes())) return;
-      await this.#truncate(index);
+      await this.#truncateLogPrefix(index);
     }
     const freeBytes = await store.freeBytes();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
     if (this.#driver.readableIndex < 0) {
       // An entry is only partly applied. Check the disk space again after it completes.
-      this.#checkedAtBytes = -Infinity;
+      this.#appliedBytesAtSpaceCheck = -Infinity;
       return;
     }
     if (!this.#isSpaceLow(freeBytes)) return;
-    if (this.#wouldFreeSpace(freeBytes)) this.#begin();
+    if (this.#wouldFreeSpace(freeBytes)) this.#beginSnapshot();
     else if (log.shortage?.isDisk === true) this.#recheckLater();
   }
 
   /** On a full disk no entries are applied, so nothing else would trigger another check. */
   #recheckLater(): void {
-    this.#retry ??= this.#options.clock.setTimer(() => {
-      this.#retry = null;
+    this.#spaceRecheckTimer ??= this.#options.clock.setTimer(() => {
+      this.#spaceRecheckTimer = null;
       this.reclaim();
     }, RETRY_AFTER_MS);
   }
@@ -344,24 +346,24 @@ export class SnapshotTaker {
     const growthBytes = SPACE_RESERVE_BYTES +
       Math.min(this.#nextSnapshotBytes, LOG_GROWTH_BYTES_MAX);
     return freeBytes !== null &&
-      freeBytes < this.#reserveBytes(this.#nextSnapshotBytes) + growthBytes;
+      freeBytes < this.#bytesToKeepFree(this.#nextSnapshotBytes) + growthBytes;
   }
 
   /** True if a snapshot would fit on the disk, and would allow enough compaction. */
   #wouldFreeSpace(freeBytes: number | null): boolean {
     const { clock, log, snapshots: store } = this.#options;
     const latestBytes = store.latest?.totalBytes ?? 0;
-    const { index, appliedBytes } = this.#position;
+    const { index, appliedBytes } = this.#appliedPosition;
     if (index <= this.#lastBaseline.index || clock.nowMs() < this.#notBeforeMs) return false;
     if (log.shortage?.isDisk === true) {
       // The log already rejects writes, so an attempt cannot make things worse. Retry early only if
       // much more has been applied since the last attempt. That happens when a node starts on a
       // full disk, because it detects the shortage before it has replayed its log.
-      const isSoon = clock.nowMs() < this.#fullAttemptMs + RETRY_AFTER_MS;
+      const isSoon = clock.nowMs() < this.#diskFullAttemptAtMs + RETRY_AFTER_MS;
       if (isSoon && appliedBytes - this.#lastBaseline.appliedBytes < SPACE_CHECK_BYTES) {
         return false;
       }
-      this.#fullAttemptMs = clock.nowMs();
+      this.#diskFullAttemptAtMs = clock.nowMs();
       return freeBytes === null || freeBytes >= latestBytes;
     }
     const grownBytes = appliedBytes - this.#lastBaseline.appliedBytes;
@@ -371,19 +373,19 @@ export class SnapshotTaker {
 
   /** An upper bound on the next snapshot's size. It assumes that every applied byte added state. */
   get #nextSnapshotBytes(): number {
-    return this.#stateBytesWith(0);
+    return this.#estimateStateBytes(0);
   }
 
   /**
    * Like `#nextSnapshotBytes`, but after the log has also used the space that it may have reserved.
    */
   get #laterSnapshotBytes(): number {
-    return this.#stateBytesWith(SPACE_RESERVE_BYTES);
+    return this.#estimateStateBytes(SPACE_RESERVE_BYTES);
   }
 
-  #stateBytesWith(moreBytes: number): number {
+  #estimateStateBytes(moreBytes: number): number {
     const { appliedBytes, stateBytes } = this.#lastBaseline;
-    const bytes = stateBytes + this.#position.appliedBytes - appliedBytes + moreBytes;
+    const bytes = stateBytes + this.#appliedPosition.appliedBytes - appliedBytes + moreBytes;
     return Math.min(bytes, this.#options.gate.snapshotBytes ?? Infinity);
   }
 
@@ -393,33 +395,33 @@ export class SnapshotTaker {
    * previous snapshot frees. Otherwise the log could grow so much that no snapshot fits and
    * compaction becomes impossible.
    */
-  #reserveBytes(leftBytes: number): number {
+  #bytesToKeepFree(leftBytes: number): number {
     const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     return leftBytes + Math.max(0, this.#laterSnapshotBytes - latestBytes);
   }
 
   /** Makes the log leave space for the unwritten chunks, whose total size is at most `bytesMax`. */
-  #reserving(chunks: StateChunks, bytesMax: number): StateChunks {
+  #withSpaceReservation(chunks: StateChunks, bytesMax: number): StateChunks {
     const { log } = this.#options;
     let leftBytes = bytesMax;
-    log.keepFree?.(this.#reserveBytes(leftBytes));
+    log.keepFree?.(this.#bytesToKeepFree(leftBytes));
     return {
       ...chunks,
       next: () => {
         const next = chunks.next();
         if (next.done !== true) leftBytes = Math.max(0, leftBytes - next.value.length);
-        log.keepFree?.(this.#reserveBytes(leftBytes));
+        log.keepFree?.(this.#bytesToKeepFree(leftBytes));
         return next;
       },
     };
   }
 
-  #begin(): void {
+  #beginSnapshot(): void {
     assert(!this.#isTaking, "another snapshot is being taken");
     this.#isTaking = true;
     const waiters = this.#waiters.splice(0);
     const { clock, logger } = this.#options;
-    this.#take().then((snapshot) => {
+    this.#takeSnapshot().then((snapshot) => {
       for (const { resolve } of waiters) resolve(snapshot);
     }, (cause) => {
       const error = cause instanceof Error ? cause : new Error("Cannot take a snapshot", { cause });
@@ -431,18 +433,18 @@ export class SnapshotTaker {
       const { message: reason } = error;
       const fields = { event: "snapshot_failed", reason };
       logger.error("Could not take a snapshot, so the log was not compacted", fields);
-    }).then(() => this.#finished());
+    }).then(() => this.#onSnapshotFinished());
   }
 
-  #finished(): void {
+  #onSnapshotFinished(): void {
     this.#isTaking = false;
     this.#beginForWaiters();
     this.reclaim();
   }
 
   /** Resolves to a snapshot that starts after this call. */
-  #wait(): Promise<StoredSnapshot> {
-    if (this.#refusal !== null) return Promise.reject(this.#refusal);
+  #waitForNextSnapshot(): Promise<StoredSnapshot> {
+    if (this.#stuckError !== null) return Promise.reject(this.#stuckError);
     return new Promise((resolve, reject) => {
       this.#waiters.push({ resolve, reject });
       this.#beginForWaiters();
@@ -452,21 +454,21 @@ export class SnapshotTaker {
   #beginForWaiters(): void {
     if (this.#waiters.length === 0 || this.#isTaking || this.#isStopped) return;
     // Otherwise a later call to `applied` or `restored` starts the snapshot.
-    if (this.#driver.readableIndex >= 0) this.#begin();
+    if (this.#driver.readableIndex >= 0) this.#beginSnapshot();
   }
 
-  async #take(): Promise<StoredSnapshot> {
+  async #takeSnapshot(): Promise<StoredSnapshot> {
     const { clock, gate, random, snapshots: store, logger } = this.#options;
-    const { index, appliedBytes, applyMs } = this.#position;
+    const { index, appliedBytes, applyMs } = this.#appliedPosition;
     const stateBytes = this.#nextSnapshotBytes;
     const since = this.#lastBaseline;
     const begun = this.#lastBaseline = { index, appliedBytes, applyMs, stateBytes };
     const startMs = clock.nowMs();
-    const meta = this.#metaOf(this.#position);
+    const meta = this.#buildSnapshotMeta(this.#appliedPosition);
     const past = this.#retainedHistoryAt(index);
     let snapshot: StoredSnapshot;
     try {
-      const chunks = this.#reserving(gate.takeSnapshot(), stateBytes);
+      const chunks = this.#withSpaceReservation(gate.takeSnapshot(), stateBytes);
       // The next start rejects a mark that is older than this snapshot.
       void this.#options.persistent?.save();
       snapshot = await store.write(meta, chunks, past?.snapshots);
@@ -479,19 +481,19 @@ export class SnapshotTaker {
       throw error;
     }
     begun.stateBytes = snapshot.totalBytes;
-    this.#storedAtBytes = appliedBytes;
+    this.#appliedBytesAtSnapshot = appliedBytes;
     const wasReplaySlow = applyMs - since.applyMs >= this.#everyReplayMs;
     if (snapshot.totalBytes >= SNAPSHOT_BYTES_LARGE || wasReplaySlow) {
       this.#jitter = JITTER_SHARE * random.uint32() / 2 ** 32;
     }
     const durationMs = Math.round(clock.nowMs() - startMs);
-    this.#costMs = durationMs - (this.#position.applyMs - applyMs);
+    this.#lastSnapshotCostMs = durationMs - (this.#appliedPosition.applyMs - applyMs);
     this.#counts.taken += 1;
     this.#counts.takenSeconds += durationMs / 1000;
     this.#counts.lastFailed = false;
     const { totalBytes: bytes } = snapshot;
     logger.info("Took a snapshot", { event: "snapshot", index, bytes, durationMs });
-    await this.#compact(index, past);
+    await this.#compactLog(index, past);
     const unsent = lastUnsentIndex(meta);
     if (unsent > 0 && !this.#isStopped) this.#driver.push({ type: "compacted", index: unsent });
     return snapshot;
@@ -501,14 +503,14 @@ export class SnapshotTaker {
   #retainedHistoryAt(index: Index): RetainedHistory | null {
     const { log, snapshots: { older = [], latest }, rehearsalBytes: bytesMax = 0 } = this.#options;
     const snapshots = [...older, ...latest === null ? [] : [latest]];
-    return historyWithin(snapshots.filter((one) => one !== this.#unusable), {
+    return historyWithin(snapshots.filter((one) => one !== this.#unusableSnapshot), {
       log,
       index,
       bytesMax,
     });
   }
 
-  #metaOf({ index, term, logTimeMs, configuration }: AppliedPosition): SnapshotMeta {
+  #buildSnapshotMeta({ index, term, logTimeMs, configuration }: AppliedPosition): SnapshotMeta {
     const { random, clusterId, usesTls } = this.#options;
     assert(configuration !== null, () => `no configuration was applied up to ${index}`);
     assert(
@@ -528,7 +530,7 @@ export class SnapshotTaker {
   }
 
   /** Retains the trailing entries, and the entries in `past` that rehearsals need. */
-  async #compact(index: Index, past: RetainedHistory | null): Promise<void> {
+  async #compactLog(index: Index, past: RetainedHistory | null): Promise<void> {
     const { log } = this.#options;
     /**
      * Returns the last index to remove so that at most this many entries and bytes are retained.
@@ -541,7 +543,7 @@ export class SnapshotTaker {
     );
     const allowed = Math.max(this.#driver.compactableIndex, retentionLimit);
     const removable = Math.min(cutoff(this.#trailingEntries, this.#trailingBytes), allowed);
-    await this.#truncate(Math.min(removable, past?.index ?? removable));
+    await this.#truncateLogPrefix(Math.min(removable, past?.index ?? removable));
     if (past === null || past.index >= removable || this.#isStopped) return;
     // Do not send followers the entries that are retained only for rehearsals.
     const unsent = (log.firstIndexWithin?.(removable + 1, 0) ?? 1) - 1;
@@ -549,7 +551,7 @@ export class SnapshotTaker {
   }
 
   /** Removes the log entries up to `index`. A durable snapshot must cover them. */
-  async #truncate(index: Index): Promise<void> {
+  async #truncateLogPrefix(index: Index): Promise<void> {
     const { log } = this.#options;
     const before = log.firstIndex;
     if (this.#isStopped || index < before) return;

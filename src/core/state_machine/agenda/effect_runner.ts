@@ -47,14 +47,14 @@ class Lane {
 export class EffectRunner {
   readonly #host: AgendaHost;
   readonly #lanes = new Map<string, Lane>();
-  readonly #attempts = new Set<AbortController>();
+  readonly #runningAttempts = new Set<AbortController>();
   readonly #timers = new Set<TimerHandle>();
   #isStartDue = false;
   #isClosed = false;
 
   constructor(host: AgendaHost) {
     this.#host = host;
-    host.agenda.followEffects((effect) => this.#add(effect));
+    host.agenda.followEffects((effect) => this.#addEffect(effect));
   }
 
   /** The notes omit the error, because it may contain a secret, and health needs no credential. */
@@ -76,10 +76,10 @@ export class EffectRunner {
     agenda.followEffects(null);
     for (const timer of this.#timers) clock.clearTimer(timer);
     // The application's listeners must not run inside the driver.
-    queueMicrotask(() => this.#attempts.forEach((attempt) => attempt.abort()));
+    queueMicrotask(() => this.#runningAttempts.forEach((attempt) => attempt.abort()));
   }
 
-  #add({ id, name }: PendingEffect): void {
+  #addEffect({ id, name }: PendingEffect): void {
     const lane = this.#lanes.get(name) ?? new Lane(name);
     this.#lanes.set(name, lane);
     this.#enqueue({ id, lane, failureCount: 0 });
@@ -95,18 +95,18 @@ export class EffectRunner {
     this.#isStartDue = true;
     this.#host.detach(() => {
       this.#isStartDue = false;
-      for (const lane of this.#lanes.values()) this.#start(lane);
+      for (const lane of this.#lanes.values()) this.#startReadyJobs(lane);
     });
   }
 
-  #start(lane: Lane): void {
+  #startReadyJobs(lane: Lane): void {
     const policy = this.#host.agenda.policyOf(lane.name, this.#host.version());
     if (policy === null || (this.#host.isDrill && !policy.runsInDrill)) return;
     while (!this.#isClosed && lane.ready.size > 0 && lane.runningCount < policy.concurrency) {
       const job = lane.ready.first!;
       lane.ready.delete(job);
       lane.runningCount += 1;
-      void this.#run(job, policy).then(() => {
+      void this.#runJob(job, policy).then(() => {
         lane.runningCount -= 1;
         this.#startSoon();
       });
@@ -114,32 +114,32 @@ export class EffectRunner {
   }
 
   /** A job counts as running until its outcome is applied. That bounds the repeats after a crash. */
-  async #run(job: Job, policy: EffectPolicy): Promise<void> {
+  async #runJob(job: Job, policy: EffectPolicy): Promise<void> {
     let outcome: Uint8Array;
     try {
-      outcome = await this.#attempt(job, policy);
+      outcome = await this.#runAttempt(job, policy);
       job.lane.failureCount = 0;
     } catch (thrown) {
-      if (this.#isClosed || this.#retry(job, policy, thrown)) return;
+      if (this.#isClosed || this.#maybeScheduleRetry(job, policy, thrown)) return;
       outcome = this.#host.agenda.failureCommand(job.id, thrown);
     }
     job.lane.failing.delete(job);
     while (!this.#isClosed && !await this.#host.propose(outcome)) {
       if (this.#isClosed) return;
-      await new Promise<void>((resolve) => this.#after(PROPOSAL_RETRY_MS, resolve));
+      await new Promise<void>((resolve) => this.#setTimer(PROPOSAL_RETRY_MS, resolve));
     }
   }
 
   /** Rejects at the timeout, even if the application's function ignores its signal. */
-  async #attempt({ id, failureCount }: Job, { timeoutMs }: EffectPolicy): Promise<Uint8Array> {
+  async #runAttempt({ id, failureCount }: Job, { timeoutMs }: EffectPolicy): Promise<Uint8Array> {
     const { agenda, clock } = this.#host;
     const controller = new AbortController();
     const context = { id, attempt: failureCount + 1, signal: controller.signal };
-    this.#attempts.add(controller);
+    this.#runningAttempts.add(controller);
     let timer!: TimerHandle;
     try {
       return await new Promise<Uint8Array>((resolve, reject) => {
-        timer = this.#after(timeoutMs, () => {
+        timer = this.#setTimer(timeoutMs, () => {
           const error = new Error(`The attempt timed out after ${timeoutMs} ms`);
           reject(Object.assign(error, { code: "timeout" }));
           controller.abort(error);
@@ -147,14 +147,14 @@ export class EffectRunner {
         agenda.runEffect(context, this.#host.version()).then(resolve, reject);
       });
     } finally {
-      this.#attempts.delete(controller);
+      this.#runningAttempts.delete(controller);
       this.#timers.delete(timer);
       clock.clearTimer(timer);
     }
   }
 
   /** Records a failure. Returns true if it has planned another attempt. */
-  #retry(job: Job, { attempts, backoffMs }: EffectPolicy, thrown: unknown): boolean {
+  #maybeScheduleRetry(job: Job, { attempts, backoffMs }: EffectPolicy, thrown: unknown): boolean {
     const { id, lane } = job;
     const nowMs = this.#host.clock.nowMs();
     const count = job.failureCount += 1;
@@ -177,11 +177,11 @@ export class EffectRunner {
     if (count >= FAILURES_REPORTED) lane.failing.add(job);
     const limitMs = Math.max(backoffMs, EFFECT_BACKOFF_MS_MAX);
     const delayMs = Math.min(backoffMs * 2 ** (count - 1), limitMs);
-    this.#after(delayMs * (1 + this.#host.jitter() / 4), () => this.#enqueue(job));
+    this.#setTimer(delayMs * (1 + this.#host.jitter() / 4), () => this.#enqueue(job));
     return true;
   }
 
-  #after(delayMs: number, callback: () => void): TimerHandle {
+  #setTimer(delayMs: number, callback: () => void): TimerHandle {
     const timer = this.#host.clock.setTimer(() => {
       this.#timers.delete(timer);
       callback();

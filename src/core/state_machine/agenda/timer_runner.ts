@@ -13,9 +13,9 @@ import { type AgendaHost, PROPOSAL_RETRY_MS } from "./agenda_host.ts";
 
 export class TimerRunner {
   readonly #host: AgendaHost;
-  #handle: TimerHandle | null = null;
+  #checkTimer: TimerHandle | null = null;
   /** Only a timer before this date needs an earlier check than the one that is already planned. */
-  #plannedMs = Infinity;
+  #plannedCheckMs = Infinity;
   #isClosed = false;
 
   constructor(host: AgendaHost) {
@@ -24,10 +24,10 @@ export class TimerRunner {
 
   /** Call this after entries were applied. */
   update(): void {
-    if (this.#host.agenda.nextDueMs >= this.#plannedMs) return;
-    this.#plannedMs = -Infinity;
+    if (this.#host.agenda.nextDueMs >= this.#plannedCheckMs) return;
+    this.#plannedCheckMs = -Infinity;
     this.#clearTimer();
-    this.#host.clock.defer(this.#check);
+    this.#host.clock.defer(this.#checkDueTimers);
   }
 
   close(): void {
@@ -35,27 +35,29 @@ export class TimerRunner {
     this.#clearTimer();
   }
 
-  readonly #check = (): void => {
+  readonly #checkDueTimers = (): void => {
     const { agenda, dateCheckMs } = this.#host;
-    const dueMs = this.#plannedMs = agenda.nextDueMs;
+    const dueMs = this.#plannedCheckMs = agenda.nextDueMs;
     if (this.#isClosed || dueMs === Infinity) return;
     const dateMs = agenda.dateAt(this.#host.logTimeMs()) ?? -Infinity;
     if (dateMs < dueMs) return this.#checkAfter(Math.min(dueMs - dateMs, dateCheckMs));
-    this.#plannedMs = -Infinity;
+    this.#plannedCheckMs = -Infinity;
     const length = agenda.dueCount(dateMs, TIMER_COMMANDS_MAX);
     const proposals = Array.from({ length }, () => this.#host.propose(agenda.timerCommand));
     void Promise.all(proposals).then((applied) => {
       if (applied.includes(false)) this.#checkAfter(PROPOSAL_RETRY_MS);
-      else this.#host.clock.defer(this.#check);
+      else this.#host.clock.defer(this.#checkDueTimers);
     });
   };
 
   #checkAfter(delayMs: number): void {
-    if (!this.#isClosed) this.#handle = this.#host.clock.setTimer(this.#check, delayMs);
+    if (!this.#isClosed) {
+      this.#checkTimer = this.#host.clock.setTimer(this.#checkDueTimers, delayMs);
+    }
   }
 
   #clearTimer(): void {
-    if (this.#handle !== null) this.#host.clock.clearTimer(this.#handle);
-    this.#handle = null;
+    if (this.#checkTimer !== null) this.#host.clock.clearTimer(this.#checkTimer);
+    this.#checkTimer = null;
   }
 }

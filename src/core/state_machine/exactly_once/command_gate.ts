@@ -92,7 +92,7 @@ function messageOf(error: unknown): string {
 }
 
 /** Describes an invalid return value. If it is a promise, also prevents an unhandled rejection. */
-function badResult(result: unknown): string {
+function describeBadResult(result: unknown): string {
   Promise.resolve(result).catch(() => {});
   return describeValue(result);
 }
@@ -204,18 +204,18 @@ export class CommandGate {
   readonly #appliesInParts: boolean;
   readonly #skipsDeduplication: boolean;
   /** True while a long command is partially applied (see `applyPart`). */
-  #isPartial = false;
+  #isPartiallyApplied = false;
   /** Null if the state machine is never closed. */
-  #unfinished: UnfinishedCalls | null;
+  #unfinishedCalls: UnfinishedCalls | null;
   /** Reused for every command, to avoid allocations. */
-  readonly #applied: { type: "applied"; result: Uint8Array } = {
+  readonly #reusedOutcome: { type: "applied"; result: Uint8Array } = {
     type: "applied",
     result: NO_RESULT,
   };
 
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
     this.#machine = machine;
-    this.#unfinished = hasLifecycle(machine) || isPersistent(machine)
+    this.#unfinishedCalls = hasLifecycle(machine) || isPersistent(machine)
       ? new UnfinishedCalls()
       : null;
     this.activeVersion = new ActiveVersion(machine);
@@ -330,9 +330,9 @@ export class CommandGate {
     if (this.activeVersion.isVersioned) context = this.activeVersion.applyContext(context);
     if (end - start < COMMAND_ID_BYTES) return TOO_SHORT;
     if (isSessionCommand(bytes, start)) {
-      return this.#applySession(bytes.subarray(start, end), context);
+      return this.#applySessionCommand(bytes.subarray(start, end), context);
     }
-    const admission = this.#isPartial || this.#skipsDeduplication
+    const admission = this.#isPartiallyApplied || this.#skipsDeduplication
       ? "new"
       : this.#deduplication.admit(bytes, context.logTimeMs, start);
     if (admission === "new") {
@@ -341,20 +341,20 @@ export class CommandGate {
       const result = this.#appliesInParts
         ? machine.applyPart!(bytes, from, end, context)
         : machine.applyAt === undefined
-        ? this.#apply(bytes.subarray(from, end), context)
+        ? this.#applyToMachine(bytes.subarray(from, end), context)
         : machine.applyAt(bytes, from, end, context);
-      this.#isPartial = result === null;
+      this.#isPartiallyApplied = result === null;
       if (result === null) return null;
       if (this.#skipsDeduplication) return { type: "applied", result };
       const kind = this.#format < FULL_HASH_FORMAT ? "legacy" : digestKindOf(bytes, start);
       const digest = this.#format < DIGEST_FORMAT
         ? 0
-        : this.#lastDigest(kind) ?? this.#digestOf(bytes.subarray(from, end), kind);
+        : this.#lastDigest(kind) ?? this.#commandDigest(bytes.subarray(from, end), kind);
       this.#deduplication.cacheResult(bytes, context, result, digest, start);
-      this.#applied.result = result;
-      return this.#applied;
+      this.#reusedOutcome.result = result;
+      return this.#reusedOutcome;
     }
-    return this.#outcomeOf(admission, bytes.subarray(start, end));
+    return this.#outcomeWithoutApply(admission, bytes.subarray(start, end));
   }
 
   /**
@@ -369,7 +369,7 @@ export class CommandGate {
     this.#machine.prepare(ahead);
   }
 
-  #outcomeOf(admission: Exclude<Admission, "new">, payload: Uint8Array): ApplyOutcome {
+  #outcomeWithoutApply(admission: Exclude<Admission, "new">, payload: Uint8Array): ApplyOutcome {
     switch (admission) {
       case "duplicate": {
         const cached = this.#deduplication.cachedResult();
@@ -386,14 +386,14 @@ export class CommandGate {
     const { result, index, term, digest } = cached;
     const command = payload.subarray(COMMAND_ID_BYTES);
     // The result may date from before format 9. Digests of different kinds match only by chance.
-    const isRetry = digest === 0 || digest === this.#digestOf(command, kind) ||
-      digest === this.#digestOf(command, "legacy");
+    const isRetry = digest === 0 || digest === this.#commandDigest(command, kind) ||
+      digest === this.#commandDigest(command, "legacy");
     if (!isRetry) return { type: "otherCommand", index };
     if (result === null) return { type: "answerForgotten", index, term };
     return { type: "duplicate", result, index, term };
   }
 
-  #digestOf(command: Uint8Array, kind: DigestKind): number {
+  #commandDigest(command: Uint8Array, kind: DigestKind): number {
     return (this.#machine.digestOf?.(command, kind) ?? digestOfBytes(command, kind)) | 0;
   }
 
@@ -419,7 +419,7 @@ export class CommandGate {
         return decodeSessionControl(command) === null ? `The command is ${UNKNOWN_CONTROL}` : null;
       }
     }
-    return this.#machine.refusal === undefined ? null : this.#refusalOf(command);
+    return this.#machine.refusal === undefined ? null : this.#machineRefusal(command);
   }
 
   /**
@@ -458,7 +458,7 @@ export class CommandGate {
   }
 
   /** If the state machine's `refusal` method fails, only this command is rejected. */
-  #refusalOf(command: Uint8Array): string | null {
+  #machineRefusal(command: Uint8Array): string | null {
     let refusal: unknown;
     try {
       refusal = this.#machine.refusal!(command, ...this.activeVersion.args);
@@ -468,7 +468,7 @@ export class CommandGate {
     if (refusal === null || typeof refusal === "string") return refusal;
     if (refusal === undefined) return null;
     return `The state machine's refusal method returned ${
-      badResult(refusal)
+      describeBadResult(refusal)
     }, expected a string or null`;
   }
 
@@ -476,12 +476,12 @@ export class CommandGate {
    * Passes copies, because the application might keep the reused context, or modify bytes that
    * still have to be sent to followers.
    */
-  #apply(command: Uint8Array, context: ApplyContext): Uint8Array {
+  #applyToMachine(command: Uint8Array, context: ApplyContext): Uint8Array {
     const { index, term, logTimeMs } = context;
     const own = this.activeVersion.isVersioned ? { ...context } : { index, term, logTimeMs };
     const result: unknown = this.#machine.apply(command.slice(), own);
     if (isBytes(result)) return plainBytes(result);
-    const found = badResult(result);
+    const found = describeBadResult(result);
     throw new TypeError(`the state machine's apply returned ${found}, expected a Uint8Array`);
   }
 
@@ -526,7 +526,9 @@ export class CommandGate {
     }
     if (isBytes(result)) return plainBytes(result);
     throw new InvalidRequestError(
-      `The state machine's query method returned ${badResult(result)}, expected a Uint8Array`,
+      `The state machine's query method returned ${
+        describeBadResult(result)
+      }, expected a Uint8Array`,
     );
   }
 
@@ -550,7 +552,7 @@ export class CommandGate {
     const memory = this.#frameMemory;
     const parts = this.#machine.takeSnapshotInParts?.(memory);
     const begin = () => parts?.main ?? beginSnapshot(this.#machine, ...version);
-    const machine = this.#unfinished?.snapshot(begin) ?? begin();
+    const machine = this.#unfinishedCalls?.snapshot(begin) ?? begin();
     const sessions = encodeSessions(this.#sessions.view());
     const table = encodeDeduplication(this.#deduplication.view(), parts?.apart, memory);
     // A generator that was never started would not forward `return` to the inner iterators.
@@ -576,12 +578,12 @@ export class CommandGate {
 
   /** Ends the unfinished snapshots and restores, so that the state machine can be closed. */
   async endCalls(): Promise<void> {
-    await this.#unfinished?.end();
+    await this.#unfinishedCalls?.end();
   }
 
   /** Allows snapshots and restores again after `endCalls`. */
   reopen(): void {
-    this.#unfinished = new UnfinishedCalls();
+    this.#unfinishedCalls = new UnfinishedCalls();
   }
 
   /** Returns both tables as they are stored at the start of a snapshot. */
@@ -648,7 +650,7 @@ export class CommandGate {
       this.#sessions = sessions;
       this.#deduplication = table;
       this.#droppedCacheSize = null;
-      this.#isPartial = false;
+      this.#isPartiallyApplied = false;
     } finally {
       await source.close();
     }
@@ -671,7 +673,7 @@ export class CommandGate {
       const chunks = apart.length === 0 ? source : concatChunks(source, apart);
       const restore = (from: AsyncIterable<Uint8Array>) =>
         this.#machine.restoreSnapshot(from, ...this.activeVersion.args);
-      await (this.#unfinished?.restore(chunks, restore) ?? restore(chunks));
+      await (this.#unfinishedCalls?.restore(chunks, restore) ?? restore(chunks));
       await source.finish();
     } catch (error) {
       await source.finish();
@@ -683,7 +685,7 @@ export class CommandGate {
     }
   }
 
-  #applySession(payload: Uint8Array, context: ApplyContext): ApplyOutcome | null {
+  #applySessionCommand(payload: Uint8Array, context: ApplyContext): ApplyOutcome | null {
     const id = readSessionCommandId(payload);
     if (id === null) return BAD_SESSION_ID;
     const command = payload.subarray(COMMAND_ID_BYTES);
@@ -692,7 +694,9 @@ export class CommandGate {
       return this.#openSession(toByteString(nonce), command, context);
     }
     if (id.sequence === 0) return this.#controlSession(id.session, command, context);
-    const admission = this.#isPartial ? "new" : this.#sessions.admit(id, context.logTimeMs);
+    const admission = this.#isPartiallyApplied
+      ? "new"
+      : this.#sessions.admit(id, context.logTimeMs);
     if (admission === "duplicate") {
       return this.#retryOutcome(this.#sessions.cachedResult(), payload, "quick");
     }
@@ -700,12 +704,12 @@ export class CommandGate {
     const { index, term } = context;
     const result = this.#appliesInParts
       ? this.#machine.applyPart!(command, 0, command.length, context)
-      : this.#apply(command, context);
-    this.#isPartial = result === null;
+      : this.#applyToMachine(command, context);
+    this.#isPartiallyApplied = result === null;
     if (result === null) return null;
     const digest = this.#format < FULL_HASH_FORMAT
       ? 0
-      : this.#lastDigest("quick") ?? this.#digestOf(command, "quick");
+      : this.#lastDigest("quick") ?? this.#commandDigest(command, "quick");
     this.#sessions.cacheResult({ index, term, result, digest });
     return { type: "applied", result };
   }

@@ -229,7 +229,7 @@ const IDS_PER_BATCH = 256;
 
 export class RequestIds {
   readonly #random: Random;
-  #pool: Uint8Array = new Uint8Array(0);
+  #randomBytePool: Uint8Array = new Uint8Array(0);
   #usedBytes = 0;
 
   constructor(random: Random) {
@@ -237,11 +237,13 @@ export class RequestIds {
   }
 
   next(logTimeMs: LogTimeMs): Uint8Array {
-    if (this.#usedBytes === this.#pool.length) {
-      this.#pool = this.#random.fill(new Uint8Array(IDS_PER_BATCH * REQUEST_ID_RANDOM_BYTES));
+    if (this.#usedBytes === this.#randomBytePool.length) {
+      this.#randomBytePool = this.#random.fill(
+        new Uint8Array(IDS_PER_BATCH * REQUEST_ID_RANDOM_BYTES),
+      );
       this.#usedBytes = 0;
     }
-    const id = makeRequestId(logTimeMs, this.#pool, this.#usedBytes);
+    const id = makeRequestId(logTimeMs, this.#randomBytePool, this.#usedBytes);
     this.#usedBytes += REQUEST_ID_RANDOM_BYTES;
     return id;
   }

@@ -100,15 +100,15 @@ export interface DeduplicationView extends DeduplicationCounters {
 
 export class Deduplication {
   readonly limits: DeduplicationLimits;
-  readonly #queue = new ResultQueue();
-  readonly #index: RequestIdIndex;
+  readonly #resultQueue = new ResultQueue();
+  readonly #requestIdIndex: RequestIdIndex;
   #nowMs: LogTimeMs = 0;
   #floorMs: LogTimeMs = 0;
   #carriesSaved = 0;
   /**
    * The current command's record. `admit` sets `hash` and `sinceMs`, and `cacheResult` the rest.
    */
-  readonly #record: ResultRecord = {
+  readonly #currentRecord: ResultRecord = {
     hash: 0,
     index: 0,
     term: 0,
@@ -116,40 +116,40 @@ export class Deduplication {
     digest: 0,
     result: null,
   };
-  readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
-  #prefetched = 0;
+  readonly #prefetchHashes = new Int32Array(COMMANDS_AHEAD_MAX);
+  #prefetchSink = 0;
   /** The queue position of the duplicate that the last `admit` call found. */
-  #duplicateAt = 0;
+  #duplicatePosition = 0;
 
   constructor(limits: DeduplicationLimits = DEDUPLICATION_LIMITS) {
     assert(limits.idsMax > 0, () => `the limit of ${limits.idsMax} ids is not positive`);
     this.limits = limits;
-    this.#index = new RequestIdIndex(this.#queue, limits.idsMax);
+    this.#requestIdIndex = new RequestIdIndex(this.#resultQueue, limits.idsMax);
   }
 
   get count(): number {
-    return this.#queue.count;
+    return this.#resultQueue.count;
   }
 
   get hash(): number {
     let hash = hashInteger(HASH_SEED, this.#nowMs);
     hash = hashInteger(hash, this.#floorMs);
     hash = hashInteger(hash, this.#carriesSaved);
-    hash = hashInteger(hash, this.#queue.count);
-    return hashInteger(hash, this.#queue.contentHash);
+    hash = hashInteger(hash, this.#resultQueue.count);
+    return hashInteger(hash, this.#resultQueue.contentHash);
   }
 
   /** Covers the records that `hash` misses because their results are empty. */
   get emptyResultsHash(): number {
-    return this.#queue.emptyResultsHash;
+    return this.#resultQueue.emptyResultsHash;
   }
 
   get resultBytes(): number {
-    return this.#queue.resultBytes;
+    return this.#resultQueue.resultBytes;
   }
 
   has(id: Uint8Array): boolean {
-    return this.#find(id, hashRequestId(id, 0), 0) >= 0;
+    return this.#findIndexSlot(id, hashRequestId(id, 0), 0) >= 0;
   }
 
   /**
@@ -161,17 +161,17 @@ export class Deduplication {
     const nowMs = this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     this.#evictStale();
     const issueTimeMs = requestIssueTimeMs(id, offset);
-    this.#record.sinceMs = issueTimeMs === 0 ? nowMs : issueTimeMs;
-    const hash = this.#record.hash = hashRequestId(id, offset);
-    const slot = this.#find(id, hash, offset);
+    this.#currentRecord.sinceMs = issueTimeMs === 0 ? nowMs : issueTimeMs;
+    const hash = this.#currentRecord.hash = hashRequestId(id, offset);
+    const slot = this.#findIndexSlot(id, hash, offset);
     if (slot >= 0) {
-      const position = this.#index.positionAt(slot);
+      const position = this.#requestIdIndex.positionAt(slot);
       if (issueTimeMs !== 0 || !this.#isStale(position)) {
-        this.#duplicateAt = position;
+        this.#duplicatePosition = position;
         return "duplicate";
       }
       // The stale result stays in the queue until it is evicted, but lookups cannot find it.
-      this.#index.remove(slot);
+      this.#requestIdIndex.remove(slot);
       return "new";
     }
     if (issueTimeMs === 0) return "new";
@@ -188,31 +188,32 @@ export class Deduplication {
     digest: number,
     offset = 0,
   ): void {
-    const record = this.#record;
+    const record = this.#currentRecord;
     record.index = entry.index;
     record.term = entry.term;
     record.digest = digest;
     record.result = result.length <= this.limits.resultBytesMax ? result : null;
-    this.#index.add(record.hash, this.#queue.push(id, record, offset));
+    this.#requestIdIndex.add(record.hash, this.#resultQueue.push(id, record, offset));
     if (this.#carriesSaved < CARRIES_SAVED_MAX) this.#carriesSaved += CARRIES_PER_COMMAND;
     while (
-      this.#queue.count > this.limits.idsMax ||
-      (this.#queue.resultBytes > this.limits.totalResultBytesMax && this.#queue.count > 1)
+      this.#resultQueue.count > this.limits.idsMax ||
+      (this.#resultQueue.resultBytes > this.limits.totalResultBytesMax &&
+        this.#resultQueue.count > 1)
     ) {
       this.#evictOldest();
     }
   }
 
   prepare({ bytes, starts, count }: CommandsAhead): void {
-    const hashes = this.#hashesAhead;
+    const hashes = this.#prefetchHashes;
     for (let at = 0; at < count; at += 1) hashes[at] = hashRequestId(bytes, starts[at]!);
-    this.#prefetched = this.#index.prefetch(hashes, count);
+    this.#prefetchSink = this.#requestIdIndex.prefetch(hashes, count);
   }
 
   /** Returns the result of the duplicate that the last `admit` call found. */
   cachedResult(): DigestedResult {
-    const page = this.#queue.pageAt(this.#duplicateAt);
-    const slot = slotOf(this.#duplicateAt);
+    const page = this.#resultQueue.pageAt(this.#duplicatePosition);
+    const slot = slotOf(this.#duplicatePosition);
     return {
       index: page.index(slot),
       term: page.term(slot),
@@ -226,13 +227,16 @@ export class Deduplication {
       nowMs: this.#nowMs,
       floorMs: this.#floorMs,
       carriesSaved: this.#carriesSaved,
-      queue: this.#queue.view(),
+      queue: this.#resultQueue.view(),
     };
   }
 
   /** The cache must still be empty. */
   restoreCounters(counters: DeduplicationCounters): void {
-    assert(this.#queue.count === 0, () => `the cache already holds ${this.#queue.count} results`);
+    assert(
+      this.#resultQueue.count === 0,
+      () => `the cache already holds ${this.#resultQueue.count} results`,
+    );
     this.#nowMs = counters.nowMs;
     this.#floorMs = counters.floorMs;
     this.#carriesSaved = counters.carriesSaved;
@@ -241,28 +245,28 @@ export class Deduplication {
   /** Results must be restored oldest first. */
   restoreResult(id: Uint8Array, cached: DigestedResult & { readonly sinceMs: LogTimeMs }): void {
     assert(
-      this.#queue.count < this.limits.idsMax,
-      () => `the cache is full with ${this.#queue.count} results`,
+      this.#resultQueue.count < this.limits.idsMax,
+      () => `the cache is full with ${this.#resultQueue.count} results`,
     );
     const { index, term, sinceMs, result, digest } = cached;
     const hash = hashRequestId(id, 0);
     // A user-chosen id appears twice if it was reused after the window. The later result wins.
-    const slot = this.#find(id, hash);
-    if (slot >= 0) this.#index.remove(slot);
-    const position = this.#queue.push(id, { hash, index, term, sinceMs, digest, result });
-    this.#index.add(hash, position);
+    const slot = this.#findIndexSlot(id, hash);
+    if (slot >= 0) this.#requestIdIndex.remove(slot);
+    const position = this.#resultQueue.push(id, { hash, index, term, sinceMs, digest, result });
+    this.#requestIdIndex.add(hash, position);
   }
 
-  #find(id: Uint8Array, hash: number, offset = 0): number {
-    let slot = this.#index.first(hash);
-    while (slot >= 0 && !this.#isIdAt(this.#index.positionAt(slot), id, offset)) {
-      slot = this.#index.next(slot, hash);
+  #findIndexSlot(id: Uint8Array, hash: number, offset = 0): number {
+    let slot = this.#requestIdIndex.first(hash);
+    while (slot >= 0 && !this.#isIdAt(this.#requestIdIndex.positionAt(slot), id, offset)) {
+      slot = this.#requestIdIndex.next(slot, hash);
     }
     return slot;
   }
 
   #isIdAt(position: number, id: Uint8Array, offset: number): boolean {
-    const page = this.#queue.pageAt(position);
+    const page = this.#resultQueue.pageAt(position);
     const slot = slotOf(position);
     // Positions wrap around, so an old index entry can point to an unused slot.
     if (slot >= page.count) return false;
@@ -274,36 +278,36 @@ export class Deduplication {
   }
 
   #isStale(position: number): boolean {
-    const sinceMs = this.#queue.pageAt(position).sinceMs(slotOf(position));
+    const sinceMs = this.#resultQueue.pageAt(position).sinceMs(slotOf(position));
     return sinceMs < this.#nowMs - this.limits.windowMs;
   }
 
   #evictStale(): void {
     for (let i = 0; i < STALE_EVICTIONS_MAX; i += 1) {
-      if (this.#queue.count === 0 || !this.#isStale(this.#queue.head)) return;
-      this.#queue.shift();
+      if (this.#resultQueue.count === 0 || !this.#isStale(this.#resultQueue.head)) return;
+      this.#resultQueue.shift();
     }
   }
 
   /** Evicts or carries the oldest result. See rule 5 at the top of this file. */
   #evictOldest(): void {
-    const position = this.#queue.head;
-    const page = this.#queue.pageAt(position);
+    const position = this.#resultQueue.head;
+    const page = this.#resultQueue.pageAt(position);
     const slot = slotOf(position);
     const sinceMs = page.sinceMs(slot);
     const isChosen = requestIssueTimeMs(page.bytes, page.idStart(slot)) === 0;
     const isCarried = isChosen ? !this.#isStale(position) : sinceMs > this.#nowMs;
     if (isCarried && this.#carriesSaved > 0) {
       this.#carriesSaved -= 1;
-      this.#carryHead(position);
+      this.#requeueOldest(position);
       return;
     }
     if (!isChosen) this.#floorMs = Math.max(this.#floorMs, sinceMs);
-    this.#queue.shift();
+    this.#resultQueue.shift();
   }
 
-  #carryHead(position: number): void {
-    const page = this.#queue.pageAt(position);
+  #requeueOldest(position: number): void {
+    const page = this.#resultQueue.pageAt(position);
     const slot = slotOf(position);
     const hash = page.idHash(slot);
     const record = {
@@ -314,8 +318,8 @@ export class Deduplication {
       digest: page.digest(slot),
       result: page.result(slot),
     };
-    const moved = this.#queue.push(page.bytes, record, page.idStart(slot));
-    this.#queue.shift();
-    this.#index.add(hash, moved);
+    const moved = this.#resultQueue.push(page.bytes, record, page.idStart(slot));
+    this.#resultQueue.shift();
+    this.#requestIdIndex.add(hash, moved);
   }
 }

@@ -133,31 +133,31 @@ class Restorer {
   readonly #table: Deduplication;
   readonly #reader = new SnapshotRecordReader(DEDUP_FORMAT);
   /** The expected number of results, or -1 before the header. */
-  #count = -1;
-  #index = 0;
-  #term = 0;
+  #expectedResultCount = -1;
+  #previousIndex = 0;
+  #previousTerm = 0;
   #nowMs: LogTimeMs = 0;
 
-  readonly #onExtra: (bytes: Uint8Array) => void;
+  readonly #onExtraBytes: (bytes: Uint8Array) => void;
 
   constructor(limits: DeduplicationLimits, extra: (bytes: Uint8Array) => void) {
     this.#table = new Deduplication(limits);
-    this.#onExtra = extra;
+    this.#onExtraBytes = extra;
   }
 
   push(body: Uint8Array): void {
     this.#reader.push(body);
-    if (this.#count < 0 && !this.#readCounters()) return;
-    while (this.#table.count < this.#count && this.#readResult());
-    if (this.#table.count < this.#count || this.#reader.isEmpty) return;
-    this.#onExtra(this.#reader.takeRest().slice());
+    if (this.#expectedResultCount < 0 && !this.#readCounters()) return;
+    while (this.#table.count < this.#expectedResultCount && this.#readResult());
+    if (this.#table.count < this.#expectedResultCount || this.#reader.isEmpty) return;
+    this.#onExtraBytes(this.#reader.takeRest().slice());
   }
 
   finish(): Deduplication {
-    if (this.#table.count !== this.#count || !this.#reader.isEmpty) {
-      throw damaged(
+    if (this.#table.count !== this.#expectedResultCount || !this.#reader.isEmpty) {
+      throw corruptSnapshotError(
         `it ends after ${counted(this.#table.count, "result")}, expected ` +
-          `${Math.max(0, this.#count)}`,
+          `${Math.max(0, this.#expectedResultCount)}`,
       );
     }
     return this.#table;
@@ -169,18 +169,22 @@ class Restorer {
     const [nowMs = 0, floorMs = 0, carriesSaved = 0, count = 0] = integers;
     const { idsMax, windowMs } = this.#table.limits;
     if (count > idsMax) {
-      throw damaged(`it has ${count} results, expected at most ${idsMax}`);
+      throw corruptSnapshotError(`it has ${count} results, expected at most ${idsMax}`);
     }
     if (carriesSaved >= CARRIES_SAVED_MAX + CARRIES_PER_COMMAND) {
-      throw damaged(`it has ${carriesSaved} carry records, expected at most ${CARRIES_SAVED_MAX}`);
+      throw corruptSnapshotError(
+        `it has ${carriesSaved} carry records, expected at most ${CARRIES_SAVED_MAX}`,
+      );
     }
     if (floorMs > nowMs + windowMs) {
-      throw damaged(`its expiry threshold ${floorMs} is later than its log time ${nowMs}`);
+      throw corruptSnapshotError(
+        `its expiry threshold ${floorMs} is later than its log time ${nowMs}`,
+      );
     }
     this.#reader.takeBytes(0);
     this.#table.restoreCounters({ nowMs, floorMs, carriesSaved });
     this.#nowMs = nowMs;
-    this.#count = count;
+    this.#expectedResultCount = count;
     return true;
   }
 
@@ -190,30 +194,35 @@ class Restorer {
     const [flags = 0, indexDelta = 0, termDelta = 0, since = 0, length = 0] = integers;
     const { resultBytesMax } = this.#table.limits;
     if (length > resultBytesMax) {
-      throw damaged(`a result has ${length} bytes, expected at most ${resultBytesMax}`);
+      throw corruptSnapshotError(
+        `a result has ${length} bytes, expected at most ${resultBytesMax}`,
+      );
     }
     const resultStart = COMMAND_ID_BYTES + (flags & FLAG_DIGEST ? DIGEST_BYTES : 0);
     const bytes = this.#reader.takeBytes(resultStart + length);
     if (bytes === null) return false;
-    const index = this.#index + (flags & FLAG_INDEX_FALLS ? -indexDelta : indexDelta);
-    const term = this.#term + (flags & FLAG_TERM_FALLS ? -termDelta : termDelta);
+    const index = this.#previousIndex + (flags & FLAG_INDEX_FALLS ? -indexDelta : indexDelta);
+    const term = this.#previousTerm + (flags & FLAG_TERM_FALLS ? -termDelta : termDelta);
     const sinceMs = requestIssueTimeMs(bytes) || since;
-    if (!isPosition(index) || !isPosition(term) || flags > FLAGS_MAX || since > this.#nowMs) {
-      throw damaged(`result ${this.#table.count} has a field out of range`);
+    if (
+      !isValidIndexOrTerm(index) || !isValidIndexOrTerm(term) || flags > FLAGS_MAX ||
+      since > this.#nowMs
+    ) {
+      throw corruptSnapshotError(`result ${this.#table.count} has a field out of range`);
     }
     const result = flags & FLAG_NOT_STORED ? null : bytes.subarray(resultStart);
     const digest = flags & FLAG_DIGEST ? getUint32(bytes, COMMAND_ID_BYTES) | 0 : 0;
     this.#table.restoreResult(bytes, { index, term, sinceMs, result, digest });
-    this.#index = index;
-    this.#term = term;
+    this.#previousIndex = index;
+    this.#previousTerm = term;
     return true;
   }
 }
 
-function isPosition(value: number): boolean {
+function isValidIndexOrTerm(value: number): boolean {
   return value >= 1 && value <= INTEGER_MAX;
 }
 
-function damaged(fault: string): Error {
+function corruptSnapshotError(fault: string): Error {
   return badSnapshot(DEDUP_FORMAT, fault);
 }

@@ -55,9 +55,9 @@ interface PositionRange {
  * The order of the pairs can differ between replicas, so replicated state must not depend on it.
  */
 export class RequestIdIndex {
-  readonly #range: PositionRange;
-  readonly #fullBuckets: number;
-  #words: Int32Array;
+  readonly #livePositions: PositionRange;
+  readonly #bucketCountMax: number;
+  #bucketWords: Int32Array;
   #bucketMask: number;
 
   constructor(range: PositionRange, countMax: number, buckets: number = BUCKETS_INITIAL) {
@@ -65,11 +65,11 @@ export class RequestIdIndex {
       buckets > 0 && (buckets & (buckets - 1)) === 0,
       () => `the bucket count ${buckets} is not a power of two`,
     );
-    this.#range = range;
+    this.#livePositions = range;
     let fullBuckets = buckets;
     while (4 * fullBuckets < countMax) fullBuckets *= 2;
-    this.#fullBuckets = fullBuckets;
-    this.#words = new Int32Array(buckets << BUCKET_BITS);
+    this.#bucketCountMax = fullBuckets;
+    this.#bucketWords = new Int32Array(buckets << BUCKET_BITS);
     this.#bucketMask = buckets - 1;
   }
 
@@ -78,7 +78,7 @@ export class RequestIdIndex {
    * removing the reads.
    */
   prefetch(hashes: Int32Array, count: number): number {
-    const words = this.#words;
+    const words = this.#bucketWords;
     const mask = this.#bucketMask;
     let sum = 0;
     for (let at = 0; at < count; at += 1) sum ^= words[(hashes[at]! & mask) << BUCKET_BITS]!;
@@ -87,33 +87,33 @@ export class RequestIdIndex {
 
   /** Returns the first slot with this hash, or -1. */
   first(hash: number): number {
-    return this.#scan((hash & this.#bucketMask) << BUCKET_BITS, hash);
+    return this.#scanForHash((hash & this.#bucketMask) << BUCKET_BITS, hash);
   }
 
   /** Returns the next slot with this hash, or -1. */
   next(slot: number, hash: number): number {
-    return this.#scan(slot + 2, hash);
+    return this.#scanForHash(slot + 2, hash);
   }
 
   positionAt(slot: number): number {
-    return this.#words[slot + 1]! >>> 0;
+    return this.#bucketWords[slot + 1]! >>> 0;
   }
 
   /** `position` must be in the live range, and the id must not be in the table yet. */
   add(hash: number, position: number): void {
-    const isHalfFull = 2 * this.#range.count > BUCKET_PAIRS * (this.#bucketMask + 1);
-    if (isHalfFull && this.#bucketMask < this.#fullBuckets - 1) this.#grow();
-    this.#put(hash, position);
+    const isHalfFull = 2 * this.#livePositions.count > BUCKET_PAIRS * (this.#bucketMask + 1);
+    if (isHalfFull && this.#bucketMask < this.#bucketCountMax - 1) this.#grow();
+    this.#insertPosition(hash, position);
   }
 
   remove(slot: number): void {
-    this.#words[slot] = 0;
+    this.#bucketWords[slot] = 0;
   }
 
   /** Positions must be inserted in queue order, so that each bucket records its newest overflow. */
-  #put(hash: number, position: number): void {
-    const words = this.#words;
-    const { first, span } = this.#range;
+  #insertPosition(hash: number, position: number): void {
+    const words = this.#bucketWords;
+    const { first, span } = this.#livePositions;
     const home = (hash & this.#bucketMask) << BUCKET_BITS;
     let start = home;
     do {
@@ -131,10 +131,10 @@ export class RequestIdIndex {
   }
 
   #grow(): void {
-    const old = this.#words;
-    this.#words = new Int32Array(this.#fullBuckets << BUCKET_BITS);
-    this.#bucketMask = this.#fullBuckets - 1;
-    const { first, span } = this.#range;
+    const old = this.#bucketWords;
+    this.#bucketWords = new Int32Array(this.#bucketCountMax << BUCKET_BITS);
+    this.#bucketMask = this.#bucketCountMax - 1;
+    const { first, span } = this.#livePositions;
     const age = (slot: number) => (old[slot + 1]! - first) >>> 0;
     const held: number[] = [];
     for (let start = 0; start < old.length; start += BUCKET_WORDS) {
@@ -143,12 +143,12 @@ export class RequestIdIndex {
       }
     }
     held.sort((one, other) => age(one) - age(other));
-    for (const slot of held) this.#put(old[slot]!, old[slot + 1]!);
+    for (const slot of held) this.#insertPosition(old[slot]!, old[slot + 1]!);
   }
 
-  #scan(from: number, hash: number): number {
-    const words = this.#words;
-    const { first, span } = this.#range;
+  #scanForHash(from: number, hash: number): number {
+    const words = this.#bucketWords;
+    const { first, span } = this.#livePositions;
     const home = (hash & this.#bucketMask) << BUCKET_BITS;
     let start = from & ~BUCKET_MASK;
     let slot = from;

@@ -78,7 +78,7 @@ export class ResultPage {
   readonly #records = new Int32Array(this.bytes.buffer);
   #details = new Int32Array(DETAILS_WORDS_INITIAL);
   /** The first word of the newest block of details. The block ends at `#detailsEnd`. */
-  #lastBlock = 0;
+  #lastBlockStart = 0;
   #detailsEnd = 0;
 
   get hasSpace(): boolean {
@@ -97,7 +97,7 @@ export class ResultPage {
 
   clear(): void {
     this.count = 0;
-    this.#lastBlock = 0;
+    this.#lastBlockStart = 0;
     this.#detailsEnd = 0;
   }
 
@@ -115,8 +115,8 @@ export class ResultPage {
 
   /** Supplements `contentHash`, which is the same for all empty results. Otherwise 0. */
   emptyResultHash(slot: number): number {
-    if (this.#details[this.#blockOf(slot) + LENGTH] !== 0) return 0;
-    return hashOf({
+    if (this.#details[this.#detailsBlockStart(slot) + LENGTH] !== 0) return 0;
+    return hashResultRecord({
       hash: this.idHash(slot),
       index: this.index(slot),
       term: this.term(slot),
@@ -132,35 +132,39 @@ export class ResultPage {
   }
 
   index(slot: number): Index {
-    const high = this.#details[this.#blockOf(slot) + INDEX_HIGH]!;
-    return high * TWO_POW_32 + (this.#indexLow(slot) >>> 0);
+    const high = this.#details[this.#detailsBlockStart(slot) + INDEX_HIGH]!;
+    return high * TWO_POW_32 + (this.#indexLowWord(slot) >>> 0);
   }
 
   term(slot: number): Term {
-    return this.#integerAt(this.#blockOf(slot) + TERM);
+    return this.#integerAt(this.#detailsBlockStart(slot) + TERM);
   }
 
   sinceMs(slot: number): LogTimeMs {
     const issueTimeMs = requestIssueTimeMs(this.bytes, RECORD_BYTES * slot);
     if (issueTimeMs !== 0) return issueTimeMs;
-    return this.#integerAt(this.#blockOf(slot) + RESULT + wordCountOf(this.resultBytes(slot)));
+    return this.#integerAt(
+      this.#detailsBlockStart(slot) + RESULT + wordCountOf(this.resultBytes(slot)),
+    );
   }
 
   /** Returns 0 if the result was too large to store. */
   resultBytes(slot: number): number {
-    return Math.max(0, this.#details[this.#blockOf(slot) + LENGTH]!);
+    return Math.max(0, this.#details[this.#detailsBlockStart(slot) + LENGTH]!);
   }
 
   isNotStored(slot: number): boolean {
-    return this.#details[this.#blockOf(slot) + LENGTH] === NOT_STORED;
+    return this.#details[this.#detailsBlockStart(slot) + LENGTH] === NOT_STORED;
   }
 
   /** Returns a copy of the result, or null if it was too large to store. */
   result(slot: number): Uint8Array | null {
     if (this.isNotStored(slot)) return null;
-    const start = 4 * (this.#blockOf(slot) + RESULT);
+    const start = 4 * (this.#detailsBlockStart(slot) + RESULT);
     const result = new Uint8Array(this.#details.buffer, start, this.resultBytes(slot)).slice();
-    if (result.length >= REVISION_END) putUint32(result, 4 * REVISION_WORD, this.#revision(slot));
+    if (result.length >= REVISION_END) {
+      putUint32(result, 4 * REVISION_WORD, this.#originalRevisionWord(slot));
+    }
     return result;
   }
 
@@ -168,11 +172,11 @@ export class ResultPage {
   writeTo(writer: SnapshotFrameWriter, slot: number): void {
     writer.putWords(this.#records, RECORD_WORDS * slot, COMMAND_ID_BYTES);
     if (this.digest(slot) !== 0) writer.putWord(this.digest(slot));
-    const first = this.#blockOf(slot) + RESULT;
+    const first = this.#detailsBlockStart(slot) + RESULT;
     const length = this.resultBytes(slot);
     if (length < REVISION_END) return writer.putWords(this.#details, first, length);
     writer.putWords(this.#details, first, 4 * REVISION_WORD);
-    writer.putWord(this.#revision(slot));
+    writer.putWord(this.#originalRevisionWord(slot));
     writer.putWords(this.#details, first + REVISION_WORD + 1, length - REVISION_END);
   }
 
@@ -184,17 +188,17 @@ export class ResultPage {
     for (let at = 0; at < COMMAND_ID_BYTES / 4; at += 1) {
       records[word + at] = getUint32(id, offset + 4 * at);
     }
-    records[word + CONTENT_HASH] = hashOf(record);
+    records[word + CONTENT_HASH] = hashResultRecord(record);
     records[word + DIGEST] = record.digest;
     records[word + INDEX_LOW] = record.index;
     const end = this.#writeDetails(record, requestIssueTimeMs(id, offset) === 0);
     if (!this.#repeatsLastBlock(end)) {
-      this.#lastBlock = this.#detailsEnd;
+      this.#lastBlockStart = this.#detailsEnd;
       this.#detailsEnd = end;
     }
-    records[word + DETAILS] = this.#lastBlock;
+    records[word + DETAILS] = this.#lastBlockStart;
     this.count = slot + 1;
-    if (!this.hasSpace) this.#trim();
+    if (!this.hasSpace) this.#trimDetails();
     return slot;
   }
 
@@ -205,7 +209,7 @@ export class ResultPage {
     const length = result === null ? 0 : result.length;
     const resultEnd = start + RESULT + wordCountOf(length);
     const end = isChosenId ? resultEnd + 2 : resultEnd;
-    if (end > this.#details.length) this.#grow(end);
+    if (end > this.#details.length) this.#growDetails(end);
     const details = this.#details;
     details[start + LENGTH] = result === null ? NOT_STORED : length;
     details[start + INDEX_HIGH] = highWordOf(index);
@@ -221,35 +225,35 @@ export class ResultPage {
     const details = this.#details;
     const start = this.#detailsEnd;
     const size = end - start;
-    if (size !== start - this.#lastBlock) return false;
+    if (size !== start - this.#lastBlockStart) return false;
     for (let at = start; at < end; at += 1) if (details[at] !== details[at - size]) return false;
     return true;
   }
 
-  #grow(wordsMin: number): void {
+  #growDetails(wordsMin: number): void {
     const larger = new Int32Array(Math.max(2 * this.#details.length, wordsMin));
     larger.set(this.#details);
     this.#details = larger;
   }
 
-  /** Frees the unused part of the details, which `#grow` can make as large as the used part. */
-  #trim(): void {
+  /** Frees the unused part of the details, which `#growDetails` can make as large as the used part. */
+  #trimDetails(): void {
     const wordCount = Math.max(DETAILS_WORDS_INITIAL, this.#detailsEnd);
     if (wordCount < this.#details.length) this.#details = this.#details.slice(0, wordCount);
   }
 
-  #blockOf(slot: number): number {
+  #detailsBlockStart(slot: number): number {
     return this.#records[RECORD_WORDS * slot + DETAILS]!;
   }
 
-  #indexLow(slot: number): number {
+  #indexLowWord(slot: number): number {
     return this.#records[RECORD_WORDS * slot + INDEX_LOW]!;
   }
 
   /** Returns the original value of the result's `REVISION_WORD`. */
-  #revision(slot: number): number {
-    const difference = this.#details[this.#blockOf(slot) + RESULT + REVISION_WORD]!;
-    return (difference + this.#indexLow(slot)) | 0;
+  #originalRevisionWord(slot: number): number {
+    const difference = this.#details[this.#detailsBlockStart(slot) + RESULT + REVISION_WORD]!;
+    return (difference + this.#indexLowWord(slot)) | 0;
   }
 
   #integerAt(word: number): number {
@@ -270,7 +274,9 @@ function highWordOf(integer: number): number {
   return integer < TWO_POW_32 ? 0 : Math.floor(integer / TWO_POW_32);
 }
 
-function hashOf({ hash: idHash, index, term, sinceMs, digest, result }: ResultRecord): number {
+function hashResultRecord(
+  { hash: idHash, index, term, sinceMs, digest, result }: ResultRecord,
+): number {
   let hash = hashInteger(idHash, index);
   hash = hashInteger(hash, term);
   hash = hashInteger(hash, sinceMs);

@@ -29,7 +29,7 @@ export interface ResultQueueView {
 
 export class ResultQueue {
   #pages: ResultPage[] = [new ResultPage()];
-  readonly #spares: ResultPage[] = [];
+  readonly #sparePages: ResultPage[] = [];
   #firstPageNumber = 0;
   #firstSlot = 0;
   #count = 0;
@@ -125,7 +125,7 @@ export class ResultQueue {
   #pageForPush(): ResultPage {
     const last = this.#pages[this.#pages.length - 1]!;
     if (last.hasSpace) return last;
-    const page = this.#spares.pop() ?? new ResultPage();
+    const page = this.#sparePages.pop() ?? new ResultPage();
     this.#pages.push(page);
     // `shift` keeps the last page even if it is empty, so release that page here.
     if (this.#firstSlot === this.#pages[0]!.count) this.#releaseFirstPage();
@@ -136,9 +136,9 @@ export class ResultQueue {
     const page = this.#pages.shift()!;
     this.#firstPageNumber = (this.#firstPageNumber + 1) & (0xffffffff >>> PAGE_BITS);
     this.#firstSlot = 0;
-    if (!page.isReusable || this.#spares.length === SPARE_PAGES_MAX) return;
+    if (!page.isReusable || this.#sparePages.length === SPARE_PAGES_MAX) return;
     page.clear();
-    this.#spares.push(page);
+    this.#sparePages.push(page);
   }
 }
 

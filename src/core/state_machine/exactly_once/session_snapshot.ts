@@ -92,10 +92,10 @@ class Restorer {
   readonly #table: SessionTable;
   readonly #reader = new SnapshotRecordReader(SESSIONS_FORMAT);
   /** The expected number of sessions, or -1 before the header. */
-  #count = -1;
+  #expectedSessionCount = -1;
   #nowMs = 0;
   /** These three fields describe the session that is being read. */
-  #number = 0;
+  #sessionNumber = 0;
   #lowestUnanswered = 0;
   #resultsLeft = 0;
 
@@ -105,19 +105,21 @@ class Restorer {
 
   push(body: Uint8Array): void {
     this.#reader.push(body);
-    if (this.#count < 0 && !this.#readHeader()) return;
+    if (this.#expectedSessionCount < 0 && !this.#readHeader()) return;
     for (;;) {
       if (this.#resultsLeft > 0) {
         if (!this.#readResult()) return;
-      } else if (this.#table.count === this.#count || !this.#readSession()) return;
+      } else if (this.#table.count === this.#expectedSessionCount || !this.#readSession()) return;
     }
   }
 
   finish(): SessionTable {
-    const isComplete = this.#table.count === this.#count && this.#resultsLeft === 0;
+    const isComplete = this.#table.count === this.#expectedSessionCount && this.#resultsLeft === 0;
     if (!isComplete || !this.#reader.isEmpty) {
-      throw damaged(
-        `it ends after ${this.#table.count} sessions, expected ${Math.max(0, this.#count)}`,
+      throw corruptSnapshotError(
+        `it ends after ${this.#table.count} sessions, expected ${
+          Math.max(0, this.#expectedSessionCount)
+        }`,
       );
     }
     return this.#table;
@@ -129,12 +131,12 @@ class Restorer {
     const [nowMs = 0, count = 0] = integers;
     const { sessionsMax } = this.#table.limits;
     if (count > sessionsMax) {
-      throw damaged(`it has ${count} sessions, expected at most ${sessionsMax}`);
+      throw corruptSnapshotError(`it has ${count} sessions, expected at most ${sessionsMax}`);
     }
     this.#reader.takeBytes(0);
     this.#table.restoreLogTime(nowMs);
     this.#nowMs = nowMs;
-    this.#count = count;
+    this.#expectedSessionCount = count;
     return true;
   }
 
@@ -144,15 +146,16 @@ class Restorer {
     const [number = 0, term = 0, timeoutMs = 0, deadlineMs = 0, lowest = 0, answers = 0] = integers;
     const bytes = this.#reader.takeBytes(SESSION_NONCE_BYTES);
     if (bytes === null) return false;
-    const isInRange = number > this.#number && term >= 1 && timeoutMs <= SESSION_TIMEOUT_MS_MAX &&
+    const isInRange = number > this.#sessionNumber && term >= 1 &&
+      timeoutMs <= SESSION_TIMEOUT_MS_MAX &&
       deadlineMs <= this.#nowMs + timeoutMs && lowest >= 1 && lowest <= SESSION_SEQUENCE_MAX;
     if (!isInRange || answers > this.#table.limits.resultsMax) {
-      throw damaged(`session ${this.#table.count} has a field out of range`);
+      throw corruptSnapshotError(`session ${this.#table.count} has a field out of range`);
     }
     const nonce = toByteString(bytes);
     const lowestUnanswered = lowest;
     this.#table.restoreSession({ number, term, nonce, timeoutMs, deadlineMs, lowestUnanswered });
-    this.#number = number;
+    this.#sessionNumber = number;
     this.#lowestUnanswered = lowest;
     this.#resultsLeft = answers;
     return true;
@@ -166,25 +169,31 @@ class Restorer {
       ? [first, 0]
       : [first - HAS_DIGEST, DIGEST_BYTES];
     const { resultsMax, resultsTotalMax, resultBytesMax } = this.#table.limits;
-    const index = this.#number + age;
+    const index = this.#sessionNumber + age;
     const isInRange = above < resultsMax && index <= INTEGER_MAX && term >= 1 &&
       size <= 1 + resultBytesMax && this.#table.resultCount < resultsTotalMax;
     if (!isInRange) {
-      throw damaged(`a result of session ${this.#number} has a field out of range`);
+      throw corruptSnapshotError(
+        `a result of session ${this.#sessionNumber} has a field out of range`,
+      );
     }
     const bytes = this.#reader.takeBytes(resultStart + Math.max(0, size - 1));
     if (bytes === null) return false;
     const result = size === 0 ? null : bytes.slice(resultStart);
     const digest = resultStart === 0 ? 0 : getUint32(bytes, 0) | 0;
     const sequence = this.#lowestUnanswered + above;
-    if (!this.#table.restoreResult(this.#number, sequence, { index, term, result, digest })) {
-      throw damaged(`command ${sequence} of session ${this.#number} appears twice`);
+    if (
+      !this.#table.restoreResult(this.#sessionNumber, sequence, { index, term, result, digest })
+    ) {
+      throw corruptSnapshotError(
+        `command ${sequence} of session ${this.#sessionNumber} appears twice`,
+      );
     }
     this.#resultsLeft -= 1;
     return true;
   }
 }
 
-function damaged(fault: string): Error {
+function corruptSnapshotError(fault: string): Error {
   return badSnapshot(SESSIONS_FORMAT, fault);
 }

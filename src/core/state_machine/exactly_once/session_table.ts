@@ -103,12 +103,12 @@ export class SessionTable {
   /** Session numbers only increase, so the map iterates in ascending order. */
   readonly #sessions = new Map<Index, Session>();
   readonly #byNonce = new Map<string, Session>();
-  readonly #queue = new DeadlineQueue<Session>((a, b) => a.number < b.number);
+  readonly #expiryQueue = new DeadlineQueue<Session>((a, b) => a.number < b.number);
   #nowMs: LogTimeMs = 0;
   #resultCount = 0;
   #resultBytes = 0;
   /** Saved by `admit` for `cacheResult` and `cachedResult`. */
-  #admitted: { readonly session: Session; readonly sequence: number } | null = null;
+  #admittedCommand: { readonly session: Session; readonly sequence: number } | null = null;
 
   constructor(limits: SessionLimits = SESSION_LIMITS) {
     assert(
@@ -138,15 +138,15 @@ export class SessionTable {
   }
 
   get nextDeadlineMs(): LogTimeMs | null {
-    return this.#queue.first()?.deadlineMs ?? null;
+    return this.#expiryQueue.first()?.deadlineMs ?? null;
   }
 
   expire(logTimeMs: LogTimeMs): void {
     this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     for (;;) {
-      const session = this.#queue.first();
+      const session = this.#expiryQueue.first();
       if (session === undefined || session.deadlineMs > this.#nowMs) return;
-      this.#remove(session);
+      this.#removeSession(session);
     }
   }
 
@@ -158,13 +158,13 @@ export class SessionTable {
     this.expire(open.logTimeMs);
     const known = this.#byNonce.get(nonce);
     if (known !== undefined) {
-      this.#renew(known);
+      this.#renewDeadline(known);
       return known;
     }
     if (this.#sessions.size >= this.limits.sessionsMax) return null;
     const { timeoutMs, index, term } = open;
     const deadlineMs = this.#nowMs + timeoutMs;
-    return this.#insert({
+    return this.#insertSession({
       number: index,
       term,
       nonce,
@@ -179,7 +179,7 @@ export class SessionTable {
     this.expire(logTimeMs);
     const session = this.#sessions.get(number);
     if (session === undefined) return false;
-    this.#renew(session);
+    this.#renewDeadline(session);
     return true;
   }
 
@@ -203,7 +203,7 @@ export class SessionTable {
     this.expire(logTimeMs);
     const session = this.#sessions.get(number);
     if (session === undefined) return false;
-    this.#remove(session);
+    this.#removeSession(session);
     return true;
   }
 
@@ -213,13 +213,13 @@ export class SessionTable {
    */
   admit(id: SessionCommandId, logTimeMs: LogTimeMs): SessionAdmission {
     assert(id.sequence >= 1, () => `sequence number ${id.sequence} is below 1`);
-    this.#admitted = null;
+    this.#admittedCommand = null;
     if (!this.keepAlive(id.session, logTimeMs)) return "expired";
     const session = this.#sessions.get(id.session)!;
     const { sequence, lowestUnanswered } = id;
     if (sequence < session.lowestUnanswered) return "answered";
-    this.#dropAcked(session, lowestUnanswered);
-    this.#admitted = { session, sequence };
+    this.#dropAckedResults(session, lowestUnanswered);
+    this.#admittedCommand = { session, sequence };
     if (session.results.has(sequence)) return "duplicate";
     if (sequence - session.lowestUnanswered >= this.limits.resultsMax) return "tooMany";
     return this.#resultCount >= this.limits.resultsTotalMax ? "full" : "new";
@@ -227,8 +227,11 @@ export class SessionTable {
 
   /** Caches the result of the command that the last `admit` call reported as new. */
   cacheResult(answer: DigestedResult & { result: Uint8Array }): void {
-    assert(this.#admitted !== null, "tried to cache the result of a command that was not admitted");
-    const { session, sequence } = this.#admitted;
+    assert(
+      this.#admittedCommand !== null,
+      "tried to cache the result of a command that was not admitted",
+    );
+    const { session, sequence } = this.#admittedCommand;
     const { result } = answer;
     const isKept = session.resultBytes + result.length <= this.limits.resultBytesMax &&
       this.#resultBytes + result.length <= this.limits.resultBytesTotalMax;
@@ -241,8 +244,11 @@ export class SessionTable {
 
   /** Returns the result of the duplicate that the last `admit` call found. */
   cachedResult(): DigestedResult {
-    assert(this.#admitted !== null, "tried to read the result of a command that was not admitted");
-    const { session, sequence } = this.#admitted;
+    assert(
+      this.#admittedCommand !== null,
+      "tried to read the result of a command that was not admitted",
+    );
+    const { session, sequence } = this.#admittedCommand;
     return session.results.get(sequence)!;
   }
 
@@ -266,7 +272,7 @@ export class SessionTable {
 
   /** Sessions must be restored in ascending order of session number. */
   restoreSession(fields: SessionFields): void {
-    this.#insert(fields);
+    this.#insertSession(fields);
   }
 
   /** Returns false if the session already has a result with this sequence number. */
@@ -278,7 +284,7 @@ export class SessionTable {
     return true;
   }
 
-  #insert(fields: SessionFields): Session {
+  #insertSession(fields: SessionFields): Session {
     const { number, nonce } = fields;
     assert(!this.#sessions.has(number), () => `session ${number} is opened twice`);
     const session: Session = {
@@ -291,54 +297,56 @@ export class SessionTable {
     };
     this.#sessions.set(number, session);
     this.#byNonce.set(nonce, session);
-    this.#queue.add(session);
+    this.#expiryQueue.add(session);
     return session;
   }
 
-  #renew(session: Session): void {
+  #renewDeadline(session: Session): void {
     session.deadlineMs = this.#nowMs + session.timeoutMs;
-    this.#queue.deadlineChanged(session);
+    this.#expiryQueue.deadlineChanged(session);
   }
 
   #addResult(session: Session, sequence: number, answer: DigestedResult): void {
     assert(!session.results.has(sequence), () => `command ${sequence} already has a result`);
     session.results.set(sequence, answer);
     session.resultsHash = (session.resultsHash + hashOfResult(sequence, answer)) | 0;
-    this.#count(session, 1, answer.result?.length ?? 0);
+    this.#adjustResultTotals(session, 1, answer.result?.length ?? 0);
   }
 
-  #count(session: Session, results: number, bytes: number): void {
+  #adjustResultTotals(session: Session, results: number, bytes: number): void {
     session.resultBytes += bytes;
     this.#resultBytes += bytes;
     this.#resultCount += results;
   }
 
-  #dropAcked(session: Session, lowest: number): void {
+  #dropAckedResults(session: Session, lowest: number): void {
     const { results } = session;
     const before = session.lowestUnanswered;
     if (lowest <= before) return;
     session.lowestUnanswered = lowest;
     // Iterate over the acknowledged numbers or the cached results, whichever are fewer.
     if (lowest - before <= results.size) {
-      for (let sequence = before; sequence < lowest; sequence += 1) this.#drop(session, sequence);
+      for (let sequence = before; sequence < lowest; sequence += 1) {
+        this.#dropResult(session, sequence);
+      }
       return;
     }
     for (const sequence of [...results.keys()]) {
-      if (sequence < lowest) this.#drop(session, sequence);
+      if (sequence < lowest) this.#dropResult(session, sequence);
     }
   }
 
-  #drop(session: Session, sequence: number): void {
+  #dropResult(session: Session, sequence: number): void {
     const answer = session.results.get(sequence);
     if (answer === undefined) return;
     session.results.delete(sequence);
     session.resultsHash = (session.resultsHash - hashOfResult(sequence, answer)) | 0;
-    this.#count(session, -1, -(answer.result?.length ?? 0));
+    this.#adjustResultTotals(session, -1, -(answer.result?.length ?? 0));
   }
 
-  #remove(session: Session): void {
-    this.#count(session, -session.results.size, -session.resultBytes);
-    this.#queue.remove(session);
+  #removeSession(session: Session): void {
+    this.#adjustResultTotals(session, -session.results.size, -session.resultBytes);
+    this.#expiryQueue.remove(session);
     this.#sessions.delete(session.number);
     this.#byNonce.delete(session.nonce);
   }

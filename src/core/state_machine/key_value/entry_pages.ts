@@ -57,7 +57,7 @@ const FINE_BYTES_MAX = 512;
 const SLOT_SIZES: readonly number[] = slotSizes();
 
 /** Maps a size, in multiples of `UNIT_BYTES`, to the smallest size class that can hold it. */
-const SIZE_CLASSES = sizeClasses();
+const SIZE_CLASSES = buildSizeClassTable();
 
 const SLOT_BITS = 14;
 const SLOT_MASK = (1 << SLOT_BITS) - 1;
@@ -129,21 +129,21 @@ const FULL_PAGE: Page = { ...makePage(0, COPIES), unusedOffset: PAGE_BYTES };
 export class EntryPages {
   /** The slot pages and copy pages, by page number. */
   readonly #pages: (Page | null)[] = [null];
-  readonly #freeNumbers: number[] = [];
-  readonly #dedicated: (Page | null)[] = [];
+  readonly #freePageNumbers: number[] = [];
+  readonly #dedicatedPages: (Page | null)[] = [];
   readonly #freeDedicatedIds: number[] = [];
   readonly #pagesMax: number;
   /** For each size class, the numbers of the pages that have free slots. */
-  readonly #available: number[][] = SLOT_SIZES.map(() => []);
+  readonly #pagesWithFreeSlots: number[][] = SLOT_SIZES.map(() => []);
   /** The page to which copies are appended. */
-  #copies = FULL_PAGE;
-  #copiesNumber = NO_PAGE;
-  #spareCopies: Page | null = null;
+  #copyPage = FULL_PAGE;
+  #copyPageNumber = NO_PAGE;
+  #spareCopyPage: Page | null = null;
   readonly #attachments = new Map<EntryId, KeyAttachment>();
   /** Entries whose free was deferred because the pages were pinned. */
-  readonly #released: EntryId[] = [];
-  #pins = 0;
-  #bytes = 0;
+  readonly #deferredFrees: EntryId[] = [];
+  #pinCount = 0;
+  #allocatedBytes = 0;
 
   /** `pagesMax` limits the number of slot pages. Only tests lower it. */
   constructor(pagesMax: number = PAGES_MAX) {
@@ -151,26 +151,28 @@ export class EntryPages {
   }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#allocatedBytes;
   }
 
   /** Pins the pages until {@linkcode EntryPages.unpin} is called. */
   pin(): void {
-    this.#pins += 1;
+    this.#pinCount += 1;
   }
 
   unpin(): void {
-    assert(this.#pins > 0, "tried to unpin pages that are not pinned");
-    this.#pins -= 1;
+    assert(this.#pinCount > 0, "tried to unpin pages that are not pinned");
+    this.#pinCount -= 1;
   }
 
   /** Initializes only the key and value lengths. */
   allocate(keyBytes: number, valueBytes: number): EntryId {
-    if (this.#released.length > 0 && this.#pins === 0) this.#releaseSome();
+    if (this.#deferredFrees.length > 0 && this.#pinCount === 0) this.#freeSomeDeferred();
     const size = HEADER_BYTES + align4(keyBytes) + align4(valueBytes);
-    const id = size > SLOT_BYTES_MAX ? this.#newDedicated(size) : this.#slot(sizeClassOf(size));
+    const id = size > SLOT_BYTES_MAX
+      ? this.#allocateDedicatedPage(size)
+      : this.#allocateSlot(sizeClassOf(size));
     const page = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     page.words[word + KEY_BYTES] = keyBytes;
     page.words[word + VALUE_BYTES] = valueBytes;
     return id;
@@ -178,28 +180,28 @@ export class EntryPages {
 
   /** Frees a removed entry. If the pages are pinned, this is deferred. */
   release(id: EntryId): void {
-    if (this.#pins > 0) this.#released.push(id);
-    else this.#release(id);
+    if (this.#pinCount > 0) this.#deferredFrees.push(id);
+    else this.#freeEntry(id);
   }
 
   copy(id: EntryId): EntryId {
-    if (this.#released.length > 0 && this.#pins === 0) this.#releaseSome();
+    if (this.#deferredFrees.length > 0 && this.#pinCount === 0) this.#freeSomeDeferred();
     const { words } = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     const size = HEADER_BYTES + align4(words[word + KEY_BYTES]!) +
       align4(words[word + VALUE_BYTES]!);
     let copy: EntryId;
     if (size > SLOT_BYTES_MAX) {
-      copy = this.#newDedicated(size);
+      copy = this.#allocateDedicatedPage(size);
       this.#pageOf(copy).words.set(words.subarray(word, word + (size >>> 2)));
     } else {
-      if (this.#copies.unusedOffset + size > PAGE_BYTES) this.#nextCopyPage();
-      const page = this.#copies;
+      if (this.#copyPage.unusedOffset + size > PAGE_BYTES) this.#nextCopyPage();
+      const page = this.#copyPage;
       const start = page.unusedOffset;
       page.unusedOffset = start + ((size + UNIT_BYTES - 1) & -UNIT_BYTES);
       page.used += 1;
       copyWords(words, word, page.words, start >>> 2, size >>> 2);
-      copy = ((this.#copiesNumber << SLOT_BITS) | (start / UNIT_BYTES)) >>> 0;
+      copy = ((this.#copyPageNumber << SLOT_BITS) | (start / UNIT_BYTES)) >>> 0;
     }
     if ((words[word + FLAGS]! & ATTACHED) !== 0) {
       this.#attachments.set(copy, this.#attachments.get(id)!);
@@ -209,43 +211,44 @@ export class EntryPages {
 
   /** Frees a copy. If the pages are pinned, this is deferred. */
   releaseCopy(copy: EntryId): void {
-    if (this.#pins === 0) return this.discard(copy);
+    if (this.#pinCount === 0) return this.discard(copy);
     this.markDead(copy);
-    this.#released.push(copy);
+    this.#deferredFrees.push(copy);
   }
 
   /** Frees a copy even if the pages are pinned. No reader may still hold its id. */
   discard(copy: EntryId): void {
     if (this.#attachments.size > 0) this.#attachments.delete(copy);
     const number = copy >>> SLOT_BITS;
-    if (number >= PAGES_MAX) return this.#freeDedicated(copy);
+    if (number >= PAGES_MAX) return this.#freeDedicatedPage(copy);
     const page = this.#pages[number]!;
     if (page.sizeClass !== COPIES) {
       // Copies that were restored from a snapshot are stored in ordinary slots.
       this.markDead(copy);
-      return this.#release(copy);
+      return this.#freeEntry(copy);
     }
     page.used -= 1;
     if (page.used > 0) return;
     page.unusedOffset = 0;
-    if (number === this.#copiesNumber) return;
-    if (this.#spareCopies === null) this.#spareCopies = page;
-    else this.#bytes -= PAGE_BYTES;
+    if (number === this.#copyPageNumber) return;
+    if (this.#spareCopyPage === null) this.#spareCopyPage = page;
+    else this.#allocatedBytes -= PAGE_BYTES;
     this.#pages[number] = null;
-    this.#freeNumbers.push(number);
+    this.#freePageNumbers.push(number);
   }
 
   /** True if a value of this length can overwrite the entry in place. */
   fits(id: EntryId, valueBytes: number): boolean {
     const { words, sizeClass } = this.#pageOf(id);
-    const size = HEADER_BYTES + align4(words[wordOf(id) + KEY_BYTES]!) + align4(valueBytes);
-    if (sizeClass === DEDICATED) return words[wordOf(id) + VALUE_BYTES] === valueBytes;
+    const size = HEADER_BYTES + align4(words[wordOffsetInPage(id) + KEY_BYTES]!) +
+      align4(valueBytes);
+    if (sizeClass === DEDICATED) return words[wordOffsetInPage(id) + VALUE_BYTES] === valueBytes;
     return size <= SLOT_BYTES_MAX && sizeClassOf(size) === sizeClass;
   }
 
   writeKey(id: EntryId, keyHash: number, bytes: Uint8Array, start = 0): void {
     const page = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     const end = start + page.words[word + KEY_BYTES]!;
     assert(end <= bytes.length, "a key ends at {}, but the buffer has {} bytes", end, bytes.length);
     page.words[word + KEY_HASH] = keyHash;
@@ -262,7 +265,7 @@ export class EntryPages {
     for (let at = 0; at < count; at += 1) {
       if (ids[at] === NO_ENTRY) continue;
       const { words } = this.#pageOf(ids[at]!);
-      const word = wordOf(ids[at]!);
+      const word = wordOffsetInPage(ids[at]!);
       const last = words.length - 1;
       sum ^= words[word]! ^ words[Math.min(word + 16, last)]! ^ words[Math.min(word + 32, last)]!;
     }
@@ -272,7 +275,7 @@ export class EntryPages {
   /** Returns the combined hash of the key and the value. The value must fit in the entry. */
   writeValue(id: EntryId, bytes: Uint8Array, start = 0, end: number = bytes.length): number {
     const { words } = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     words[word + VALUE_BYTES] = end - start;
     const toWord = word + VALUE_WORD + (align4(words[word + KEY_BYTES]!) >>> 2);
     return copyAndHashBytes(words[word + KEY_HASH]! | 0, bytes, start, end, words, toWord);
@@ -280,7 +283,7 @@ export class EntryPages {
 
   writeFields(id: EntryId, fields: EntryFields): void {
     const page = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     const number = word >>> 1;
     const { attachment } = fields;
     if (attachment !== null) this.#attachments.set(id, attachment);
@@ -296,34 +299,34 @@ export class EntryPages {
   /** The entry stays readable until it is released. */
   markDead(id: EntryId): void {
     const { words } = this.#pageOf(id);
-    const word = wordOf(id) + FLAGS;
+    const word = wordOffsetInPage(id) + FLAGS;
     // A reader that has pinned the pages may still need the attachment.
-    if (this.#pins === 0 && (words[word]! & ATTACHED) !== 0) this.#detach(id);
+    if (this.#pinCount === 0 && (words[word]! & ATTACHED) !== 0) this.#removeAttachment(id);
     words[word]! |= DEAD;
   }
 
   /** Marks a key as deleted by history change number `change`. */
   markDeleted(id: EntryId, change: number): void {
     const { words } = this.#pageOf(id);
-    words[wordOf(id) + FLAGS]! |= DELETED;
-    words[wordOf(id) + GENERATION] = change;
+    words[wordOffsetInPage(id) + FLAGS]! |= DELETED;
+    words[wordOffsetInPage(id) + GENERATION] = change;
   }
 
   isDead(id: EntryId): boolean {
-    return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & DEAD) !== 0;
+    return (this.#pageOf(id).words[wordOffsetInPage(id) + FLAGS]! & DEAD) !== 0;
   }
 
   isDeleted(id: EntryId): boolean {
-    return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & DELETED) !== 0;
+    return (this.#pageOf(id).words[wordOffsetInPage(id) + FLAGS]! & DELETED) !== 0;
   }
 
   /** True if the entry holds the current value of an existing key. */
   isCurrent(id: EntryId): boolean {
-    return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & (DEAD | DELETED)) === 0;
+    return (this.#pageOf(id).words[wordOffsetInPage(id) + FLAGS]! & (DEAD | DELETED)) === 0;
   }
 
   isAttached(id: EntryId): boolean {
-    return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & ATTACHED) !== 0;
+    return (this.#pageOf(id).words[wordOffsetInPage(id) + FLAGS]! & ATTACHED) !== 0;
   }
 
   attachmentOf(id: EntryId): KeyAttachment | null {
@@ -332,21 +335,21 @@ export class EntryPages {
 
   /** Returns the low 29 bits of the number of the history change that wrote the entry. */
   change(id: EntryId): number {
-    return this.#pageOf(id).words[wordOf(id) + FLAGS]! >>> CHANGE_SHIFT;
+    return this.#pageOf(id).words[wordOffsetInPage(id) + FLAGS]! >>> CHANGE_SHIFT;
   }
 
   setChange(id: EntryId, change: number): void {
     const { words } = this.#pageOf(id);
-    const word = wordOf(id) + FLAGS;
+    const word = wordOffsetInPage(id) + FLAGS;
     words[word] = (words[word]! & ((1 << CHANGE_SHIFT) - 1)) | (change << CHANGE_SHIFT);
   }
 
   keyHash(id: EntryId): number {
-    return this.#pageOf(id).words[wordOf(id) + KEY_HASH]! | 0;
+    return this.#pageOf(id).words[wordOffsetInPage(id) + KEY_HASH]! | 0;
   }
 
   hash(id: EntryId): number {
-    return this.#pageOf(id).words[wordOf(id) + HASH]! | 0;
+    return this.#pageOf(id).words[wordOffsetInPage(id) + HASH]! | 0;
   }
 
   /** Supplements `hash`, which does not cover the key if the value is empty. Otherwise 0. */
@@ -355,19 +358,19 @@ export class EntryPages {
   }
 
   setHash(id: EntryId, hash: number): void {
-    this.#pageOf(id).words[wordOf(id) + HASH] = hash;
+    this.#pageOf(id).words[wordOffsetInPage(id) + HASH] = hash;
   }
 
   createRevision(id: EntryId): Index {
-    return this.#pageOf(id).numbers[(wordOf(id) >>> 1) + CREATE_REVISION]!;
+    return this.#pageOf(id).numbers[(wordOffsetInPage(id) >>> 1) + CREATE_REVISION]!;
   }
 
   revision(id: EntryId): Index {
-    return this.#pageOf(id).numbers[(wordOf(id) >>> 1) + REVISION]!;
+    return this.#pageOf(id).numbers[(wordOffsetInPage(id) >>> 1) + REVISION]!;
   }
 
   version(id: EntryId): number {
-    return this.#pageOf(id).numbers[(wordOf(id) >>> 1) + VERSION]!;
+    return this.#pageOf(id).numbers[(wordOffsetInPage(id) >>> 1) + VERSION]!;
   }
 
   /**
@@ -375,20 +378,20 @@ export class EntryPages {
    * `markDeleted`, returns the number of the deleting change instead.
    */
   generation(id: EntryId): number {
-    return this.#pageOf(id).words[wordOf(id) + GENERATION]!;
+    return this.#pageOf(id).words[wordOffsetInPage(id) + GENERATION]!;
   }
 
   /** Does not copy. The bytes are valid until the entry is released. */
   key(id: EntryId): Bytes {
     const { bytes, words } = this.#pageOf(id);
-    const start = 4 * wordOf(id) + HEADER_BYTES;
-    return bytes.subarray(start, start + words[wordOf(id) + KEY_BYTES]!);
+    const start = 4 * wordOffsetInPage(id) + HEADER_BYTES;
+    return bytes.subarray(start, start + words[wordOffsetInPage(id) + KEY_BYTES]!);
   }
 
   /** Does not copy. The bytes are valid until the entry is overwritten or released. */
   value(id: EntryId): Bytes {
     const { bytes, words } = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     const start = 4 * word + HEADER_BYTES + align4(words[word + KEY_BYTES]!);
     return bytes.subarray(start, start + words[word + VALUE_BYTES]!);
   }
@@ -408,23 +411,23 @@ export class EntryPages {
   }
 
   keyBytes(id: EntryId): number {
-    return this.#pageOf(id).words[wordOf(id) + KEY_BYTES]!;
+    return this.#pageOf(id).words[wordOffsetInPage(id) + KEY_BYTES]!;
   }
 
   valueBytes(id: EntryId): number {
-    return this.#pageOf(id).words[wordOf(id) + VALUE_BYTES]!;
+    return this.#pageOf(id).words[wordOffsetInPage(id) + VALUE_BYTES]!;
   }
 
   contentBytes(id: EntryId): number {
     const { words } = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     return words[word + KEY_BYTES]! + words[word + VALUE_BYTES]!;
   }
 
   /** Appends the key, and optionally the value, to a snapshot. */
   writeTo(writer: SnapshotFrameWriter, id: EntryId, withValue: boolean): void {
     const { words } = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     const keyBytes = words[word + KEY_BYTES]!;
     writer.putWords(words, word + VALUE_WORD, keyBytes);
     if (!withValue) return;
@@ -437,7 +440,7 @@ export class EntryPages {
 
   hasKey(id: EntryId, other: Uint8Array, start: number, end: number): boolean {
     const { bytes, words } = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     if (words[word + KEY_BYTES] !== end - start) return false;
     let at = 4 * word + HEADER_BYTES;
     for (let i = start; i < end; i += 1) if (bytes[at++] !== other[i]) return false;
@@ -446,7 +449,7 @@ export class EntryPages {
 
   startsWith(id: EntryId, prefix: Uint8Array): boolean {
     const { bytes, words } = this.#pageOf(id);
-    const word = wordOf(id);
+    const word = wordOffsetInPage(id);
     if (words[word + KEY_BYTES]! < prefix.length) return false;
     const start = 4 * word + HEADER_BYTES;
     for (let i = 0; i < prefix.length; i += 1) if (bytes[start + i] !== prefix[i]) return false;
@@ -456,18 +459,18 @@ export class EntryPages {
   /** Applies `bigEndianWord` to the key at `offset`. */
   keyWord(id: EntryId, offset: number): number {
     const { bytes, words } = this.#pageOf(id);
-    const start = 4 * wordOf(id) + HEADER_BYTES;
-    return bigEndianWord(bytes, start + offset, start + words[wordOf(id) + KEY_BYTES]!);
+    const start = 4 * wordOffsetInPage(id) + HEADER_BYTES;
+    return bigEndianWord(bytes, start + offset, start + words[wordOffsetInPage(id) + KEY_BYTES]!);
   }
 
   compareKeys(one: EntryId, other: EntryId): number {
     const first = this.#pageOf(one);
     const second = this.#pageOf(other);
-    const firstBytes = first.words[wordOf(one) + KEY_BYTES]!;
-    const secondBytes = second.words[wordOf(other) + KEY_BYTES]!;
+    const firstBytes = first.words[wordOffsetInPage(one) + KEY_BYTES]!;
+    const secondBytes = second.words[wordOffsetInPage(other) + KEY_BYTES]!;
     const length = Math.min(firstBytes, secondBytes);
-    const start = 4 * wordOf(one) + HEADER_BYTES;
-    const otherStart = 4 * wordOf(other) + HEADER_BYTES;
+    const start = 4 * wordOffsetInPage(one) + HEADER_BYTES;
+    const otherStart = 4 * wordOffsetInPage(other) + HEADER_BYTES;
     // Keys often share a long prefix, which is skipped four bytes at a time.
     let i = 0;
     while (
@@ -484,9 +487,9 @@ export class EntryPages {
 
   compareTo(id: EntryId, key: Uint8Array): number {
     const { bytes, words } = this.#pageOf(id);
-    const keyBytes = words[wordOf(id) + KEY_BYTES]!;
+    const keyBytes = words[wordOffsetInPage(id) + KEY_BYTES]!;
     const length = Math.min(keyBytes, key.length);
-    const start = 4 * wordOf(id) + HEADER_BYTES;
+    const start = 4 * wordOffsetInPage(id) + HEADER_BYTES;
     for (let i = 0; i < length; i += 1) {
       const difference = bytes[start + i]! - key[i]!;
       if (difference !== 0) return difference;
@@ -494,51 +497,51 @@ export class EntryPages {
     return keyBytes - key.length;
   }
 
-  #detach(id: EntryId): void {
+  #removeAttachment(id: EntryId): void {
     this.#attachments.delete(id);
-    this.#pageOf(id).words[wordOf(id) + FLAGS]! &= ~ATTACHED;
+    this.#pageOf(id).words[wordOffsetInPage(id) + FLAGS]! &= ~ATTACHED;
   }
 
   #pageOf(id: EntryId): Page {
     const number = id >>> SLOT_BITS;
-    return number < PAGES_MAX ? this.#pages[number]! : this.#dedicated[id & DEDICATED_MASK]!;
+    return number < PAGES_MAX ? this.#pages[number]! : this.#dedicatedPages[id & DEDICATED_MASK]!;
   }
 
-  #releaseSome(): void {
-    const countMin = Math.max(0, this.#released.length - RELEASES_PER_ENTRY);
-    while (this.#released.length > countMin) this.#release(this.#released.pop()!);
+  #freeSomeDeferred(): void {
+    const countMin = Math.max(0, this.#deferredFrees.length - RELEASES_PER_ENTRY);
+    while (this.#deferredFrees.length > countMin) this.#freeEntry(this.#deferredFrees.pop()!);
   }
 
   #nextCopyPage(): void {
-    const number = this.#freeNumbers.pop() ?? this.#pages.length;
+    const number = this.#freePageNumbers.pop() ?? this.#pages.length;
     assert(number < PAGES_MAX, () => `there are more than ${PAGES_MAX} pages`);
-    if (this.#spareCopies === null) this.#bytes += PAGE_BYTES;
-    this.#copies = this.#spareCopies ?? makePage(PAGE_BYTES, COPIES);
-    this.#spareCopies = null;
-    this.#copiesNumber = number;
-    this.#pages[number] = this.#copies;
+    if (this.#spareCopyPage === null) this.#allocatedBytes += PAGE_BYTES;
+    this.#copyPage = this.#spareCopyPage ?? makePage(PAGE_BYTES, COPIES);
+    this.#spareCopyPage = null;
+    this.#copyPageNumber = number;
+    this.#pages[number] = this.#copyPage;
   }
 
-  #release(id: EntryId): void {
+  #freeEntry(id: EntryId): void {
     const number = id >>> SLOT_BITS;
     const page = this.#pageOf(id);
     assert(this.isDead(id), () => `entry ${id} was released before it was removed`);
-    if (this.isAttached(id)) this.#detach(id);
+    if (this.isAttached(id)) this.#removeAttachment(id);
     if (page.sizeClass === COPIES) return this.discard(id);
-    if (page.sizeClass === DEDICATED) return this.#freeDedicated(id);
-    page.words[wordOf(id) + KEY_HASH] = page.freeSlot;
+    if (page.sizeClass === DEDICATED) return this.#freeDedicatedPage(id);
+    page.words[wordOffsetInPage(id) + KEY_HASH] = page.freeSlot;
     page.freeSlot = id & SLOT_MASK;
     page.used -= 1;
     assert(page.used >= 0, () => `page ${number} has a negative entry count: ${page.used}`);
     if (page.used === 0) this.#freePage(number);
-    else if (!page.isListed) this.#list(page, number);
+    else if (!page.isListed) this.#markPageAvailable(page, number);
   }
 
-  #slot(sizeClass: number): EntryId {
-    const listed = this.#available[sizeClass]!;
+  #allocateSlot(sizeClass: number): EntryId {
+    const listed = this.#pagesWithFreeSlots[sizeClass]!;
     const size = SLOT_SIZES[sizeClass]!;
     const number = listed[listed.length - 1] ?? this.#newPage(sizeClass);
-    if (number === NO_PAGE) return this.#newDedicated(size);
+    if (number === NO_PAGE) return this.#allocateDedicatedPage(size);
     const page = this.#pages[number]!;
     let slot = page.freeSlot;
     if (slot === NO_SLOT) {
@@ -553,53 +556,53 @@ export class EntryPages {
     return ((number << SLOT_BITS) | slot) >>> 0;
   }
 
-  #newDedicated(size: number): EntryId {
-    const number = this.#freeDedicatedIds.pop() ?? this.#dedicated.length;
+  #allocateDedicatedPage(size: number): EntryId {
+    const number = this.#freeDedicatedIds.pop() ?? this.#dedicatedPages.length;
     assert(
       number < DEDICATED_MAX,
       () => `more than ${DEDICATED_MAX} entries have pages of their own`,
     );
     const page = makePage(Math.ceil(size / 8) * 8, DEDICATED);
-    this.#dedicated[number] = page;
-    this.#bytes += page.bytes.length;
+    this.#dedicatedPages[number] = page;
+    this.#allocatedBytes += page.bytes.length;
     return ((PAGES_MAX << SLOT_BITS) | number) >>> 0;
   }
 
-  #freeDedicated(id: EntryId): void {
+  #freeDedicatedPage(id: EntryId): void {
     const number = id & DEDICATED_MASK;
-    this.#bytes -= this.#dedicated[number]!.bytes.length;
-    this.#dedicated[number] = null;
+    this.#allocatedBytes -= this.#dedicatedPages[number]!.bytes.length;
+    this.#dedicatedPages[number] = null;
     this.#freeDedicatedIds.push(number);
   }
 
   /** Returns `NO_PAGE` if no page numbers are left. */
   #newPage(sizeClass: number): number {
-    const number = this.#freeNumbers.pop() ?? this.#pages.length;
+    const number = this.#freePageNumbers.pop() ?? this.#pages.length;
     if (number >= this.#pagesMax) return NO_PAGE;
     const page = makePage(PAGE_BYTES, sizeClass);
     this.#pages[number] = page;
-    this.#bytes += PAGE_BYTES;
-    this.#list(page, number);
+    this.#allocatedBytes += PAGE_BYTES;
+    this.#markPageAvailable(page, number);
     return number;
   }
 
-  #list(page: Page, number: number): void {
+  #markPageAvailable(page: Page, number: number): void {
     page.isListed = true;
-    this.#available[page.sizeClass]!.push(number);
+    this.#pagesWithFreeSlots[page.sizeClass]!.push(number);
   }
 
   #freePage(number: number): void {
     const { isListed, sizeClass } = this.#pages[number]!;
     if (isListed) {
-      const listed = this.#available[sizeClass]!;
+      const listed = this.#pagesWithFreeSlots[sizeClass]!;
       // Keep the last available page, so that a single key does not repeatedly allocate and free
       // it.
       if (listed.length === 1) return;
       listed.splice(listed.indexOf(number), 1);
     }
-    this.#bytes -= PAGE_BYTES;
+    this.#allocatedBytes -= PAGE_BYTES;
     this.#pages[number] = null;
-    this.#freeNumbers.push(number);
+    this.#freePageNumbers.push(number);
   }
 }
 
@@ -642,7 +645,7 @@ function align4(bytes: number): number {
   return (bytes + 3) & ~3;
 }
 
-function wordOf(id: EntryId): number {
+function wordOffsetInPage(id: EntryId): number {
   return id >>> SLOT_BITS < PAGES_MAX ? (id & SLOT_MASK) << 2 : 0;
 }
 
@@ -660,7 +663,7 @@ function slotSizes(): number[] {
   return sizes;
 }
 
-function sizeClasses(): Uint8Array {
+function buildSizeClassTable(): Uint8Array {
   const numbers = new Uint8Array(SLOT_BYTES_MAX / UNIT_BYTES + 1);
   let number = 0;
   for (let units = 0; units < numbers.length; units += 1) {

@@ -36,46 +36,46 @@ export class KeyOrder {
   /** Level n holds runs of about 2^n * `UNSORTED_MAX` keys. */
   readonly #levels: Level[] = [];
   /** Buffered keys that were sorted early because a reader needed them. */
-  #presorted: KeyRun = EMPTY_RUN;
-  #unsorted: EntryId[] = [];
+  #presortedRun: KeyRun = EMPTY_RUN;
+  #unsortedIds: EntryId[] = [];
   /** Includes removed entries. */
   #count = 0;
   #deadCount = 0;
   #recentRemovals = 0;
   /** The run that `addSorted` is filling. */
-  #reserved: KeyRun = EMPTY_RUN;
+  #reservedRun: KeyRun = EMPTY_RUN;
 
   constructor(pages: EntryPages) {
     this.#pages = pages;
   }
 
   add(id: EntryId): void {
-    this.#unsorted.push(id);
+    this.#unsortedIds.push(id);
     this.#count += 1;
-    if (this.#unsorted.length + this.#presorted.count < UNSORTED_MAX) return;
-    this.#sort();
+    if (this.#unsortedIds.length + this.#presortedRun.count < UNSORTED_MAX) return;
+    this.#sortBufferedKeys();
     // Sorting drops removed entries, so the run may be small. Keep a small run in the buffer.
-    if (this.#presorted.count >= UNSORTED_MAX / 2) {
-      this.#addRun(0, this.#presorted);
-      this.#presorted = EMPTY_RUN;
+    if (this.#presortedRun.count >= UNSORTED_MAX / 2) {
+      this.#addRun(0, this.#presortedRun);
+      this.#presortedRun = EMPTY_RUN;
     }
     this.#advanceMerges();
   }
 
   /** The order must be empty. Its next `count` operations must be calls of `addSorted`. */
   reserveSorted(count: number): void {
-    if (count >= UNSORTED_MAX) this.#reserved = createRun(count);
+    if (count >= UNSORTED_MAX) this.#reservedRun = createRun(count);
   }
 
   /** Adds a key that is greater than all others. The reserved keys need no sorting or merging. */
   addSorted(id: EntryId): void {
-    const run = this.#reserved;
+    const run = this.#reservedRun;
     if (run === EMPTY_RUN) return this.add(id);
-    setAt(this.#pages, run, this.#count, id);
+    setRunEntry(this.#pages, run, this.#count, id);
     this.#count += 1;
     if (this.#count < run.count) return;
     this.#addRun(Math.ceil(Math.log2(run.count / UNSORTED_MAX)), run);
-    this.#reserved = EMPTY_RUN;
+    this.#reservedRun = EMPTY_RUN;
   }
 
   /** The entry's memory is freed after a merge has dropped it. */
@@ -88,21 +88,21 @@ export class KeyOrder {
 
   /** The runs may still contain removed entries. */
   runs(): KeyRun[] {
-    if (this.#unsorted.length > UNSORTED_FEW) this.#sort();
-    const last = sortedRun(this.#pages, this.#unsorted);
-    return [...this.#levels.flatMap(({ runs }) => runs), this.#presorted, last];
+    if (this.#unsortedIds.length > UNSORTED_FEW) this.#sortBufferedKeys();
+    const last = sortedRun(this.#pages, this.#unsortedIds);
+    return [...this.#levels.flatMap(({ runs }) => runs), this.#presortedRun, last];
   }
 
-  #sort(): void {
-    const sorted = sortedRun(this.#pages, this.#unsorted);
-    this.#unsorted = [];
-    const merge = new RunMerge(this.#pages, this.#presorted, sorted);
+  #sortBufferedKeys(): void {
+    const sorted = sortedRun(this.#pages, this.#unsortedIds);
+    this.#unsortedIds = [];
+    const merge = new RunMerge(this.#pages, this.#presortedRun, sorted);
     merge.step(Infinity, this.#deadCount > 0);
-    this.#presorted = merge.take();
-    this.#drop(merge.dropped);
+    this.#presortedRun = merge.take();
+    this.#releaseDeadEntries(merge.dropped);
   }
 
-  #drop(ids: readonly EntryId[]): void {
+  #releaseDeadEntries(ids: readonly EntryId[]): void {
     for (const id of ids) this.#pages.release(id);
     this.#count -= ids.length;
     this.#deadCount -= ids.length;
@@ -120,28 +120,28 @@ export class KeyOrder {
     const isHalfDead = 2 * this.#deadCount > this.#count;
     for (let at = 0; at < this.#levels.length; at += 1) {
       const level = this.#levels[at]!;
-      if (level.merge === null) this.#begin(level, isHalfDead);
+      if (level.merge === null) this.#maybeBeginMerge(level, isHalfDead);
       if (level.merge === null) continue;
       level.merge.step(STEP, this.#deadCount > 0);
-      if (level.merge.isDone) this.#complete(at);
+      if (level.merge.isDone) this.#completeMerge(at);
     }
   }
 
-  #begin(level: Level, isHalfDead: boolean): void {
+  #maybeBeginMerge(level: Level, isHalfDead: boolean): void {
     const [first, second] = level.runs;
     if (first === undefined || (second === undefined && !isHalfDead)) return;
     level.merging = second === undefined ? 1 : 2;
     level.merge = new RunMerge(this.#pages, first, second ?? EMPTY_RUN);
   }
 
-  #complete(at: number): void {
+  #completeMerge(at: number): void {
     const level = this.#levels[at]!;
     const merge = level.merge!;
     const run = merge.take();
     level.runs.splice(0, level.merging);
     level.merge = null;
     this.#addRun(run.count > UNSORTED_MAX * 2 ** at ? at + 1 : at, run);
-    this.#drop(merge.dropped);
+    this.#releaseDeadEntries(merge.dropped);
   }
 }
 
@@ -170,7 +170,7 @@ export class KeyCursor {
       const end = until === null ? run.count : lowerBound(pages, run, until);
       if (pos >= end) continue;
       this.#cursors.unshift({ run, position: pos, end });
-      this.#reorderFirst();
+      this.#reorderFirstCursor();
     }
   }
 
@@ -180,7 +180,7 @@ export class KeyCursor {
     if (first === undefined) return NO_ENTRY;
     const id = first.run.ids[first.position]!;
     first.position += 1;
-    if (first.position < first.end) this.#reorderFirst();
+    if (first.position < first.end) this.#reorderFirstCursor();
     else this.#cursors.shift();
     return id;
   }
@@ -194,13 +194,15 @@ export class KeyCursor {
     }
   }
 
-  #reorderFirst(): void {
+  #reorderFirstCursor(): void {
     const cursors = this.#cursors;
     const moved = cursors[0]!;
     let at = 1;
     for (; at < cursors.length; at += 1) {
       const other = cursors[at]!;
-      if (compareAt(this.#pages, moved.run, moved.position, other.run, other.position) <= 0) break;
+      if (
+        compareRunEntries(this.#pages, moved.run, moved.position, other.run, other.position) <= 0
+      ) break;
       cursors[at - 1] = other;
     }
     cursors[at - 1] = moved;
@@ -227,19 +229,19 @@ function sortedRun(pages: EntryPages, ids: readonly EntryId[]): KeyRun {
   const unsorted = createRun(count);
   let isSorted = true;
   for (let at = 0; at < count; at += 1) {
-    setAt(pages, unsorted, at, ids[at]!);
-    if (at > 0 && isSorted) isSorted = compareAt(pages, unsorted, at - 1, unsorted, at) < 0;
+    setRunEntry(pages, unsorted, at, ids[at]!);
+    if (at > 0 && isSorted) isSorted = compareRunEntries(pages, unsorted, at - 1, unsorted, at) < 0;
   }
   if (isSorted) return unsorted;
   const order = mergeSort(count, (one, other) => {
-    return compareAt(pages, unsorted, one, unsorted, other) <= 0;
+    return compareRunEntries(pages, unsorted, one, unsorted, other) <= 0;
   });
   const sorted = createRun(count);
-  for (let at = 0; at < count; at += 1) copyAt(unsorted, order[at]!, sorted, at);
+  for (let at = 0; at < count; at += 1) copyRunEntry(unsorted, order[at]!, sorted, at);
   return sorted;
 }
 
-function compareAt(
+function compareRunEntries(
   pages: EntryPages,
   one: KeyRun,
   at: number,
@@ -276,67 +278,68 @@ function lowerBound(pages: EntryPages, run: KeyRun, key: Uint8Array): number {
 class RunMerge {
   readonly dropped: EntryId[] = [];
   readonly #pages: EntryPages;
-  readonly #one: KeyRun;
-  readonly #other: KeyRun;
-  readonly #merged: KeyRun;
+  readonly #firstRun: KeyRun;
+  readonly #secondRun: KeyRun;
+  readonly #mergedRun: KeyRun;
   /** True if every key of the second run sorts after all keys of the first run. */
-  readonly #isInOrder: boolean;
-  #at = 0;
-  #otherAt = 0;
+  readonly #areRunsInOrder: boolean;
+  #firstRunPosition = 0;
+  #secondRunPosition = 0;
   #count = 0;
 
   constructor(pages: EntryPages, one: KeyRun, other: KeyRun) {
     this.#pages = pages;
-    this.#one = one;
-    this.#other = other;
-    this.#merged = createRun(one.count + other.count);
-    this.#isInOrder = one.count === 0 || other.count === 0 ||
-      compareAt(pages, one, one.count - 1, other, 0) < 0;
+    this.#firstRun = one;
+    this.#secondRun = other;
+    this.#mergedRun = createRun(one.count + other.count);
+    this.#areRunsInOrder = one.count === 0 || other.count === 0 ||
+      compareRunEntries(pages, one, one.count - 1, other, 0) < 0;
   }
 
   get isDone(): boolean {
-    return this.#at === this.#one.count && this.#otherAt === this.#other.count;
+    return this.#firstRunPosition === this.#firstRun.count &&
+      this.#secondRunPosition === this.#secondRun.count;
   }
 
   /** Merges up to `countMax` entries. `hasDead` is false if no entry is marked as removed. */
   step(countMax: number, hasDead: boolean): void {
-    const one = this.#one;
-    const other = this.#other;
+    const one = this.#firstRun;
+    const other = this.#secondRun;
     const pages = this.#pages;
-    if (this.#isInOrder && !hasDead) return this.#copy(countMax);
+    if (this.#areRunsInOrder && !hasDead) return this.#concatenateRuns(countMax);
     for (let left = countMax; left > 0; left -= 1) {
-      const isOneDone = this.#at === one.count;
-      if (isOneDone && this.#otherAt === other.count) return;
-      const takesOne = !isOneDone && (this.#otherAt === other.count ||
-        compareAt(pages, one, this.#at, other, this.#otherAt) <= 0);
+      const isOneDone = this.#firstRunPosition === one.count;
+      if (isOneDone && this.#secondRunPosition === other.count) return;
+      const takesOne = !isOneDone && (this.#secondRunPosition === other.count ||
+        compareRunEntries(pages, one, this.#firstRunPosition, other, this.#secondRunPosition) <= 0);
       const from = takesOne ? one : other;
-      const at = takesOne ? this.#at++ : this.#otherAt++;
+      const at = takesOne ? this.#firstRunPosition++ : this.#secondRunPosition++;
       const id = from.ids[at]!;
       if (hasDead && pages.isDead(id)) this.dropped.push(id);
       else {
-        copyAt(from, at, this.#merged, this.#count);
+        copyRunEntry(from, at, this.#mergedRun, this.#count);
         this.#count += 1;
       }
     }
   }
 
   /** Skips the comparisons, because the runs do not overlap. */
-  #copy(countMax: number): void {
-    const count = Math.min(countMax, this.#one.count - this.#at);
-    copyRange(this.#one, this.#at, this.#merged, this.#count, count);
-    this.#at += count;
+  #concatenateRuns(countMax: number): void {
+    const count = Math.min(countMax, this.#firstRun.count - this.#firstRunPosition);
+    copyRange(this.#firstRun, this.#firstRunPosition, this.#mergedRun, this.#count, count);
+    this.#firstRunPosition += count;
     this.#count += count;
-    const otherCount = Math.min(countMax - count, this.#other.count - this.#otherAt);
-    copyRange(this.#other, this.#otherAt, this.#merged, this.#count, otherCount);
-    this.#otherAt += otherCount;
+    const otherCount = Math.min(countMax - count, this.#secondRun.count - this.#secondRunPosition);
+    copyRange(this.#secondRun, this.#secondRunPosition, this.#mergedRun, this.#count, otherCount);
+    this.#secondRunPosition += otherCount;
     this.#count += otherCount;
   }
 
   take(): KeyRun {
     assert(this.isDone, "the merge has not finished");
-    const { ids, high, low } = this.#merged;
+    const { ids, high, low } = this.#mergedRun;
     const count = this.#count;
-    if (count === ids.length) return this.#merged;
+    if (count === ids.length) return this.#mergedRun;
     return {
       ids: ids.slice(0, count),
       high: high.slice(0, count),
@@ -355,13 +358,13 @@ function createRun(count: number): KeyRun {
   };
 }
 
-function setAt(pages: EntryPages, run: KeyRun, at: number, id: EntryId): void {
+function setRunEntry(pages: EntryPages, run: KeyRun, at: number, id: EntryId): void {
   run.ids[at] = id;
   run.high[at] = pages.keyWord(id, 0);
   run.low[at] = pages.keyWord(id, 4);
 }
 
-function copyAt(from: KeyRun, at: number, to: KeyRun, toAt: number): void {
+function copyRunEntry(from: KeyRun, at: number, to: KeyRun, toAt: number): void {
   to.ids[toAt] = from.ids[at]!;
   to.high[toAt] = from.high[at]!;
   to.low[toAt] = from.low[at]!;

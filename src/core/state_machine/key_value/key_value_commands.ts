@@ -124,7 +124,7 @@ function applyPut(data: KeyValueData, command: KvPut, revision: Index): KvResult
   const found = table.find(key);
   if (!conditionHolds(table, condition, found)) return conditionFailed(table, found);
   const created = found === NO_ENTRY;
-  const previous = command.returnPrevious && !created ? itemOf(table.entryOf(found)) : null;
+  const previous = command.returnPrevious && !created ? itemWithoutKey(table.entryOf(found)) : null;
   putKey(data, key, { found, value, revision, attachment: attachmentOf(leases, key, lifetime) });
   return { type: "put", revision, created, previous };
 }
@@ -160,7 +160,7 @@ function applyIncrement(data: KeyValueData, command: KvIncrement, revision: Inde
     return invalidResult(`The amount is not an integer within ±${INTEGER_MAX}`);
   }
   const found = table.find(command.key);
-  const current = found === NO_ENTRY ? 0 : readInteger(table.entryOf(found).value);
+  const current = found === NO_ENTRY ? 0 : parseDecimalInteger(table.entryOf(found).value);
   if (current === null) {
     return invalidResult(`The value is not a decimal integer within ±${INTEGER_MAX}`);
   }
@@ -178,7 +178,7 @@ function applyIncrement(data: KeyValueData, command: KvIncrement, revision: Inde
 }
 
 /** Returns null unless the value is a safe decimal integer. */
-function readInteger(value: Uint8Array): number | null {
+function parseDecimalInteger(value: Uint8Array): number | null {
   if (value.length > DECIMAL_INTEGER_BYTES_MAX) return null;
   const text = toByteString(value);
   if (!DECIMAL_INTEGER.test(text)) return null;
@@ -206,11 +206,11 @@ function conditionHolds(table: KeyValueTable, condition: KvCondition, found: Ent
 function conditionFailed(table: KeyValueTable, found: EntryId): KvConditionFailed {
   if (found === NO_ENTRY) return { type: "conditionFailed", revision: 0, current: null };
   const entry = table.entryOf(found);
-  return { type: "conditionFailed", revision: entry.revision, current: itemOf(entry) };
+  return { type: "conditionFailed", revision: entry.revision, current: itemWithoutKey(entry) };
 }
 
 /** Leaves the key empty, because the client already knows it. */
-function itemOf(entry: KeyValueEntry): KvItem {
+function itemWithoutKey(entry: KeyValueEntry): KvItem {
   const { revision, createRevision, version } = entry;
   return { key: NO_BYTES, value: entry.value.slice(), revision, createRevision, version };
 }

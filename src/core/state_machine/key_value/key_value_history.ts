@@ -110,45 +110,45 @@ export class KeyValueHistory {
   revisionOffset = 0;
 
   #pages: EntryPages;
-  #order: KeyOrder;
+  #keyOrder: KeyOrder;
   #isEnabled = false;
   #changesMax = HISTORY_CHANGES_DEFAULT;
   #bytesMax = HISTORY_BYTES_DEFAULT;
-  #start = 0;
-  #end = 0;
+  #firstChangeNumber = 0;
+  #nextChangeNumber = 0;
   /**
    * The first change whose memory is not freed yet. Freeing is gradual, because one revision can
    * have a million changes.
    */
-  #unfreedFrom = 0;
-  #keptFrom: Index = 0;
+  #firstUnfreedChange = 0;
+  #retainedFromRevision: Index = 0;
   #lastRevision: Index = 0;
   /** The number of the first change of the latest revision. */
-  #lastStart = 0;
+  #lastRevisionStart = 0;
   #bytes = 0;
   #hash = 0;
   #emptyValuesHash = 0;
 
   // A ring buffer of changes, stored as parallel arrays. A change's slot is `number & #mask`.
-  #mask = RING_INITIAL - 1;
+  #ringMask = RING_INITIAL - 1;
   #revisions = new Float64Array(RING_INITIAL);
-  #previous = new Uint32Array(RING_INITIAL);
-  #written = new Uint32Array(RING_INITIAL);
+  #previousEntries = new Uint32Array(RING_INITIAL);
+  #writtenEntries = new Uint32Array(RING_INITIAL);
   #hashes = new Int32Array(RING_INITIAL);
   #emptyValueHashes = new Int32Array(RING_INITIAL);
   #ops = new Uint8Array(RING_INITIAL);
   /**
-   * `#link` has processed the changes before this number. Links are updated lazily, because only
+   * `#linkOverwrittenEntries` has processed the changes before this number. Links are updated lazily, because only
    * readers need them.
    */
-  #linkedTo = 0;
+  #firstUnlinkedChange = 0;
   #sizes = new Uint32Array(RING_INITIAL);
   #views: HistoryView[] = [];
 
   /** The history records nothing until `begin` is called. */
   constructor({ pages, order }: EntryStorage) {
     this.#pages = pages;
-    this.#order = order;
+    this.#keyOrder = order;
   }
 
   /** True if changes are being recorded, which requires cluster format 3 or later. */
@@ -163,22 +163,22 @@ export class KeyValueHistory {
 
   /** The first revision whose changes are retained. */
   get keptFrom(): Index {
-    return this.#keptFrom;
+    return this.#retainedFromRevision;
   }
 
   /** The oldest revision whose state can be reconstructed. */
   get readableFrom(): Index {
-    return Math.max(0, this.#keptFrom - 1);
+    return Math.max(0, this.#retainedFromRevision - 1);
   }
 
   /** The number of the oldest retained change. */
   get start(): number {
-    return this.#start;
+    return this.#firstChangeNumber;
   }
 
   /** The next change number. Numbers are never reused, and are the same on every node. */
   get end(): number {
-    return this.#end;
+    return this.#nextChangeNumber;
   }
 
   get bytes(): number {
@@ -197,8 +197,8 @@ export class KeyValueHistory {
   /** 0 if recording has not started. */
   get hash(): number {
     if (!this.#isEnabled) return 0;
-    let hash = hashInteger(this.#hash, this.#end);
-    hash = hashInteger(hash, this.#keptFrom);
+    let hash = hashInteger(this.#hash, this.#nextChangeNumber);
+    hash = hashInteger(hash, this.#retainedFromRevision);
     hash = hashInteger(hash, this.#lastRevision);
     if (this.revisionOffset > 0) hash = hashInteger(hash, this.revisionOffset);
     hash = hashInteger(hash, this.#changesMax);
@@ -207,11 +207,11 @@ export class KeyValueHistory {
 
   /** Returns the number of the first change at or after `revision`, or `end` if there is none. */
   firstChangeFrom(revision: Index): number {
-    let start = this.#start;
-    let end = this.#end;
+    let start = this.#firstChangeNumber;
+    let end = this.#nextChangeNumber;
     while (start < end) {
       const middle = Math.floor((start + end) / 2);
-      if (this.#revisions[middle & this.#mask]! < revision) start = middle + 1;
+      if (this.#revisions[middle & this.#ringMask]! < revision) start = middle + 1;
       else end = middle;
     }
     return start;
@@ -219,11 +219,11 @@ export class KeyValueHistory {
 
   /** The result is only valid until the next command. */
   change(number: number): Change {
-    const slot = this.#slotOf(number);
-    this.#link();
+    const slot = this.#ringSlot(number);
+    this.#linkOverwrittenEntries();
     const pages = this.#pages;
-    const written = this.#written[slot]!;
-    const previous = this.#previous[slot]!;
+    const written = this.#writtenEntries[slot]!;
+    const previous = this.#previousEntries[slot]!;
     return {
       op: OPS[this.#ops[slot]!]!,
       key: pages.key(written === NO_ENTRY ? previous : written),
@@ -234,19 +234,19 @@ export class KeyValueHistory {
   }
 
   revisionOf(number: number): Index {
-    return this.#revisions[this.#slotOf(number)]!;
+    return this.#revisions[this.#ringSlot(number)]!;
   }
 
   /** Does not copy. The bytes are valid until the next command. */
   keyOf(number: number): Bytes {
-    return this.#pages.key(this.#entryAt(this.#slotOf(number)));
+    return this.#pages.key(this.#entryAt(this.#ringSlot(number)));
   }
 
   begin(revision: Index): void {
     assert(!this.#isEnabled, "the history has already started");
     this.#isEnabled = true;
     this.#lastRevision = revision;
-    this.#keptFrom = revision + 1;
+    this.#retainedFromRevision = revision + 1;
   }
 
   /** Advances the latest revision without recording a change. */
@@ -260,23 +260,26 @@ export class KeyValueHistory {
 
   compact(revision: Index): void {
     // The current log entry changes no more keys, so watches may read all changes.
-    this.#lastStart = this.#end;
-    while (this.#start < this.#end && this.#revisions[this.#start & this.#mask]! < revision) {
+    this.#lastRevisionStart = this.#nextChangeNumber;
+    while (
+      this.#firstChangeNumber < this.#nextChangeNumber &&
+      this.#revisions[this.#firstChangeNumber & this.#ringMask]! < revision
+    ) {
       this.#compactOldest();
     }
-    this.#keptFrom = Math.max(this.#keptFrom, revision);
+    this.#retainedFromRevision = Math.max(this.#retainedFromRevision, revision);
   }
 
   keep({ changesMax, bytesMax }: HistoryBounds): void {
     this.#changesMax = changesMax;
     this.#bytesMax = bytesMax;
-    this.#lastStart = this.#end;
+    this.#lastRevisionStart = this.#nextChangeNumber;
     while (this.#isOverLimit(0, 0)) this.#compactOldest();
   }
 
   /** Frees all compacted changes now, instead of gradually. */
   *giveBack(): LongWork<void> {
-    for (; this.#unfreedFrom < this.#start; yield) this.#release();
+    for (; this.#firstUnfreedChange < this.#firstChangeNumber; yield) this.#freeOldestChange();
   }
 
   /**
@@ -287,12 +290,12 @@ export class KeyValueHistory {
     const pages = this.#pages;
     if (pages.createRevision(id) > revision) return NO_ENTRY;
     if (pages.isDeleted(id)) {
-      const deletedAt = this.#revisions[pages.generation(id) & this.#mask]!;
+      const deletedAt = this.#revisions[pages.generation(id) & this.#ringMask]!;
       if (deletedAt <= revision) return NO_ENTRY;
     }
     let version = id;
     while (pages.revision(version) > revision) {
-      version = this.#previous[pages.change(version) & this.#mask]!;
+      version = this.#previousEntries[pages.change(version) & this.#ringMask]!;
     }
     return version;
   }
@@ -300,11 +303,11 @@ export class KeyValueHistory {
   /** Records the creation of a key, and returns the number of the change. */
   created(id: EntryId, revision: Index): number {
     if (revision === this.#lastRevision) {
-      const number = this.#expiryOf(id);
+      const number = this.#findExpiryChange(id);
       if (number !== null) return this.#replaceExpiryWithPut(number, id);
     }
     this.#makeSpace(revision, CHANGE_BYTES);
-    return this.#add(revision, PUT, NO_ENTRY, id, CHANGE_BYTES);
+    return this.#appendChange(revision, PUT, NO_ENTRY, id, CHANGE_BYTES);
   }
 
   /**
@@ -317,13 +320,13 @@ export class KeyValueHistory {
     assert(before < revision, "a key is written twice at revision {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeSpace(revision, bytes);
-    return this.#add(revision, PUT, pages.copy(id), id, bytes);
+    return this.#appendChange(revision, PUT, pages.copy(id), id, bytes);
   }
 
   /** Sets the entry that a change wrote, if the change is retained. */
   setWrittenEntry(number: number, id: EntryId): void {
-    if (number < this.#start || number >= this.#end) return;
-    this.#written[number & this.#mask] = id;
+    if (number < this.#firstChangeNumber || number >= this.#nextChangeNumber) return;
+    this.#writtenEntries[number & this.#ringMask] = id;
     this.#pages.setChange(id, number);
   }
 
@@ -334,29 +337,41 @@ export class KeyValueHistory {
     assert(before < revision, "a key is written and removed at revision {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeSpace(revision, bytes);
-    pages.markDeleted(id, this.#add(revision, OPS.indexOf(op), id, NO_ENTRY, bytes));
+    pages.markDeleted(id, this.#appendChange(revision, OPS.indexOf(op), id, NO_ENTRY, bytes));
   }
 
   /** Switches to the new storage of a cleared table. */
   useStorage({ pages, order }: EntryStorage): void {
     assert(!this.#isEnabled, "tried to replace the storage of an active history");
     this.#pages = pages;
-    this.#order = order;
+    this.#keyOrder = order;
   }
 
   /** Returns a point-in-time view, which pins the pages until it is closed. */
   view(): HistoryView {
     const pages = this.#pages;
-    this.#link();
+    this.#linkOverwrittenEntries();
     pages.pin();
     const view: HistoryView = {
       pages,
-      revisions: this.#inOrder(this.#revisions, new Float64Array(this.#end - this.#start)),
-      previous: this.#inOrder(this.#previous, new Uint32Array(this.#end - this.#start)),
-      written: this.#inOrder(this.#written, new Uint32Array(this.#end - this.#start)),
-      ops: this.#inOrder(this.#ops, new Uint8Array(this.#end - this.#start)),
-      end: this.#end,
-      keptFrom: this.#keptFrom,
+      revisions: this.#copyRingInOrder(
+        this.#revisions,
+        new Float64Array(this.#nextChangeNumber - this.#firstChangeNumber),
+      ),
+      previous: this.#copyRingInOrder(
+        this.#previousEntries,
+        new Uint32Array(this.#nextChangeNumber - this.#firstChangeNumber),
+      ),
+      written: this.#copyRingInOrder(
+        this.#writtenEntries,
+        new Uint32Array(this.#nextChangeNumber - this.#firstChangeNumber),
+      ),
+      ops: this.#copyRingInOrder(
+        this.#ops,
+        new Uint8Array(this.#nextChangeNumber - this.#firstChangeNumber),
+      ),
+      end: this.#nextChangeNumber,
+      keptFrom: this.#retainedFromRevision,
       lastRevision: this.#lastRevision,
       revisionOffset: this.revisionOffset,
       bounds: this.bounds,
@@ -387,8 +402,8 @@ export class KeyValueHistory {
       },
   ): void {
     this.begin(lastRevision);
-    this.#keptFrom = keptFrom;
-    this.#start = this.#end = this.#unfreedFrom = start;
+    this.#retainedFromRevision = keptFrom;
+    this.#firstChangeNumber = this.#nextChangeNumber = this.#firstUnfreedChange = start;
     this.#changesMax = bounds.changesMax;
     this.#bytesMax = bounds.bytesMax;
   }
@@ -404,62 +419,69 @@ export class KeyValueHistory {
     const isNew = previous === NO_ENTRY;
     const bytes = CHANGE_BYTES + (isNew ? 0 : this.#pages.contentBytes(previous));
     if (op !== PUT) {
-      this.#pages.markDeleted(previous, this.#end);
-      this.#order.add(previous);
+      this.#pages.markDeleted(previous, this.#nextChangeNumber);
+      this.#keyOrder.add(previous);
     }
-    return this.#add(revision, op, previous, NO_ENTRY, bytes);
+    return this.#appendChange(revision, op, previous, NO_ENTRY, bytes);
   }
 
   /** Copies the retained part of a ring buffer, oldest change first. */
-  #inOrder<Numbers extends Float64Array | Uint32Array | Uint8Array>(
+  #copyRingInOrder<Numbers extends Float64Array | Uint32Array | Uint8Array>(
     from: Numbers,
     to: Numbers,
   ): Numbers {
-    const first = this.#start & this.#mask;
+    const first = this.#firstChangeNumber & this.#ringMask;
     to.set(from.subarray(first, first + to.length));
     const rest = first + to.length - from.length;
     if (rest > 0) to.set(from.subarray(0, rest), to.length - rest);
     return to;
   }
 
-  /** Points `#written` to the copies of entries that have since been overwritten. */
-  #link(): void {
+  /** Points `#writtenEntries` to the copies of entries that have since been overwritten. */
+  #linkOverwrittenEntries(): void {
     const pages = this.#pages;
-    for (let number = Math.max(this.#linkedTo, this.#start); number < this.#end; number += 1) {
-      const previous = this.#previous[number & this.#mask]!;
+    for (
+      let number = Math.max(this.#firstUnlinkedChange, this.#firstChangeNumber);
+      number < this.#nextChangeNumber;
+      number += 1
+    ) {
+      const previous = this.#previousEntries[number & this.#ringMask]!;
       if (previous === NO_ENTRY) continue;
-      const writer = pages.change(previous) & this.#mask;
+      const writer = pages.change(previous) & this.#ringMask;
       // If the revisions differ, the writing change was compacted and its slot has been reused.
-      if (this.#revisions[writer] === pages.revision(previous)) this.#written[writer] = previous;
+      if (this.#revisions[writer] === pages.revision(previous)) {
+        this.#writtenEntries[writer] = previous;
+      }
     }
-    this.#linkedTo = this.#end;
+    this.#firstUnlinkedChange = this.#nextChangeNumber;
   }
 
   #entryAt(slot: number): EntryId {
-    this.#link();
-    const written = this.#written[slot]!;
-    return written === NO_ENTRY ? this.#previous[slot]! : written;
+    this.#linkOverwrittenEntries();
+    const written = this.#writtenEntries[slot]!;
+    return written === NO_ENTRY ? this.#previousEntries[slot]! : written;
   }
 
-  #slotOf(number: number): number {
+  #ringSlot(number: number): number {
     assert(
-      this.#start <= number && number < this.#end,
-      () => `change ${number} is outside the range ${this.#start} to ${this.#end}`,
+      this.#firstChangeNumber <= number && number < this.#nextChangeNumber,
+      () =>
+        `change ${number} is outside the range ${this.#firstChangeNumber} to ${this.#nextChangeNumber}`,
     );
-    return number & this.#mask;
+    return number & this.#ringMask;
   }
 
   /** Returns the change that expired this key in the current revision, if any. */
-  #expiryOf(id: EntryId): number | null {
+  #findExpiryChange(id: EntryId): number | null {
     const pages = this.#pages;
     const keyHash = pages.keyHash(id);
-    for (let number = this.#lastStart; number < this.#end; number += 1) {
-      const slot = number & this.#mask;
+    for (let number = this.#lastRevisionStart; number < this.#nextChangeNumber; number += 1) {
+      const slot = number & this.#ringMask;
       const op = this.#ops[slot]!;
       // Expiries come first in a revision, so stop here.
       if (op === PUT || op === DELETE) return null;
-      if (this.#written[slot] !== NO_ENTRY) continue;
-      const previous = this.#previous[slot]!;
+      if (this.#writtenEntries[slot] !== NO_ENTRY) continue;
+      const previous = this.#previousEntries[slot]!;
       if (pages.keyHash(previous) === keyHash && pages.compareKeys(previous, id) === 0) {
         return number;
       }
@@ -469,32 +491,38 @@ export class KeyValueHistory {
 
   /** Turns the expiry of a key into a put, because the same revision wrote the key again. */
   #replaceExpiryWithPut(number: number, id: EntryId): number {
-    const slot = number & this.#mask;
-    this.#written[slot] = id;
+    const slot = number & this.#ringMask;
+    this.#writtenEntries[slot] = id;
     this.#ops[slot] = PUT_AFTER_EXPIRY;
     this.#subtractHash(slot);
     this.#setHash(number);
     return number;
   }
 
-  #add(revision: Index, op: number, previous: EntryId, written: EntryId, bytes: number): number {
-    const number = this.#end;
-    if (number - this.#unfreedFrom > this.#mask) this.#grow();
-    const slot = number & this.#mask;
+  #appendChange(
+    revision: Index,
+    op: number,
+    previous: EntryId,
+    written: EntryId,
+    bytes: number,
+  ): number {
+    const number = this.#nextChangeNumber;
+    if (number - this.#firstUnfreedChange > this.#ringMask) this.#grow();
+    const slot = number & this.#ringMask;
     this.#revisions[slot] = revision;
-    this.#previous[slot] = previous;
-    this.#written[slot] = written;
+    this.#previousEntries[slot] = previous;
+    this.#writtenEntries[slot] = written;
     this.#ops[slot] = op;
     this.#sizes[slot] = bytes;
     this.#bytes += bytes;
     this.#setHash(number);
-    this.#end = number + 1;
+    this.#nextChangeNumber = number + 1;
     return number;
   }
 
   #setHash(number: number): void {
-    const slot = number & this.#mask;
-    const previous = this.#previous[slot]!;
+    const slot = number & this.#ringMask;
+    const previous = this.#previousEntries[slot]!;
     const before = previous === NO_ENTRY ? 0 : this.#pages.hash(previous);
     const op = this.#ops[slot]!;
     // The hash of the written entry already covers a put's revision. An odd factor loses no bits.
@@ -515,7 +543,7 @@ export class KeyValueHistory {
   }
 
   #grow(): void {
-    const to = this.#mask = 2 * this.#mask + 1;
+    const to = this.#ringMask = 2 * this.#ringMask + 1;
     // The new mask maps each change to either half, so copy the old array into both.
     const moved = <Numbers extends Float64Array | Uint32Array | Int32Array | Uint8Array>(
       old: Numbers,
@@ -526,8 +554,8 @@ export class KeyValueHistory {
       return grown;
     };
     this.#revisions = moved(this.#revisions, new Float64Array(to + 1));
-    this.#previous = moved(this.#previous, new Uint32Array(to + 1));
-    this.#written = moved(this.#written, new Uint32Array(to + 1));
+    this.#previousEntries = moved(this.#previousEntries, new Uint32Array(to + 1));
+    this.#writtenEntries = moved(this.#writtenEntries, new Uint32Array(to + 1));
     this.#hashes = moved(this.#hashes, new Int32Array(to + 1));
     this.#emptyValueHashes = moved(this.#emptyValueHashes, new Int32Array(to + 1));
     this.#ops = moved(this.#ops, new Uint8Array(to + 1));
@@ -535,7 +563,7 @@ export class KeyValueHistory {
   }
 
   #isOverLimit(changes: number, bytes: number): boolean {
-    return this.#end - this.#start + changes > this.#changesMax ||
+    return this.#nextChangeNumber - this.#firstChangeNumber + changes > this.#changesMax ||
       this.#bytes + bytes > this.#bytesMax;
   }
 
@@ -543,28 +571,34 @@ export class KeyValueHistory {
   #makeSpace(revision: Index, bytes: number): void {
     if (revision !== this.#lastRevision) {
       this.#lastRevision = revision;
-      this.#lastStart = this.#end;
+      this.#lastRevisionStart = this.#nextChangeNumber;
     }
-    while (this.#start < this.#lastStart && this.#isOverLimit(1, bytes)) this.#compactOldest();
-    for (let left = RELEASES_PER_CHANGE; left > 0 && this.#unfreedFrom < this.#start; left -= 1) {
-      this.#release();
+    while (this.#firstChangeNumber < this.#lastRevisionStart && this.#isOverLimit(1, bytes)) {
+      this.#compactOldest();
+    }
+    for (
+      let left = RELEASES_PER_CHANGE;
+      left > 0 && this.#firstUnfreedChange < this.#firstChangeNumber;
+      left -= 1
+    ) {
+      this.#freeOldestChange();
     }
   }
 
-  #release(): void {
-    const slot = this.#unfreedFrom & this.#mask;
-    const previous = this.#previous[slot]!;
-    if (this.#ops[slot] !== PUT) this.#order.remove(previous);
+  #freeOldestChange(): void {
+    const slot = this.#firstUnfreedChange & this.#ringMask;
+    const previous = this.#previousEntries[slot]!;
+    if (this.#ops[slot] !== PUT) this.#keyOrder.remove(previous);
     else if (previous !== NO_ENTRY) {
       // Only history views can refer to this copy, so ignore pins by key views and range reads.
-      if (this.#isUnread(this.#unfreedFrom)) this.#pages.releaseCopy(previous);
+      if (this.#isUnreadByView(this.#firstUnfreedChange)) this.#pages.releaseCopy(previous);
       else this.#pages.discard(previous);
     }
-    this.#unfreedFrom += 1;
+    this.#firstUnfreedChange += 1;
   }
 
   /** True if an open view has not read this change yet. Later changes do not need its copy. */
-  #isUnread(number: number): boolean {
+  #isUnreadByView(number: number): boolean {
     for (let at = 0; at < this.#views.length; at += 1) {
       const { end, ops, readCount } = this.#views[at]!;
       if (number < end && number >= end - ops.length + readCount) return true;
@@ -573,16 +607,18 @@ export class KeyValueHistory {
   }
 
   #compactOldest(): void {
-    const revision = this.#revisions[this.#start & this.#mask]!;
-    if (this.#start >= this.watchedFrom) this.beforeCompact?.(this.#lastStart);
-    let number = this.#start;
+    const revision = this.#revisions[this.#firstChangeNumber & this.#ringMask]!;
+    if (this.#firstChangeNumber >= this.watchedFrom) this.beforeCompact?.(this.#lastRevisionStart);
+    let number = this.#firstChangeNumber;
     do {
-      const slot = number & this.#mask;
+      const slot = number & this.#ringMask;
       this.#subtractHash(slot);
       this.#bytes -= this.#sizes[slot]!;
       number += 1;
-    } while (number < this.#end && this.#revisions[number & this.#mask] === revision);
-    this.#start = number;
-    this.#keptFrom = revision + 1;
+    } while (
+      number < this.#nextChangeNumber && this.#revisions[number & this.#ringMask] === revision
+    );
+    this.#firstChangeNumber = number;
+    this.#retainedFromRevision = revision + 1;
   }
 }

@@ -102,7 +102,7 @@ export class HistoryRestorer {
 
   /** @throws {BadDataError} If changes are missing or do not match the table's keys. */
   finish(): void {
-    if (this.#changesLeft === 0) this.#readOffset();
+    if (this.#changesLeft === 0) this.#readRevisionOffset();
     if (this.#changesLeft !== 0 || !this.#reader.isEmpty) {
       throw this.#corruptError(`${this.#changesLeft} ${isOrAre(this.#changesLeft)} missing`);
     }
@@ -116,7 +116,7 @@ export class HistoryRestorer {
     }
   }
 
-  #readOffset(): void {
+  #readRevisionOffset(): void {
     const [offset] = this.#reader.peekIntegers(1) ?? [];
     if (offset === undefined) return;
     if (offset === 0 || offset >= this.#revision) {

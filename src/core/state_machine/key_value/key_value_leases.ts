@@ -99,15 +99,15 @@ export function createAttachment(
 export class KeyValueLeases implements LeaseIds {
   /** Ids only increase, so the map iterates in ascending order. */
   readonly #leases = new Map<Index, OwnedLease>();
-  readonly #etcdIds = new Map<bigint, Index>();
+  readonly #leaseIdByEtcdId = new Map<bigint, Index>();
   /** The etcd ids of recently removed leases, to which the history may still refer. */
-  readonly #formerIds = new Map<Index, bigint>();
-  /** Expired or revoked leases that still have keys, keyed by `idText`. */
-  #ending: OrderedMap<OwnedLease> = createOrderedMap();
-  /** Keyed by `idText` of the lease id followed by the key. */
+  readonly #retiredEtcdIds = new Map<Index, bigint>();
+  /** Expired or revoked leases that still have keys, keyed by `sortableLeaseId`. */
+  #endingLeases: OrderedMap<OwnedLease> = createOrderedMap();
+  /** Keyed by `sortableLeaseId` of the lease id followed by the key. */
   #leaseKeys: OrderedMap<KeyAttachment> = createOrderedMap();
-  readonly #leaseQueue = new DeadlineQueue<OwnedLease>((a, b) => a.id < b.id);
-  #keyQueue = createKeyQueue();
+  readonly #leaseExpiryQueue = new DeadlineQueue<OwnedLease>((a, b) => a.id < b.id);
+  #keyExpiryQueue = createKeyQueue();
   #nowMs: LogTimeMs = 0;
   #hash = 0;
 
@@ -125,14 +125,14 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   get attachmentCount(): number {
-    return this.#keyQueue.count + this.#leaseKeys.size;
+    return this.#keyExpiryQueue.count + this.#leaseKeys.size;
   }
 
   /** 0 if an ending lease still has keys, and infinity if nothing expires. */
   get nextDeadlineMs(): LogTimeMs {
-    if (!this.#ending.isEmpty) return 0;
-    const leaseMs = this.#leaseQueue.first()?.deadlineMs ?? Infinity;
-    const keyMs = this.#keyQueue.first()?.deadlineMs ?? Infinity;
+    if (!this.#endingLeases.isEmpty) return 0;
+    const leaseMs = this.#leaseExpiryQueue.first()?.deadlineMs ?? Infinity;
+    const keyMs = this.#keyExpiryQueue.first()?.deadlineMs ?? Infinity;
     return Math.min(leaseMs, keyMs);
   }
 
@@ -145,21 +145,21 @@ export class KeyValueLeases implements LeaseIds {
   *expire(removeKey: RemoveKey): LongWork<void> {
     let left = EXPIRIES_PER_ENTRY_MAX;
     for (; left > 0; left -= 1) {
-      const lease = this.#leaseQueue.first();
+      const lease = this.#leaseExpiryQueue.first();
       if (lease === undefined || lease.deadlineMs > this.#nowMs) break;
-      this.#end(lease);
+      this.#endLease(lease);
       yield;
     }
-    while (left > 0 && !this.#ending.isEmpty) {
-      const lease = this.#ending.get(this.#ending.minKey()!)!;
+    while (left > 0 && !this.#endingLeases.isEmpty) {
+      const lease = this.#endingLeases.get(this.#endingLeases.minKey()!)!;
       const countMax = Math.min(left, lease.keyCount);
       yield* this.#removeKeysOf(lease, { countMax, removeKey });
       left -= countMax;
     }
     for (; left > 0; left -= 1) {
-      const attachment = this.#keyQueue.first();
+      const attachment = this.#keyExpiryQueue.first();
       if (attachment === undefined || attachment.deadlineMs > this.#nowMs) return;
-      this.#keyQueue.remove(attachment);
+      this.#keyExpiryQueue.remove(attachment);
       removeKey(attachment.key);
       yield;
     }
@@ -177,12 +177,12 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   ours(etcdId: bigint): Index | null {
-    const chosen = this.get(this.#etcdIds.get(etcdId) ?? 0);
+    const chosen = this.get(this.#leaseIdByEtcdId.get(etcdId) ?? 0);
     return (chosen ?? this.get(Number(etcdId)))?.id ?? null;
   }
 
   theirs(leaseId: Index): bigint {
-    const etcdId = this.#leases.get(leaseId)?.etcdId ?? this.#formerIds.get(leaseId);
+    const etcdId = this.#leases.get(leaseId)?.etcdId ?? this.#retiredEtcdIds.get(leaseId);
     return etcdId || BigInt(leaseId);
   }
 
@@ -200,17 +200,17 @@ export class KeyValueLeases implements LeaseIds {
   keepAlive(id: Index): void {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, () => `cannot renew the unknown lease ${id}`);
-    this.#hash -= hashOf(lease, false);
+    this.#hash -= hashLease(lease, false);
     lease.deadlineMs = this.#nowMs + lease.ttlMs;
-    this.#hash = (this.#hash + hashOf(lease, false)) | 0;
-    this.#leaseQueue.deadlineChanged(lease);
+    this.#hash = (this.#hash + hashLease(lease, false)) | 0;
+    this.#leaseExpiryQueue.deadlineChanged(lease);
   }
 
   *revoke(id: Index, removeKey: RemoveKey): LongWork<number> {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, () => `cannot revoke the unknown lease ${id}`);
     const count = lease.keyCount;
-    this.#end(lease);
+    this.#endLease(lease);
     while (lease.keyCount > 0) {
       const countMax = Math.min(lease.keyCount, KEYS_PER_BATCH);
       yield* this.#removeKeysOf(lease, { countMax, removeKey });
@@ -219,23 +219,23 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   replace(before: KeyAttachment | null, after: KeyAttachment | null): void {
-    if (before !== null) this.#detach(before);
+    if (before !== null) this.#detachKey(before);
     if (after === null) return;
     if (after.leaseId === 0) {
-      this.#keyQueue.add(after);
+      this.#keyExpiryQueue.add(after);
       return;
     }
     const lease = this.#leaseOf(after);
     lease.keyCount += 1;
-    this.#leaseKeys.set(idText(lease.id) + after.key, after);
+    this.#leaseKeys.set(sortableLeaseId(lease.id) + after.key, after);
   }
 
   /** Call this after all keys have been deleted from the table. */
   detachAll(): void {
-    this.#keyQueue = createKeyQueue();
+    this.#keyExpiryQueue = createKeyQueue();
     this.#leaseKeys = createOrderedMap();
-    for (const lease of this.#ending.values()) this.#subtractHash(lease, true);
-    this.#ending = createOrderedMap();
+    for (const lease of this.#endingLeases.values()) this.#subtractHash(lease, true);
+    this.#endingLeases = createOrderedMap();
     for (const lease of this.#leases.values()) lease.keyCount = 0;
   }
 
@@ -244,7 +244,7 @@ export class KeyValueLeases implements LeaseIds {
     id: Index,
     options: { readonly after: string; readonly visit: (key: string) => boolean },
   ): void {
-    const prefix = idText(id);
+    const prefix = sortableLeaseId(id);
     const { after, visit } = options;
     this.#leaseKeys.forRange(prefix + after, endOfPrefix(prefix), false, (_, { key }) => {
       if (key !== after && !visit(key)) return { break: true };
@@ -254,9 +254,9 @@ export class KeyValueLeases implements LeaseIds {
   /** Returns a point-in-time copy of the leases, in ascending order of id. */
   view(): KeyLeaseView[] {
     const views: KeyLeaseView[] = [];
-    for (const lease of this.#leases.values()) views.push(viewOf(lease, false));
-    if (this.#ending.isEmpty) return views;
-    for (const lease of this.#ending.values()) views.push(viewOf(lease, true));
+    for (const lease of this.#leases.values()) views.push(toLeaseView(lease, false));
+    if (this.#endingLeases.isEmpty) return views;
+    for (const lease of this.#endingLeases.values()) views.push(toLeaseView(lease, true));
     return views.sort((a, b) => a.id - b.id);
   }
 
@@ -264,8 +264,8 @@ export class KeyValueLeases implements LeaseIds {
    * Includes removed leases. Restore the ids in the same order, which determines their eviction.
    */
   etcdIds(): ReadonlyMap<Index, bigint> {
-    const ids = new Map(this.#formerIds);
-    for (const leases of [this.#ending, this.#leases]) {
+    const ids = new Map(this.#retiredEtcdIds);
+    for (const leases of [this.#endingLeases, this.#leases]) {
       for (const { id, etcdId } of leases.values()) if (etcdId !== 0n) ids.set(id, etcdId);
     }
     return ids;
@@ -283,25 +283,25 @@ export class KeyValueLeases implements LeaseIds {
     const lease = this.#insert(view);
     if (!view.isEnding) return;
     this.#leases.delete(lease.id);
-    this.#leaseQueue.remove(lease);
-    this.#beginEnding(lease);
+    this.#leaseExpiryQueue.remove(lease);
+    this.#markLeaseEnding(lease);
   }
 
   /** The lease may have been removed. */
   restoreEtcdId(id: Index, etcdId: bigint): void {
     const lease = this.#leases.get(id);
     if (lease !== undefined) return this.#setEtcdId(lease, etcdId);
-    this.#formerIds.set(id, etcdId);
-    const ending = this.#ending.get(idText(id));
+    this.#retiredEtcdIds.set(id, etcdId);
+    const ending = this.#endingLeases.get(sortableLeaseId(id));
     if (ending === undefined) return;
     this.#subtractHash(ending, true);
     ending.etcdId = etcdId;
-    this.#hash = (this.#hash + hashOf(ending, true)) | 0;
+    this.#hash = (this.#hash + hashLease(ending, true)) | 0;
   }
 
   /** True if the lease exists or is ending. */
   isKnown(id: Index): boolean {
-    return this.#leases.has(id) || this.#ending.has(idText(id));
+    return this.#leases.has(id) || this.#endingLeases.has(sortableLeaseId(id));
   }
 
   #insert(fields: Pick<KeyLease, "id" | "ttlMs" | "deadlineMs">): OwnedLease {
@@ -317,62 +317,62 @@ export class KeyValueLeases implements LeaseIds {
       heapIndex: -1,
     };
     this.#leases.set(id, lease);
-    this.#hash = (this.#hash + hashOf(lease, false)) | 0;
-    this.#leaseQueue.add(lease);
+    this.#hash = (this.#hash + hashLease(lease, false)) | 0;
+    this.#leaseExpiryQueue.add(lease);
     return lease;
   }
 
   #setEtcdId(lease: OwnedLease, etcdId: bigint): void {
     this.#subtractHash(lease, false);
     lease.etcdId = etcdId;
-    this.#hash = (this.#hash + hashOf(lease, false)) | 0;
+    this.#hash = (this.#hash + hashLease(lease, false)) | 0;
     // This may take over the etcd id of an expired lease that is not removed yet.
-    this.#etcdIds.set(etcdId, lease.id);
+    this.#leaseIdByEtcdId.set(etcdId, lease.id);
   }
 
   #leaseOf({ leaseId, key }: KeyAttachment): OwnedLease {
-    const lease = this.#leases.get(leaseId) ?? this.#ending.get(idText(leaseId));
+    const lease = this.#leases.get(leaseId) ?? this.#endingLeases.get(sortableLeaseId(leaseId));
     assert(lease !== undefined, () => `key "${key}" belongs to the unknown lease ${leaseId}`);
     return lease;
   }
 
-  #detach(attachment: KeyAttachment): void {
+  #detachKey(attachment: KeyAttachment): void {
     if (attachment.leaseId === 0) {
-      this.#keyQueue.remove(attachment);
+      this.#keyExpiryQueue.remove(attachment);
       return;
     }
     const lease = this.#leaseOf(attachment);
-    const id = idText(lease.id);
+    const id = sortableLeaseId(lease.id);
     const existed = this.#leaseKeys.delete(id + attachment.key);
     assert(existed, () => `key "${attachment.key}" is not attached to lease ${lease.id}`);
     lease.keyCount -= 1;
-    if (lease.keyCount === 0 && this.#ending.delete(id)) this.#subtractHash(lease, true);
+    if (lease.keyCount === 0 && this.#endingLeases.delete(id)) this.#subtractHash(lease, true);
   }
 
-  #end(lease: OwnedLease): void {
+  #endLease(lease: OwnedLease): void {
     this.#leases.delete(lease.id);
-    this.#leaseQueue.remove(lease);
+    this.#leaseExpiryQueue.remove(lease);
     if (lease.etcdId !== 0n) this.#retireEtcdId(lease);
-    if (lease.keyCount > 0) this.#beginEnding(lease);
+    if (lease.keyCount > 0) this.#markLeaseEnding(lease);
     else this.#subtractHash(lease, false);
   }
 
   #retireEtcdId({ id, etcdId }: OwnedLease): void {
-    if (this.#etcdIds.get(etcdId) === id) this.#etcdIds.delete(etcdId);
-    this.#formerIds.set(id, etcdId);
-    if (this.#formerIds.size <= LEASES_MAX) return;
-    const [oldest] = this.#formerIds.keys();
-    this.#formerIds.delete(oldest!);
+    if (this.#leaseIdByEtcdId.get(etcdId) === id) this.#leaseIdByEtcdId.delete(etcdId);
+    this.#retiredEtcdIds.set(id, etcdId);
+    if (this.#retiredEtcdIds.size <= LEASES_MAX) return;
+    const [oldest] = this.#retiredEtcdIds.keys();
+    this.#retiredEtcdIds.delete(oldest!);
   }
 
-  #beginEnding(lease: OwnedLease): void {
+  #markLeaseEnding(lease: OwnedLease): void {
     this.#subtractHash(lease, false);
-    this.#ending.set(idText(lease.id), lease);
-    this.#hash = (this.#hash + hashOf(lease, true)) | 0;
+    this.#endingLeases.set(sortableLeaseId(lease.id), lease);
+    this.#hash = (this.#hash + hashLease(lease, true)) | 0;
   }
 
   #subtractHash(lease: OwnedLease, isEnding: boolean): void {
-    this.#hash = (this.#hash - hashOf(lease, isEnding)) | 0;
+    this.#hash = (this.#hash - hashLease(lease, isEnding)) | 0;
   }
 
   *#removeKeysOf(
@@ -380,7 +380,7 @@ export class KeyValueLeases implements LeaseIds {
     { countMax, removeKey }: { readonly countMax: number; readonly removeKey: RemoveKey },
   ): LongWork<void> {
     const found: KeyAttachment[] = [];
-    const prefix = idText(lease.id);
+    const prefix = sortableLeaseId(lease.id);
     this.#leaseKeys.forRange(prefix, endOfPrefix(prefix), false, (_, attachment) => {
       found.push(attachment);
       if (found.length === countMax) return { break: true };
@@ -390,7 +390,7 @@ export class KeyValueLeases implements LeaseIds {
       () => `lease ${lease.id} is missing keys: found only ${found.length}`,
     );
     for (const attachment of found) {
-      this.#detach(attachment);
+      this.#detachKey(attachment);
       removeKey(attachment.key);
       yield;
     }
@@ -401,15 +401,15 @@ function createKeyQueue(): DeadlineQueue<KeyAttachment> {
   return new DeadlineQueue((a, b) => a.key < b.key);
 }
 
-function idText(id: Index): string {
+function sortableLeaseId(id: Index): string {
   return id.toString(16).padStart(ID_DIGITS, "0");
 }
 
-function viewOf({ id, ttlMs, deadlineMs }: KeyLease, isEnding: boolean): KeyLeaseView {
+function toLeaseView({ id, ttlMs, deadlineMs }: KeyLease, isEnding: boolean): KeyLeaseView {
   return { id, ttlMs, deadlineMs, isEnding };
 }
 
-function hashOf({ id, ttlMs, deadlineMs, etcdId }: KeyLease, isEnding: boolean): number {
+function hashLease({ id, ttlMs, deadlineMs, etcdId }: KeyLease, isEnding: boolean): number {
   let hash = hashInteger(HASH_SEED, id);
   hash = hashInteger(hash, ttlMs);
   hash = hashInteger(hash, deadlineMs);

@@ -173,7 +173,7 @@ function queryLease(
     after: toByteString(query.after),
     visit: (key) => {
       bytes += key.length;
-      more = items.length >= countMaxOf(query) || (bytes > LIST_BYTES_MAX && items.length > 0);
+      more = items.length >= effectiveLimit(query) || (bytes > LIST_BYTES_MAX && items.length > 0);
       if (more) return false;
       const name = fromByteString(key);
       const { revision, createRevision, version } = table.entryOf(table.find(name));
@@ -193,14 +193,14 @@ function queryLeases(
   let more = false;
   for (const lease of leases.values()) {
     if (lease.id <= query.afterId) continue;
-    more = found.length >= countMaxOf(query);
+    more = found.length >= effectiveLimit(query);
     if (more) break;
     found.push(describeLease(lease, nowMs));
   }
   return { type: "leases", revision, leases: found, more };
 }
 
-function countMaxOf({ limit }: { readonly limit: number }): number {
+function effectiveLimit({ limit }: { readonly limit: number }): number {
   return limit === 0 ? LIST_ITEMS_MAX : Math.min(limit, LIST_ITEMS_MAX);
 }
 

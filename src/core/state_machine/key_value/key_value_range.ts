@@ -85,14 +85,14 @@ export function* queryRange(
       break;
     }
     const entry = table.entryOf(id);
-    if (!isWithin(entry, range)) continue;
+    if (!matchesRevisionFilters(entry, range)) continue;
     matching += 1;
     if (!isByKey || found.length < entriesMax) found.push(entry);
     // To bound memory use, keep only the entries that sort first.
-    if (found.length > 2 * LIST_ITEMS_MAX) found = firstOf(found, entriesMax, compare);
+    if (found.length > 2 * LIST_ITEMS_MAX) found = sortAndLimit(found, entriesMax, compare);
     if (!withCount && isByKey && matching > entriesMax) break;
   }
-  if (!isByKey) found = firstOf(found, entriesMax, compare);
+  if (!isByKey) found = sortAndLimit(found, entriesMax, compare);
   const entries: KvEntry[] = [];
   let bytes = 0;
   for (const entry of found) {
@@ -116,7 +116,7 @@ export function describeEntry(entry: KeyValueEntry, value: Bytes): KvEntry {
   return { key, value, revision, createRevision, version, leaseId };
 }
 
-function isWithin(entry: KeyValueEntry, range: KvRange): boolean {
+function matchesRevisionFilters(entry: KeyValueEntry, range: KvRange): boolean {
   return isBetween(entry.revision, range.revisionMin, range.revisionMax) &&
     isBetween(entry.createRevision, range.createRevisionMin, range.createRevisionMax);
 }
@@ -129,7 +129,11 @@ type Sorted = Pick<KvEntry, KvOrder["by"]>;
 type Comparator = (one: Sorted, other: Sorted) => number;
 
 /** The sort is stable, so ties stay in ascending key order. */
-function firstOf(entries: KeyValueEntry[], count: number, compare: Comparator): KeyValueEntry[] {
+function sortAndLimit(
+  entries: KeyValueEntry[],
+  count: number,
+  compare: Comparator,
+): KeyValueEntry[] {
   return entries.sort(compare).slice(0, count);
 }
 

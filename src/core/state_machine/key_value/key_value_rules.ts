@@ -97,9 +97,9 @@ class KeyValueAuthorizer implements MachineAuthorizer {
   readonly #caller: Caller | null;
   readonly #data: () => KeyValueData;
   readonly #activeRules: () => KvAccessResult;
-  /** The rule set from which `#own` was computed. */
-  #access: KvAccessResult | null = null;
-  #own: readonly KvAccessRule[] = [];
+  /** The rule set from which `#cachedCallerRules` was computed. */
+  #cachedRuleSet: KvAccessResult | null = null;
+  #cachedCallerRules: readonly KvAccessRule[] = [];
 
   constructor(caller: Caller | null, data: () => KeyValueData, activeRules: () => KvAccessResult) {
     this.#caller = caller;
@@ -108,58 +108,61 @@ class KeyValueAuthorizer implements MachineAuthorizer {
   }
 
   command(bytes: Uint8Array): Missing | null {
-    if (readPlainPut(bytes, plainPut)) return this.#key("write", bytes, plainPut);
+    if (readPlainPut(bytes, plainPut)) return this.#checkKey("write", bytes, plainPut);
     // Decode a copy, because decoding some old encodings modifies the buffer.
     const command = tryDecode(() => decodeKvCommand(bytes.slice()));
     // Only clients with access to all keys may send a request that cannot be decoded.
-    return command === null ? this.#keys("write", EVERYTHING) : this.#command(command);
+    return command === null
+      ? this.#checkKeyRange("write", EVERYTHING)
+      : this.#checkCommand(command);
   }
 
   /** A legacy digest excludes the keys that a transaction reads, so a retry may name others. */
   replay(bytes: Uint8Array): Missing | null {
     if (this.readEverything() === null) return null;
     const result = tryDecode(() => decodeKvResult(bytes.slice()));
-    if (result?.type !== "transaction" || this.#mayRead(result)) return null;
+    if (result?.type !== "transaction" || this.#mayReadResult(result)) return null;
     // The error must not reveal the names of the keys.
     return { may: "read", what: "the result of the earlier transaction with this request id" };
   }
 
   query(bytes: Uint8Array): Missing | null {
-    if (readPlainGet(bytes, plainGet)) return this.#key("read", bytes, plainGet);
+    if (readPlainGet(bytes, plainGet)) return this.#checkKey("read", bytes, plainGet);
     const query = tryDecode(() => decodeKvQuery(bytes.slice()));
-    return query === null ? this.#keys("read", EVERYTHING) : this.#query(query);
+    return query === null ? this.#checkKeyRange("read", EVERYTHING) : this.#checkQuery(query);
   }
 
   watch(bytes: Uint8Array): Missing | null {
     const watch = tryDecode(() => decodeKvWatch(bytes));
-    return this.#keys("read", watch === null ? EVERYTHING : watch.keys);
+    return this.#checkKeyRange("read", watch === null ? EVERYTHING : watch.keys);
   }
 
   writeAnything(): Missing | null {
-    const isAllowed = this.#rules === null || this.#own.some(({ may }) => may === "write");
+    const isAllowed = this.#callerRules === null ||
+      this.#cachedCallerRules.some(({ may }) => may === "write");
     return isAllowed && this.#caller?.role !== "reader" ? null : { may: "write", what: "any key" };
   }
 
   readEverything(): Missing | null {
-    return this.#keys("read", EVERYTHING);
+    return this.#checkKeyRange("read", EVERYTHING);
   }
 
-  #command(command: KvCommand): Missing | null {
+  #checkCommand(command: KvCommand): Missing | null {
     switch (command.type) {
       case "put":
       case "delete":
       case "increment":
-        return this.#keys("write", keyRange(command.key));
+        return this.#checkKeyRange("write", keyRange(command.key));
       case "deletePrefix":
-        return this.#keys("write", prefixRange(command.prefix));
+        return this.#checkKeyRange("write", prefixRange(command.prefix));
       case "leaseGrant":
       case "leaseGrantAs":
       case "leaseKeepAlive":
         return this.writeAnything();
       case "leaseRevoke":
-        return this.writeAnything() ?? this.#keysOfLease("write", command);
+        return this.writeAnything() ?? this.#checkLeaseKeys("write", command);
       case "transaction":
-        return this.#transaction(command);
+        return this.#checkTransaction(command);
       case "compact":
       case "keepHistory":
       case "raiseRevision":
@@ -173,21 +176,21 @@ class KeyValueAuthorizer implements MachineAuthorizer {
     }
   }
 
-  #query(query: KvQuery): Missing | null {
+  #checkQuery(query: KvQuery): Missing | null {
     switch (query.type) {
       case "get":
-        return this.#keys("read", keyRange(query.key));
+        return this.#checkKeyRange("read", keyRange(query.key));
       case "list":
-        return this.#keys("read", prefixRange(query.prefix));
+        return this.#checkKeyRange("read", prefixRange(query.prefix));
       case "lease":
-        return this.#keysOfLease("read", query);
+        return this.#checkLeaseKeys("read", query);
       case "leases":
         return this.readEverything();
       case "range":
       case "copy":
-        return this.#keys("read", query.keys);
+        return this.#checkKeyRange("read", query.keys);
       case "transaction":
-        return this.#transaction(query);
+        return this.#checkTransaction(query);
       case "history":
         return this.#requireOperator("the history");
       case "access":
@@ -199,45 +202,47 @@ class KeyValueAuthorizer implements MachineAuthorizer {
     }
   }
 
-  #transaction({ compares, then, else: otherwise }: KvTransaction): Missing | null {
+  #checkTransaction({ compares, then, else: otherwise }: KvTransaction): Missing | null {
     for (const { keys } of compares) {
-      const missing = this.#keys("read", keys);
+      const missing = this.#checkKeyRange("read", keys);
       if (missing !== null) return missing;
     }
     // Check both branches. Otherwise a denial would reveal the contents of keys.
     for (const step of [...then, ...otherwise]) {
-      const missing = this.#step(step);
+      const missing = this.#checkStep(step);
       if (missing !== null) return missing;
     }
     return null;
   }
 
-  #step(step: KvOperation): Missing | null {
+  #checkStep(step: KvOperation): Missing | null {
     switch (step.type) {
       case "range":
-        return this.#keys("read", step.keys);
+        return this.#checkKeyRange("read", step.keys);
       case "put":
-        return this.#keys("write", keyRange(step.key));
+        return this.#checkKeyRange("write", keyRange(step.key));
       case "delete":
-        return this.#keys("write", step.keys);
+        return this.#checkKeyRange("write", step.keys);
       case "transaction":
-        return this.#transaction(step);
+        return this.#checkTransaction(step);
       default:
         return unreachable(step);
     }
   }
 
-  #mayRead(result: KvOperationResult): boolean {
-    if (result.type === "transaction") return result.results.every((one) => this.#mayRead(one));
+  #mayReadResult(result: KvOperationResult): boolean {
+    if (result.type === "transaction") {
+      return result.results.every((one) => this.#mayReadResult(one));
+    }
     return result.type !== "range" ||
-      result.entries.every(({ key }) => this.#keys("read", keyRange(key)) === null);
+      result.entries.every(({ key }) => this.#checkKeyRange("read", keyRange(key)) === null);
   }
 
-  #keysOfLease(
+  #checkLeaseKeys(
     may: "read" | "write",
     { leaseId, after = NOTHING }: { readonly leaseId: number; readonly after?: Uint8Array },
   ): Missing | null {
-    const everything = this.#keys(may, EVERYTHING);
+    const everything = this.#checkKeyRange(may, EVERYTHING);
     const { leases } = this.#data();
     if (everything === null || leases.get(leaseId) === undefined) return null;
     let left = may === "read" ? LIST_ITEMS_MAX : LEASE_KEYS_CHECKED_MAX;
@@ -247,7 +252,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
       visit: (key) => {
         left -= 1;
         if (left < 0) isAllowed = may === "read";
-        else isAllowed = this.#keys(may, keyRange(fromByteString(key))) === null;
+        else isAllowed = this.#checkKeyRange(may, keyRange(fromByteString(key))) === null;
         return isAllowed && left >= 0;
       },
     });
@@ -255,34 +260,36 @@ class KeyValueAuthorizer implements MachineAuthorizer {
   }
 
   #requireOperator(what: string): Missing | null {
-    const isAllowed = this.#rules === null && (this.#caller?.role ?? null) === null;
+    const isAllowed = this.#callerRules === null && (this.#caller?.role ?? null) === null;
     return isAllowed ? null : { may: "operate", what };
   }
 
-  #key(
+  #checkKey(
     may: "read" | "write",
     bytes: Uint8Array,
     { keyStart, keyEnd }: PlainGet,
   ): Missing | null {
-    return this.#keys(may, keyRange(bytes.subarray(keyStart, keyEnd)));
+    return this.#checkKeyRange(may, keyRange(bytes.subarray(keyStart, keyEnd)));
   }
 
-  #keys(may: "read" | "write", keys: KvKeys): Missing | null {
+  #checkKeyRange(may: "read" | "write", keys: KvKeys): Missing | null {
     const isReadOnly = may === "write" && this.#caller?.role === "reader";
-    const rules = this.#rules;
+    const rules = this.#callerRules;
     const isAllowed = rules === null ||
-      rules.some((rule) => (may === "read" || rule.may === "write") && covers(rule.prefix, keys));
+      rules.some((rule) =>
+        (may === "read" || rule.may === "write") && prefixCoversRange(rule.prefix, keys)
+      );
     return isAllowed && !isReadOnly ? null : { may, what: describeKeys(keys) };
   }
 
   /** The rules that apply to this client, or null if the store has no rules at all. */
-  get #rules(): readonly KvAccessRule[] | null {
+  get #callerRules(): readonly KvAccessRule[] | null {
     const access = this.#activeRules();
-    if (access !== this.#access) {
-      this.#access = access;
-      this.#own = this.#caller === null ? [] : rulesFor(this.#caller, access.rules);
+    if (access !== this.#cachedRuleSet) {
+      this.#cachedRuleSet = access;
+      this.#cachedCallerRules = this.#caller === null ? [] : rulesFor(this.#caller, access.rules);
     }
-    return access.rules.length === 0 ? null : this.#own;
+    return access.rules.length === 0 ? null : this.#cachedCallerRules;
   }
 }
 
@@ -291,7 +298,7 @@ export function rulesFor(caller: Caller, rules: readonly KvAccessRule[]): KvAcce
 }
 
 /** True if every key in the range starts with `prefix`. */
-function covers(prefix: Uint8Array, keys: KvKeys): boolean {
+function prefixCoversRange(prefix: Uint8Array, keys: KvKeys): boolean {
   if (prefix.length === 0) return true;
   const { key, end } = keys;
   for (let at = 0; at < prefix.length; at += 1) if (key[at] !== prefix[at]) return false;

@@ -122,8 +122,8 @@ export class KeyValueRecords {
   #leasesLeft = 0;
   #lastLeaseId: Index = 0;
   /** The expected number of keys, or -1 before the header. */
-  #count = -1;
-  #countRead = 0;
+  #expectedKeyCount = -1;
+  #keysRead = 0;
   readonly #lastKey = new Uint8Array(KEY_BYTES_MAX);
   #lastKeyBytes = 0;
 
@@ -134,17 +134,21 @@ export class KeyValueRecords {
   /** @throws {BadDataError} If the frame body is invalid. */
   push(body: Uint8Array): void {
     this.#reader.push(body);
-    if (this.#count < 0 && !this.#readHeader()) return;
+    if (this.#expectedKeyCount < 0 && !this.#readHeader()) return;
     while (this.#leasesLeft > 0) if (!this.#readLease()) return;
-    while (this.#countRead < this.#count && this.#readEntry());
+    while (this.#keysRead < this.#expectedKeyCount && this.#readEntry());
   }
 
   /** @throws {BadDataError} If records are missing. */
   finish(): void {
-    if (this.#countRead === this.#count && this.#leasesLeft === 0 && this.#reader.isEmpty) return;
+    if (
+      this.#keysRead === this.#expectedKeyCount && this.#leasesLeft === 0 && this.#reader.isEmpty
+    ) return;
     throw badSnapshot(
       KEY_VALUE_FORMAT,
-      `it ends after ${counted(this.#countRead, "key")}, expected ${Math.max(0, this.#count)}`,
+      `it ends after ${counted(this.#keysRead, "key")}, expected ${
+        Math.max(0, this.#expectedKeyCount)
+      }`,
     );
   }
 
@@ -156,7 +160,7 @@ export class KeyValueRecords {
     this.revision = revision;
     this.#sink.begin(nowMs, count);
     this.#leasesLeft = leaseCount;
-    this.#count = count;
+    this.#expectedKeyCount = count;
     return true;
   }
 
@@ -190,16 +194,20 @@ export class KeyValueRecords {
     const leaseId = integers[5]!;
     const deadlineMs = integers[6]!;
     if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueBytes > VALUE_BYTES_MAX) {
-      throw this.#badEntry(`invalid sizes: the key has ${keyBytes} bytes, the value ${valueBytes}`);
+      throw this.#corruptEntryError(
+        `invalid sizes: the key has ${keyBytes} bytes, the value ${valueBytes}`,
+      );
     }
     const keyStart = this.#reader.takeOffset(keyBytes + valueBytes);
     if (keyStart < 0) return false;
     if (createRevision < 1 || revision > Math.min(this.revision, INTEGER_MAX) || version < 1) {
-      throw this.#badEntry(`invalid revisions ${createRevision} and ${revision}`);
+      throw this.#corruptEntryError(`invalid revisions ${createRevision} and ${revision}`);
     }
-    if (!this.#advanceKey(keyStart, keyBytes)) throw this.#badEntry("its key is out of order");
+    if (!this.#advanceKey(keyStart, keyBytes)) {
+      throw this.#corruptEntryError("its key is out of order");
+    }
     if (leaseId !== 0 && (deadlineMs !== 0 || !this.#leaseIds.has(leaseId))) {
-      throw this.#badEntry(`invalid lease ${leaseId} or deadline ${deadlineMs}`);
+      throw this.#corruptEntryError(`invalid lease ${leaseId} or deadline ${deadlineMs}`);
     }
     this.#sink.entry({
       bytes: this.#reader.bytes,
@@ -213,7 +221,7 @@ export class KeyValueRecords {
       leaseId,
       deadlineMs,
     });
-    this.#countRead += 1;
+    this.#keysRead += 1;
     return true;
   }
 
@@ -230,8 +238,8 @@ export class KeyValueRecords {
     return true;
   }
 
-  #badEntry(fault: string): Error {
-    return badSnapshot(KEY_VALUE_FORMAT, `entry ${this.#countRead} is corrupt: ${fault}`);
+  #corruptEntryError(fault: string): Error {
+    return badSnapshot(KEY_VALUE_FORMAT, `entry ${this.#keysRead} is corrupt: ${fault}`);
   }
 }
 

@@ -140,20 +140,20 @@ export class KeyValueStore implements HookedStateMachine {
   #revision: Index = 0;
   #format: Format = FORMAT_MIN;
   /** Reused for each put to avoid allocations. */
-  readonly #offsets: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
+  readonly #putOffsets: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
   readonly #putResult = new ReusedPutResult();
-  readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
+  readonly #prefetchHashes = new Int32Array(COMMANDS_AHEAD_MAX);
   /** Stored only to prevent the compiler from removing the prefetch reads. */
-  #prefetched = 0;
+  #prefetchSink = 0;
   #lastDigest = 0;
   /** The remaining work of a partially applied command. */
-  #work: LongWork<Uint8Array | KvResult> | null = null;
-  #steps = 0;
+  #remainingWork: LongWork<Uint8Array | KvResult> | null = null;
+  #stepsUsed = 0;
   /** The counts and quota state to report while a command is only partially applied. */
-  #countsBefore = { keys: 0, leases: 0 };
-  #quotaBefore: QuotaState = { usedBytes: 0, quotaBytes: 0, fullness: 0 };
+  #countsBeforeCommand = { keys: 0, leases: 0 };
+  #quotaBeforeCommand: QuotaState = { usedBytes: 0, quotaBytes: 0, fullness: 0 };
   /** True from `dropState` until a snapshot is restored. */
-  #isDropped = false;
+  #isStateDropped = false;
   readonly #removeKey = (key: string): void => {
     const { table } = this.#data;
     table.delete(table.find(fromByteString(key)), { op: "expire", revision: this.#revision });
@@ -184,7 +184,7 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** The number of keys in this node's copy of the store. */
   get keyCount(): number {
-    return this.#work === null ? this.#data.table.count : this.#countsBefore.keys;
+    return this.#remainingWork === null ? this.#data.table.count : this.#countsBeforeCommand.keys;
   }
 
   /**
@@ -229,7 +229,9 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** The number of leases in this node's copy of the store. */
   get leaseCount(): number {
-    return this.#work === null ? this.#data.leases.count : this.#countsBefore.leases;
+    return this.#remainingWork === null
+      ? this.#data.leases.count
+      : this.#countsBeforeCommand.leases;
   }
 
   /**
@@ -271,29 +273,29 @@ export class KeyValueStore implements HookedStateMachine {
     end: number,
     context: ApplyContext,
   ): Uint8Array | null {
-    if (this.#work !== null) return this.#resume(this.#work);
+    if (this.#remainingWork !== null) return this.#resumeLongCommand(this.#remainingWork);
     this.#revision = context.index + this.#data.table.history.revisionOffset;
-    this.#saveFullness();
+    this.#saveQuotaFullness();
     const answer = this.#data.leases.advance(context.logTimeMs)
       ? this.#expireAndApply(bytes, start, end)
       : this.#apply(bytes, start, end);
     if (answer instanceof Uint8Array) return answer;
     const { table, leases } = this.#data;
-    this.#countsBefore = { keys: table.count, leases: leases.count };
-    this.#quotaBefore = quotaState(this.#data);
-    this.#work = answer;
-    return this.#resume(answer);
+    this.#countsBeforeCommand = { keys: table.count, leases: leases.count };
+    this.#quotaBeforeCommand = quotaState(this.#data);
+    this.#remainingWork = answer;
+    return this.#resumeLongCommand(answer);
   }
 
   /** Continues a long command. Returns null if the step budget runs out. */
-  #resume(work: LongWork<Uint8Array | KvResult>): Uint8Array | null {
-    for (; this.#steps < this.stepsAtOnce; this.#steps += 1) {
+  #resumeLongCommand(work: LongWork<Uint8Array | KvResult>): Uint8Array | null {
+    for (; this.#stepsUsed < this.stepsAtOnce; this.#stepsUsed += 1) {
       const step = work.next();
       if (step.done !== true) continue;
-      this.#work = null;
+      this.#remainingWork = null;
       return step.value instanceof Uint8Array ? step.value : encodeKvResult(step.value);
     }
-    this.#steps = 0;
+    this.#stepsUsed = 0;
     return null;
   }
 
@@ -308,7 +310,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   #apply(bytes: Uint8Array, start: number, end: number): Uint8Array | LongWork<KvResult> {
-    if (readPlainPut(bytes, this.#offsets, start, end)) {
+    if (readPlainPut(bytes, this.#putOffsets, start, end)) {
       const answer = this.#applyPlainPut(bytes, start, end);
       if (answer !== null) return answer;
     }
@@ -336,13 +338,13 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** The fast path for a put. Returns null, with no effect, if the put needs the general path. */
   #applyPlainPut(bytes: Uint8Array, start: number, end: number): Uint8Array | null {
-    const { keyStart, keyEnd, valueStart, valueEnd } = this.#offsets;
+    const { keyStart, keyEnd, valueStart, valueEnd } = this.#putOffsets;
     const keyBytes = keyEnd - keyStart;
     if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueEnd - valueStart > VALUE_BYTES_MAX) {
       return null;
     }
     const { table } = this.#data;
-    const created = table.putPlain(bytes, this.#offsets, this.#revision);
+    const created = table.putPlain(bytes, this.#putOffsets, this.#revision);
     if (created === null) return null;
     // The table's hash of an empty value does not cover the key.
     if (valueEnd === valueStart) this.#lastDigest = this.digestOf(bytes.subarray(start, end));
@@ -374,20 +376,20 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** Prefetches the data for upcoming puts into the CPU cache. */
   prepare({ bytes, starts, ends, count }: CommandsAhead): void {
-    const offsets = this.#offsets;
-    const hashes = this.#hashesAhead;
+    const offsets = this.#putOffsets;
+    const hashes = this.#prefetchHashes;
     let puts = 0;
     for (let at = 0; at < count; at += 1) {
       if (!readPlainPut(bytes, offsets, starts[at], ends[at])) continue;
       hashes[puts] = hashKey(HASH_SEED, bytes, offsets.keyStart, offsets.keyEnd);
       puts += 1;
     }
-    this.#prefetched = this.#data.table.prefetch(hashes, puts);
+    this.#prefetchSink = this.#data.table.prefetch(hashes, puts);
   }
 
   /** Validates a command before it is appended to the log. Returns an error message or null. */
   refusal(bytes: Uint8Array): string | null {
-    if (readPlainPut(bytes, this.#offsets)) return null;
+    if (readPlainPut(bytes, this.#putOffsets)) return null;
     if (isNewerKvCommand(bytes)) return NEWER_COMMAND;
     if (formatOfKvCommand(bytes) === FORMAT_MIN) return null;
     try {
@@ -411,10 +413,10 @@ export class KeyValueStore implements HookedStateMachine {
    * @ignore
    */
   get quota(): QuotaState {
-    return this.#work === null ? quotaState(this.#data) : this.#quotaBefore;
+    return this.#remainingWork === null ? quotaState(this.#data) : this.#quotaBeforeCommand;
   }
 
-  #saveFullness(): void {
+  #saveQuotaFullness(): void {
     const { settings } = this.#data;
     if (settings.quotaBytes > 0) settings.fullness = quotaState(this.#data).fullness;
   }
@@ -443,7 +445,7 @@ export class KeyValueStore implements HookedStateMachine {
   /** Returns the log time at which the next key or lease expires. */
   nextDeadlineMs(): LogTimeMs | null {
     // The deadline is unknown until the current command has finished.
-    if (this.#work !== null) return null;
+    if (this.#remainingWork !== null) return null;
     const deadlineMs = this.#data.leases.nextDeadlineMs;
     return deadlineMs === Infinity ? null : deadlineMs;
   }
@@ -451,7 +453,7 @@ export class KeyValueStore implements HookedStateMachine {
   /** Removes expired keys and leases. See {@linkcode StateMachine.tick}. */
   tick(context: ApplyContext): void {
     this.#revision = context.index + this.history.revisionOffset;
-    this.#saveFullness();
+    this.#saveQuotaFullness();
     const { leases } = this.#data;
     if (leases.advance(context.logTimeMs)) finish(leases.expire(this.#removeKey));
   }
@@ -513,7 +515,7 @@ export class KeyValueStore implements HookedStateMachine {
   useFormat(format: Format): void {
     if (format >= HISTORY_FORMAT_MIN && !this.history.isEnabled) this.history.begin(this.#revision);
     this.#format = format;
-    this.#recordJump();
+    this.#recordRevisionJump();
   }
 
   /**
@@ -528,14 +530,14 @@ export class KeyValueStore implements HookedStateMachine {
     // than half of the jump.
     if (isRestoreGap(this.#revision, index)) history.revisionOffset = 0;
     this.#revision = index + history.revisionOffset;
-    this.#recordJump();
+    this.#recordRevisionJump();
   }
 
   /**
    * Records the revision jump of a restore in the history. This waits for cluster format 5, because
    * older nodes would treat the skipped revisions as valid.
    */
-  #recordJump(): void {
+  #recordRevisionJump(): void {
     const { history } = this;
     if (this.#format < JUMP_FORMAT_MIN || !isRestoreGap(history.lastRevision, this.#revision)) {
       return;
@@ -606,7 +608,7 @@ export class KeyValueStore implements HookedStateMachine {
     const main = withCleanup(encodeKeyValueStore(state, memory), () => entries.close());
     if (!table.history.isEnabled) return { main, apart: null };
     const changes = table.history.view();
-    const apart = withSettings(
+    const apart = prependSettings(
       encodeSettings(settings, leases.etcdIds()),
       encodeHistory(changes, memory),
     );
@@ -632,11 +634,11 @@ export class KeyValueStore implements HookedStateMachine {
    */
   dropState(): void {
     this.#data = { ...this.#data, table: this.#data.table.placeholder() };
-    this.#isDropped = true;
+    this.#isStateDropped = true;
   }
 
   #assertLoaded(): void {
-    assert(!this.#isDropped, "the store is read while a snapshot replaces it");
+    assert(!this.#isStateDropped, "the store is read while a snapshot replaces it");
   }
 
   /** Replaces the state with a snapshot. If the promise rejects, the state is unchanged. */
@@ -646,14 +648,14 @@ export class KeyValueStore implements HookedStateMachine {
     Object.assign(table.history, { watchedFrom, beforeCompact });
     this.#data = { table, leases, settings };
     this.#revision = revision;
-    this.#work = null;
-    this.#isDropped = false;
+    this.#remainingWork = null;
+    this.#isStateDropped = false;
     this.access.rulesChanged();
     this.quotaChanged();
   }
 }
 
-function* withSettings(
+function* prependSettings(
   settings: readonly Uint8Array[],
   history: Generator<Uint8Array, void>,
 ): Generator<Uint8Array, void> {

@@ -62,12 +62,12 @@ type ValueRange = Pick<PlainPut, "valueStart" | "valueEnd">;
 
 export class KeyValueTable {
   #pages = new EntryPages();
-  #index = new KeyIndex(this.#pages);
-  #order = new KeyOrder(this.#pages);
+  #keyIndex = new KeyIndex(this.#pages);
+  #keyOrder = new KeyOrder(this.#pages);
   /** Empty until recording starts with cluster format 3. */
   readonly history: KeyValueHistory = new KeyValueHistory({
     pages: this.#pages,
-    order: this.#order,
+    order: this.#keyOrder,
   });
   #views: KeyValueView[] = [];
   #generation = 0;
@@ -76,9 +76,9 @@ export class KeyValueTable {
   #contentBytes = 0;
   #lastPutHash = 0;
   /** The restored entries that are not in the index yet. */
-  #restored: EntryId[] = [];
+  #unindexedRestoredIds: EntryId[] = [];
   /** Reused for every write, to avoid allocations. */
-  readonly #fields: WrittenFields = {
+  readonly #reusedFields: WrittenFields = {
     createRevision: 0,
     revision: 0,
     version: 0,
@@ -102,7 +102,7 @@ export class KeyValueTable {
   }
 
   get count(): number {
-    return this.#index.count;
+    return this.#keyIndex.count;
   }
 
   get contentBytes(): number {
@@ -115,7 +115,7 @@ export class KeyValueTable {
   }
 
   find(key: Uint8Array): EntryId {
-    return this.#index.find(hashKey(HASH_SEED, key), key, 0, key.length);
+    return this.#keyIndex.find(hashKey(HASH_SEED, key), key, 0, key.length);
   }
 
   entryOf(id: EntryId): KeyValueEntry {
@@ -157,7 +157,7 @@ export class KeyValueTable {
     const { keyStart, keyEnd, valueStart, valueEnd } = pos;
     const pages = this.#pages;
     const keyHash = hashKey(HASH_SEED, bytes, keyStart, keyEnd);
-    const found = this.#index.find(keyHash, bytes, keyStart, keyEnd);
+    const found = this.#keyIndex.find(keyHash, bytes, keyStart, keyEnd);
     if (found !== NO_ENTRY) {
       if (pages.isAttached(found)) return null;
       this.#overwrite(found, bytes, pos, revision, null);
@@ -167,11 +167,11 @@ export class KeyValueTable {
     this.#contentBytes += keyEnd - keyStart + valueEnd - valueStart;
     pages.writeKey(id, keyHash, bytes, keyStart);
     const sum = pages.writeValue(id, bytes, valueStart, valueEnd);
-    const fields = this.#newFields(revision, revision, 1, null);
+    const fields = this.#fillReusedFields(revision, revision, 1, null);
     if (this.history.isEnabled) fields.change = this.history.created(id, revision);
-    this.#write(id, sum, fields);
-    this.#index.add(keyHash, id);
-    this.#order.add(id);
+    this.#writeFieldsAndHash(id, sum, fields);
+    this.#keyIndex.add(keyHash, id);
+    this.#keyOrder.add(id);
     return true;
   }
 
@@ -180,15 +180,15 @@ export class KeyValueTable {
    * value only prevents the compiler from removing the reads.
    */
   prefetch(hashes: Int32Array, count: number): number {
-    this.#index.prefetch(hashes, count);
+    this.#keyIndex.prefetch(hashes, count);
     return this.#pages.prefetch(hashes, count);
   }
 
   /** The table must be empty. It cannot be read until `endRestore` has been called. */
   beginRestore(keyCount: number): void {
     const count = Math.min(keyCount, RESERVED_KEYS_MAX);
-    this.#index.reserve(count);
-    this.#order.reserveSorted(count);
+    this.#keyIndex.reserve(count);
+    this.#keyOrder.reserveSorted(count);
   }
 
   /** The keys must arrive in ascending order. */
@@ -203,22 +203,26 @@ export class KeyValueTable {
     this.#contentBytes += keyEnd - keyStart + valueEnd - valueStart;
     pages.writeKey(id, hashKey(HASH_SEED, bytes, keyStart, keyEnd), bytes, keyStart);
     const sum = pages.writeValue(id, bytes, valueStart, valueEnd);
-    this.#write(id, sum, this.#newFields(createRevision, revision, version, attachment));
-    this.#order.addSorted(id);
-    if (this.#restored.push(id) === RESTORE_GROUP_KEYS) this.#indexRestored();
+    this.#writeFieldsAndHash(
+      id,
+      sum,
+      this.#fillReusedFields(createRevision, revision, version, attachment),
+    );
+    this.#keyOrder.addSorted(id);
+    if (this.#unindexedRestoredIds.push(id) === RESTORE_GROUP_KEYS) this.#indexRestoredEntries();
   }
 
   endRestore(): void {
-    this.#indexRestored();
+    this.#indexRestoredEntries();
   }
 
-  #indexRestored(): void {
-    const ids = this.#restored;
-    this.#restored = [];
+  #indexRestoredEntries(): void {
+    const ids = this.#unindexedRestoredIds;
+    this.#unindexedRestoredIds = [];
     const hashes = new Int32Array(ids.length);
     for (let at = 0; at < ids.length; at += 1) hashes[at] = this.#pages.keyHash(ids[at]!);
-    this.#index.prefetch(hashes, ids.length);
-    for (const id of ids) this.#index.add(this.#pages.keyHash(id), id);
+    this.#keyIndex.prefetch(hashes, ids.length);
+    for (const id of ids) this.#keyIndex.add(this.#pages.keyHash(id), id);
   }
 
   /** Allocates an older version of a key for the history, without indexing it. */
@@ -228,7 +232,7 @@ export class KeyValueTable {
     pages.writeKey(id, hashKey(HASH_SEED, key), key);
     const hash = hashOfEntry(pages.writeValue(id, value), fields);
     const { createRevision, revision, version, attachment } = fields;
-    pages.writeFields(id, this.#newFields(createRevision, revision, version, attachment));
+    pages.writeFields(id, this.#fillReusedFields(createRevision, revision, version, attachment));
     pages.setHash(id, hash);
     return id;
   }
@@ -238,9 +242,9 @@ export class KeyValueTable {
     const pages = this.#pages;
     this.#contentBytes -= pages.contentBytes(id);
     this.#subtractHash(id);
-    this.#index.remove(pages.keyHash(id), id);
+    this.#keyIndex.remove(pages.keyHash(id), id);
     if (this.history.isEnabled) this.history.removing(id, op, revision);
-    else this.#order.remove(id);
+    else this.#keyOrder.remove(id);
   }
 
   /** Only allowed without a history, because the history must record each deleted key. */
@@ -248,19 +252,19 @@ export class KeyValueTable {
     assert(!this.history.isEnabled, "tried to clear the table while its history is active");
     // Replace the storage instead of clearing it, so that open views can keep reading it.
     this.#pages = new EntryPages();
-    this.#index = new KeyIndex(this.#pages);
-    this.#order = new KeyOrder(this.#pages);
+    this.#keyIndex = new KeyIndex(this.#pages);
+    this.#keyOrder = new KeyOrder(this.#pages);
     this.#views = [];
     this.#hash = 0;
     this.#emptyValuesHash = 0;
     this.#contentBytes = 0;
-    this.history.useStorage({ pages: this.#pages, order: this.#order });
+    this.history.useStorage({ pages: this.#pages, order: this.#keyOrder });
   }
 
   /** Returns an empty table that reports the same key count, size and revisions. */
   placeholder(): KeyValueTable {
     const placeholder = new KeyValueTable();
-    placeholder.#index = new KeyIndex(placeholder.#pages, this.count);
+    placeholder.#keyIndex = new KeyIndex(placeholder.#pages, this.count);
     placeholder.#contentBytes = this.#contentBytes;
     placeholder.history.copyMetadataFrom(this.history);
     return placeholder;
@@ -282,7 +286,7 @@ export class KeyValueTable {
       yield this.find(keys.key);
       return;
     }
-    const cursor = new KeyCursor(pages, this.#order.runs(), keys.key, endOfRange(keys));
+    const cursor = new KeyCursor(pages, this.#keyOrder.runs(), keys.key, endOfRange(keys));
     // Another reader can trigger a merge that frees entries that this cursor has yet to visit.
     pages.pin();
     try {
@@ -300,7 +304,7 @@ export class KeyValueTable {
     const pages = this.#pages;
     const { history } = this;
     const isNow = revision === 0 || revision >= history.lastRevision;
-    const cursor = new KeyCursor(pages, this.#order.runs(), keys.key, endOfRange(keys));
+    const cursor = new KeyCursor(pages, this.#keyOrder.runs(), keys.key, endOfRange(keys));
     let count = 0;
     pages.pin();
     try {
@@ -322,7 +326,7 @@ export class KeyValueTable {
   view(): KeyValueView {
     const view = new KeyValueView({
       pages: this.#pages,
-      runs: this.#order.runs(),
+      runs: this.#keyOrder.runs(),
       count: this.count,
       generation: this.#generation,
       ended: (view) => this.#views = this.#views.filter((other) => other !== view),
@@ -343,23 +347,28 @@ export class KeyValueTable {
     const { valueStart, valueEnd } = value;
     if (this.#views.length > 0) this.#copyForViews(found);
     const version = pages.version(found) + 1;
-    const fields = this.#newFields(pages.createRevision(found), revision, version, attachment);
+    const fields = this.#fillReusedFields(
+      pages.createRevision(found),
+      revision,
+      version,
+      attachment,
+    );
     this.#contentBytes += valueEnd - valueStart - pages.valueBytes(found);
     this.#subtractHash(found);
     if (this.history.isEnabled) fields.change = this.history.overwriting(found, revision);
     if (pages.fits(found, valueEnd - valueStart)) {
-      this.#write(found, pages.writeValue(found, bytes, valueStart, valueEnd), fields);
-    } else this.#move(found, bytes.subarray(valueStart, valueEnd), fields);
+      this.#writeFieldsAndHash(found, pages.writeValue(found, bytes, valueStart, valueEnd), fields);
+    } else this.#reallocateEntry(found, bytes.subarray(valueStart, valueEnd), fields);
   }
 
   /** The returned object is valid until the next call. */
-  #newFields(
+  #fillReusedFields(
     createRevision: Index,
     revision: Index,
     version: number,
     attachment: KeyAttachment | null,
   ): WrittenFields {
-    const fields = this.#fields;
+    const fields = this.#reusedFields;
     fields.createRevision = createRevision;
     fields.revision = revision;
     fields.version = version;
@@ -376,29 +385,29 @@ export class KeyValueTable {
     this.#contentBytes += key.length + value.length;
     this.#pages.writeKey(id, keyHash, key);
     const { createRevision, revision, version, attachment } = fields;
-    const written = this.#newFields(createRevision, revision, version, attachment);
-    this.#write(id, this.#pages.writeValue(id, value), written);
-    this.#index.add(keyHash, id);
-    this.#order.add(id);
+    const written = this.#fillReusedFields(createRevision, revision, version, attachment);
+    this.#writeFieldsAndHash(id, this.#pages.writeValue(id, value), written);
+    this.#keyIndex.add(keyHash, id);
+    this.#keyOrder.add(id);
     return id;
   }
 
   /** Reallocates an entry whose new value needs a different slot size. */
-  #move(from: EntryId, value: Uint8Array, fields: WrittenFields): void {
+  #reallocateEntry(from: EntryId, value: Uint8Array, fields: WrittenFields): void {
     const pages = this.#pages;
     const key = pages.key(from);
     const keyHash = pages.keyHash(from);
     const to = pages.allocate(key.length, value.length);
     pages.writeKey(to, keyHash, key);
-    this.#write(to, pages.writeValue(to, value), fields);
-    this.#index.replace(keyHash, { from, to });
-    this.#order.remove(from);
-    this.#order.add(to);
+    this.#writeFieldsAndHash(to, pages.writeValue(to, value), fields);
+    this.#keyIndex.replace(keyHash, { from, to });
+    this.#keyOrder.remove(from);
+    this.#keyOrder.add(to);
     if (this.history.isEnabled) this.history.setWrittenEntry(fields.change, to);
   }
 
   /** For an existing entry, the caller must have subtracted the old hash from the table's hash. */
-  #write(id: EntryId, sum: number, fields: WrittenFields): void {
+  #writeFieldsAndHash(id: EntryId, sum: number, fields: WrittenFields): void {
     const pages = this.#pages;
     pages.writeFields(id, fields);
     this.#lastPutHash = sum;
@@ -458,9 +467,9 @@ export class KeyValueView {
   readonly #options: KeyValueViewOptions;
   readonly #cursor: KeyCursor;
   /** Copies of entries that changed before the view read them, keyed by the original id. */
-  readonly #copies = new Map<EntryId, EntryId>();
+  readonly #preservedCopies = new Map<EntryId, EntryId>();
   /** The original id of the entry that `next` returned last. */
-  #last: EntryId = NO_ENTRY;
+  #lastReturnedId: EntryId = NO_ENTRY;
   /** The copy that `next` returned last. The next call frees it. */
   #lastCopy: EntryId = NO_ENTRY;
   #isClosed = false;
@@ -481,16 +490,16 @@ export class KeyValueView {
     const { pages } = this;
     this.#freeLastCopy();
     for (let id = this.#cursor.next(); id !== NO_ENTRY; id = this.#cursor.next()) {
-      const copy = this.#copies.get(id);
+      const copy = this.#preservedCopies.get(id);
       if (copy !== undefined) {
-        this.#copies.delete(id);
-        this.#last = id;
+        this.#preservedCopies.delete(id);
+        this.#lastReturnedId = id;
         this.#lastCopy = copy;
         return copy;
       }
       const isUnchanged = pages.isCurrent(id) && pages.generation(id) <= this.generation;
       if (!isUnchanged) continue;
-      this.#last = id;
+      this.#lastReturnedId = id;
       return id;
     }
     this.close();
@@ -504,8 +513,10 @@ export class KeyValueView {
   /** Copies an entry that is about to change, unless the view has already read it. */
   preserve(id: EntryId): void {
     const { pages } = this;
-    if (this.#last !== NO_ENTRY && pages.compareKeys(id, this.#last) <= 0) return;
-    this.#copies.set(id, pages.copy(id));
+    if (this.#lastReturnedId !== NO_ENTRY && pages.compareKeys(id, this.#lastReturnedId) <= 0) {
+      return;
+    }
+    this.#preservedCopies.set(id, pages.copy(id));
   }
 
   /** Idempotent. */
@@ -513,8 +524,8 @@ export class KeyValueView {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#freeLastCopy();
-    for (const copy of this.#copies.values()) this.pages.discard(copy);
-    this.#copies.clear();
+    for (const copy of this.#preservedCopies.values()) this.pages.discard(copy);
+    this.#preservedCopies.clear();
     this.pages.unpin();
     this.#options.ended(this);
   }
@@ -543,8 +554,8 @@ export class KeyValueView {
  */
 class KeyIndex {
   readonly #pages: EntryPages;
-  readonly #parts: (Int32Array | null)[] = Array.from({ length: PARTS }, () => null);
-  readonly #counts = new Uint32Array(PARTS);
+  readonly #partitions: (Int32Array | null)[] = Array.from({ length: PARTS }, () => null);
+  readonly #partitionEntryCounts = new Uint32Array(PARTS);
   #count: number;
 
   /** Only a placeholder table passes `count`. */
@@ -558,7 +569,7 @@ class KeyIndex {
   }
 
   find(hash: number, bytes: Uint8Array, start: number, end: number): EntryId {
-    const pairs = this.#parts[hash & (PARTS - 1)]!;
+    const pairs = this.#partitions[hash & (PARTS - 1)]!;
     if (pairs === null) return NO_ENTRY;
     const mask = (pairs.length >>> 1) - 1;
     const wanted = hash | 0;
@@ -571,7 +582,7 @@ class KeyIndex {
 
   /** Replaces each hash with the entry id in its first probe slot, which prefetches that slot. */
   prefetch(hashes: Int32Array, count: number): void {
-    const parts = this.#parts;
+    const parts = this.#partitions;
     for (let at = 0; at < count; at += 1) {
       const hash = hashes[at]!;
       const pairs = parts[hash & (PARTS - 1)]!;
@@ -586,34 +597,34 @@ class KeyIndex {
     let slots = SLOTS_INITIAL;
     while (3 * slots * PARTS < 4 * count) slots *= 2;
     if (slots === SLOTS_INITIAL) return;
-    for (let part = 0; part < PARTS; part += 1) this.#parts[part] = new Int32Array(2 * slots);
+    for (let part = 0; part < PARTS; part += 1) this.#partitions[part] = new Int32Array(2 * slots);
   }
 
   /** The key must not be in the index yet. */
   add(hash: number, id: EntryId): void {
     const part = hash & (PARTS - 1);
-    let pairs = this.#parts[part]!;
-    if (pairs === null) this.#parts[part] = pairs = new Int32Array(2 * SLOTS_INITIAL);
+    let pairs = this.#partitions[part]!;
+    if (pairs === null) this.#partitions[part] = pairs = new Int32Array(2 * SLOTS_INITIAL);
     // Keep the load factor at or below 3/4.
-    if (8 * this.#counts[part]! >= 3 * pairs.length) {
-      this.#parts[part] = pairs = grown(pairs);
+    if (8 * this.#partitionEntryCounts[part]! >= 3 * pairs.length) {
+      this.#partitions[part] = pairs = growPartition(pairs);
     }
-    put(pairs, hash, id);
-    this.#counts[part]! += 1;
+    insertIntoPartition(pairs, hash, id);
+    this.#partitionEntryCounts[part]! += 1;
     this.#count += 1;
   }
 
   replace(hash: number, change: { readonly from: EntryId; readonly to: EntryId }): void {
-    const pairs = this.#parts[hash & (PARTS - 1)]!;
-    pairs[2 * slotOf(pairs, hash, change.from) + 1] = change.to;
+    const pairs = this.#partitions[hash & (PARTS - 1)]!;
+    pairs[2 * findIndexSlot(pairs, hash, change.from) + 1] = change.to;
   }
 
   /** Shifts later entries back into the gap, so that lookups do not stop early. */
   remove(hash: number, id: EntryId): void {
     const part = hash & (PARTS - 1);
-    const pairs = this.#parts[part]!;
+    const pairs = this.#partitions[part]!;
     const mask = (pairs.length >>> 1) - 1;
-    let free = slotOf(pairs, hash, id);
+    let free = findIndexSlot(pairs, hash, id);
     let scan = (free + 1) & mask;
     for (let next = pairs[2 * scan + 1]!; next !== NO_ENTRY; next = pairs[2 * scan + 1]!) {
       // An entry must not move before its first probe slot.
@@ -626,12 +637,12 @@ class KeyIndex {
       scan = (scan + 1) & mask;
     }
     pairs[2 * free + 1] = NO_ENTRY;
-    this.#counts[part]! -= 1;
+    this.#partitionEntryCounts[part]! -= 1;
     this.#count -= 1;
   }
 }
 
-function slotOf(pairs: Int32Array, hash: number, id: EntryId): number {
+function findIndexSlot(pairs: Int32Array, hash: number, id: EntryId): number {
   const mask = (pairs.length >>> 1) - 1;
   let pos = (hash >>> PART_BITS) & mask;
   while (pairs[2 * pos + 1] !== (id | 0)) {
@@ -641,7 +652,7 @@ function slotOf(pairs: Int32Array, hash: number, id: EntryId): number {
   return pos;
 }
 
-function put(pairs: Int32Array, hash: number, id: EntryId): void {
+function insertIntoPartition(pairs: Int32Array, hash: number, id: EntryId): void {
   const mask = (pairs.length >>> 1) - 1;
   let pos = (hash >>> PART_BITS) & mask;
   while (pairs[2 * pos + 1] !== NO_ENTRY) pos = (pos + 1) & mask;
@@ -649,10 +660,10 @@ function put(pairs: Int32Array, hash: number, id: EntryId): void {
   pairs[2 * pos + 1] = id;
 }
 
-function grown(old: Int32Array): Int32Array {
+function growPartition(old: Int32Array): Int32Array {
   const pairs = new Int32Array(2 * old.length);
   for (let at = 0; at < old.length; at += 2) {
-    if (old[at + 1] !== NO_ENTRY) put(pairs, old[at]!, old[at + 1]!);
+    if (old[at + 1] !== NO_ENTRY) insertIntoPartition(pairs, old[at]!, old[at + 1]!);
   }
   return pairs;
 }

@@ -112,10 +112,10 @@ class Execution {
 
   /** Evaluates the compares and validates the chosen steps, without modifying the store. */
   *plan({ compares, then, else: otherwise }: KvTransaction): LongWork<Plan> {
-    for (const { keys } of compares) yield* this.#chargeKeys(keys);
+    for (const { keys } of compares) yield* this.#countKeysAgainstLimit(keys);
     let succeeded = this.refusal === null;
     for (const compare of compares) {
-      if (succeeded) succeeded = yield* holds(this.#data.table, compare);
+      if (succeeded) succeeded = yield* evaluateCompare(this.#data.table, compare);
     }
     const steps: Plan["steps"][number][] = [];
     for (const step of succeeded ? then : otherwise) steps.push(yield* this.#planStep(step));
@@ -128,26 +128,28 @@ class Execution {
       case "transaction":
         return yield* this.plan(step);
       case "range": {
-        if (!canStopEarly(step)) yield* this.#chargeKeys(step.keys);
+        if (!canStopEarly(step)) yield* this.#countKeysAgainstLimit(step.keys);
         if (step.revision === 0) return step;
-        this.#refuse(revisionRefusal(table, step.revision, this.#revision - 1));
+        this.#recordRefusal(revisionRefusal(table, step.revision, this.#revision - 1));
         // Read an earlier revision now, because the transaction's own writes may compact it.
         if (this.refusal !== null) return step;
         return { type: "found", result: yield* this.#read(step) };
       }
       case "put": {
         const { key, lifetime } = step;
-        if (lifetime !== undefined) this.#refuse(lifetimeRefusal(leases, lifetime, this.#revision));
+        if (lifetime !== undefined) {
+          this.#recordRefusal(lifetimeRefusal(leases, lifetime, this.#revision));
+        }
         if ((step.keepValue || step.keepLease) && table.find(key) === NO_ENTRY) {
           const { lastRevision: revision } = table.history;
-          this.#refuse({ type: "keyNotFound", revision, key: key.slice() });
+          this.#recordRefusal({ type: "keyNotFound", revision, key: key.slice() });
         }
-        if (step.returnPrevious) yield* this.#reserveBytes(keyRange(key));
+        if (step.returnPrevious) yield* this.#reserveResultBytes(keyRange(key));
         return step;
       }
       case "delete":
-        yield* this.#chargeKeys(step.keys);
-        if (step.returnPrevious) yield* this.#reserveBytes(step.keys);
+        yield* this.#countKeysAgainstLimit(step.keys);
+        if (step.returnPrevious) yield* this.#reserveResultBytes(step.keys);
         return step;
       default:
         return unreachable(step);
@@ -158,11 +160,11 @@ class Execution {
    * Counts keys against the limit during planning, because a transaction cannot abort after its
    * first write.
    */
-  *#chargeKeys(keys: KvKeys): LongWork<void> {
+  *#countKeysAgainstLimit(keys: KvKeys): LongWork<void> {
     if (this.refusal !== null || isOneKey(keys)) return;
     for (const id of this.#data.table.walk(keys)) {
       yield;
-      if (id !== NO_ENTRY && (this.#keysLeft -= 1) < 0) return this.#refuse(TOO_MANY);
+      if (id !== NO_ENTRY && (this.#keysLeft -= 1) < 0) return this.#recordRefusal(TOO_MANY);
     }
   }
 
@@ -170,17 +172,17 @@ class Execution {
    * Reserves space in the result for the previous values, or rejects the transaction. Otherwise the
    * write would destroy values that the client cannot receive.
    */
-  *#reserveBytes(keys: KvKeys): LongWork<void> {
+  *#reserveResultBytes(keys: KvKeys): LongWork<void> {
     const { table } = this.#data;
     for (const id of table.walk(keys)) {
       yield;
       if (id === NO_ENTRY) continue;
       this.#bytesLeft -= responseBytes(table.entryOf(id));
-      if (this.#bytesLeft < 0) return this.#refuse(TOO_LARGE);
+      if (this.#bytesLeft < 0) return this.#recordRefusal(TOO_LARGE);
     }
   }
 
-  #refuse(refusal: KvResult | null): void {
+  #recordRefusal(refusal: KvResult | null): void {
     this.refusal ??= refusal;
   }
 
@@ -211,7 +213,7 @@ class Execution {
   *#read(range: KvRange): LongWork<KvRangeResult> {
     const found = yield* queryRange(this.#data.table, range, { bytesMax: this.#bytesLeft });
     for (const entry of found.entries) this.#bytesLeft -= responseBytes(entry);
-    return { ...found, entries: found.entries.map(copyOf) };
+    return { ...found, entries: found.entries.map(copyKvEntry) };
   }
 
   #put(put: KvPutOperation): KvPutOperationResult {
@@ -220,7 +222,7 @@ class Execution {
     const { key, lifetime } = put;
     const found = table.find(key);
     const before = found === NO_ENTRY ? null : table.entryOf(found);
-    const previous = put.returnPrevious && before !== null ? describe(before) : null;
+    const previous = put.returnPrevious && before !== null ? toCopiedKvEntry(before) : null;
     const value = put.keepValue ? before!.value.slice() : put.value;
     const attachment = put.keepLease ? before!.attachment : attachmentOf(leases, key, lifetime);
     putKey(this.#data, key, { found, value, revision, attachment });
@@ -233,7 +235,7 @@ class Execution {
     const previous: KvEntry[] = [];
     if (returnPrevious) {
       for (const id of table.walk(keys)) {
-        if (id !== NO_ENTRY) previous.push(describe(table.entryOf(id)));
+        if (id !== NO_ENTRY) previous.push(toCopiedKvEntry(table.entryOf(id)));
         yield;
       }
     }
@@ -250,11 +252,11 @@ function canStopEarly({ order, countOnly, withCount, ...range }: KvRange): boole
 }
 
 /** Copies the entry, because it may change before the result is sent. */
-function describe(entry: KeyValueEntry): KvEntry {
-  return copyOf(describeEntry(entry, entry.value));
+function toCopiedKvEntry(entry: KeyValueEntry): KvEntry {
+  return copyKvEntry(describeEntry(entry, entry.value));
 }
 
-function copyOf(entry: KvEntry): KvEntry {
+function copyKvEntry(entry: KvEntry): KvEntry {
   return { ...entry, key: entry.key.slice(), value: entry.value.slice() };
 }
 
@@ -267,7 +269,7 @@ const ABSENT = {
   value: new Uint8Array(0),
 };
 
-function* holds(table: KeyValueTable, compare: KvCompare): LongWork<boolean> {
+function* evaluateCompare(table: KeyValueTable, compare: KvCompare): LongWork<boolean> {
   let exists = false;
   for (const id of table.walk(compare.keys)) {
     yield;
@@ -280,7 +282,7 @@ function* holds(table: KeyValueTable, compare: KvCompare): LongWork<boolean> {
 }
 
 function satisfiesCompare(entry: typeof ABSENT, compare: KvCompare): boolean {
-  const order = orderOf(entry, compare);
+  const order = compareWithOperand(entry, compare);
   switch (compare.relation) {
     case "=":
       return order === 0;
@@ -295,7 +297,7 @@ function satisfiesCompare(entry: typeof ABSENT, compare: KvCompare): boolean {
   }
 }
 
-function orderOf(entry: typeof ABSENT, compare: KvCompare): number {
+function compareWithOperand(entry: typeof ABSENT, compare: KvCompare): number {
   if (compare.target === "value") return compareBytes(entry.value, compare.operand);
   return entry[compare.target === "lease" ? "leaseId" : compare.target] - compare.operand;
 }

@@ -74,12 +74,12 @@ interface IndexedItem {
   at: number;
 }
 
-function addTo<Item extends IndexedItem>(list: Item[], item: Item): void {
+function addToIndexedList<Item extends IndexedItem>(list: Item[], item: Item): void {
   item.at = list.length;
   list.push(item);
 }
 
-function removeFrom<Item extends IndexedItem>(list: Item[], item: Item): void {
+function removeFromIndexedList<Item extends IndexedItem>(list: Item[], item: Item): void {
   const last = list.pop()!;
   if (last === item) return;
   list[item.at] = last;
@@ -149,7 +149,7 @@ class Watch implements WatchHandle, IndexedItem {
 
   join(group: WatchGroup): void {
     this.group = group;
-    addTo(group.watches, this);
+    addToIndexedList(group.watches, this);
   }
 
   end(): void {
@@ -177,35 +177,35 @@ export type WatchedHistory = Pick<
 >;
 
 export class KeyValueWatches implements MachineWatches {
-  readonly #historyOf: () => WatchedHistory;
-  readonly #lastCommandOf: () => Index;
+  readonly #getHistory: () => WatchedHistory;
+  readonly #getLastCommandRevision: () => Index;
   readonly #assertLoaded: () => void;
   readonly #changesPerPass: number;
   readonly #topics = new Map<string, Topic>();
-  readonly #keys = new WatchedKeys<Topic>();
-  #count = 0;
+  readonly #topicsByKeyRange = new WatchedKeys<Topic>();
+  #watchCount = 0;
   readonly #watchCountByReader = new Map<WatchReader, number>();
-  #bytes = 0;
+  #watchMemoryBytes = 0;
   #sentCount = 0;
   /** The cursor that all synced watches share. */
-  #synced = NO_CURSOR;
-  readonly #unsynced = new Map<WatchReader, Set<WatchGroup>>();
+  #syncedCursor = NO_CURSOR;
+  readonly #unsyncedGroups = new Map<WatchReader, Set<WatchGroup>>();
   readonly #futureGroups = new Set<WatchGroup>();
   /** The position of the running catch-up pass, if any. */
-  #pass: Cursor | null = null;
+  #catchUpCursor: Cursor | null = null;
   /** The number of the current catch-up pass. */
-  #passNumber = 0;
+  #catchUpPassNumber = 0;
   /** The position of the last progress notification to all synced watches. */
-  #progress = NO_CURSOR;
+  #progressCursor = NO_CURSOR;
   /** Cached because consecutive watches often get the same revision. */
-  #lastProgress: { readonly revision: Index; readonly result: Uint8Array } = {
+  #cachedProgressMessage: { readonly revision: Index; readonly result: Uint8Array } = {
     revision: -1,
     result: NO_BYTES,
   };
   /** Delivers the changes before `end`, which the history is about to discard. */
   readonly #beforeCompact = (end: number): void => {
-    if (end === this.#synced.number) return;
-    this.#sendSynced({ revision: this.#historyOf().revisionOf(end - 1) + 1, number: end });
+    if (end === this.#syncedCursor.number) return;
+    this.#sendSynced({ revision: this.#getHistory().revisionOf(end - 1) + 1, number: end });
   };
 
   /**
@@ -220,18 +220,18 @@ export class KeyValueWatches implements MachineWatches {
       readonly changesPerPass?: number;
     },
   ) {
-    this.#historyOf = historyOf;
-    this.#lastCommandOf = lastCommandOf;
+    this.#getHistory = historyOf;
+    this.#getLastCommandRevision = lastCommandOf;
     this.#assertLoaded = assertLoaded;
     this.#changesPerPass = changesPerPass;
   }
 
   get isOn(): boolean {
-    return this.#historyOf().isEnabled;
+    return this.#getHistory().isEnabled;
   }
 
   get count(): number {
-    return this.#count;
+    return this.#watchCount;
   }
 
   get toldCount(): number {
@@ -239,7 +239,7 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   get isBehind(): boolean {
-    return this.#unsynced.size > 0;
+    return this.#unsyncedGroups.size > 0;
   }
 
   open(
@@ -249,27 +249,27 @@ export class KeyValueWatches implements MachineWatches {
     lastIndex: Index = 0,
   ): WatchHandle | null {
     this.#assertLoaded();
-    const wanted = readWatch(request);
-    const name = nameOf(wanted);
-    const bytes = bytesOf(name);
-    if (this.#count >= WATCHES_MAX || this.#bytes + bytes > WATCHES_BYTES_MAX) {
+    const wanted = parseWatchRequest(request);
+    const name = topicName(wanted);
+    const bytes = estimateWatchBytes(name);
+    if (this.#watchCount >= WATCHES_MAX || this.#watchMemoryBytes + bytes > WATCHES_BYTES_MAX) {
       throw new OverloadedError(
-        `Cannot accept another watch: ${this.#count} watches are open on this node`,
+        `Cannot accept another watch: ${this.#watchCount} watches are open on this node`,
         { fix: ["the node has reached its limit for watches: close some, or use another node"] },
       );
     }
-    const history = this.#historyOf();
+    const history = this.#getHistory();
     const { lastRevision, end } = history;
     // If `follow` leaves a backlog, the new watch waits until the synced cursor reaches it.
-    if (this.#count > 0) this.follow();
+    if (this.#watchCount > 0) this.follow();
     else {
-      this.#setSynced({ revision: lastRevision + 1, number: end });
-      this.#progress = this.#synced;
-      this.#pass = null;
+      this.#setSyncedCursor({ revision: lastRevision + 1, number: end });
+      this.#progressCursor = this.#syncedCursor;
+      this.#catchUpCursor = null;
     }
     const from = wanted.from === 0 ? lastRevision + 1 : wanted.from;
     const watch = new Watch(this, requestId);
-    const last = { index: lastIndex, command: this.#lastCommandOf() };
+    const last = { index: lastIndex, command: this.#getLastCommandRevision() };
     const keptFrom = revisionAfterRollback(history, from, last) ?? history.keptFrom;
     if (from < keptFrom) {
       reader.ended(
@@ -278,19 +278,19 @@ export class KeyValueWatches implements MachineWatches {
       );
       return null;
     }
-    watch.join(this.#groupFrom(from, this.#topicOf(name, wanted), reader));
-    this.#count += 1;
+    watch.join(this.#groupForStartRevision(from, this.#getOrCreateTopic(name, wanted), reader));
+    this.#watchCount += 1;
     this.#watchCountByReader.set(reader, (this.#watchCountByReader.get(reader) ?? 0) + 1);
-    this.#bytes += bytes;
+    this.#watchMemoryBytes += bytes;
     this.#sendProgress(watch, reader, from - 1);
     return watch;
   }
 
   #sendProgress(watch: Watch, reader: WatchReader, revision: Index): void {
-    if (this.#lastProgress.revision !== revision) {
-      this.#lastProgress = { revision, result: encodeProgress(revision) };
+    if (this.#cachedProgressMessage.revision !== revision) {
+      this.#cachedProgressMessage = { revision, result: encodeProgress(revision) };
     }
-    reader.told([watch], this.#lastProgress.result);
+    reader.told([watch], this.#cachedProgressMessage.result);
   }
 
   /** Removes a watch without notifying its reader. */
@@ -298,22 +298,22 @@ export class KeyValueWatches implements MachineWatches {
     const { group } = watch;
     if (group === null) return;
     watch.group = null;
-    removeFrom(group.watches, watch);
-    this.#count -= 1;
+    removeFromIndexedList(group.watches, watch);
+    this.#watchCount -= 1;
     const leftCount = this.#watchCountByReader.get(group.reader)! - 1;
     if (leftCount > 0) this.#watchCountByReader.set(group.reader, leftCount);
     else this.#watchCountByReader.delete(group.reader);
-    this.#bytes -= bytesOf(group.topic.name);
+    this.#watchMemoryBytes -= estimateWatchBytes(group.topic.name);
     if (group.watches.length === 0) this.#removeGroup(group);
-    if (this.#count === 0) this.#historyOf().watchedFrom = Infinity;
+    if (this.#watchCount === 0) this.#getHistory().watchedFrom = Infinity;
   }
 
   follow(): boolean {
-    if (this.#count === 0) return false;
+    if (this.#watchCount === 0) return false;
     this.#assertLoaded();
-    const history = this.#historyOf();
+    const history = this.#getHistory();
     const { lastRevision, start, end } = history;
-    const { number } = this.#synced;
+    const { number } = this.#syncedCursor;
     const next = number + FOLLOW_CHANGES;
     if (number >= start && next < end) {
       this.#sendSynced({ revision: history.revisionOf(next), number: next });
@@ -322,42 +322,50 @@ export class KeyValueWatches implements MachineWatches {
     this.#sendSynced({ revision: lastRevision + 1, number: end });
     // Report progress before the last reported position is compacted, so that an idle watch can
     // resume on another node.
-    if (start > 0 && this.#progress.number < (start + end) / 2) this.tellProgress();
+    if (start > 0 && this.#progressCursor.number < (start + end) / 2) this.tellProgress();
     return false;
   }
 
   catchUp(): boolean {
     this.#assertLoaded();
-    const history = this.#historyOf();
+    const history = this.#getHistory();
     // Restart the pass if its position was compacted. This ends the watches that lost changes.
-    const isCompacted = this.#pass !== null && this.#pass.number < history.start;
-    const pass = isCompacted ? this.#beginPass(history) : this.#pass ?? this.#beginPass(history);
+    const isCompacted = this.#catchUpCursor !== null && this.#catchUpCursor.number < history.start;
+    const pass = isCompacted
+      ? this.#beginCatchUpPass(history)
+      : this.#catchUpCursor ?? this.#beginCatchUpPass(history);
     if (pass === null) return false;
-    const end = Math.min(pass.number + this.#changesPerPass, this.#synced.number);
-    const topics = this.#collect(pass.number, end, ({ unsynced }) => unsynced.length > 0);
-    const next = end === this.#synced.number
-      ? this.#synced
+    const end = Math.min(pass.number + this.#changesPerPass, this.#syncedCursor.number);
+    const topics = this.#matchChangesToTopics(
+      pass.number,
+      end,
+      ({ unsynced }) => unsynced.length > 0,
+    );
+    const next = end === this.#syncedCursor.number
+      ? this.#syncedCursor
       : { revision: history.revisionOf(end), number: end };
-    this.#pass = next;
+    this.#catchUpCursor = next;
     for (const topic of topics) this.#sendUnsynced(topic, next.revision);
-    if (next === this.#synced) this.#endPass();
+    if (next === this.#syncedCursor) this.#endCatchUpPass();
     return true;
   }
 
   sendProgressOf(watch: Watch): void {
     const { group } = watch;
     if (group?.position === null) {
-      this.#sendProgress(watch, group.reader, this.#synced.revision - 1);
+      this.#sendProgress(watch, group.reader, this.#syncedCursor.revision - 1);
     }
   }
 
   tellProgress(): void {
-    if (this.#count === 0 || this.#progress.revision === this.#synced.revision) return;
-    this.#progress = this.#synced;
-    const revision = this.#synced.revision - 1;
+    if (this.#watchCount === 0 || this.#progressCursor.revision === this.#syncedCursor.revision) {
+      return;
+    }
+    this.#progressCursor = this.#syncedCursor;
+    const revision = this.#syncedCursor.revision - 1;
     const result = encodeProgress(revision);
     const named = new Set([
-      ...this.#unsynced.keys(),
+      ...this.#unsyncedGroups.keys(),
       ...[...this.#futureGroups].map((one) => one.reader),
     ]);
     // If all watches of a reader are synced, the notification need not list them.
@@ -371,16 +379,16 @@ export class KeyValueWatches implements MachineWatches {
 
   /** Advances the synced cursor to `next`, and delivers the changes in between. */
   #sendSynced(next: Cursor): void {
-    const history = this.#historyOf();
-    const synced = this.#synced;
+    const history = this.#getHistory();
+    const synced = this.#syncedCursor;
     // The history can start after the synced cursor if a snapshot has replaced the state.
     const isCompacted = synced.number < history.start;
     const topics = isCompacted
       ? []
-      : this.#collect(synced.number, next.number, ({ synced }) => synced.length > 0);
-    this.#setSynced(next);
+      : this.#matchChangesToTopics(synced.number, next.number, ({ synced }) => synced.length > 0);
+    this.#setSyncedCursor(next);
     for (const topic of topics) {
-      this.#send([...topic.synced], topic.takeChanges(), next.revision);
+      this.#sendChanges([...topic.synced], topic.takeChanges(), next.revision);
     }
     if (isCompacted) {
       for (const topic of this.#topics.values()) {
@@ -406,46 +414,49 @@ export class KeyValueWatches implements MachineWatches {
     }
   }
 
-  #setSynced(position: Cursor): void {
-    this.#synced = position;
-    const history = this.#historyOf();
+  #setSyncedCursor(position: Cursor): void {
+    this.#syncedCursor = position;
+    const history = this.#getHistory();
     history.watchedFrom = position.number;
     history.beforeCompact = this.#beforeCompact;
   }
 
   /** Includes the groups whose readers can accept messages. Returns null if there are none. */
-  #beginPass(history: WatchedHistory): Cursor | null {
-    this.#passNumber += 1;
+  #beginCatchUpPass(history: WatchedHistory): Cursor | null {
+    this.#catchUpPassNumber += 1;
     let first: Cursor | null = null;
-    for (const [reader, groups] of this.#unsynced) {
+    for (const [reader, groups] of this.#unsyncedGroups) {
       if (!reader.takesMore) continue;
       for (const group of groups) {
         const position = group.position!;
         if (position.number < history.start) this.#endAsCompacted(group, history);
         else {
-          group.pass = this.#passNumber;
+          group.pass = this.#catchUpPassNumber;
           if (first === null || position.number < first.number) first = position;
         }
       }
     }
-    return this.#pass = first;
+    return this.#catchUpCursor = first;
   }
 
   /** The groups that stayed in the pass until its end become synced. */
-  #endPass(): void {
-    this.#pass = null;
-    const caughtUp = [...this.#unsynced.values()].flatMap((groups) =>
-      [...groups].filter(({ pass }) => pass === this.#passNumber)
+  #endCatchUpPass(): void {
+    this.#catchUpCursor = null;
+    const caughtUp = [...this.#unsyncedGroups.values()].flatMap((groups) =>
+      [...groups].filter(({ pass }) => pass === this.#catchUpPassNumber)
     );
-    sendProgressTo(caughtUp.map((group) => this.#markSynced(group)), this.#synced.revision - 1);
+    sendProgressTo(
+      caughtUp.map((group) => this.#markSynced(group)),
+      this.#syncedCursor.revision - 1,
+    );
   }
 
   /** Returns the topics that match changes in the range, and stores the matches in each topic. */
-  #collect(start: number, end: number, isWatched: (topic: Topic) => boolean): Topic[] {
-    const history = this.#historyOf();
+  #matchChangesToTopics(start: number, end: number, isWatched: (topic: Topic) => boolean): Topic[] {
+    const history = this.#getHistory();
     const topics: Topic[] = [];
     for (let number = start; number < end; number += 1) {
-      this.#keys.visit(history.keyOf(number), (topic) => {
+      this.#topicsByKeyRange.visit(history.keyOf(number), (topic) => {
         if (!isWatched(topic) || !topic.wants(history, number)) return;
         if (topic.changes !== NO_CHANGES) return void topic.changes.push(number);
         topic.changes = [number];
@@ -459,13 +470,17 @@ export class KeyValueWatches implements MachineWatches {
   #sendUnsynced(topic: Topic, revision: Index): void {
     const changes = topic.takeChanges();
     const first = changes[0]!;
-    const groups = topic.unsynced.filter(({ pass }) => pass === this.#passNumber);
+    const groups = topic.unsynced.filter(({ pass }) => pass === this.#catchUpPassNumber);
     // Select the late groups first, because backpressure during delivery also advances cursors.
     const late = groups.filter(({ position }) => position!.number > first);
-    this.#send(groups.filter(({ position }) => position!.number <= first), changes, revision);
+    this.#sendChanges(
+      groups.filter(({ position }) => position!.number <= first),
+      changes,
+      revision,
+    );
     for (const group of late) {
       const { number } = group.position!;
-      this.#send([group], changes.filter((one) => one >= number), revision);
+      this.#sendChanges([group], changes.filter((one) => one >= number), revision);
     }
   }
 
@@ -473,8 +488,8 @@ export class KeyValueWatches implements MachineWatches {
    * Delivers everything before `revision` to groups of one topic. A group whose reader applies
    * backpressure becomes unsynced.
    */
-  #send(groups: readonly WatchGroup[], numbers: readonly number[], revision: Index): void {
-    const history = this.#historyOf();
+  #sendChanges(groups: readonly WatchGroup[], numbers: readonly number[], revision: Index): void {
+    const history = this.#getHistory();
     let active = groups;
     for (let at = 0; at < numbers.length;) {
       const number = numbers[at]!;
@@ -484,7 +499,7 @@ export class KeyValueWatches implements MachineWatches {
         return takesMore;
       });
       if (active.length === 0) return;
-      const changes = this.#changesFrom(numbers, at, active[0]!.topic.withPrevious);
+      const changes = this.#changesForMessage(numbers, at, active[0]!.topic.withPrevious);
       at += changes.length;
       // A revision is reported as complete only with its last change.
       const before = at === numbers.length ? revision : history.revisionOf(numbers[at]!);
@@ -497,8 +512,8 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   /** Returns as many changes as fit into one message, but at least one. */
-  #changesFrom(numbers: readonly number[], start: number, withPrevious: boolean): KvChange[] {
-    const history = this.#historyOf();
+  #changesForMessage(numbers: readonly number[], start: number, withPrevious: boolean): KvChange[] {
+    const history = this.#getHistory();
     const changes: KvChange[] = [];
     let bytes = 0;
     for (let at = start; at < numbers.length; at += 1) {
@@ -511,41 +526,41 @@ export class KeyValueWatches implements MachineWatches {
     return changes;
   }
 
-  #topicOf(name: string, watch: KvWatch): Topic {
+  #getOrCreateTopic(name: string, watch: KvWatch): Topic {
     let topic = this.#topics.get(name);
     if (topic !== undefined) return topic;
     topic = new Topic(name, watch);
-    topic.position = this.#keys.add(watch.keys, topic);
+    topic.position = this.#topicsByKeyRange.add(watch.keys, topic);
     this.#topics.set(name, topic);
     return topic;
   }
 
-  #groupFrom(revision: Index, topic: Topic, reader: WatchReader): WatchGroup {
-    const synced = this.#synced;
+  #groupForStartRevision(revision: Index, topic: Topic, reader: WatchReader): WatchGroup {
+    const synced = this.#syncedCursor;
     const number = revision > synced.revision
       ? Infinity
-      : this.#historyOf().firstChangeFrom(revision);
+      : this.#getHistory().firstChangeFrom(revision);
     if (number === synced.number) {
       const found = topic.synced.find((group) => group.reader === reader);
       if (found !== undefined) return found;
       const group = new WatchGroup(topic, reader);
-      addTo(topic.synced, group);
+      addToIndexedList(topic.synced, group);
       return group;
     }
     // A reconnecting client often resumes many watches at one revision, so try the last group.
     const last = topic.unsynced.at(-1);
     const isEqual = last !== undefined && last.reader === reader &&
       last.position!.revision === revision && last.position!.number === number;
-    const isInTime = this.#pass !== null && this.#pass.number <= number;
-    if (isEqual && (last.pass !== this.#passNumber || isInTime)) return last;
+    const isInTime = this.#catchUpCursor !== null && this.#catchUpCursor.number <= number;
+    if (isEqual && (last.pass !== this.#catchUpPassNumber || isInTime)) return last;
     const group = new WatchGroup(topic, reader);
     this.#addUnsynced(group, { revision, number });
-    if (isInTime) group.pass = this.#passNumber;
+    if (isInTime) group.pass = this.#catchUpPassNumber;
     return group;
   }
 
   #markUnsynced(group: WatchGroup, position: Cursor): void {
-    if (group.position === null) removeFrom(group.topic.synced, group);
+    if (group.position === null) removeFromIndexedList(group.topic.synced, group);
     else this.#removeUnsynced(group);
     this.#addUnsynced(group, position);
   }
@@ -555,20 +570,20 @@ export class KeyValueWatches implements MachineWatches {
     const { topic, reader } = group;
     group.position = position;
     group.pass = 0;
-    addTo(topic.unsynced, group);
-    const groups = this.#unsynced.get(reader);
+    addToIndexedList(topic.unsynced, group);
+    const groups = this.#unsyncedGroups.get(reader);
     if (position.number === Infinity) this.#futureGroups.add(group);
-    else if (groups === undefined) this.#unsynced.set(reader, new Set([group]));
+    else if (groups === undefined) this.#unsyncedGroups.set(reader, new Set([group]));
     else groups.add(group);
   }
 
   #removeUnsynced(group: WatchGroup): void {
     const { topic, reader } = group;
-    removeFrom(topic.unsynced, group);
+    removeFromIndexedList(topic.unsynced, group);
     if (this.#futureGroups.delete(group)) return;
-    const groups = this.#unsynced.get(reader)!;
+    const groups = this.#unsyncedGroups.get(reader)!;
     groups.delete(group);
-    if (groups.size === 0) this.#unsynced.delete(reader);
+    if (groups.size === 0) this.#unsyncedGroups.delete(reader);
   }
 
   /**
@@ -583,7 +598,7 @@ export class KeyValueWatches implements MachineWatches {
       return others;
     }
     group.position = null;
-    addTo(topic.synced, group);
+    addToIndexedList(topic.synced, group);
     return group;
   }
 
@@ -596,16 +611,16 @@ export class KeyValueWatches implements MachineWatches {
 
   #removeGroup(group: WatchGroup): void {
     const { topic } = group;
-    if (group.position === null) removeFrom(topic.synced, group);
+    if (group.position === null) removeFromIndexedList(topic.synced, group);
     else this.#removeUnsynced(group);
     if (topic.synced.length > 0 || topic.unsynced.length > 0) return;
-    this.#keys.remove(topic.position!, topic);
+    this.#topicsByKeyRange.remove(topic.position!, topic);
     this.#topics.delete(topic.name);
   }
 }
 
 /** @throws {InvalidRequestError} If the request is malformed or its key range is invalid. */
-function readWatch(request: Uint8Array): KvWatch {
+function parseWatchRequest(request: Uint8Array): KvWatch {
   let watch: KvWatch;
   try {
     watch = decodeKvWatch(request);
@@ -625,12 +640,12 @@ function readWatch(request: Uint8Array): KvWatch {
   return watch;
 }
 
-function nameOf({ keys, withPrevious, withoutPuts, withoutDeletes }: KvWatch): string {
+function topicName({ keys, withPrevious, withoutPuts, withoutDeletes }: KvWatch): string {
   const flags = Number(withPrevious) + 2 * Number(withoutPuts) + 4 * Number(withoutDeletes);
   return `${flags} ${keys.key.length} ${toByteString(keys.key)}${toByteString(keys.end)}`;
 }
 
-function bytesOf(name: string): number {
+function estimateWatchBytes(name: string): number {
   return WATCH_BYTES + 2 * name.length;
 }
 

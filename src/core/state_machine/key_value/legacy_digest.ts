@@ -66,14 +66,14 @@ function hashCommand(command: KvCommand): number {
   switch (command.type) {
     case "put": {
       const hash = hashBytes(hashKey(HASH_SEED, command.key), command.value);
-      return withLifetime(withCondition(hash, command.condition), command.lifetime);
+      return hashLifetime(hashCondition(hash, command.condition), command.lifetime);
     }
     case "delete":
-      return withCondition(tagged(command.type, command.key), command.condition);
+      return hashCondition(hashTaggedKey(command.type, command.key), command.condition);
     case "deletePrefix":
-      return hashInteger(tagged(command.type, command.prefix), command.dryRun ? 1 : 0);
+      return hashInteger(hashTaggedKey(command.type, command.prefix), command.dryRun ? 1 : 0);
     case "increment":
-      return hashInteger(tagged(command.type, command.key), command.amount);
+      return hashInteger(hashTaggedKey(command.type, command.key), command.amount);
     case "leaseGrant":
       return hashFields(command.type, command.ttlMs);
     case "leaseGrantAs": {
@@ -84,7 +84,7 @@ function hashCommand(command: KvCommand): number {
     case "leaseRevoke":
       return hashFields(command.type, command.leaseId);
     case "transaction":
-      return withTransaction(HASH_SEED, command);
+      return hashTransaction(HASH_SEED, command);
     case "compact":
       return hashFields(command.type, command.revision);
     case "keepHistory":
@@ -112,44 +112,44 @@ export function legacyHashRules(hash: number, rules: readonly KvAccessRule[]): n
   return sum;
 }
 
-function tagged(type: keyof typeof TAGS, bytes: Uint8Array): number {
+function hashTaggedKey(type: keyof typeof TAGS, bytes: Uint8Array): number {
   return hashInteger(hashKey(HASH_SEED, bytes), TAGS[type]);
 }
 
-function withCondition(hash: number, condition: KvCondition): number {
+function hashCondition(hash: number, condition: KvCondition): number {
   if (condition.type === "none") return hash;
   const sum = hashInteger(hash, TAGS[condition.type]);
   if (condition.type === "revision") return hashInteger(sum, condition.revision);
   return condition.type === "value" ? hashBytes(sum, condition.value) : sum;
 }
 
-function withLifetime(hash: number, lifetime: KvLifetime | undefined): number {
+function hashLifetime(hash: number, lifetime: KvLifetime | undefined): number {
   if (lifetime === undefined) return hash;
   const sum = hashInteger(hash, TAGS[lifetime.type]);
   return hashInteger(sum, lifetime.type === "ttl" ? lifetime.ttlMs : lifetime.leaseId);
 }
 
 /** Includes step tags and list lengths, so that the hash depends on the structure. */
-function withTransaction(hash: number, transaction: KvTransaction): number {
+function hashTransaction(hash: number, transaction: KvTransaction): number {
   let sum = hashInteger(hash, TAGS.transaction);
   sum = hashInteger(sum, transaction.compares.length);
-  for (const compare of transaction.compares) sum = withCompare(sum, compare);
+  for (const compare of transaction.compares) sum = hashCompare(sum, compare);
   for (const steps of [transaction.then, transaction.else]) {
     sum = hashInteger(sum, steps.length);
-    for (const step of steps) sum = withStep(sum, step);
+    for (const step of steps) sum = hashStep(sum, step);
   }
   return sum;
 }
 
-function withCompare(hash: number, compare: KvCompare): number {
-  let sum = hashInteger(withKeys(hash, compare.keys), TAGS[compare.relation]);
+function hashCompare(hash: number, compare: KvCompare): number {
+  let sum = hashInteger(hashKeyRange(hash, compare.keys), TAGS[compare.relation]);
   sum = hashInteger(sum, TAGS[compare.target]);
   return compare.target === "value"
     ? hashBytes(sum, compare.operand)
     : hashInteger(sum, compare.operand);
 }
 
-function withStep(hash: number, step: KvOperation): number {
+function hashStep(hash: number, step: KvOperation): number {
   switch (step.type) {
     case "range":
       // A read only affects the response, so its keys are not part of the digest.
@@ -158,18 +158,18 @@ function withStep(hash: number, step: KvOperation): number {
       let sum = hashInteger(hashBytes(hashKey(hash, step.key), step.value), TAGS.put);
       if (step.keepValue) sum = hashInteger(sum, TAGS.keepValue);
       if (step.keepLease) sum = hashInteger(sum, TAGS.keepLease);
-      return withLifetime(sum, step.lifetime);
+      return hashLifetime(sum, step.lifetime);
     }
     case "delete":
-      return hashInteger(withKeys(hash, step.keys), TAGS.delete);
+      return hashInteger(hashKeyRange(hash, step.keys), TAGS.delete);
     case "transaction":
-      return withTransaction(hash, step);
+      return hashTransaction(hash, step);
     default:
       return unreachable(step);
   }
 }
 
-function withKeys(hash: number, { key, end }: KvKeys): number {
+function hashKeyRange(hash: number, { key, end }: KvKeys): number {
   return hashBytes(hashKey(hash, key), end);
 }
 

@@ -15,12 +15,12 @@ import { isOneKey } from "./key_range.ts";
 import { keyFault, prefixFault, ttlFault, valueFault } from "./key_value_data.ts";
 
 export function transactionFault(transaction: KvTransaction): string | null {
-  const count = countParts(transaction);
+  const count = countComparesAndSteps(transaction);
   if (count > TRANSACTION_PARTS_MAX) {
     return `The transaction has ${count} compares and steps in total: expected at most ` +
       `${TRANSACTION_PARTS_MAX}`;
   }
-  const fault = partsFault(transaction, TRANSACTION_STEPS_MAX);
+  const fault = comparesAndStepsFault(transaction, TRANSACTION_STEPS_MAX);
   if (fault !== null) return fault;
   const key = findRepeatedKey(transaction);
   if (key === null) return null;
@@ -34,16 +34,16 @@ export function findRepeatedKey(transaction: KvTransaction): Uint8Array | null {
   return key === null ? null : fromByteString(key);
 }
 
-function countParts({ compares, then, else: otherwise }: KvTransaction): number {
+function countComparesAndSteps({ compares, then, else: otherwise }: KvTransaction): number {
   let count = compares.length + then.length + otherwise.length;
   for (const step of [...then, ...otherwise]) {
-    if (step.type === "transaction") count += countParts(step);
+    if (step.type === "transaction") count += countComparesAndSteps(step);
   }
   return count;
 }
 
 /** `stepsMax` is the part of the step limit that the enclosing transactions have not used. */
-function partsFault(
+function comparesAndStepsFault(
   { compares, then, else: otherwise }: KvTransaction,
   stepsMax: number,
 ): string | null {
@@ -57,7 +57,9 @@ function partsFault(
     if (fault !== null) return fault;
   }
   for (const step of [...then, ...otherwise]) {
-    const fault = step.type === "transaction" ? partsFault(step, stepsLeft) : stepFault(step);
+    const fault = step.type === "transaction"
+      ? comparesAndStepsFault(step, stepsLeft)
+      : stepFault(step);
     if (fault !== null) return fault;
   }
   return null;

@@ -21,20 +21,21 @@ export type WatchedSlot =
   | { readonly kind: "other"; readonly start: string; readonly end: string | null };
 
 export class WatchedKeys<Value> {
-  readonly #keys: ByText<Value> = new Map();
-  readonly #prefixes = new Map<number, ByText<Value>>();
-  readonly #others: (WatchedSlot & { readonly kind: "other"; readonly value: Value })[] = [];
+  readonly #exactKeys: ByText<Value> = new Map();
+  readonly #prefixesByLength = new Map<number, ByText<Value>>();
+  readonly #otherRanges: (WatchedSlot & { readonly kind: "other"; readonly value: Value })[] = [];
 
   /** Returns the slot to pass to `remove`. */
   add(keys: KvKeys, value: Value): WatchedSlot {
-    const slot = slotOf(keys);
+    const slot = classifyRange(keys);
     if (slot.kind !== "other") {
-      const texts = this.#textsOf(slot);
+      const texts = this.#mapForSlot(slot);
       const values = texts.get(slot.text);
       if (values === undefined) texts.set(slot.text, [value]);
       else values.push(value);
-    } else if (this.#others.length < RANGES_WATCHED_MAX) this.#others.push({ ...slot, value });
-    else {
+    } else if (this.#otherRanges.length < RANGES_WATCHED_MAX) {
+      this.#otherRanges.push({ ...slot, value });
+    } else {
       throw new OverloadedError(
         `Cannot watch another key range: the limit of ${RANGES_WATCHED_MAX} non-prefix ranges ` +
           "is reached",
@@ -46,37 +47,37 @@ export class WatchedKeys<Value> {
 
   remove(slot: WatchedSlot, value: Value): void {
     if (slot.kind === "other") {
-      this.#others.splice(this.#others.findIndex((other) => other.value === value), 1);
+      this.#otherRanges.splice(this.#otherRanges.findIndex((other) => other.value === value), 1);
       return;
     }
-    const texts = this.#textsOf(slot);
+    const texts = this.#mapForSlot(slot);
     const values = texts.get(slot.text)!;
     if (values.length > 1) values.splice(values.indexOf(value), 1);
     else texts.delete(slot.text);
-    if (slot.kind === "prefix" && texts.size === 0) this.#prefixes.delete(slot.text.length);
+    if (slot.kind === "prefix" && texts.size === 0) this.#prefixesByLength.delete(slot.text.length);
   }
 
   /** Calls `visit` with the value of every range that contains `key`. */
   visit(key: Uint8Array, visit: (value: Value) => void): void {
     const text = toByteString(key);
-    this.#keys.get(text)?.forEach(visit);
-    for (const [length, texts] of this.#prefixes) {
+    this.#exactKeys.get(text)?.forEach(visit);
+    for (const [length, texts] of this.#prefixesByLength) {
       if (length <= text.length) texts.get(text.slice(0, length))?.forEach(visit);
     }
-    for (const { start, end, value } of this.#others) {
+    for (const { start, end, value } of this.#otherRanges) {
       if (text >= start && (end === null || text < end)) visit(value);
     }
   }
 
-  #textsOf({ kind, text: { length } }: WatchedSlot & { readonly text: string }): ByText<Value> {
-    if (kind === "key") return this.#keys;
-    let texts = this.#prefixes.get(length);
-    if (texts === undefined) this.#prefixes.set(length, texts = new Map());
+  #mapForSlot({ kind, text: { length } }: WatchedSlot & { readonly text: string }): ByText<Value> {
+    if (kind === "key") return this.#exactKeys;
+    let texts = this.#prefixesByLength.get(length);
+    if (texts === undefined) this.#prefixesByLength.set(length, texts = new Map());
     return texts;
   }
 }
 
-function slotOf(range: KvKeys): WatchedSlot {
+function classifyRange(range: KvKeys): WatchedSlot {
   const start = toByteString(range.key);
   if (isOneKey(range)) return { kind: "key", text: start };
   const end = toByteString(range.end);

@@ -127,11 +127,11 @@ export async function openDataDirectory(
     // Files left by a killed process may be visible but not yet durable.
     if (!hasIdentity || mark !== null) await syncAncestors(runtime.files, path);
     await runtime.files.syncDirectory(path);
-    if (!hasIdentity) await create(runtime, options);
+    if (!hasIdentity) await initializeDirectory(runtime, options);
     else if (mark !== null) await removeMark(runtime.files, path, mark);
     const identity = await readIdentity(runtime, path);
     if (hasBootstrapFile) await removeMark(runtime.files, path, BOOTSTRAP_FILE);
-    checkOwner(identity, options);
+    checkNodeAndCluster(identity, options);
     if (identity.recovery !== null && options.isRecovering !== true) {
       throw new BadDataError(...recoveryInterrupted(path, identity.nodeId, identity.clusterId));
     }
@@ -149,7 +149,7 @@ export class DataDirectory {
   readonly path: string;
   /** True if the directory was created while opening it. */
   readonly isNew: boolean;
-  readonly #own: OwnDirectory;
+  readonly #ownDirectory: OwnDirectory;
   readonly #runtime: Runtime;
   readonly #lock: FileLock;
   #identity: Identity;
@@ -162,7 +162,7 @@ export class DataDirectory {
     own: OwnDirectory,
     parts: { path: string; lock: FileLock; identity: Identity; isNew: boolean },
   ) {
-    this.#own = own;
+    this.#ownDirectory = own;
     this.#runtime = own.runtime;
     this.path = parts.path;
     this.isNew = parts.isNew;
@@ -196,9 +196,9 @@ export class DataDirectory {
    * @ignore
    */
   watchPlace(changed: (loss: string | null) => void): { check(): Promise<unknown> } {
-    this.#own.hold(null);
-    this.#own.changed = changed;
-    return this.#own;
+    this.#ownDirectory.hold(null);
+    this.#ownDirectory.changed = changed;
+    return this.#ownDirectory;
   }
 
   /**
@@ -265,7 +265,7 @@ export class DataDirectory {
     // Some systems report different inode numbers for a path and for the open file. The file cannot
     // reveal a replaced directory there.
     const isKnown = await hardState.isInPlace() === true;
-    this.#own.hold(isKnown ? hardState : null);
+    this.#ownDirectory.hold(isKnown ? hardState : null);
     return hardState;
   }
 
@@ -350,7 +350,10 @@ export async function inspectDirectory(
   );
 }
 
-async function create(runtime: Runtime, options: OpenDataDirectoryOptions): Promise<void> {
+async function initializeDirectory(
+  runtime: Runtime,
+  options: OpenDataDirectoryOptions,
+): Promise<void> {
   const { path, nodeId, clusterName = "", segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   const { files } = runtime;
   await setMark(files, path, CREATING_MARK);
@@ -370,7 +373,7 @@ async function create(runtime: Runtime, options: OpenDataDirectoryOptions): Prom
   await removeMark(files, path, CREATING_MARK);
 }
 
-function checkOwner(identity: Identity, options: OpenDataDirectoryOptions): void {
+function checkNodeAndCluster(identity: Identity, options: OpenDataDirectoryOptions): void {
   const { path, nodeId, clusterName } = options;
   if (identity.nodeId !== nodeId) {
     throw new DeniedError(

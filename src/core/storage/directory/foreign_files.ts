@@ -29,8 +29,8 @@ const READ = /^(?:identity|state-machine|tls_settings|snapshots\/.+)$/;
 
 /** Throws a FileError if a file that the node needs belongs to another user and is inaccessible. */
 export async function checkUsable(files: FileSystem, path: string): Promise<void> {
-  const owners = await ownersOf(files, path);
-  const error = owners === null || owners.isRoot ? null : unusableError(owners, path);
+  const owners = await readFileOwners(files, path);
+  const error = owners === null || owners.isRoot ? null : ownershipError(owners, path);
   if (error !== null) throw error;
 }
 
@@ -39,8 +39,8 @@ export async function checkUsable(files: FileSystem, path: string): Promise<void
  * owner.
  */
 export async function findUnusable(files: FileSystem, path: string): Promise<FileError | null> {
-  const owners = await ownersOf(files, path);
-  return owners === null ? null : unusableError(owners, path);
+  const owners = await readFileOwners(files, path);
+  return owners === null ? null : ownershipError(owners, path);
 }
 
 /**
@@ -48,7 +48,7 @@ export async function findUnusable(files: FileSystem, path: string): Promise<Fil
  * Root would otherwise overwrite or remove those files, or copy them into a file of that user.
  */
 export async function checkLinks(files: FileSystem, path: string): Promise<void> {
-  const owners = await ownersOf(files, path);
+  const owners = await readFileOwners(files, path);
   if (owners === null || !owners.isRoot || owners.user.userId === ROOT_ID) return;
   // If root owns the identity file, the node has always run as root. An example is a container with
   // a directory mounted from the host.
@@ -61,7 +61,7 @@ export async function checkLinks(files: FileSystem, path: string): Promise<void>
   );
   if (links.length === 0) return;
   const message = `Cannot use "${path}" as root: it belongs to user ${userId}, but contains ` +
-    `links to files of other users: ${listed(links)}`;
+    `links to files of other users: ${formatEntryList(links)}`;
   throw new FileError("EACCES", path, message, { fix: foreignLinksFix(userId) });
 }
 
@@ -69,11 +69,11 @@ export async function isRootOwned(files: FileSystem, path: string): Promise<bool
   return (await files.owners?.(path, () => false))?.owner?.userId === ROOT_ID;
 }
 
-async function ownersOf(files: FileSystem, path: string): Promise<DirectoryOwners | null> {
+async function readFileOwners(files: FileSystem, path: string): Promise<DirectoryOwners | null> {
   return await files.owners?.(path, (name) => OWN_NAME.test(name)) ?? null;
 }
 
-function unusableError(owners: DirectoryOwners, path: string): FileError | null {
+function ownershipError(owners: DirectoryOwners, path: string): FileError | null {
   const { user, entries, names, closedAbove } = owners;
   // Do not advise changing the owner of a directory that is clearly not a data directory.
   const isData = names === null || names.some((name) => /^(?:identity|hard_state)$/.test(name)) ||
@@ -89,7 +89,7 @@ function unusableError(owners: DirectoryOwners, path: string): FileError | null 
   const users = [...new Set(unusable.map(({ userId }) => userName(userId)))].join(" and ");
   const reason = closedAbove.length > 0
     ? `this user has no permission to enter "${closedAbove[0]}"`
-    : `this user cannot access files owned by ${users}: ${listed(unusable)}`;
+    : `this user cannot access files owned by ${users}: ${formatEntryList(unusable)}`;
   const isUnder = ({ name }: OwnedEntry, link: OwnedEntry) =>
     `${name}/`.startsWith(`${link.name}/`);
   const ownerId = owners.owner?.userId ?? null;
@@ -112,7 +112,7 @@ function userName(userId: number | null): string {
 }
 
 /** Replaces control characters, because another user chose the names and they go to a terminal. */
-function listed(entries: readonly OwnedEntry[]): string {
+function formatEntryList(entries: readonly OwnedEntry[]): string {
   const depthOf = ({ name }: OwnedEntry): number => name.split("/").length;
   const shown = [...entries]
     .sort((one, other) => depthOf(one) - depthOf(other) || (one.name < other.name ? -1 : 1))

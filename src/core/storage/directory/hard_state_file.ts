@@ -117,7 +117,7 @@ export class HardStateFile implements HardStateStore {
     }
     const file = await runtime.files.open(path, "write");
     try {
-      return new HardStateFile(file, await recover(file));
+      return new HardStateFile(file, await recoverHardState(file));
     } catch (error) {
       await file.close();
       if (error instanceof BadDataError) throw error;
@@ -194,7 +194,7 @@ export async function readHardState(file: File): Promise<HardStateReading> {
   return { copies, newest };
 }
 
-async function recover(file: File): Promise<Recovered> {
+async function recoverHardState(file: File): Promise<Recovered> {
   const { copies, newest } = await readHardState(file);
   if (newest === null) {
     const faults = copies.map(({ name, found }) => `copy ${name}: ${found}`).join(", ");

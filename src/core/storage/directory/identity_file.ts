@@ -53,15 +53,17 @@ export async function writeIdentity(
 /** Throws a BadDataError if the file is corrupt or has a newer format version. */
 export async function readIdentity(runtime: Runtime, path: string): Promise<Identity> {
   const checked = decodeChecked(MAGIC, await readIdentityBytes(runtime, path));
-  if (typeof checked === "string") throw damaged(path, checked);
+  if (typeof checked === "string") throw damagedIdentityError(path, checked);
   checkFormatVersion(path, checked.formatVersion, FORMAT_MAX);
   try {
     const identity = decodeIdentity(checked.message);
-    if (identity.nodeId < 1) throw damaged(path, `its node id ${identity.nodeId} is invalid`);
-    if (identity.instanceId === "") throw damaged(path, "its instance id is empty");
+    if (identity.nodeId < 1) {
+      throw damagedIdentityError(path, `its node id ${identity.nodeId} is invalid`);
+    }
+    if (identity.instanceId === "") throw damagedIdentityError(path, "its instance id is empty");
     return identity;
   } catch (error) {
-    if (error instanceof ProtocolError) throw damaged(path, error.message);
+    if (error instanceof ProtocolError) throw damagedIdentityError(path, error.message);
     throw error;
   }
 }
@@ -106,7 +108,7 @@ export async function readMembership(
   }
 }
 
-function damaged(path: string, fault: string): BadDataError {
+function damagedIdentityError(path: string, fault: string): BadDataError {
   const message = `"${identityPath(path)}" is damaged: ${fault}`;
   return new BadDataError(message, DAMAGED_IDENTITY_FIX);
 }

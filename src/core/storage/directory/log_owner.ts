@@ -17,42 +17,46 @@ type Binding = "own" | "another" | "unbound" | "none";
 /** Tracks the configurations in a snapshot and in the log after it. */
 export class LogOwner {
   readonly #identity: Identity;
-  readonly #snapshotAt: Index;
-  #latest: { readonly binding: Binding; readonly source: string } | null = null;
-  #fault: string | null = null;
+  readonly #snapshotIndex: Index;
+  #latestBinding: { readonly binding: Binding; readonly source: string } | null = null;
+  #ownershipFault: string | null = null;
 
   constructor(identity: Identity, snapshot: SnapshotMeta | null) {
     this.#identity = identity;
-    this.#snapshotAt = snapshot?.configurationIndex ?? 0;
+    this.#snapshotIndex = snapshot?.configurationIndex ?? 0;
     if (snapshot === null) return;
-    const binding = bindingOf(identity, snapshot.configuration);
-    this.#latest = { binding, source: "the configuration in its snapshot" };
+    const binding = instanceBinding(identity, snapshot.configuration);
+    this.#latestBinding = { binding, source: "the configuration in its snapshot" };
   }
 
   /** The index from which the caller must read the log, if the log still contains it. */
   get fromIndex(): Index {
-    return this.#snapshotAt;
+    return this.#snapshotIndex;
   }
 
   /** Processes the record at `offset`. Records must be passed in ascending order. */
   take(bytes: Uint8Array, offset: number, { index, kind }: EntryHeader): void {
     // Entries before the snapshot's configuration may refer to a previous instance of the node.
-    if (index < this.#snapshotAt) return;
+    if (index < this.#snapshotIndex) return;
     if (kind === EntryKind.configuration) {
       const source = `the configuration at index ${index} in its log`;
-      const configuration = decode(recordPayload(bytes, offset).slice());
-      if (configuration === null) this.#fault ??= `${source} cannot be read`;
-      else this.#latest = { binding: bindingOf(this.#identity, configuration), source };
-    } else if (index === this.#snapshotAt) {
-      this.#fault ??= `its snapshot has a configuration at index ${index}, but its log does not`;
+      const configuration = tryDecodeConfiguration(recordPayload(bytes, offset).slice());
+      if (configuration === null) this.#ownershipFault ??= `${source} cannot be read`;
+      else {this.#latestBinding = {
+          binding: instanceBinding(this.#identity, configuration),
+          source,
+        };}
+    } else if (index === this.#snapshotIndex) {
+      this.#ownershipFault ??=
+        `its snapshot has a configuration at index ${index}, but its log does not`;
     }
   }
 
   /** Returns why the log is not proven to belong to this directory, or null if it is. */
   mismatch(): string | null {
-    if (this.#fault !== null) return this.#fault;
-    if (this.#latest === null) return "its log contains no membership configuration";
-    const { binding, source } = this.#latest;
+    if (this.#ownershipFault !== null) return this.#ownershipFault;
+    if (this.#latestBinding === null) return "its log contains no membership configuration";
+    const { binding, source } = this.#latestBinding;
     const { nodeId } = this.#identity;
     if (binding === "own") return null;
     if (binding === "none") return `${source} does not list node ${nodeId}`;
@@ -74,16 +78,18 @@ export function foreignInstance(
   const isInitialMember = born && replaces.length === 0 && joinIndex === 0 &&
     members.some((member) => member.id === nodeId && member.instanceId === instanceId);
   if (!isInitialMember) return null;
-  const found = configurations.flatMap((configuration) => instancesOf(nodeId, configuration));
+  const found = configurations.flatMap((configuration) =>
+    configuredInstanceIds(nodeId, configuration)
+  );
   if (found.includes(instanceId)) return null;
   return found.findLast((instance) => instance !== "") ?? null;
 }
 
-function bindingOf(
+function instanceBinding(
   { nodeId, instanceId, replaces }: Identity,
   configuration: Configuration,
 ): Binding {
-  const found = instancesOf(nodeId, configuration);
+  const found = configuredInstanceIds(nodeId, configuration);
   if (found.length === 0) return "none";
   // The cluster still lists a replaced instance while a node is rejoining.
   if (found.some((instance) => instance === instanceId || replaces.includes(instance))) {
@@ -93,13 +99,16 @@ function bindingOf(
 }
 
 /** A joint configuration can have two instances, if the node is replacing a lost directory. */
-function instancesOf(nodeId: number, { voters, votersOld, learners }: Configuration): InstanceId[] {
+function configuredInstanceIds(
+  nodeId: number,
+  { voters, votersOld, learners }: Configuration,
+): InstanceId[] {
   return [...votersOld, ...voters, ...learners]
     .filter(({ id }) => id === nodeId)
     .map(({ instanceId }) => instanceId);
 }
 
-function decode(payload: Uint8Array): Configuration | null {
+function tryDecodeConfiguration(payload: Uint8Array): Configuration | null {
   try {
     return decodeConfiguration(payload);
   } catch (error) {

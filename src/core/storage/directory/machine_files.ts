@@ -24,13 +24,13 @@ export class MachineFiles {
   /** The state machine's own directory. */
   readonly path: string;
   readonly #dataPath: string;
-  readonly #parent: string;
+  readonly #parentPath: string;
 
   constructor(files: FileSystem, dataPath: string) {
     this.files = files;
     this.#dataPath = dataPath;
-    this.#parent = `${dataPath}/${MACHINE_DIRECTORY}`;
-    this.path = `${this.#parent}/files`;
+    this.#parentPath = `${dataPath}/${MACHINE_DIRECTORY}`;
+    this.path = `${this.#parentPath}/files`;
   }
 
   exist(): Promise<boolean> {
@@ -38,26 +38,30 @@ export class MachineFiles {
   }
 
   async isComplete(): Promise<boolean> {
-    return await this.files.size(`${this.#parent}/${MARKER}`) !== null;
+    return await this.files.size(`${this.#parentPath}/${MARKER}`) !== null;
   }
 
   setComplete(): Promise<void> {
-    return setMark(this.files, this.#parent, MARKER);
+    return setMark(this.files, this.#parentPath, MARKER);
   }
 
   /** Durably removes the marker. Returns the names that remain. */
   async invalidate(): Promise<string[]> {
-    await this.files.makeDirectory(this.#parent);
-    await removeTree(this.files, `${this.#parent}/${MARKER}`);
-    await this.files.syncDirectory(this.#parent);
-    return await this.files.readDirectory(this.#parent);
+    await this.files.makeDirectory(this.#parentPath);
+    await removeTree(this.files, `${this.#parentPath}/${MARKER}`);
+    await this.files.syncDirectory(this.#parentPath);
+    return await this.files.readDirectory(this.#parentPath);
   }
 
   /** Leaves an empty directory at `path`, in which no old file can reappear after a crash. */
   async reset(): Promise<void> {
     const { files } = this;
-    for (const name of await this.invalidate()) await removeTree(files, `${this.#parent}/${name}`);
+    for (const name of await this.invalidate()) {
+      await removeTree(files, `${this.#parentPath}/${name}`);
+    }
     await files.makeDirectory(this.path);
-    for (const path of [this.path, this.#parent, this.#dataPath]) await files.syncDirectory(path);
+    for (const path of [this.path, this.#parentPath, this.#dataPath]) {
+      await files.syncDirectory(path);
+    }
   }
 }

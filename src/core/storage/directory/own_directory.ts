@@ -33,23 +33,23 @@ export class OwnDirectory {
   readonly #systemRuntime: Runtime;
   readonly #path: string;
   readonly #instanceId: string;
-  #anchor: Anchor | null = null;
+  #directoryAnchor: Anchor | null = null;
   /**
    * The stamp of the identity file before the last read that found this directory's instance id.
    */
-  #ownStamp: string | null = null;
+  #identityFileStamp: string | null = null;
   #isHeld = false;
-  #loss: string | null = null;
+  #lossReason: string | null = null;
   /** Checks can finish out of order. These numbers identify outdated results. */
   #checkCount = 0;
-  #latestCheck = 0;
+  #latestCheckNumber = 0;
 
   constructor(runtime: Runtime, path: string, instanceId: string) {
     const { name, version, network, clock, random } = runtime;
     this.#systemRuntime = runtime;
     this.#path = path;
     this.#instanceId = instanceId;
-    this.runtime = { name, version, network, clock, random, files: this.#files() };
+    this.runtime = { name, version, network, clock, random, files: this.#guardedFileSystem() };
   }
 
   /**
@@ -57,34 +57,34 @@ export class OwnDirectory {
    */
   hold(mark: Anchor | null): void {
     this.#isHeld = true;
-    this.#anchor ??= mark;
+    this.#directoryAnchor ??= mark;
   }
 
   /** Returns what happened to the directory, or null if it is not known to have moved. */
   async check(): Promise<string | null> {
     this.#checkCount += 1;
     const number = this.#checkCount;
-    const fault = await this.#fault();
-    if (number < this.#latestCheck) return this.#loss;
-    this.#latestCheck = number;
+    const fault = await this.#findLossReason();
+    if (number < this.#latestCheckNumber) return this.#lossReason;
+    this.#latestCheckNumber = number;
     const loss = fault === null ? null : `the data directory "${this.#path}" ${fault}`;
-    const hasChanged = (loss === null) !== (this.#loss === null);
-    this.#loss = loss;
+    const hasChanged = (loss === null) !== (this.#lossReason === null);
+    this.#lossReason = loss;
     if (hasChanged) this.changed(loss);
     return loss;
   }
 
-  async #fault(): Promise<string | null> {
+  async #findLossReason(): Promise<string | null> {
     const [isInPlace, stamp = null] = await Promise.all([
-      this.#anchor?.isInPlace(),
+      this.#directoryAnchor?.isInPlace(),
       this.#systemRuntime.files.stamp?.(identityPath(this.#path)),
     ]);
-    if (isInPlace !== false && stamp !== null && stamp === this.#ownStamp) return null;
+    if (isInPlace !== false && stamp !== null && stamp === this.#identityFileStamp) return null;
     const replaced = "was replaced by another directory while the node was running";
     try {
       const found = await readIdentity(this.#systemRuntime, this.#path);
       if (isInPlace === false || found.instanceId !== this.#instanceId) return replaced;
-      this.#ownStamp = stamp;
+      this.#identityFileStamp = stamp;
       return null;
     } catch (error) {
       if (isMissing(error)) return "was removed or renamed while the node was running";
@@ -94,14 +94,16 @@ export class OwnDirectory {
 
   async #throwIfLost(path: string): Promise<void> {
     if (!this.#isHeld) return;
-    const isInPlace = this.#loss === null ? await this.#anchor?.isInPlace() ?? null : null;
+    const isInPlace = this.#lossReason === null
+      ? await this.#directoryAnchor?.isInPlace() ?? null
+      : null;
     if (isInPlace === true) return;
     const loss = await this.check();
     if (loss !== null) throw new LostDirectoryError(path, loss);
   }
 
   /** Checks again if a file is missing, because the directory may have disappeared in between. */
-  async #within<T>(path: string, call: () => Promise<T>): Promise<T> {
+  async #withLossCheck<T>(path: string, call: () => Promise<T>): Promise<T> {
     await this.#throwIfLost(path);
     try {
       return await call();
@@ -111,21 +113,21 @@ export class OwnDirectory {
     }
   }
 
-  #files(): FileSystem {
+  #guardedFileSystem(): FileSystem {
     const { files } = this.#systemRuntime;
     return {
-      open: (path, mode) => this.#within(path, () => files.open(path, mode)),
-      readDirectory: (path) => this.#within(path, () => files.readDirectory(path)),
-      makeDirectory: (path) => this.#within(path, () => files.makeDirectory(path)),
-      rename: (from, to) => this.#within(to, () => files.rename(from, to)),
-      remove: (path) => this.#within(path, () => files.remove(path)),
+      open: (path, mode) => this.#withLossCheck(path, () => files.open(path, mode)),
+      readDirectory: (path) => this.#withLossCheck(path, () => files.readDirectory(path)),
+      makeDirectory: (path) => this.#withLossCheck(path, () => files.makeDirectory(path)),
+      rename: (from, to) => this.#withLossCheck(to, () => files.rename(from, to)),
+      remove: (path) => this.#withLossCheck(path, () => files.remove(path)),
       removeDirectory: (path) =>
-        this.#within(path, async () => await files.removeDirectory?.(path)),
-      size: (path) => this.#within(path, () => files.size(path)),
-      freeBytes: (path) => this.#within(path, () => files.freeBytes(path)),
+        this.#withLossCheck(path, async () => await files.removeDirectory?.(path)),
+      size: (path) => this.#withLossCheck(path, () => files.size(path)),
+      freeBytes: (path) => this.#withLossCheck(path, () => files.freeBytes(path)),
       lacksInodes: async (path) => await files.lacksInodes?.(path) ?? false,
-      syncDirectory: (path) => this.#within(path, () => files.syncDirectory(path)),
-      lock: (path) => this.#within(path, () => files.lock(path)),
+      syncDirectory: (path) => this.#withLossCheck(path, () => files.syncDirectory(path)),
+      lock: (path) => this.#withLossCheck(path, () => files.lock(path)),
       lockHolder: (path) => files.lockHolder(path),
     };
   }

@@ -49,7 +49,7 @@ export async function readOwner(runtime: Runtime, path: string): Promise<Identit
   } catch (error) {
     if (!isMissing(error)) throw error;
     await refuseEtcdDirectory(runtime.files, path);
-    if ((await namesIn(runtime, path)).includes(BOOTSTRAP_FILE)) {
+    if ((await listDirectoryOrEmpty(runtime, path)).includes(BOOTSTRAP_FILE)) {
       throw new BadDataError(
         `Cannot find any data in "${path}": its node has no id yet, and is waiting to join a ` +
           "cluster",
@@ -87,13 +87,17 @@ export async function readHardStateCopies(
 export async function findSnapshots(runtime: Runtime, path: string): Promise<FoundSnapshot[]> {
   const directory = `${path}/snapshots`;
   const found: FoundSnapshot[] = [];
-  for (const fileName of await namesIn(runtime, directory)) {
+  for (const fileName of await listDirectoryOrEmpty(runtime, directory)) {
     const name = parseSnapshotName(fileName);
     if (name === null) continue;
     const file = await openIfExists(runtime, `${directory}/${fileName}`);
     // A newer snapshot replaced this file after the directory was listed.
     if (file === null) continue;
-    found.push({ fileName, name, ...await inspect(file, name).finally(() => file.close()) });
+    found.push({
+      fileName,
+      name,
+      ...await inspectSnapshotFile(file, name).finally(() => file.close()),
+    });
   }
   return found;
 }
@@ -113,7 +117,7 @@ export function latestConfiguration(
   return { index: meta.configurationIndex, configuration: meta.configuration };
 }
 
-async function namesIn(runtime: Runtime, directory: string): Promise<string[]> {
+async function listDirectoryOrEmpty(runtime: Runtime, directory: string): Promise<string[]> {
   try {
     return await runtime.files.readDirectory(directory);
   } catch (error) {
@@ -123,7 +127,7 @@ async function namesIn(runtime: Runtime, directory: string): Promise<string[]> {
   }
 }
 
-async function inspect(
+async function inspectSnapshotFile(
   file: File,
   name: SnapshotName,
 ): Promise<Pick<FoundSnapshot, "fileBytes" | "snapshot" | "error">> {

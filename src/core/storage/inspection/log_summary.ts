@@ -107,20 +107,20 @@ class Summarizer {
   readonly #termRuns: TermRun[] = [];
   readonly #configurations: StoredConfiguration[] = [];
   #firstIndex: Index | null = null;
-  #firstForMachine: Index | null = null;
+  #firstMachineEntryIndex: Index | null = null;
   #lastIndex: Index = 0;
   #lastTimestampMs: LogTimeMs = 0;
-  #entries = 0;
-  #intact: { readonly index: Index; readonly term: Term } | null = null;
+  #entryCount = 0;
+  #lastIntactEntry: { readonly index: Index; readonly term: Term } | null = null;
   /** The terms in the current segment, or 0 before its first entry. */
-  #firstTerm: Term = 0;
-  #lastTerm: Term = 0;
+  #segmentFirstTerm: Term = 0;
+  #segmentLastTerm: Term = 0;
 
   begin({ firstIndex }: ViewedSegment): void {
     this.#firstIndex ??= firstIndex;
     this.#lastIndex = Math.max(this.#lastIndex, firstIndex - 1);
-    this.#firstTerm = 0;
-    this.#lastTerm = 0;
+    this.#segmentFirstTerm = 0;
+    this.#segmentLastTerm = 0;
   }
 
   add(entry: StoredEntry): void {
@@ -128,17 +128,17 @@ class Summarizer {
     if (term > (this.#termRuns.at(-1)?.term ?? 0)) this.#termRuns.push({ term, firstIndex: index });
     this.#lastIndex = index;
     this.#lastTimestampMs = entry.timestampMs;
-    this.#entries += 1;
-    this.#firstTerm ||= term;
-    this.#lastTerm = term;
-    if (isForMachine(entry.kind)) this.#firstForMachine ??= index;
+    this.#entryCount += 1;
+    this.#segmentFirstTerm ||= term;
+    this.#segmentLastTerm = term;
+    if (isForMachine(entry.kind)) this.#firstMachineEntryIndex ??= index;
     if (entry.kind === EntryKind.configuration) this.#addConfiguration(entry);
   }
 
   finish({ segment, usedBytes, isSealed }: Extract<LogEvent, { type: "segmentEnd" }>): void {
     const { name, firstIndex, fileBytes } = segment;
-    const firstTerm = this.#firstTerm;
-    const lastTerm = this.#lastTerm;
+    const firstTerm = this.#segmentFirstTerm;
+    const lastTerm = this.#segmentLastTerm;
     const lastIndex = lastTerm === 0 ? firstIndex - 1 : this.#lastIndex;
     const range = { firstIndex, lastIndex, firstTerm, lastTerm };
     this.#segments.push({ name, ...range, fileBytes, usedBytes, isSealed });
@@ -152,17 +152,17 @@ class Summarizer {
   addProblem(problem: Problem): void {
     this.#problems.push(problem);
     const { index = Infinity } = problem;
-    if (this.#intact !== null) return;
+    if (this.#lastIntactEntry !== null) return;
     const last = Math.min(this.#lastIndex, index - 1);
     const run = this.#termRuns.findLast(({ firstIndex }) => firstIndex <= last);
-    this.#intact = { index: last, term: run?.term ?? 0 };
+    this.#lastIntactEntry = { index: last, term: run?.term ?? 0 };
   }
 
   result(): Omit<LogSummary, "obsolete" | "tail"> {
     const firstIndex = this.#firstIndex ?? 1;
     const lastIndex = Math.max(this.#lastIndex, firstIndex - 1);
     const lastTerm = this.#termRuns.at(-1)?.term ?? 0;
-    const intact = this.#intact ?? { index: lastIndex, term: lastTerm };
+    const intact = this.#lastIntactEntry ?? { index: lastIndex, term: lastTerm };
     return {
       firstIndex,
       lastIndex,
@@ -170,11 +170,11 @@ class Summarizer {
       lastTerm,
       lastSoundTerm: intact.term,
       lastTimestampMs: this.#lastTimestampMs,
-      entries: this.#entries,
+      entries: this.#entryCount,
       termRuns: this.#termRuns,
       configuration: this.#configurations.at(-1) ?? null,
       configurations: this.#configurations,
-      firstForMachine: this.#firstForMachine,
+      firstForMachine: this.#firstMachineEntryIndex,
       segments: this.#segments,
       problems: this.#problems,
     };

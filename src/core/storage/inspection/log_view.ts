@@ -52,7 +52,7 @@ export class LogView {
   readonly obsolete: readonly string[];
   readonly runtime: Runtime;
   readonly #directory: string;
-  readonly #open = new Map<string, File>();
+  readonly #openFiles = new Map<string, File>();
 
   private constructor(
     runtime: Runtime,
@@ -71,10 +71,12 @@ export class LogView {
     const directory = `${dataPath}/log`;
     for (let attempt = 1;; attempt += 1) {
       const first = await scanDirectory(runtime, directory);
-      const view = new LogView(runtime, directory, select(first));
+      const view = new LogView(runtime, directory, classifySegments(first));
       try {
-        const isOpen = await view.#openLast();
-        if (isOpen && (attempt >= SCANS_MAX || await view.#isUnchanged(first))) return view;
+        const isOpen = await view.#openLastSegments();
+        if (isOpen && (attempt >= SCANS_MAX || await view.#isSegmentListUnchanged(first))) {
+          return view;
+        }
       } catch (error) {
         await view.close();
         throw error;
@@ -90,7 +92,7 @@ export class LogView {
 
   /** Returns null if compaction has removed the segment since the view was opened. */
   async openSegment(segment: ViewedSegment): Promise<File | null> {
-    const open = this.#open.get(segment.name);
+    const open = this.#openFiles.get(segment.name);
     if (open !== undefined) return open;
     const file = await this.#tryOpen(segment.name);
     if (file === null) return null;
@@ -103,7 +105,7 @@ export class LogView {
   }
 
   async closeSegment(segment: ViewedSegment, file: File): Promise<void> {
-    if (this.#open.get(segment.name) !== file) await file.close();
+    if (this.#openFiles.get(segment.name) !== file) await file.close();
   }
 
   /**
@@ -119,25 +121,25 @@ export class LogView {
   }
 
   async close(): Promise<void> {
-    const files = [...this.#open.values()];
-    this.#open.clear();
+    const files = [...this.#openFiles.values()];
+    this.#openFiles.clear();
     for (const file of files) await file.close();
   }
 
   /** Returns false if one of the last segments was replaced after the scan. */
-  async #openLast(): Promise<boolean> {
+  async #openLastSegments(): Promise<boolean> {
     for (const segment of this.segments.slice(-OPEN_SEGMENTS)) {
       const file = await this.#tryOpen(segment.name);
       // The second scan determines whether compaction or truncation removed the segment.
       if (file === null) continue;
-      this.#open.set(segment.name, file);
+      this.#openFiles.set(segment.name, file);
       if (!await isSameSegment(file, segment)) return false;
     }
     return true;
   }
 
   /** Ignores segments that were compacted at the start or added at the end. */
-  async #isUnchanged(first: Scan): Promise<boolean> {
+  async #isSegmentListUnchanged(first: Scan): Promise<boolean> {
     const names = await this.runtime.files.readDirectory(this.#directory);
     const found = names.map(segmentFirstIndex).filter((index) => index !== null);
     const seen = [...first.good, ...first.bad].map(({ firstIndex }) => firstIndex);
@@ -201,7 +203,7 @@ async function scanDirectory(runtime: Runtime, directory: string): Promise<Scan>
 }
 
 /** Separates the live segments from obsolete segments and from segments of another log. */
-function select({ good, bad }: Scan): Pick<LogView, "segments" | "bad" | "obsolete"> {
+function classifySegments({ good, bad }: Scan): Pick<LogView, "segments" | "bad" | "obsolete"> {
   const first = good[0];
   if (first === undefined) return { segments: [], bad, obsolete: [] };
   const own = good.filter(({ header }) => isSameLog(header, first.header));

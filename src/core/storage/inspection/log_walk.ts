@@ -162,7 +162,7 @@ class SegmentWalk {
 
   /** Meaningful only for the last segment. */
   get tail(): LogTail {
-    return this.#tail ?? this.#tailOf("clean", { bytes: 0, fault: "" });
+    return this.#tail ?? this.#buildLogTail("clean", { bytes: 0, fault: "" });
   }
 
   async *events(): AsyncGenerator<LogEvent, void> {
@@ -171,19 +171,21 @@ class SegmentWalk {
     let isSealed = false;
     try {
       for (let hasMore = true; hasMore;) {
-        const end = yield* this.#goodUnits();
+        const end = yield* this.#readValidUnits();
         isSealed = end.stop === "seal";
-        hasMore = yield* this.#options.next === null ? this.#checkLast(end) : this.#checkInner(end);
+        hasMore = yield* this.#options.next === null
+          ? this.#checkLastSegmentEnd(end)
+          : this.#checkInnerSegmentEnd(end);
       }
     } catch (error) {
       if (!(error instanceof FileError)) throw error;
       const { code, message } = error;
-      yield this.#problem("unreadable", message, { code });
+      yield this.#problemEvent("unreadable", message, { code });
     }
     yield { type: "segmentEnd", segment, usedBytes: this.#segment.end, isSealed };
   }
 
-  async *#goodUnits(): AsyncGenerator<LogEvent, ScanEnd> {
+  async *#readValidUnits(): AsyncGenerator<LogEvent, ScanEnd> {
     const { segment } = this.#options;
     for (;;) {
       const step = this.#cursor.next();
@@ -199,7 +201,7 @@ class SegmentWalk {
         yield { type: "unit", segment, unit };
         this.#cursor.take(header, this.#entries.nextIndex - 1);
       } else {
-        yield this.#problem(
+        yield this.#problemEvent(
           "bad_entries",
           `write unit ${header.sequence} was written incorrectly: ${fault}`,
         );
@@ -209,7 +211,7 @@ class SegmentWalk {
   }
 
   /** Returns true if reading can continue in this segment, which has a successor. */
-  async *#checkInner(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
+  async *#checkInnerSegmentEnd(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
     const { next, isAdjacent } = this.#options;
     assert(next !== null, "there is no next segment");
     const found = isAdjacent ? successorFault(this.#segment, next, end) : null;
@@ -217,16 +219,16 @@ class SegmentWalk {
     if (found.isMissing) {
       const lastIndex = next.firstIndex - 1;
       const range = lastIndex >= this.#nextIndex ? { lastIndex } : {};
-      yield this.#problem("missing_segment", found.fault, range);
+      yield this.#problemEvent("missing_segment", found.fault, range);
       return false;
     }
     const { laterUnit } = await scanRest(this.#segment, end, this.#scanner);
-    yield* this.#damage(end, found.fault, (laterUnit ?? next).firstIndex - 1);
+    yield* this.#reportCorruption(end, found.fault, (laterUnit ?? next).firstIndex - 1);
     return this.#skipDamage(end.stop, laterUnit);
   }
 
   /** Returns true if reading can continue in this segment, which is the last. */
-  async *#checkLast(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
+  async *#checkLastSegmentEnd(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
     let verdict: EndVerdict = await classifyEnd(this.#segment, end, this.#scanner);
     const reads = this.#options.isOffline ? 0 : REREADS;
     for (let read = 1; read <= reads && verdict.state !== "clean"; read += 1) {
@@ -239,23 +241,23 @@ class SegmentWalk {
     if (verdict.state === "clean") return false;
     if (verdict.state === "torn") {
       const bytes = verdict.end - this.#segment.end;
-      this.#tail = this.#tailOf("torn", { bytes, fault: end.fault });
+      this.#tail = this.#buildLogTail("torn", { bytes, fault: end.fault });
       return false;
     }
     const { fault } = verdict;
     if (verdict.state === "missing segment") {
       if (await this.#view.hasAdvanced(this.#options.segment, this.#nextIndex)) return false;
-      yield this.#problem("missing_segment", fault);
-      this.#tail = this.#tailOf("missing", { bytes: 0, fault });
+      yield this.#problemEvent("missing_segment", fault);
+      this.#tail = this.#buildLogTail("missing", { bytes: 0, fault });
       return false;
     }
     const { laterUnit } = verdict;
-    yield* this.#damage(end, fault, laterUnit === null ? null : laterUnit.firstIndex - 1);
+    yield* this.#reportCorruption(end, fault, laterUnit === null ? null : laterUnit.firstIndex - 1);
     if (laterUnit !== null) return this.#skipDamage(end.stop, laterUnit);
     const rest = await scanRest(this.#segment, end, this.#scanner);
     const { stop } = end;
     const last = typeof stop === "object" ? stop.firstIndex + stop.recordCount - 1 : null;
-    this.#tail = this.#tailOf("damaged", {
+    this.#tail = this.#buildLogTail("damaged", {
       bytes: rest.end - this.#segment.end,
       fault,
       lastIndex: last !== null && last >= this.#nextIndex ? last : null,
@@ -264,14 +266,14 @@ class SegmentWalk {
   }
 
   /** Reports the corruption after the valid units. `lastIndex` is the last affected entry. */
-  async *#damage(
+  async *#reportCorruption(
     { stop }: ScanEnd,
     fault: string,
     lastIndex: Index | null,
   ): AsyncGenerator<LogEvent, void> {
     if (typeof stop !== "object") {
       const range = lastIndex !== null && lastIndex >= this.#nextIndex ? { lastIndex } : {};
-      yield this.#problem("bad_unit_header", fault, range);
+      yield this.#problemEvent("bad_unit_header", fault, range);
       return;
     }
     const { name, end: offset } = this.#segment;
@@ -324,13 +326,13 @@ class SegmentWalk {
     return this.#segment.lastIndex + 1;
   }
 
-  #problem(kind: ProblemKind, message: string, more: Partial<Problem> = {}): LogEvent {
+  #problemEvent(kind: ProblemKind, message: string, more: Partial<Problem> = {}): LogEvent {
     const { name: segment, end: offset } = this.#segment;
     const problem = { segment, offset, index: this.#nextIndex, kind, message, ...more };
     return { type: "problem", problem };
   }
 
-  #tailOf(
+  #buildLogTail(
     state: LogTail["state"],
     rest: Pick<LogTail, "bytes" | "fault"> & Partial<Pick<LogTail, "lastIndex">>,
   ): LogTail {
@@ -363,7 +365,7 @@ function* badRecords(
   const lastIndex = header.firstIndex + header.recordCount - 1;
   let index = header.firstIndex;
   for (let offset = UNIT_HEADER_BYTES; offset < records.length; index += 1) {
-    const fault = faultAt(records, offset, index);
+    const fault = recordFaultAt(records, offset, index);
     const next = recordEnd(records, offset);
     if (fault === null) {
       offset = next;
@@ -372,7 +374,7 @@ function* badRecords(
     const leads = next > offset &&
       (index === lastIndex
         ? next === records.length
-        : next < records.length && faultAt(records, next, index + 1) === null);
+        : next < records.length && recordFaultAt(records, next, index + 1) === null);
     const last = leads || index === lastIndex ? {} : { lastIndex };
     yield {
       segment,
@@ -387,7 +389,7 @@ function* badRecords(
   }
 }
 
-function faultAt(records: Uint8Array, offset: number, index: Index): string | null {
+function recordFaultAt(records: Uint8Array, offset: number, index: Index): string | null {
   const fault = recordFault(records, offset);
   if (fault !== null) return fault;
   const found = recordHeader(records, offset).index;

@@ -100,7 +100,7 @@ class Verifier {
   }
 
   async verify(): Promise<DirectoryReport> {
-    this.#identity = await this.#orProblem(
+    this.#identity = await this.#readOrAddProblem(
       { segment: "identity", offset: 0, kind: "bad_identity" },
       () => readOwner(this.#runtime, this.#path),
     );
@@ -115,14 +115,19 @@ class Verifier {
     if (isComplete && log.segments.length > 0 && gap !== null) {
       const range = { index: (meta?.lastIncludedIndex ?? 0) + 1, lastIndex: log.firstIndex - 1 };
       const message = `the log ${gap}`;
-      this.#add({ segment: first, offset: 0, ...range, kind: "missing_entries", message });
+      this.#addProblem({ segment: first, offset: 0, ...range, kind: "missing_entries", message });
     }
     if (log.segments.length > 0) this.#checkConfigurations(log, meta?.configuration ?? null);
     const stale = hardState === null ? null : staleTermOf(hardState, log, meta);
     if (stale !== null) {
-      this.#add({ segment: "hard_state", offset: 0, kind: "stale_hard_state", message: stale });
+      this.#addProblem({
+        segment: "hard_state",
+        offset: 0,
+        kind: "stale_hard_state",
+        message: stale,
+      });
     }
-    const holder = await this.#orProblem(
+    const holder = await this.#readOrAddProblem(
       { segment: "lock", offset: 0, kind: "unreadable" },
       () => directoryHolder(this.#runtime, this.#path),
     );
@@ -152,7 +157,7 @@ class Verifier {
       const isRead = this.#problems.every(({ segment }) => segment !== "log");
       if (isRead && view.segments.length === 0 && view.bad.length === 0) {
         const message = "the log is missing: there is no segment file";
-        this.#add({ segment: "log", offset: 0, kind: "missing_file", message });
+        this.#addProblem({ segment: "log", offset: 0, kind: "missing_file", message });
       }
       return log;
     } finally {
@@ -173,7 +178,7 @@ class Verifier {
       if (identity !== null && !own.includes(clusterId)) {
         const message = `it belongs to cluster ${clusterId}, but the directory belongs to ` +
           `${identity.clusterId || "none"}`;
-        this.#add({ ...at, kind: "foreign_snapshot", message });
+        this.#addProblem({ ...at, kind: "foreign_snapshot", message });
       }
       if (this.#options.isThorough) await this.#readSnapshot(fileName, snapshot.totalBytes);
     }
@@ -182,7 +187,10 @@ class Verifier {
 
   async #readHardState(): Promise<HardState | null> {
     const at = { segment: "hard_state", offset: 0, kind: "bad_hard_state" } as const;
-    const reading = await this.#orProblem(at, () => readHardStateCopies(this.#runtime, this.#path));
+    const reading = await this.#readOrAddProblem(
+      at,
+      () => readHardStateCopies(this.#runtime, this.#path),
+    );
     if (reading === null) return null;
     const isHarmless = reading.newest !== null;
     for (const { name, position, found, strayByteOffset } of reading.copies) {
@@ -191,11 +199,17 @@ class Verifier {
           ? "the other copy is intact, and replaces it when the node starts"
           : "the other copy is also damaged";
         const message = `copy ${name} is damaged: ${found}; ${outcome}`;
-        this.#add({ ...at, offset: position, isHarmless, message });
+        this.#addProblem({ ...at, offset: position, isHarmless, message });
       }
       if (strayByteOffset === null) continue;
       const message = `there are unexpected non-zero bytes after copy ${name}`;
-      this.#add({ ...at, offset: strayByteOffset, kind: "stray_bytes", isHarmless, message });
+      this.#addProblem({
+        ...at,
+        offset: strayByteOffset,
+        kind: "stray_bytes",
+        isHarmless,
+        message,
+      });
     }
     return reading.newest?.state ?? null;
   }
@@ -215,13 +229,13 @@ class Verifier {
     if (born && all.length === 0) {
       const message = "the node was a cluster member, but neither its log nor its snapshot " +
         "contains a membership configuration";
-      this.#add({ ...at, index: lastIndex + 1, kind: "missing_configuration", message });
+      this.#addProblem({ ...at, index: lastIndex + 1, kind: "missing_configuration", message });
     }
     const foreign = foreignInstance(identity, all);
     if (foreign === null) return;
     const message = "the log or the snapshots come from another data directory: they record " +
       `directory id ${foreign} for node ${nodeId}, but this directory has id ${instanceId}`;
-    this.#add({ ...at, kind: "foreign_log", message });
+    this.#addProblem({ ...at, kind: "foreign_log", message });
   }
 
   async #openLog(): Promise<LogView> {
@@ -240,7 +254,7 @@ class Verifier {
   async #readSnapshot(fileName: string, totalBytes: number): Promise<void> {
     const segment = `snapshots/${fileName}`;
     const at = { segment, offset: 0, kind: "bad_snapshot" } as const;
-    await this.#orProblem(at, async () => {
+    await this.#readOrAddProblem(at, async () => {
       const file = await openIfExists(this.#runtime, `${this.#path}/${segment}`);
       if (file === null) return;
       try {
@@ -255,7 +269,7 @@ class Verifier {
   }
 
   /** Records a problem and returns null if `read` fails with a file error or corrupt data. */
-  async #orProblem<Result>(
+  async #readOrAddProblem<Result>(
     at: Omit<Problem, "message">,
     read: () => Promise<Result>,
   ): Promise<Result | null> {
@@ -270,24 +284,24 @@ class Verifier {
 
   #addError(at: Omit<Problem, "message">, error: Error): void {
     const { message, cause } = error;
-    const file = fileErrorOf(error);
+    const file = unwrapFileError(error);
     const offset = cause instanceof SnapshotFault ? cause.offset : at.offset;
     if (file !== null) {
       const { code, message } = file;
-      if (code === "ENOENT") this.#add({ ...at, kind: "missing_file", message });
-      else this.#add({ ...at, kind: "unreadable", code, message });
+      if (code === "ENOENT") this.#addProblem({ ...at, kind: "missing_file", message });
+      else this.#addProblem({ ...at, kind: "unreadable", code, message });
     } else if (error instanceof BadDataError) {
       const kind = error instanceof NewerFormatError ? "newer_format" : at.kind;
-      this.#add({ ...at, offset, kind, message });
+      this.#addProblem({ ...at, offset, kind, message });
     } else throw error;
   }
 
-  #add(problem: Problem): void {
+  #addProblem(problem: Problem): void {
     this.#problems.push(problem);
   }
 }
 
-function fileErrorOf(error: Error): FileError | null {
+function unwrapFileError(error: Error): FileError | null {
   if (error instanceof FileError) return error;
   return error.cause instanceof FileError ? error.cause : null;
 }

@@ -134,12 +134,12 @@ async function readEntries(
     const next = segments[at + 1];
     if (next !== undefined) {
       const found = successorFault(segment, next, scan);
-      if (found !== null) throw damageAfter(segment, found.fault);
+      if (found !== null) throw corruptSegmentEndError(segment, found.fault);
       needsSeal = scan.stop !== "seal";
     } else if (!isNew) {
       const verdict = await classifyEnd(segment, scan, scanner);
       if (verdict.state === "torn") tornTailBytes = verdict.end - segment.end;
-      else if (verdict.state !== "clean") throw damageAfter(segment, verdict.fault);
+      else if (verdict.state !== "clean") throw corruptSegmentEndError(segment, verdict.fault);
     }
     // Do not reuse the sequence number of a torn unit.
     const torn = typeof scan.stop === "object" ? scan.stop.sequence : 0;
@@ -172,7 +172,7 @@ async function scanSegment(
     const { header, bytes } = step.unit;
     const fault = entries.addUnit(bytes, { header, index: segment.index });
     if (fault !== null) {
-      throw damageAfter(
+      throw corruptSegmentEndError(
         segment,
         `write unit ${header.sequence} was written incorrectly: ${fault}`,
       );
@@ -181,7 +181,7 @@ async function scanSegment(
   }
 }
 
-function damageAfter({ file, end, lastIndex }: Segment, fault: string): BadDataError {
+function corruptSegmentEndError({ file, end, lastIndex }: Segment, fault: string): BadDataError {
   return corruptLogError(file, end, lastIndex + 1, fault);
 }
 

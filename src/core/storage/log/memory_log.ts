@@ -43,11 +43,11 @@ export class MemoryLog implements Log {
   readonly recovery: LogRecovery;
   readonly #options: MemoryLogOptions & { readonly clock: Pick<Clock, "defer"> };
   /** The callbacks of pending syncs and truncations, in call order. */
-  readonly #waiting: ((error: Error | null) => void)[] = [];
+  readonly #syncCallbacks: ((error: Error | null) => void)[] = [];
   #firstIndex: Index;
   readonly #records: Uint8Array[];
   /** The entries that survive a crash. Before `#unsyncedFrom`, they equal `#records`. */
-  readonly #durable: DurableEntries;
+  readonly #durableEntries: DurableEntries;
   #unsyncedFrom: Index;
   #isSyncing = false;
   #failure: StorageError | null = null;
@@ -57,11 +57,11 @@ export class MemoryLog implements Log {
   /** Creates an empty log. */
   constructor(options?: MemoryLogOptions, durable?: DurableEntries) {
     this.#options = { clock: { defer: (callback) => queueMicrotask(callback) }, ...options };
-    this.#durable = durable ?? { firstIndex: 1, records: [] };
-    this.#firstIndex = this.#durable.firstIndex;
-    this.#records = [...this.#durable.records];
+    this.#durableEntries = durable ?? { firstIndex: 1, records: [] };
+    this.#firstIndex = this.#durableEntries.firstIndex;
+    this.#records = [...this.#durableEntries.records];
     this.#unsyncedFrom = this.lastIndex + 1;
-    this.recovery = recover(this.#durable);
+    this.recovery = recoverEntries(this.#durableEntries);
     assert(this.#firstIndex >= 1, () => `first index ${this.#firstIndex} is below 1`);
   }
 
@@ -102,7 +102,7 @@ export class MemoryLog implements Log {
       this.#options.clock.defer(() => done(failure));
       return;
     }
-    this.#await(done);
+    this.#queueSyncCallback(done);
   }
 
   /** Removes the entries after `lastIndexKept`. */
@@ -115,7 +115,7 @@ export class MemoryLog implements Log {
     if (lastIndexKept >= this.lastIndex) return Promise.resolve();
     this.#records.length = lastIndexKept - this.#firstIndex + 1;
     this.#unsyncedFrom = Math.min(this.#unsyncedFrom, lastIndexKept + 1);
-    return this.#remove();
+    return this.#waitForTruncation();
   }
 
   /** Removes the entries before `firstIndexKept`. */
@@ -129,7 +129,7 @@ export class MemoryLog implements Log {
       this.lastIndex >= firstIndexKept - 1,
       () => `last index ${this.lastIndex} is before the start of the log`,
     );
-    return this.#remove();
+    return this.#waitForTruncation();
   }
 
   /** Reads the records in a range of indexes, limited by `bytesMax`. */
@@ -166,7 +166,7 @@ export class MemoryLog implements Log {
     assert(!this.#isClosed, "the log is already closed");
     this.#isClosed = true;
     if (this.#isSyncing && this.#failure === null) this.completeSyncs();
-    assert(this.#waiting.length === 0, "callers are still waiting for a sync");
+    assert(this.#syncCallbacks.length === 0, "callers are still waiting for a sync");
   }
 
   /** Completes the pending sync. Use it with the `holdsSyncs` option. */
@@ -176,7 +176,7 @@ export class MemoryLog implements Log {
     if (this.#nextFailure !== null) return this.#fail(this.#nextFailure);
     this.#makeDurable();
     // Syncs that these callbacks request belong to the next round.
-    for (const done of this.#waiting.splice(0)) done(null);
+    for (const done of this.#syncCallbacks.splice(0)) done(null);
   }
 
   /** Makes the pending or next sync fail. The log is unusable after that. */
@@ -189,7 +189,7 @@ export class MemoryLog implements Log {
   /** Simulates a crash: closes this log and returns a new log with only the durable entries. */
   crash(): MemoryLog {
     this.#isClosed = true;
-    const { firstIndex, records } = this.#durable;
+    const { firstIndex, records } = this.#durableEntries;
     return new MemoryLog(this.#options, { firstIndex, records: [...records] });
   }
 
@@ -200,12 +200,12 @@ export class MemoryLog implements Log {
 
   /** Takes time proportional to the changes since the last sync. */
   #makeDurable(): void {
-    const { records } = this.#durable;
+    const { records } = this.#durableEntries;
     const from = Math.max(this.#unsyncedFrom, this.#firstIndex);
-    records.splice(0, this.#firstIndex - this.#durable.firstIndex);
+    records.splice(0, this.#firstIndex - this.#durableEntries.firstIndex);
     records.length = Math.min(records.length, from - this.#firstIndex);
     for (const record of this.#records.slice(from - this.#firstIndex)) records.push(record);
-    this.#durable.firstIndex = this.#firstIndex;
+    this.#durableEntries.firstIndex = this.#firstIndex;
     this.#unsyncedFrom = this.lastIndex + 1;
     assert(
       records.length === this.#records.length,
@@ -216,24 +216,24 @@ export class MemoryLog implements Log {
   #fail(error: StorageError): void {
     assert(this.#failure === null, "the log has already failed");
     this.#failure = error;
-    for (const done of this.#waiting.splice(0)) done(error);
+    for (const done of this.#syncCallbacks.splice(0)) done(error);
   }
 
-  #remove(): Promise<void> {
+  #waitForTruncation(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#await((error) => error === null ? resolve() : reject(error));
+      this.#queueSyncCallback((error) => error === null ? resolve() : reject(error));
     });
   }
 
-  #await(done: (error: Error | null) => void): void {
-    this.#waiting.push(done);
+  #queueSyncCallback(done: (error: Error | null) => void): void {
+    this.#syncCallbacks.push(done);
     if (this.#isSyncing) return;
     this.#isSyncing = true;
     if (this.#options.holdsSyncs !== true) this.#options.clock.defer(() => this.completeSyncs());
   }
 }
 
-function recover({ firstIndex, records }: DurableEntries): LogRecovery {
+function recoverEntries({ firstIndex, records }: DurableEntries): LogRecovery {
   const entries = new RecoveredEntries(firstIndex);
   for (const record of records) {
     const fault = entries.addRecord(record, 0);

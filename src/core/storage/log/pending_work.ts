@@ -24,72 +24,74 @@ interface SyncWaiter {
 
 /** Completes syncs and operations one at a time in request order (but see `freesSpace`). */
 export class WorkQueue {
-  #waiting: (SyncWaiter | Operation)[] = [];
+  #queuedWork: (SyncWaiter | Operation)[] = [];
 
   get hasSync(): boolean {
-    return this.#waiting.some(isSync);
+    return this.#queuedWork.some(isSyncWaiter);
   }
 
   add(work: SyncWaiter | Operation): void {
-    this.#waiting.push(work);
+    this.#queuedWork.push(work);
   }
 
   /** Lowers the targets of pending syncs after a truncation. */
   clip(lastIndex: Index): void {
-    for (const work of this.#waiting) {
-      if (isSync(work)) work.target = Math.min(work.target, lastIndex);
+    for (const work of this.#queuedWork) {
+      if (isSyncWaiter(work)) work.target = Math.min(work.target, lastIndex);
     }
   }
 
   /** Completes the syncs at the front of the queue whose entries are durable. */
   completeSyncs(durableIndex: Index): void {
-    const waiting = this.#waiting;
+    const waiting = this.#queuedWork;
     const first = waiting[0];
     // Fast path for the usual case.
-    if (waiting.length === 1 && isSync(first!)) {
+    if (waiting.length === 1 && isSyncWaiter(first!)) {
       if (first.target > durableIndex) return;
       waiting.pop();
       return first.done(null);
     }
     const blocked = waiting.findIndex((work) =>
-      isSync(work) ? work.target > durableIndex : !work.freesSpace
+      isSyncWaiter(work) ? work.target > durableIndex : !work.freesSpace
     );
     const end = blocked < 0 ? waiting.length : blocked;
     if (end === 0) return;
     // Operations that free space keep their position in the queue.
-    this.#waiting = waiting.filter((work, at) => at >= end || !isSync(work));
-    for (const { done } of waiting.slice(0, end).filter(isSync)) done(null);
+    this.#queuedWork = waiting.filter((work, at) => at >= end || !isSyncWaiter(work));
+    for (const { done } of waiting.slice(0, end).filter(isSyncWaiter)) done(null);
   }
 
   /** Returns null if no operation can run, or if a sync must complete first. */
   takeOperation(hasSpace: boolean): Operation | null {
-    const at = this.#waiting.findIndex((work) => !isSync(work) && (hasSpace || work.freesSpace));
-    const next = this.#waiting[at];
-    if (next === undefined || isSync(next)) return null;
-    if (!next.freesSpace && this.#waiting.slice(0, at).some(isSync)) return null;
-    this.#waiting.splice(at, 1);
+    const at = this.#queuedWork.findIndex((work) =>
+      !isSyncWaiter(work) && (hasSpace || work.freesSpace)
+    );
+    const next = this.#queuedWork[at];
+    if (next === undefined || isSyncWaiter(next)) return null;
+    if (!next.freesSpace && this.#queuedWork.slice(0, at).some(isSyncWaiter)) return null;
+    this.#queuedWork.splice(at, 1);
     return next;
   }
 
   /** The failed attempt to run `operation` must not have changed anything. */
   requeue(operation: Operation): void {
     assert(!operation.freesSpace, "an operation that frees space is waiting for space");
-    this.#waiting.unshift(operation);
+    this.#queuedWork.unshift(operation);
   }
 
   failOperations(error: Error): void {
-    const waiting = this.#waiting;
-    this.#waiting = waiting.filter(isSync);
-    for (const work of waiting) if (!isSync(work)) work.reject(error);
+    const waiting = this.#queuedWork;
+    this.#queuedWork = waiting.filter(isSyncWaiter);
+    for (const work of waiting) if (!isSyncWaiter(work)) work.reject(error);
   }
 
   fail(error: Error): void {
     this.failOperations(error);
-    for (const work of this.#waiting.splice(0)) if (isSync(work)) work.done(error);
+    for (const work of this.#queuedWork.splice(0)) if (isSyncWaiter(work)) work.done(error);
   }
 }
 
-function isSync(work: SyncWaiter | Operation): work is SyncWaiter {
+function isSyncWaiter(work: SyncWaiter | Operation): work is SyncWaiter {
   return "target" in work;
 }
 

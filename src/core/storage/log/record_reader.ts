@@ -28,20 +28,20 @@ const COLLECTOR_BYTES = 1024;
 
 /** Caches one buffer for consecutive reads. */
 export class ReadWindow {
-  #spare: Uint8Array | null = null;
+  #spareBuffer: Uint8Array | null = null;
 
   /** Returns a buffer of at least `bytes` bytes that is not zeroed. */
   take(bytes: number): Uint8Array {
-    const spare = this.#spare;
+    const spare = this.#spareBuffer;
     if (spare === null || spare.length < bytes) return new Uint8Array(bytes);
-    this.#spare = null;
+    this.#spareBuffer = null;
     return spare;
   }
 
   /** The caller must not access the buffer afterwards. */
   release(window: Uint8Array): void {
-    if (window.length > READ_BYTES_MAX || window.length < (this.#spare?.length ?? 0)) return;
-    this.#spare = window;
+    if (window.length > READ_BYTES_MAX || window.length < (this.#spareBuffer?.length ?? 0)) return;
+    this.#spareBuffer = window;
   }
 }
 
@@ -96,7 +96,7 @@ export class RecordCollector {
         this.#lastIndex += 1;
       }
     }
-    this.#grow(this.#bytes + offset);
+    this.#ensureCapacity(this.#bytes + offset);
     this.#buffer.set(offset === bytes.length ? bytes : bytes.subarray(0, offset), this.#bytes);
     this.#bytes += offset;
     return offset;
@@ -114,7 +114,7 @@ export class RecordCollector {
         `${count} records after index ${this.#lastIndex} ` +
         `would go past index ${this.#lastIndexMax}`,
     );
-    this.#grow(this.#bytes + bytes.length);
+    this.#ensureCapacity(this.#bytes + bytes.length);
     this.#buffer.set(bytes, this.#bytes);
     this.#bytes += bytes.length;
     this.#lastIndex += count;
@@ -122,7 +122,7 @@ export class RecordCollector {
 
   reserve(bytes: number): void {
     const enough = Math.min(this.#bytesMax, this.#bytes + bytes);
-    if (enough > this.#buffer.length) this.#resize(enough);
+    if (enough > this.#buffer.length) this.#resizeBuffer(enough);
   }
 
   /** The collector must not be used afterwards. */
@@ -132,15 +132,15 @@ export class RecordCollector {
     return { firstIndex: this.firstIndex, lastIndex: this.#lastIndex, bytes };
   }
 
-  #grow(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     if (bytes <= this.#buffer.length) return;
     // A read that reaches a quarter of the limit usually reaches the limit.
     const isLarge = bytes >= this.#bytesMax / 4;
     const enough = isLarge ? this.#bytesMax : 2 * this.#buffer.length;
-    this.#resize(Math.max(bytes, enough));
+    this.#resizeBuffer(Math.max(bytes, enough));
   }
 
-  #resize(bytes: number): void {
+  #resizeBuffer(bytes: number): void {
     const larger = new Uint8Array(bytes);
     larger.set(this.#buffer.subarray(0, this.#bytes));
     this.#buffer = larger;
@@ -188,9 +188,9 @@ class RecordCursor {
   readonly #collector: RecordCollector;
   readonly #lastIndex: Index;
   /** The position of the next record, or the unit boundary before it. */
-  readonly #at: { -readonly [Key in keyof Point]: Point[Key] };
+  readonly #nextRecord: { -readonly [Key in keyof Point]: Point[Key] };
   /** Set only while the cursor is at the start of a unit. */
-  #unit: UnitHeader | null = null;
+  #unitHeader: UnitHeader | null = null;
 
   constructor(
     segment: Segment,
@@ -200,11 +200,11 @@ class RecordCursor {
     this.#scanner = options.scanner;
     this.#collector = options.collector;
     this.#lastIndex = options.lastIndex;
-    this.#at = { ...segment.index.find(options.collector.nextIndex) };
+    this.#nextRecord = { ...segment.index.find(options.collector.nextIndex) };
   }
 
   get point(): Point {
-    return this.#at;
+    return this.#nextRecord;
   }
 
   /**
@@ -212,101 +212,118 @@ class RecordCursor {
    * complete.
    */
   run(): number {
-    while (this.#at.index <= this.#lastIndex && !this.#collector.isDone) {
-      const needed = this.#at.position === this.#at.recordsEnd
+    while (this.#nextRecord.index <= this.#lastIndex && !this.#collector.isDone) {
+      const needed = this.#nextRecord.position === this.#nextRecord.recordsEnd
         ? this.#enterUnit()
-        : this.#takeRecords();
+        : this.#collectRecords();
       if (needed > 0) return needed;
     }
     return 0;
   }
 
   #enterUnit(): number {
-    this.#at.position = this.#at.unitEnd;
-    this.#at.recordsEnd = this.#at.unitEnd;
-    if (!this.#scanner.holds(this.#at.position, UNIT_HEADER_BYTES)) return UNIT_HEADER_BYTES;
-    const bytes = this.#scanner.view(this.#at.position, UNIT_HEADER_BYTES);
-    if (bytes.length < UNIT_HEADER_BYTES) throw this.#damaged("unexpected end of file");
+    this.#nextRecord.position = this.#nextRecord.unitEnd;
+    this.#nextRecord.recordsEnd = this.#nextRecord.unitEnd;
+    if (!this.#scanner.holds(this.#nextRecord.position, UNIT_HEADER_BYTES)) {
+      return UNIT_HEADER_BYTES;
+    }
+    const bytes = this.#scanner.view(this.#nextRecord.position, UNIT_HEADER_BYTES);
+    if (bytes.length < UNIT_HEADER_BYTES) throw this.#corruptionError("unexpected end of file");
     const { seed } = this.#segment;
-    const header = decodeUnitHeader(bytes, 0, { seed, position: this.#at.position });
-    if (typeof header === "string") throw this.#damaged("the header of a write unit is damaged");
-    if (header.kind !== UnitKind.records) throw this.#damaged("unexpected end of segment");
-    this.#at.unitEnd = this.#at.position + unitBytes(header);
-    this.#at.position += UNIT_HEADER_BYTES;
-    this.#at.recordsEnd = this.#at.position + header.recordBytes;
-    this.#unit = header;
+    const header = decodeUnitHeader(bytes, 0, { seed, position: this.#nextRecord.position });
+    if (typeof header === "string") {
+      throw this.#corruptionError("the header of a write unit is damaged");
+    }
+    if (header.kind !== UnitKind.records) throw this.#corruptionError("unexpected end of segment");
+    this.#nextRecord.unitEnd = this.#nextRecord.position + unitBytes(header);
+    this.#nextRecord.position += UNIT_HEADER_BYTES;
+    this.#nextRecord.recordsEnd = this.#nextRecord.position + header.recordBytes;
+    this.#unitHeader = header;
     return 0;
   }
 
   /** Collects a whole unit if possible, which verifies one checksum instead of one per record. */
-  #takeUnit(): boolean {
-    const unit = this.#unit;
-    this.#unit = null;
-    if (unit === null || this.#at.index !== this.#collector.nextIndex) return false;
+  #collectWholeUnit(): boolean {
+    const unit = this.#unitHeader;
+    this.#unitHeader = null;
+    if (unit === null || this.#nextRecord.index !== this.#collector.nextIndex) return false;
     const { recordBytes, recordCount, recordChecksum, firstIndex } = unit;
     const isWanted = recordBytes <= this.#collector.bytesLeft &&
-      this.#at.index + recordCount - 1 <= this.#lastIndex;
-    if (!isWanted || !this.#scanner.holds(this.#at.position, recordBytes)) return false;
-    const held = this.#scanner.view(this.#at.position, recordBytes);
-    if (held.length < recordBytes || firstIndex !== this.#at.index) return false;
+      this.#nextRecord.index + recordCount - 1 <= this.#lastIndex;
+    if (!isWanted || !this.#scanner.holds(this.#nextRecord.position, recordBytes)) return false;
+    const held = this.#scanner.view(this.#nextRecord.position, recordBytes);
+    if (held.length < recordBytes || firstIndex !== this.#nextRecord.index) return false;
     // On a mismatch, fall back to checking each record, which locates the corruption.
     if (crc32(held) !== recordChecksum) return false;
     this.#collector.addAll(held, recordCount);
-    this.#at.index += recordCount;
-    this.#at.position += recordBytes;
+    this.#nextRecord.index += recordCount;
+    this.#nextRecord.position += recordBytes;
     return true;
   }
 
   /** Returns the number of bytes to load, or 0. */
-  #takeRecords(): number {
-    if (this.#takeUnit()) return 0;
+  #collectRecords(): number {
+    if (this.#collectWholeUnit()) return 0;
     // Records before the requested range are skipped by their lengths, without verification.
-    const isWanted = this.#at.index === this.#collector.nextIndex;
-    const held = this.#scanner.view(this.#at.position, this.#at.recordsEnd - this.#at.position);
+    const isWanted = this.#nextRecord.index === this.#collector.nextIndex;
+    const held = this.#scanner.view(
+      this.#nextRecord.position,
+      this.#nextRecord.recordsEnd - this.#nextRecord.position,
+    );
     const { bytesLeft } = this.#collector;
     let offset = 0;
     let needed = 0;
-    while (this.#at.index <= this.#lastIndex && offset < this.#at.recordsEnd - this.#at.position) {
+    while (
+      this.#nextRecord.index <= this.#lastIndex &&
+      offset < this.#nextRecord.recordsEnd - this.#nextRecord.position
+    ) {
       needed = this.#bytesNeeded(held, offset);
       if (needed > 0) break;
-      if (isWanted) this.#verify(held, offset);
+      if (isWanted) this.#verifyRecord(held, offset);
       offset = recordEnd(held, offset);
-      this.#at.index += 1;
+      this.#nextRecord.index += 1;
       // Include one record beyond the byte limit, so that the collector marks itself as full.
-      if (isWanted ? offset > bytesLeft : this.#at.index === this.#collector.nextIndex) break;
+      if (isWanted ? offset > bytesLeft : this.#nextRecord.index === this.#collector.nextIndex) {
+        break;
+      }
     }
     if (isWanted && offset > 0) {
       offset = this.#collector.add(held.subarray(0, offset));
-      this.#at.index = this.#collector.nextIndex;
+      this.#nextRecord.index = this.#collector.nextIndex;
     }
-    this.#at.position += offset;
+    this.#nextRecord.position += offset;
     return offset > 0 ? 0 : needed;
   }
 
   /** Returns 0 if the record at `offset` is fully loaded. */
   #bytesNeeded(held: Uint8Array, offset: number): number {
-    const position = this.#at.position + offset;
+    const position = this.#nextRecord.position + offset;
     const isHeaderHeld = offset + RECORD_HEADER_BYTES <= held.length;
     const bytes = isHeaderHeld ? Math.ceil(getUint32(held, offset) / 8) * 8 : RECORD_HEADER_BYTES;
-    if (bytes < RECORD_HEADER_BYTES || position + bytes > this.#at.recordsEnd) {
-      throw this.#damaged(`the record has an invalid size of ${bytes} bytes`, offset);
+    if (bytes < RECORD_HEADER_BYTES || position + bytes > this.#nextRecord.recordsEnd) {
+      throw this.#corruptionError(`the record has an invalid size of ${bytes} bytes`, offset);
     }
     if (isHeaderHeld && offset + bytes <= held.length) return 0;
-    if (this.#scanner.holds(position, bytes)) throw this.#damaged("unexpected end of file", offset);
+    if (this.#scanner.holds(position, bytes)) {
+      throw this.#corruptionError("unexpected end of file", offset);
+    }
     return bytes;
   }
 
-  #verify(held: Uint8Array, offset: number): void {
+  #verifyRecord(held: Uint8Array, offset: number): void {
     const fault = recordFault(held, offset);
-    if (fault !== null) throw this.#damaged(fault, offset);
+    if (fault !== null) throw this.#corruptionError(fault, offset);
     const index = getUint64(held, offset + 8);
-    if (index === this.#at.index) return;
-    throw this.#damaged(`the index is ${index}, expected ${this.#at.index}`, offset);
+    if (index === this.#nextRecord.index) return;
+    throw this.#corruptionError(
+      `the index is ${index}, expected ${this.#nextRecord.index}`,
+      offset,
+    );
   }
 
-  #damaged(fault: string, delta = 0): StorageError {
+  #corruptionError(fault: string, delta = 0): StorageError {
     const { path } = this.#segment.file;
-    const offset = this.#at.position + delta;
+    const offset = this.#nextRecord.position + delta;
     return new StorageError(
       `Cannot read "${path}" at offset ${offset}: the file was damaged after it was opened: ` +
         `${fault}`,

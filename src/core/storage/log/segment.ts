@@ -114,14 +114,14 @@ export async function readSegmentHeader(
 ): Promise<DecodedSegmentHeader | SegmentHeaderFault> {
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
   const count = await file.read(bytes, 0);
-  if (count < SEGMENT_HEADER_BYTES) return badHeader(`it is truncated at ${count} bytes`);
+  if (count < SEGMENT_HEADER_BYTES) return headerFault(`it is truncated at ${count} bytes`);
   if (MAGIC.some((byte, offset) => bytes[offset] !== byte)) {
-    return badHeader("its magic number is wrong");
+    return headerFault("its magic number is wrong");
   }
   const checksum = getUint32(bytes, 12);
   const computed = headerChecksum(bytes);
   if (checksum !== computed) {
-    return badHeader(`checksum mismatch: stored ${checksum}, computed ${computed}`);
+    return headerFault(`checksum mismatch: stored ${checksum}, computed ${computed}`);
   }
   const formatVersion = getUint32(bytes, 8);
   if (formatVersion > SEGMENT_FORMAT_VERSION) {
@@ -129,7 +129,7 @@ export async function readSegmentHeader(
       `versions up to ${SEGMENT_FORMAT_VERSION}`;
     return { kind: "newer_format", offset: 8, fault, newerVersion: formatVersion };
   }
-  if (formatVersion < 1) return badHeader(`its format version ${formatVersion} is invalid`);
+  if (formatVersion < 1) return headerFault(`its format version ${formatVersion} is invalid`);
   const header: DecodedSegmentHeader = {
     checksum,
     logId: bytes.slice(16, 32),
@@ -142,16 +142,16 @@ export async function readSegmentHeader(
   if (header.firstIndex === firstIndex) {
     const { sequence, segmentBytes } = header;
     if (sequence < 1 || sequence > INTEGER_MAX) {
-      return badHeader(`its sequence number ${sequence} is invalid`);
+      return headerFault(`its sequence number ${sequence} is invalid`);
     }
     const isPlausible = segmentBytes > SEGMENT_HEADER_BYTES && segmentBytes <= INTEGER_MAX;
-    return isPlausible ? header : badHeader(`its size ${segmentBytes} is invalid`);
+    return isPlausible ? header : headerFault(`its size ${segmentBytes} is invalid`);
   }
   const fault = `the file was renamed: its header begins at index ${header.firstIndex}`;
   return { kind: "renamed_segment", offset: 32, fault };
 }
 
-function badHeader(why: string): SegmentHeaderFault {
+function headerFault(why: string): SegmentHeaderFault {
   return { kind: "bad_segment_header", offset: 0, fault: `the segment header is damaged: ${why}` };
 }
 
@@ -173,7 +173,7 @@ export class Segment {
   evictedTo = 0;
   /** The checksum that the next write unit records as its predecessor. */
   lastChecksum: number;
-  #readers = 0;
+  #readerCount = 0;
   #retired = false;
 
   constructor(file: File, header: DecodedSegmentHeader) {
@@ -226,20 +226,20 @@ export class Segment {
   /** Keeps the file open until `release`, even if the segment is retired in the meantime. */
   retain(): void {
     assert(!this.#retired, () => `segment "${this.name}" is retired`);
-    this.#readers += 1;
+    this.#readerCount += 1;
   }
 
   release(): void {
-    assert(this.#readers > 0, () => `segment "${this.name}" is not retained`);
-    this.#readers -= 1;
-    if (this.#retired && this.#readers === 0) this.file.close().catch(() => {});
+    assert(this.#readerCount > 0, () => `segment "${this.name}" is not retained`);
+    this.#readerCount -= 1;
+    if (this.#retired && this.#readerCount === 0) this.file.close().catch(() => {});
   }
 
   /** Closes the file, or leaves that to the last reader. */
   async retire(): Promise<void> {
     assert(!this.#retired, () => `segment "${this.name}" is already retired`);
     this.#retired = true;
-    if (this.#readers === 0) await this.file.close();
+    if (this.#readerCount === 0) await this.file.close();
   }
 }
 
@@ -263,12 +263,12 @@ export interface Point {
  * point. Reads are usually small and sequential, so their end positions are cached as extra points.
  */
 export class PositionIndex {
-  readonly #points: Point[] = [];
-  readonly #readEnds: Point[] = [];
+  readonly #seekPoints: Point[] = [];
+  readonly #recentReadEnds: Point[] = [];
   #oldestReadEnd = 0;
 
   add(point: Point): void {
-    const last = this.#points.at(-1);
+    const last = this.#seekPoints.at(-1);
     if (last !== undefined) {
       assert(point.index > last.index, "index {} is not after {}", point.index, last.index);
       assert(
@@ -279,7 +279,7 @@ export class PositionIndex {
       );
       if (point.position - last.position < POINT_BYTES) return;
     }
-    this.#points.push(point);
+    this.#seekPoints.push(point);
   }
 
   addReadEnd(point: Point): void {
@@ -289,39 +289,39 @@ export class PositionIndex {
         `position ${point.position}, records end ${point.recordsEnd} and ` +
         `unit end ${point.unitEnd} are out of order`,
     );
-    for (const { index } of this.#readEnds) if (index === point.index) return;
-    this.#readEnds[this.#oldestReadEnd] = point;
+    for (const { index } of this.#recentReadEnds) if (index === point.index) return;
+    this.#recentReadEnds[this.#oldestReadEnd] = point;
     this.#oldestReadEnd = (this.#oldestReadEnd + 1) % READ_ENDS_MAX;
   }
 
   /** An estimate that tends to be too high. */
   bytesBetween(firstIndex: Index, lastIndex: Index): number {
-    const after = this.#points[this.#search(lastIndex) + 1];
-    const end = after?.position ?? this.#points.at(-1)!.unitEnd + POINT_BYTES;
+    const after = this.#seekPoints[this.#findSeekPoint(lastIndex) + 1];
+    const end = after?.position ?? this.#seekPoints.at(-1)!.unitEnd + POINT_BYTES;
     return Math.max(0, end - this.find(firstIndex).position);
   }
 
   /** Returns the last point at or before the record with `index`. */
   find(index: Index): Point {
-    const point = this.#points[this.#search(index)];
+    const point = this.#seekPoints[this.#findSeekPoint(index)];
     assert(point !== undefined, () => `cannot find index ${index}: the segment has no records`);
     assert(
       point.index <= index,
       () => `the first record has index ${point.index}, expected at most ${index}`,
     );
     let nearest = point;
-    for (const end of this.#readEnds) {
+    for (const end of this.#recentReadEnds) {
       if (end.index <= index && end.index > nearest.index) nearest = end;
     }
     return nearest;
   }
 
-  #search(index: Index): number {
+  #findSeekPoint(index: Index): number {
     let low = 0;
-    let high = this.#points.length - 1;
+    let high = this.#seekPoints.length - 1;
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
-      if (this.#points[middle]!.index <= index) low = middle;
+      if (this.#seekPoints[middle]!.index <= index) low = middle;
       else high = middle - 1;
     }
     return low;

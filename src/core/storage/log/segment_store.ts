@@ -87,7 +87,9 @@ export class SegmentStore {
   }
 
   async create(options: NewSegmentOptions): Promise<Segment> {
-    return this.#publish(await this.#stage(options, bytesFor(options.recordBytes)));
+    return this.#publishSegment(
+      await this.#stageSegment(options, minimumSegmentBytes(options.recordBytes)),
+    );
   }
 
   /** The unit is durable only after the segment's file is synced. */
@@ -160,13 +162,16 @@ export class SegmentStore {
       () => `index ${lastIndexKept} is before the segment`,
     );
     const { firstIndex, previousChecksum, startsLog } = old.header;
-    const bytesMin = Math.min(old.header.segmentBytes, bytesFor(old.end));
-    const staged = await this.#stage({ firstIndex, previousChecksum, startsLog }, bytesMin);
-    await this.#undoIfFull(staged, () => this.#copy(old, staged.segment, lastIndexKept));
-    return this.#publish(staged);
+    const bytesMin = Math.min(old.header.segmentBytes, minimumSegmentBytes(old.end));
+    const staged = await this.#stageSegment({ firstIndex, previousChecksum, startsLog }, bytesMin);
+    await this.#discardIfDiskFull(
+      staged,
+      () => this.#copySegmentPrefix(old, staged.segment, lastIndexKept),
+    );
+    return this.#publishSegment(staged);
   }
 
-  async #copy(old: Segment, copy: Segment, lastIndexKept: Index): Promise<void> {
+  async #copySegmentPrefix(old: Segment, copy: Segment, lastIndexKept: Index): Promise<void> {
     const scanner = new SegmentScanner(old.file, { end: old.end });
     for (let position = SEGMENT_HEADER_BYTES; copy.lastIndex < lastIndexKept;) {
       const location = { seed: old.seed, position };
@@ -175,14 +180,14 @@ export class SegmentStore {
         await scanner.load(position, UNIT_HEADER_BYTES);
       }
       const header = decodeUnitHeader(scanner.view(position, UNIT_HEADER_BYTES), 0, location);
-      if (typeof header === "string") throw damaged(old, position);
+      if (typeof header === "string") throw damagedSegmentError(old, position);
       const bytesOfUnit = unitBytes(header);
       if (!scanner.holds(position, bytesOfUnit)) await scanner.load(position, bytesOfUnit);
       const unit = scanner.view(position, bytesOfUnit);
       let end = UNIT_HEADER_BYTES;
       let lastIndex = header.firstIndex - 1;
       while (end < UNIT_HEADER_BYTES + header.recordBytes && lastIndex < lastIndexKept) {
-        if (recordFault(unit, end) !== null) throw damaged(old, position + end);
+        if (recordFault(unit, end) !== null) throw damagedSegmentError(old, position + end);
         lastIndex += 1;
         assert(
           recordHeader(unit, end).index === lastIndex,
@@ -218,7 +223,7 @@ export class SegmentStore {
     return sequence;
   }
 
-  async #stage(
+  async #stageSegment(
     { firstIndex, previousChecksum, startsLog }: Omit<NewSegmentOptions, "recordBytes">,
     bytesMin: number,
   ): Promise<StagedSegment> {
@@ -229,7 +234,7 @@ export class SegmentStore {
     const encoded = encodeSegmentHeader(header);
     const segment = new Segment(file, { ...header, checksum: encoded.checksum });
     const staged = { segment, path };
-    await this.#undoIfFull(staged, () => {
+    await this.#discardIfDiskFull(staged, () => {
       file.write([encoded.bytes], 0);
       return syncFile(file);
     });
@@ -237,7 +242,7 @@ export class SegmentStore {
   }
 
   /** Runs `step`. If the disk is full, removes the file and throws a NoSpaceError. */
-  async #undoIfFull(staged: StagedSegment, step: () => Promise<void>): Promise<void> {
+  async #discardIfDiskFull(staged: StagedSegment, step: () => Promise<void>): Promise<void> {
     try {
       await step();
     } catch (error) {
@@ -248,12 +253,12 @@ export class SegmentStore {
     }
   }
 
-  async #publish(staged: StagedSegment): Promise<Segment> {
+  async #publishSegment(staged: StagedSegment): Promise<Segment> {
     const { logDirectory, spareDirectory } = this.#options;
     const { files } = this.#runtime;
     const { segment, path } = staged;
     const named = `${logDirectory}/${segment.name}`;
-    await this.#undoIfFull(staged, () => files.rename(path, named));
+    await this.#discardIfDiskFull(staged, () => files.rename(path, named));
     // A rename across directories may be durable only after both directories are synced.
     await Promise.all([files.syncDirectory(logDirectory), files.syncDirectory(spareDirectory)]);
     // Reopen the file so that error messages show its new path.
@@ -265,12 +270,12 @@ export class SegmentStore {
 }
 
 /** The minimum size of a segment that holds `recordBytes` in one write unit. */
-function bytesFor(recordBytes: number): number {
+function minimumSegmentBytes(recordBytes: number): number {
   const needed = SEGMENT_HEADER_BYTES + unitBytesFor(recordBytes) + SEAL_BYTES;
   return Math.ceil(needed / 4096) * 4096;
 }
 
-function damaged({ file }: Segment, offset: number): Error {
+function damagedSegmentError({ file }: Segment, offset: number): Error {
   return new Error(
     `Cannot copy "${file.path}": the file was damaged at offset ${offset} after it was opened`,
   );

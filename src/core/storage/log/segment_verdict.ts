@@ -63,13 +63,13 @@ export async function classifyEnd(
   const verdict = await classifyTail(segment, { ...scan, stop: scan.stop }, scanner);
   const { segmentBytes } = segment.header;
   if (verdict.state === "corrupt" || scanner.end >= segmentBytes) return verdict;
-  return corrupt(
+  return corruptVerdict(
     `the file is truncated at ${scanner.end} of ${segmentBytes} bytes, and the missing part may ` +
       "have contained acknowledged writes",
   );
 }
 
-function corrupt(fault: string, laterUnit: UnitHeader | null = null): EndVerdict {
+function corruptVerdict(fault: string, laterUnit: UnitHeader | null = null): EndVerdict {
   return { state: "corrupt", fault, laterUnit };
 }
 
@@ -85,19 +85,19 @@ async function classifyTail(
     const { sequence, position: later } = rest.laterUnit;
     const proof =
       `this data was already synced, because write unit ${sequence} follows it at offset ${later}`;
-    return corrupt(`${fault}; ${proof}`, rest.laterUnit);
+    return corruptVerdict(`${fault}; ${proof}`, rest.laterUnit);
   }
   if (stop === "blank" || stop === "cut") {
     if (rest.end <= position) return { state: "clean" };
     if (rest.end - position > unitBytesFor(UNIT_RECORD_BYTES_MAX)) {
-      return corrupt(
+      return corruptVerdict(
         `${fault}; this is corruption, not an interrupted write, because there is data as far as ` +
           `offset ${rest.end - 1}`,
       );
     }
     return { state: "torn", end: rest.end };
   }
-  if (stop === "bad header") return corrupt(fault);
+  if (stop === "bad header") return corruptVerdict(fault);
   const bytes = unitBytes(stop);
   if (!scanner.holds(position, bytes)) await scanner.load(position, bytes);
   const unit = scanner.view(position, bytes);
@@ -106,7 +106,7 @@ async function classifyTail(
     assert(rest.end > position, () => `the unit header at ${position} was not seen`);
     return { state: "torn", end: rest.end };
   }
-  return corrupt(
+  return corruptVerdict(
     `${fault}; this is corruption, not an interrupted write, because no sector is missing`,
   );
 }

@@ -90,9 +90,9 @@ export class SegmentedLog implements Log {
   readonly #store: SegmentStore;
   readonly #isOftenEmptied: boolean;
   readonly #segments: Segment[];
-  readonly #pending = new PendingRecords();
-  readonly #queue = new WorkQueue();
-  readonly #window = new ReadWindow();
+  readonly #pendingRecords = new PendingRecords();
+  readonly #workQueue = new WorkQueue();
+  readonly #readWindow = new ReadWindow();
   /** The new first index while a truncation past the end of the log is pending. */
   #pendingFirstIndex: Index | null = null;
   #lastIndex: Index;
@@ -108,7 +108,7 @@ export class SegmentedLog implements Log {
   #retiring: Promise<void> = Promise.resolve();
   readonly #spaceWatch: SpaceWatch;
   #needsSpace = false;
-  #shortageChanged: (() => void) | null = null;
+  #onShortageChanged: (() => void) | null = null;
   #preparesSpares = false;
   #failure: StorageError | null = null;
   #isClosed = false;
@@ -118,15 +118,15 @@ export class SegmentedLog implements Log {
     this.#runtime = runtime;
     this.#store = files.store;
     this.#isOftenEmptied = files.isOftenEmptied;
-    this.#store.spares.onPrepared = (error) => this.#prepared(error);
+    this.#store.spares.onPrepared = (error) => this.#onSparePrepared(error);
     this.#spaceWatch = new SpaceWatch(runtime, {
       directory: files.path,
       retry: () => this.#prepareSpare(),
-      changed: () => this.#shortageChanged?.(),
+      changed: () => this.#onShortageChanged?.(),
     });
     this.#segments = [...files.segments];
     this.recovery = files.recovery;
-    this.#lastIndex = this.#active.lastIndex;
+    this.#lastIndex = this.#activeSegment.lastIndex;
     this.#writtenIndex = this.#lastIndex;
     this.#durableIndex = this.#lastIndex;
     assert(
@@ -206,8 +206,8 @@ export class SegmentedLog implements Log {
    * Registers a callback for the start and end of a shortage. See {@linkcode Log.watchShortage}.
    */
   watchShortage(changed: () => void): void {
-    assert(this.#shortageChanged === null, "the log already has a shortage listener");
-    this.#shortageChanged = changed;
+    assert(this.#onShortageChanged === null, "the log already has a shortage listener");
+    this.#onShortageChanged = changed;
   }
 
   /** Leaves `bytes` of disk space for other uses. During a shortage, retries the allocation. */
@@ -232,10 +232,10 @@ export class SegmentedLog implements Log {
       "the batch ends at {}, before its start",
       batch.lastIndex,
     );
-    this.#pending.push(batch);
+    this.#pendingRecords.push(batch);
     this.#lastIndex = batch.lastIndex;
     // Start writing, so that a caller that never syncs cannot exhaust memory.
-    if (this.#pending.bytes >= UNIT_BYTES_MAX) this.#pump();
+    if (this.#pendingRecords.bytes >= UNIT_BYTES_MAX) this.#processQueue();
   }
 
   /** Calls `done` after all entries appended so far are durable. */
@@ -247,10 +247,10 @@ export class SegmentedLog implements Log {
       return;
     }
     const target = this.#lastIndex;
-    this.#queue.add({ target, done });
+    this.#workQueue.add({ target, done });
     if (this.#isBusy) return;
-    if (this.#durableIndex < target) this.#pump();
-    else this.#runtime.clock.defer(() => this.#pump());
+    if (this.#durableIndex < target) this.#processQueue();
+    else this.#runtime.clock.defer(() => this.#processQueue());
   }
 
   /** Removes the entries after `lastIndexKept`. */
@@ -265,13 +265,13 @@ export class SegmentedLog implements Log {
     // If only unwritten records are removed, the queued operation must not truncate the files. By
     // the time it runs, the files may contain new entries at the same indexes.
     const isInFiles = lastIndexKept < this.#writtenIndex;
-    this.#pending.truncateSuffix(lastIndexKept);
-    this.#queue.clip(lastIndexKept);
+    this.#pendingRecords.truncateSuffix(lastIndexKept);
+    this.#workQueue.clip(lastIndexKept);
     this.#lastIndex = lastIndexKept;
     this.#writtenIndex = Math.min(this.#writtenIndex, lastIndexKept);
     this.#durableIndex = Math.min(this.#durableIndex, lastIndexKept);
-    const run = () => isInFiles ? this.#cutSuffix(lastIndexKept) : Promise.resolve();
-    return this.#enqueue(run);
+    const run = () => isInFiles ? this.#removeSuffix(lastIndexKept) : Promise.resolve();
+    return this.#enqueueOperation(run);
   }
 
   /** Removes the segments that contain only entries before `firstIndexKept`. */
@@ -281,17 +281,19 @@ export class SegmentedLog implements Log {
     assert(firstIndexKept >= 1, () => `the first index to keep, ${firstIndexKept}, is below 1`);
     if (firstIndexKept <= this.#lastIndex + 1) return this.#compact(firstIndexKept);
     const lastIndex = firstIndexKept - 1;
-    this.#pending.truncateSuffix(0);
+    this.#pendingRecords.truncateSuffix(0);
     this.#pendingFirstIndex = firstIndexKept;
     this.#lastIndex = lastIndex;
     this.#writtenIndex = lastIndex;
     this.#durableIndex = lastIndex;
-    if (!this.#isOftenEmptied) return this.#enqueue(() => this.#restart(firstIndexKept));
+    if (!this.#isOftenEmptied) {
+      return this.#enqueueOperation(() => this.#restartLogAt(firstIndexKept));
+    }
     // The log's own entries may have filled the disk, so remove the old segments first. Work that
     // was waiting for space has been discarded or is retried.
     this.#needsSpace = false;
-    return this.#enqueue(() =>
-      this.#cutPrefix(firstIndexKept).then(() => this.#restart(firstIndexKept))
+    return this.#enqueueOperation(() =>
+      this.#removePrefixSegments(firstIndexKept).then(() => this.#restartLogAt(firstIndexKept))
     );
   }
 
@@ -309,11 +311,11 @@ export class SegmentedLog implements Log {
       lastIndex <= this.#lastIndex,
       () => `index ${lastIndex} is after the last index ${this.#lastIndex}`,
     );
-    const collector = new RecordCollector(range, this.#window);
+    const collector = new RecordCollector(range, this.#readWindow);
     // Capture all state that may change during the asynchronous file reads.
     const written = Math.min(lastIndex, this.#writtenIndex);
     const pending = written < lastIndex
-      ? this.#pending.slices(Math.max(firstIndex, written + 1), lastIndex)
+      ? this.#pendingRecords.slices(Math.max(firstIndex, written + 1), lastIndex)
       : [];
     const segments = this.#segments
       .filter((segment) => segment.firstIndex <= written && segment.lastIndex >= firstIndex)
@@ -341,13 +343,13 @@ export class SegmentedLog implements Log {
     this.#spaceWatch.close();
     const closed = this.#failure ??
       new StorageError("Cannot complete the operation because the log is closed");
-    this.#queue.fail(closed);
+    this.#workQueue.fail(closed);
     await this.#store.spares.close();
     await this.#retiring;
     for (const segment of this.#segments) await segment.retire();
   }
 
-  get #active(): Segment {
+  get #activeSegment(): Segment {
     return this.#segments.at(-1)!;
   }
 
@@ -357,60 +359,62 @@ export class SegmentedLog implements Log {
   }
 
   /** If the log is idle, completes the finished syncs and starts the next write or operation. */
-  #pump(): void {
+  #processQueue(): void {
     if (this.#isBusy || this.#isNotifying || this.#failure !== null) return;
     this.#isNotifying = true;
-    this.#queue.completeSyncs(this.#durableIndex);
+    this.#workQueue.completeSyncs(this.#durableIndex);
     this.#isNotifying = false;
     assert(!this.#isBusy, "a log operation started while callers were being notified");
     if (this.#isClosed) return;
     const hasSpace = !this.#needsSpace;
-    const next = this.#queue.takeOperation(hasSpace);
+    const next = this.#workQueue.takeOperation(hasSpace);
     if (next !== null) {
-      this.#run(next);
-    } else if (hasSpace && (this.#queue.hasSync || this.#pending.bytes >= UNIT_BYTES_MAX)) {
-      if (this.#pending.bytes > 0) this.#writeUnit();
+      this.#runOperation(next);
+    } else if (
+      hasSpace && (this.#workQueue.hasSync || this.#pendingRecords.bytes >= UNIT_BYTES_MAX)
+    ) {
+      if (this.#pendingRecords.bytes > 0) this.#writeUnit();
     } else if (hasSpace && this.#spaceWatch.shortage !== null && this.#store.spares.isReady) {
       this.#spaceWatch.succeeded();
     }
   }
 
-  #enqueue(run: () => Promise<void>, freesSpace = false): Promise<void> {
+  #enqueueOperation(run: () => Promise<void>, freesSpace = false): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#queue.add({ freesSpace, run, resolve, reject });
-      this.#pump();
+      this.#workQueue.add({ freesSpace, run, resolve, reject });
+      this.#processQueue();
     });
   }
 
-  #run(operation: Operation): void {
+  #runOperation(operation: Operation): void {
     const { run, resolve, reject } = operation;
     assert(!this.#isBusy, "another log operation is in progress");
     this.#isBusy = true;
     run().then(() => {
       resolve();
-      this.#settle(null);
+      this.#finishOperation(null);
     }, (error) => {
-      if (this.#mayWait(error)) this.#queue.requeue(operation);
-      this.#settle(error);
+      if (this.#canWaitForSpace(error)) this.#workQueue.requeue(operation);
+      this.#finishOperation(error);
       if (this.#failure !== null) reject(this.#failure);
     });
   }
 
   /** Work waits for free space only if a shortage callback is registered. */
-  #mayWait(error: unknown): error is NoSpaceError {
-    return error instanceof NoSpaceError && this.#shortageChanged !== null;
+  #canWaitForSpace(error: unknown): error is NoSpaceError {
+    return error instanceof NoSpaceError && this.#onShortageChanged !== null;
   }
 
   /** Handles the result of preallocating the next segment. */
-  #prepared(error: NoSpaceError | null): void {
+  #onSparePrepared(error: NoSpaceError | null): void {
     if (error !== null) return this.#spaceWatch.failed(error);
     if (!this.#needsSpace) return this.#spaceWatch.succeeded();
     this.#needsSpace = false;
-    this.#pump();
+    this.#processQueue();
   }
 
   #prepareFirstSpare(): void {
-    const { end, header } = this.#active;
+    const { end, header } = this.#activeSegment;
     if (this.#preparesSpares || end < header.segmentBytes * FIRST_SPARE_AT) return;
     this.#preparesSpares = true;
     this.#store.spares.prepare();
@@ -418,7 +422,7 @@ export class SegmentedLog implements Log {
 
   #prepareSpare(): void {
     if (this.#isClosed || this.#failure !== null) return;
-    if (this.#store.spares.isReady) this.#prepared(null);
+    if (this.#store.spares.isReady) this.#onSparePrepared(null);
     else this.#store.spares.prepare();
   }
 
@@ -430,13 +434,16 @@ export class SegmentedLog implements Log {
       "durable index {} differs from the written index",
       this.#durableIndex,
     );
-    const segment = this.#active;
+    const segment = this.#activeSegment;
     const fits = recordBytesFor(segment.bytesLeft);
-    const bytesMax = Math.max(UNIT_BYTES_MAX, this.#pending.firstRecordBytes);
-    const batches = this.#pending.take(Math.max(0, Math.min(fits, bytesMax)));
+    const bytesMax = Math.max(UNIT_BYTES_MAX, this.#pendingRecords.firstRecordBytes);
+    const batches = this.#pendingRecords.take(Math.max(0, Math.min(fits, bytesMax)));
     this.#isBusy = true;
     if (batches.length === 0) {
-      this.#roll().then(() => this.#settle(null), (error) => this.#settle(error));
+      this.#rollSegment().then(
+        () => this.#finishOperation(null),
+        (error) => this.#finishOperation(error),
+      );
       return;
     }
     try {
@@ -446,21 +453,21 @@ export class SegmentedLog implements Log {
       segment.file.sync((error) => {
         // A truncation may have lowered `#writtenIndex` during the sync.
         if (error === null) this.#durableIndex = this.#writtenIndex;
-        this.#settle(error);
+        this.#finishOperation(error);
       });
     } catch (error) {
-      this.#settle(error);
+      this.#finishOperation(error);
     }
   }
 
-  #settle(error: unknown): void {
+  #finishOperation(error: unknown): void {
     assert(this.#isBusy, "no log operation was in progress");
     this.#isBusy = false;
-    if (this.#mayWait(error)) {
+    if (this.#canWaitForSpace(error)) {
       this.#needsSpace = true;
       this.#spaceWatch.failed(error);
     } else if (error !== null) this.#fail(error);
-    this.#pump();
+    this.#processQueue();
     if (!this.#isBusy && this.#onIdle !== null) this.#onIdle();
   }
 
@@ -469,14 +476,14 @@ export class SegmentedLog implements Log {
     assert(this.#failure === null, "the log has already failed");
     const failure = storageError("Cannot write the log", error);
     this.#failure = failure;
-    this.#queue.failOperations(failure);
+    this.#workQueue.failOperations(failure);
     // A `sync` that fails immediately must not call back before it returns.
-    this.#runtime.clock.defer(() => this.#queue.fail(failure));
+    this.#runtime.clock.defer(() => this.#workQueue.fail(failure));
   }
 
-  async #roll(): Promise<void> {
-    const old = this.#active;
-    const recordBytes = this.#pending.firstRecordBytes;
+  async #rollSegment(): Promise<void> {
+    const old = this.#activeSegment;
+    const recordBytes = this.#pendingRecords.firstRecordBytes;
     const firstIndex = old.lastIndex + 1;
     const isEmpty = old.lastIndex < old.firstIndex;
     assert(recordBytes > 0, "there are no records to write");
@@ -501,7 +508,7 @@ export class SegmentedLog implements Log {
     this.#prepareSpare();
   }
 
-  async #cutSuffix(requested: Index): Promise<void> {
+  async #removeSuffix(requested: Index): Promise<void> {
     // If the log is being emptied for a restart, an earlier compaction may meanwhile have removed
     // the segments from `requested` on. The restart that follows sets the first index.
     const { firstIndex } = this.#segments[0]!;
@@ -536,8 +543,8 @@ export class SegmentedLog implements Log {
   async #compact(firstIndexKept: Index): Promise<void> {
     do {
       let retired = null as Promise<void> | null;
-      await this.#enqueue(async () => {
-        retired = (await this.#cutFirst(firstIndexKept))?.retire() ?? null;
+      await this.#enqueueOperation(async () => {
+        retired = (await this.#removeFirstSegment(firstIndexKept))?.retire() ?? null;
         const earlier = this.#retiring;
         this.#retiring = retired?.catch(() => {}).then(() => earlier) ?? earlier;
       }, true);
@@ -546,24 +553,24 @@ export class SegmentedLog implements Log {
         throw storageError("Cannot compact the log", error);
       });
       if (this.#failure !== null) throw this.#failure;
-    } while (!this.#isClosed && this.#isFirstBefore(firstIndexKept));
+    } while (!this.#isClosed && this.#canRemoveFirstSegment(firstIndexKept));
   }
 
-  async #cutPrefix(firstIndexKept: Index): Promise<void> {
+  async #removePrefixSegments(firstIndexKept: Index): Promise<void> {
     for (;;) {
-      const removed = await this.#cutFirst(firstIndexKept);
+      const removed = await this.#removeFirstSegment(firstIndexKept);
       if (removed === null) return;
       await removed.retire();
     }
   }
 
-  #isFirstBefore(firstIndexKept: Index): boolean {
+  #canRemoveFirstSegment(firstIndexKept: Index): boolean {
     return this.#segments.length > 1 && this.#segments[1]!.firstIndex <= firstIndexKept;
   }
 
   /** Removes the first segment unless it is needed. The caller must retire the result. */
-  async #cutFirst(firstIndexKept: Index): Promise<Segment | null> {
-    if (!this.#isFirstBefore(firstIndexKept)) return null;
+  async #removeFirstSegment(firstIndexKept: Index): Promise<Segment | null> {
+    if (!this.#canRemoveFirstSegment(firstIndexKept)) return null;
     const first = this.#segments[0]!;
     assert(
       first.lastIndex < firstIndexKept,
@@ -581,9 +588,9 @@ export class SegmentedLog implements Log {
     return this.#segments.shift()!;
   }
 
-  async #restart(firstIndex: Index): Promise<void> {
+  async #restartLogAt(firstIndex: Index): Promise<void> {
     assert(
-      this.#active.lastIndex < firstIndex,
+      this.#activeSegment.lastIndex < firstIndex,
       () => `cannot restart the log at index ${firstIndex}, which is not after its end`,
     );
     if (this.#isOftenEmptied) this.#store.spares.shrink();
@@ -613,8 +620,8 @@ class SpaceWatch {
   readonly #runtime: Runtime;
   readonly #options: SpaceWatchOptions;
   #shortage: LogShortage | null = null;
-  #timer: TimerHandle | null = null;
-  #pauseMs = SPACE_RETRY_MS;
+  #retryTimer: TimerHandle | null = null;
+  #retryDelayMs = SPACE_RETRY_MS;
   #isClosed = false;
 
   constructor(runtime: Runtime, options: SpaceWatchOptions) {
@@ -633,14 +640,14 @@ class SpaceWatch {
     this.#shortage = { reason, isDisk, lacksInodes, neededBytes, freeBytes };
     if (this.#isClosed) return;
     // The delay is adjusted after the free space has been queried.
-    if (this.#timer === null) this.#arm();
+    if (this.#retryTimer === null) this.#armRetryTimer();
     if (isNew) this.#options.changed();
-    void this.#poll();
+    void this.#pollIsDiskFull();
   }
 
   succeeded(): void {
-    this.#clear();
-    this.#pauseMs = SPACE_RETRY_MS;
+    this.#clearRetryTimer();
+    this.#retryDelayMs = SPACE_RETRY_MS;
     if (this.#shortage === null) return;
     this.#shortage = null;
     if (!this.#isClosed) this.#options.changed();
@@ -648,11 +655,11 @@ class SpaceWatch {
 
   close(): void {
     this.#isClosed = true;
-    this.#clear();
+    this.#clearRetryTimer();
   }
 
   /** Updates `freeBytes`. Returns true if it is less than is needed. */
-  async #poll(): Promise<boolean> {
+  async #pollIsDiskFull(): Promise<boolean> {
     const { directory } = this.#options;
     const freeBytes = await this.#runtime.files.freeBytes(directory).catch(() => null);
     if (this.#shortage === null) return false;
@@ -661,25 +668,28 @@ class SpaceWatch {
     return isDisk && !lacksInodes && freeBytes !== null && freeBytes < neededBytes;
   }
 
-  #arm(): void {
-    assert(this.#timer === null, "a timer is already set");
-    this.#timer = this.#runtime.clock.setTimer(() => void this.#fire(), this.#pauseMs);
+  #armRetryTimer(): void {
+    assert(this.#retryTimer === null, "a timer is already set");
+    this.#retryTimer = this.#runtime.clock.setTimer(
+      () => void this.#onRetryTimer(),
+      this.#retryDelayMs,
+    );
   }
 
-  async #fire(): Promise<void> {
-    this.#timer = null;
-    const isFull = await this.#poll();
-    if (this.#isClosed || this.#shortage === null || this.#timer !== null) return;
+  async #onRetryTimer(): Promise<void> {
+    this.#retryTimer = null;
+    const isFull = await this.#pollIsDiskFull();
+    if (this.#isClosed || this.#shortage === null || this.#retryTimer !== null) return;
     // If the file system is out of inodes, a retry fails before it writes anything. Such retries are
     // cheap, so their delay does not grow.
-    if (isFull || this.#shortage.lacksInodes === true) this.#pauseMs = SPACE_RETRY_MS;
-    else this.#pauseMs = Math.min(2 * this.#pauseMs, SPACE_RETRY_MS_MAX);
-    if (isFull) this.#arm();
+    if (isFull || this.#shortage.lacksInodes === true) this.#retryDelayMs = SPACE_RETRY_MS;
+    else this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, SPACE_RETRY_MS_MAX);
+    if (isFull) this.#armRetryTimer();
     else this.#options.retry();
   }
 
-  #clear(): void {
-    if (this.#timer !== null) this.#runtime.clock.clearTimer(this.#timer);
-    this.#timer = null;
+  #clearRetryTimer(): void {
+    if (this.#retryTimer !== null) this.#runtime.clock.clearTimer(this.#retryTimer);
+    this.#retryTimer = null;
   }
 }

@@ -35,19 +35,19 @@ class AbandonedError extends Error {}
 export class SpareSegments {
   readonly #runtime: Runtime;
   readonly #directory: string;
-  readonly #fullBytes: number;
-  #bytes: number;
+  readonly #fullSegmentBytes: number;
+  #nextSpareBytes: number;
   /** If true, spares are reserved instead of filled with zeros. */
   areReserved = false;
   /** The disk space that spares must leave free, so that a snapshot can be written. */
   keptFreeBytes = 0;
   /** `keptFreeBytes` is enforced only after the disk has had that much free space. */
-  #isSpaceKept = false;
+  #enforcesFreeSpace = false;
   /** Called after each attempt to prepare a spare, with the error if it lacked space. */
   onPrepared: (error: NoSpaceError | null) => void = () => {};
-  #number = 0;
+  #lastFileNumber = 0;
   /** The spare that is ready or being prepared. Resolves to null on failure. */
-  #prepared: Promise<SpareSegment | null> | null = null;
+  #nextSpare: Promise<SpareSegment | null> | null = null;
   #isReady = false;
   #isUrgent = false;
   #isClosed = false;
@@ -56,18 +56,21 @@ export class SpareSegments {
     assert(fullBytes % 512 === 0, () => `segment size ${fullBytes} is not a multiple of 512`);
     this.#runtime = runtime;
     this.#directory = directory;
-    this.#fullBytes = fullBytes;
-    this.#bytes = Math.min(fullBytes, SEGMENT_BYTES_MIN);
+    this.#fullSegmentBytes = fullBytes;
+    this.#nextSpareBytes = Math.min(fullBytes, SEGMENT_BYTES_MIN);
     this.growTo(fullBytes * SEGMENT_FIRST_PART);
   }
 
   growTo(bytes: number): void {
     const roundedBytes = Math.ceil(bytes / SEGMENT_BYTES_STEP) * SEGMENT_BYTES_STEP;
-    this.#bytes = Math.min(this.#fullBytes, Math.max(this.#bytes, roundedBytes));
+    this.#nextSpareBytes = Math.min(
+      this.#fullSegmentBytes,
+      Math.max(this.#nextSpareBytes, roundedBytes),
+    );
   }
 
   shrink(): void {
-    this.#bytes = Math.min(this.#fullBytes, SEGMENT_BYTES_MIN);
+    this.#nextSpareBytes = Math.min(this.#fullSegmentBytes, SEGMENT_BYTES_MIN);
   }
 
   get isReady(): boolean {
@@ -75,65 +78,68 @@ export class SpareSegments {
   }
 
   async clear(): Promise<void> {
-    assert(this.#prepared === null, "another spare segment is being prepared");
+    assert(this.#nextSpare === null, "another spare segment is being prepared");
     const { files } = this.#runtime;
     const names = await files.readDirectory(this.#directory);
     for (const name of names) await files.remove(`${this.#directory}/${name}`);
-    assert(this.#number === 0, () => `${this.#number} spare segments were already created`);
+    assert(
+      this.#lastFileNumber === 0,
+      () => `${this.#lastFileNumber} spare segments were already created`,
+    );
   }
 
   /** Starts preparing the next spare. If this fails, `take` tries again and throws the error. */
   prepare(): void {
     assert(!this.#isClosed, "the log is closed");
-    if (this.#prepared !== null) return;
+    if (this.#nextSpare !== null) return;
     this.#isUrgent = false;
-    const prepared = this.#make(this.#bytes).then((spare) => {
-      if (this.#prepared !== prepared) return spare;
+    const prepared = this.#createSpare(this.#nextSpareBytes).then((spare) => {
+      if (this.#nextSpare !== prepared) return spare;
       this.#isReady = true;
       this.onPrepared(null);
       return spare;
     }, (error) => {
-      if (this.#prepared === prepared) this.#prepared = null;
+      if (this.#nextSpare === prepared) this.#nextSpare = null;
       if (!this.#isClosed) this.onPrepared(error instanceof NoSpaceError ? error : null);
       return null;
     });
-    this.#prepared = prepared;
+    this.#nextSpare = prepared;
   }
 
   /** Returns a spare of at least `bytes`. Throws a NoSpaceError during a shortage. */
   async take(bytes: number): Promise<SpareSegment> {
     assert(!this.#isClosed, "the log is closed");
     this.#isUrgent = true;
-    if (bytes > this.#fullBytes) return this.#make(bytes);
+    if (bytes > this.#fullSegmentBytes) return this.#createSpare(bytes);
     // Grow first, so that later spares are large enough even if this attempt runs out of space.
     this.growTo(bytes);
-    const prepared = this.#prepared;
-    this.#prepared = null;
+    const prepared = this.#nextSpare;
+    this.#nextSpare = null;
     this.#isReady = false;
     const spare = await prepared;
     if (spare !== null && spare.bytes >= bytes) return spare;
     // A spare that is too small would block the preparation of a larger one.
     if (spare !== null) await this.discard(spare);
-    return await this.#make(this.#bytes);
+    return await this.#createSpare(this.#nextSpareBytes);
   }
 
   async close(): Promise<void> {
     assert(!this.#isClosed, "the spare segments are already closed");
     this.#isClosed = true;
-    const spare = await this.#prepared;
+    const spare = await this.#nextSpare;
     await spare?.file.close();
   }
 
-  async #make(bytes: number): Promise<SpareSegment> {
-    this.#number += 1;
-    const path = `${this.#directory}/${this.#number}.spare`;
+  async #createSpare(bytes: number): Promise<SpareSegment> {
+    this.#lastFileNumber += 1;
+    const path = `${this.#directory}/${this.#lastFileNumber}.spare`;
     const neededBytes = bytes + this.keptFreeBytes;
     try {
       if (this.keptFreeBytes > 0) await this.#checkFreeBytes(neededBytes);
       const file = await this.#runtime.files.open(path, "create");
       try {
-        await this.#checkOpenFiles(path);
-        await this.#fill(file, bytes);
+        await this.#checkFreeDescriptors(path);
+        await this.#preallocateFile(file, bytes);
       } catch (error) {
         await this.discard({ file, path });
         throw error;
@@ -152,9 +158,9 @@ export class SpareSegments {
     const path = this.#directory;
     const freeBytes = await this.#runtime.files.freeBytes(path).catch(() => null);
     if (freeBytes === null) return;
-    if (freeBytes >= neededBytes) this.#isSpaceKept = true;
-    else if (freeBytes < this.keptFreeBytes / 2) this.#isSpaceKept = false;
-    if (freeBytes >= neededBytes || !this.#isSpaceKept) return;
+    if (freeBytes >= neededBytes) this.#enforcesFreeSpace = true;
+    else if (freeBytes < this.keptFreeBytes / 2) this.#enforcesFreeSpace = false;
+    if (freeBytes >= neededBytes || !this.#enforcesFreeSpace) return;
     const reason = "the remaining disk space is reserved for a snapshot";
     throw new FileError("ENOSPC", path, `Cannot write to "${path}": ${reason}`);
   }
@@ -169,7 +175,7 @@ export class SpareSegments {
    * A roll opens directories after its rename, and a failure at that point would stop the node. A
    * snapshot, which lets the log free space, also needs a file descriptor.
    */
-  async #checkOpenFiles(path: string): Promise<void> {
+  async #checkFreeDescriptors(path: string): Promise<void> {
     const files: File[] = [];
     try {
       while (files.length < OPEN_FILES_SPARE) {
@@ -180,7 +186,7 @@ export class SpareSegments {
     }
   }
 
-  async #fill(file: File, bytes: number): Promise<void> {
+  async #preallocateFile(file: File, bytes: number): Promise<void> {
     if (this.areReserved && await file.reserve(bytes)) await syncFile(file);
     else await this.#writeZeros(file, bytes);
     assert(await file.size() === bytes, () => `the spare segment does not have ${bytes} bytes`);

@@ -232,11 +232,11 @@ export function decodeUnitHeader(
     mapChecksum: getUint32(bytes, offset + 52),
     kind: bytes[offset + 56] as UnitKind,
   };
-  return header.position === location.position && isPlausible(header) ? header : "bad";
+  return header.position === location.position && isHeaderPlausible(header) ? header : "bad";
 }
 
 /** True if the sizes in the header are safe to use. */
-function isPlausible(header: UnitHeader): boolean {
+function isHeaderPlausible(header: UnitHeader): boolean {
   if (header.sequence < 1 || header.sequence > INTEGER_MAX) return false;
   if (header.firstIndex < 1 || header.firstIndex > INTEGER_MAX) return false;
   if (header.recordBytes > UNIT_RECORD_BYTES_MAX || header.recordBytes % 8 !== 0) return false;
@@ -307,12 +307,12 @@ export function mapWeakSectors(parts: readonly Uint8Array[], recordsPosition: nu
     if (finder.isWeak(sector * SECTOR_BYTES)) {
       if (runStart < 0) runStart = sector;
     } else if (runStart >= 0) {
-      pushRun(map, runStart - afterRun, sector - runStart);
+      appendSectorRun(map, runStart - afterRun, sector - runStart);
       afterRun = sector;
       runStart = -1;
     }
   }
-  if (runStart >= 0) pushRun(map, runStart - afterRun, sector - runStart);
+  if (runStart >= 0) appendSectorRun(map, runStart - afterRun, sector - runStart);
   return map.length === 0 ? NO_MAP : Uint8Array.from(map);
 }
 
@@ -341,7 +341,7 @@ export function readWeakSectors(map: Uint8Array, sectors: number): readonly bool
   return inRun ? null : weak;
 }
 
-function pushRun(map: number[], gap: number, length: number): void {
+function appendSectorRun(map: number[], gap: number, length: number): void {
   assert(gap >= 1, () => `the gap of ${gap} sectors is below 1`);
   assert(length >= 1, () => `the run has ${length} sectors, expected at least 1`);
   for (let value of [gap, length]) {
@@ -354,7 +354,7 @@ function pushRun(map: number[], gap: number, length: number): void {
 class WeakSectorFinder {
   readonly end: number;
   readonly #parts: readonly Uint8Array[];
-  #part = 0;
+  #partIndex = 0;
   #partPosition: number;
 
   constructor(parts: readonly Uint8Array[], position: number) {
@@ -368,10 +368,10 @@ class WeakSectorFinder {
     let seen = 0;
     let at = position;
     while (at < position + SECTOR_BYTES) {
-      const part = this.#parts[this.#part]!;
+      const part = this.#parts[this.#partIndex]!;
       const partEnd = this.#partPosition + part.length;
       if (partEnd <= at) {
-        this.#part += 1;
+        this.#partIndex += 1;
         this.#partPosition = partEnd;
         continue;
       }

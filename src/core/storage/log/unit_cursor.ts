@@ -78,21 +78,21 @@ export class UnitCursor {
   /** Peeks without doing I/O. Returns the same unit until `take` is called. */
   next(): CursorStep {
     const segment = this.#segment;
-    if (!this.#holds(UNIT_HEADER_BYTES)) return LOAD;
-    const header = this.#viewHeader();
-    if (typeof header === "string") return this.#stop(header, HEADER_FAULTS[header]);
+    if (!this.#hasLoadedBytes(UNIT_HEADER_BYTES)) return LOAD;
+    const header = this.#peekUnitHeader();
+    if (typeof header === "string") return this.#endStep(header, HEADER_FAULTS[header]);
     if (header.previousChecksum !== segment.lastChecksum || header.sequence <= this.#sequence) {
       const fault =
         `write unit ${header.sequence} is out of sequence after write unit ${this.#sequence}`;
-      return this.#stop("bad header", fault);
+      return this.#endStep("bad header", fault);
     }
     const bytes = unitBytes(header);
-    if (!this.#holds(bytes)) return LOAD;
+    if (!this.#hasLoadedBytes(bytes)) return LOAD;
     const unit = this.#scanner.view(segment.end, bytes);
     const name = `write unit ${header.sequence}`;
-    if (unit.length < bytes) return this.#stop(header, `${name} is truncated`);
+    if (unit.length < bytes) return this.#endStep(header, `${name} is truncated`);
     const bodyFault = unitBodyFault(unit, header);
-    if (bodyFault !== null) return this.#stop(header, `${name} is damaged: ${bodyFault}`);
+    if (bodyFault !== null) return this.#endStep(header, `${name} is damaged: ${bodyFault}`);
     if (header.kind === UnitKind.seal) {
       return { type: "end", end: { sequence: header.sequence, stop: "seal", fault: "" } };
     }
@@ -121,16 +121,16 @@ export class UnitCursor {
     segment.lastIndex = lastIndex;
   }
 
-  #stop(stop: ScanEnd["stop"], fault: string): CursorStep {
+  #endStep(stop: ScanEnd["stop"], fault: string): CursorStep {
     return { type: "end", end: { sequence: this.#sequence, stop, fault } };
   }
 
-  #holds(bytes: number): boolean {
+  #hasLoadedBytes(bytes: number): boolean {
     this.#neededBytes = bytes;
     return this.#scanner.holds(this.#segment.end, bytes);
   }
 
-  #viewHeader(): UnitHeader | "blank" | "cut" | "bad header" {
+  #peekUnitHeader(): UnitHeader | "blank" | "cut" | "bad header" {
     const { end: position, seed } = this.#segment;
     const bytes = this.#scanner.view(position, UNIT_HEADER_BYTES);
     if (bytes.length < UNIT_HEADER_BYTES) return "cut";
@@ -253,11 +253,11 @@ export const WINDOW_BYTES = 1024 * 1024;
 /** Reads a segment through a single buffer, so that memory use does not depend on the log size. */
 export class SegmentScanner {
   readonly #file: File;
-  #end: number;
+  #endOffset: number;
   #buffer: Uint8Array;
   /** The file offset at which the buffer starts. */
-  #start = 0;
-  #filled = 0;
+  #bufferFileOffset = 0;
+  #bufferedBytes = 0;
 
   /** Reads `file` up to the offset `end`, in reads of `windowBytes`. */
   constructor(
@@ -270,7 +270,7 @@ export class SegmentScanner {
   ) {
     const { end, windowBytes = WINDOW_BYTES, buffer } = options;
     this.#file = file;
-    this.#end = end;
+    this.#endOffset = end;
     const bytes = Math.min(windowBytes, Math.max(end, 1));
     assert(
       (buffer?.length ?? bytes) >= bytes,
@@ -280,7 +280,7 @@ export class SegmentScanner {
   }
 
   get end(): number {
-    return this.#end;
+    return this.#endOffset;
   }
 
   /**
@@ -288,39 +288,47 @@ export class SegmentScanner {
    * checks this before `load` can process a whole window synchronously.
    */
   holds(position: number, bytes: number): boolean {
-    const wanted = Math.max(0, Math.min(bytes, this.#end - position));
-    const offset = position - this.#start;
-    return offset >= 0 && offset + wanted <= this.#filled;
+    const wanted = Math.max(0, Math.min(bytes, this.#endOffset - position));
+    const offset = position - this.#bufferFileOffset;
+    return offset >= 0 && offset + wanted <= this.#bufferedBytes;
   }
 
   /** Reads at least `bytes`, unless the file ends earlier. */
   async load(position: number, bytes: number): Promise<void> {
     assert(position >= 0, () => `position ${position} is negative`);
     assert(!this.holds(position, bytes), () => `the bytes at ${position} were already read`);
-    const rest = Math.max(0, this.#end - position);
+    const rest = Math.max(0, this.#endOffset - position);
     const wanted = Math.min(bytes, rest);
     if (this.#buffer.length < wanted) this.#buffer = new Uint8Array(wanted);
-    this.#filled = 0;
-    this.#start = position;
+    this.#bufferedBytes = 0;
+    this.#bufferFileOffset = position;
     const window = this.#buffer.subarray(0, rest);
-    this.#filled = await this.#file.read(window, position);
+    this.#bufferedBytes = await this.#file.read(window, position);
     assert(
-      this.#filled <= window.length,
-      () => `read ${this.#filled} bytes into a buffer of only ${window.length}`,
+      this.#bufferedBytes <= window.length,
+      () => `read ${this.#bufferedBytes} bytes into a buffer of only ${window.length}`,
     );
     // A short read means that the file was truncated after its size was determined.
-    if (this.#filled < window.length) this.#end = Math.min(this.#end, position + this.#filled);
+    if (this.#bufferedBytes < window.length) {
+      this.#endOffset = Math.min(this.#endOffset, position + this.#bufferedBytes);
+    }
   }
 
   invalidate(): void {
-    this.#start = 0;
-    this.#filled = 0;
+    this.#bufferFileOffset = 0;
+    this.#bufferedBytes = 0;
   }
 
   /** Returns fewer bytes at the end of the file. The result is valid until the next `load`. */
   view(position: number, bytes: number): Uint8Array {
-    const offset = position - this.#start;
-    assert(offset >= 0, () => `the window starts at ${this.#start}, after position ${position}`);
-    return this.#buffer.subarray(offset, Math.max(offset, Math.min(offset + bytes, this.#filled)));
+    const offset = position - this.#bufferFileOffset;
+    assert(
+      offset >= 0,
+      () => `the window starts at ${this.#bufferFileOffset}, after position ${position}`,
+    );
+    return this.#buffer.subarray(
+      offset,
+      Math.max(offset, Math.min(offset + bytes, this.#bufferedBytes)),
+    );
   }
 }

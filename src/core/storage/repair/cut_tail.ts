@@ -50,7 +50,7 @@ export async function cutTail(
   return await withLock(runtime.files, path, async () => {
     const finding = await findTail(runtime, path, onProgress);
     if (!decide(finding) || finding.type !== "bad tail") return null;
-    return await cut(runtime.files, path, finding.tail);
+    return await cutBadTail(runtime.files, path, finding.tail);
   });
 }
 
@@ -76,15 +76,15 @@ async function findTail(
   }
 }
 
-async function cut(files: FileSystem, path: string, tail: BadTail): Promise<string> {
+async function cutBadTail(files: FileSystem, path: string, tail: BadTail): Promise<string> {
   const { segment, offset: start, bytes } = tail;
   const end = start + bytes;
   const file = await files.open(`${path}/log/${segment}`, "write");
   try {
     assert(await file.size() >= end, () => `"${file.path}" ends before ${end}`);
-    const name = await keepCopy(files, path, { ...tail, file });
+    const name = await backUpTail(files, path, { ...tail, file });
     await zeroFile(file, { start, end });
-    await restoreSize(file, segment);
+    await restoreSegmentSize(file, segment);
     return name;
   } finally {
     await file.close();
@@ -92,7 +92,7 @@ async function cut(files: FileSystem, path: string, tail: BadTail): Promise<stri
 }
 
 /** Extends a truncated segment file to the size in its header. */
-async function restoreSize(file: File, segment: string): Promise<void> {
+async function restoreSegmentSize(file: File, segment: string): Promise<void> {
   const header = await readSegmentHeader(file, segmentFirstIndex(segment) ?? 0);
   assert("segmentBytes" in header, () => `"${file.path}" has no valid header`);
   if (await file.size() >= header.segmentBytes) return;
@@ -100,14 +100,14 @@ async function restoreSize(file: File, segment: string): Promise<void> {
   await syncFile(file);
 }
 
-async function keepCopy(
+async function backUpTail(
   files: FileSystem,
   path: string,
   { file, segment, offset, bytes }: BadTail & { readonly file: File },
 ): Promise<string> {
   await files.makeDirectory(`${path}/cut`);
   await files.syncDirectory(path);
-  const { name, copy } = await createCopy(files, path, `cut/${segment}.${offset}`);
+  const { name, copy } = await createUniqueFile(files, path, `cut/${segment}.${offset}`);
   try {
     for (let at = 0; at < bytes;) {
       const slice = new Uint8Array(Math.min(ZERO_SLICE_BYTES, bytes - at));
@@ -124,7 +124,7 @@ async function keepCopy(
   return name;
 }
 
-async function createCopy(
+async function createUniqueFile(
   files: FileSystem,
   path: string,
   base: string,

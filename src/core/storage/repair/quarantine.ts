@@ -75,7 +75,8 @@ export async function findQuarantines(files: FileSystem, path: string): Promise<
   const found: Quarantine[] = [];
   for (const name of await files.readDirectory(path)) {
     if (!name.startsWith(quarantineName(""))) continue;
-    const names = await files.readDirectory(`${path}/${name}`).catch(ignoring("ENOTDIR")) ?? [];
+    const names = await files.readDirectory(`${path}/${name}`).catch(ignoreFileErrors("ENOTDIR")) ??
+      [];
     // Each interrupted attempt leaves its own note. The reason `damaged` takes precedence.
     const notes = names.map((one) => NOTE.exec(one)).filter((note) => note !== null);
     if (notes.length === 0) continue;
@@ -115,11 +116,12 @@ export async function listQuarantined(runtime: Runtime, path: string): Promise<Q
     const folder = `${path}/${name}`;
     let bytes = 0;
     for (const part of SUBDIRECTORIES.map((one) => `${folder}/${one}`)) {
-      const inPart = await files.readDirectory(part).catch(ignoring("ENOENT", "ENOTDIR")) ?? [];
+      const inPart = await files.readDirectory(part).catch(ignoreFileErrors("ENOENT", "ENOTDIR")) ??
+        [];
       for (const file of inPart) bytes += await files.size(`${part}/${file}`) ?? 0;
     }
     if (bytes === 0) continue;
-    const identity = await readIfIntact(runtime, folder);
+    const identity = await readIdentityIfIntact(runtime, folder);
     const hasDiverged = (identity?.deviatesSince ?? 0) > 0;
     found.push({ path: folder, bytes, clusterId: identity?.clusterId ?? null, hasDiverged });
   }
@@ -131,11 +133,11 @@ export async function deleteQuarantinedData(files: FileSystem, path: string): Pr
   for (const name of await files.readDirectory(path)) {
     if (!SUBDIRECTORIES.some((folder) => folder === name)) continue;
     await removeFiles(files, `${path}/${name}`, () => true);
-    await files.removeDirectory?.(`${path}/${name}`).catch(ignoring(...NOT_REMOVABLE));
+    await files.removeDirectory?.(`${path}/${name}`).catch(ignoreFileErrors(...NOT_REMOVABLE));
   }
 }
 
-async function readIfIntact(runtime: Runtime, path: string): Promise<Identity | null> {
+async function readIdentityIfIntact(runtime: Runtime, path: string): Promise<Identity | null> {
   if (await runtime.files.size(identityPath(path)) === null) return null;
   return await readIdentity(runtime, path).catch((error) => {
     if (error instanceof BadDataError) return null;
@@ -154,12 +156,12 @@ export async function beginQuarantine(
 ): Promise<void> {
   const { files, clock } = runtime;
   const [filled, blank]: [Quarantine[], Quarantine[]] = [[], []];
-  const own = await readIfIntact(runtime, path);
+  const own = await readIdentityIfIntact(runtime, path);
   for (const folder of await findQuarantines(files, path)) {
     if (folder.name === name) continue;
-    const old = await readIfIntact(runtime, `${path}/${folder.name}`);
+    const old = await readIdentityIfIntact(runtime, `${path}/${folder.name}`);
     if (own !== null && old?.born && old.clusterId !== own.clusterId) continue;
-    (await isBlank(runtime, path, folder) ? blank : filled).push(folder);
+    (await hasNoUsefulData(runtime, path, folder) ? blank : filled).push(folder);
   }
   for (const old of [...filled, ...blank].slice(QUARANTINES_MAX - 1)) {
     await removeQuarantine(files, `${path}/${old.name}`);
@@ -175,7 +177,11 @@ export async function beginQuarantine(
  * True if the node was removed before it joined the cluster, so the folder has no useful data. This
  * can happen repeatedly to a node that starts slowly.
  */
-async function isBlank(runtime: Runtime, path: string, folder: Quarantine): Promise<boolean> {
+async function hasNoUsefulData(
+  runtime: Runtime,
+  path: string,
+  folder: Quarantine,
+): Promise<boolean> {
   if (folder.reason !== "removed") return false;
   // The deletion of this folder was interrupted.
   if (!folder.hasIdentity) return true;
@@ -197,7 +203,7 @@ async function removeQuarantine(files: FileSystem, path: string): Promise<void> 
   await removeFiles(files, path, (name) => [...OWN_FILES, TLS_SETTINGS_FILE].includes(name));
   await removeFiles(files, path, (name) => name === "identity");
   await removeFiles(files, path, (name) => NOTE.test(name));
-  await files.removeDirectory?.(path).catch(ignoring(...NOT_REMOVABLE));
+  await files.removeDirectory?.(path).catch(ignoreFileErrors(...NOT_REMOVABLE));
 }
 
 /** The folder is not empty or is a symlink, or the file is actually a folder. */
@@ -209,12 +215,12 @@ async function removeFiles(
   which: (name: string) => boolean,
 ): Promise<void> {
   for (const name of (await files.readDirectory(path)).filter(which)) {
-    await files.remove(`${path}/${name}`).catch(ignoring(...NOT_REMOVABLE));
+    await files.remove(`${path}/${name}`).catch(ignoreFileErrors(...NOT_REMOVABLE));
   }
   await files.syncDirectory(path);
 }
 
-function ignoring(...codes: readonly string[]): (error: unknown) => undefined {
+function ignoreFileErrors(...codes: readonly string[]): (error: unknown) => undefined {
   return (error) => {
     if (!(error instanceof FileError) || !codes.includes(error.code)) throw error;
   };
@@ -292,20 +298,20 @@ async function quarantine(
   const { files } = runtime;
   // Changes made by a killed process can be visible but not yet durable.
   await files.syncDirectory(path);
-  const name = await retire(runtime, path);
+  const name = await markIdentityRemoved(runtime, path);
   const folder = `${path}/${name}`;
   await beginQuarantine(runtime, path, { name, reason });
   await copyTlsFlags(files, path, folder);
   for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside: folder, name });
   for (const name of OWN_FILES) {
-    await files.rename(`${path}/${name}`, `${folder}/${name}`).catch(ignoring("ENOENT"));
+    await files.rename(`${path}/${name}`, `${folder}/${name}`).catch(ignoreFileErrors("ENOENT"));
   }
   await files.syncDirectory(folder);
   return folder;
 }
 
 /** Marks the identity as removed. Returns the quarantine folder's name, the same on every retry. */
-async function retire(runtime: Runtime, path: string): Promise<string> {
+async function markIdentityRemoved(runtime: Runtime, path: string): Promise<string> {
   try {
     const identity = await readIdentity(runtime, path);
     if (!identity.removed) await writeIdentity(runtime, path, { ...identity, removed: true });

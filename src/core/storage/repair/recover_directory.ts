@@ -153,22 +153,24 @@ export async function recoverDirectory(
     const log = await directory.openLog(segmentBytes === undefined ? {} : { segmentBytes });
     opened.unshift(log);
     const parts: Parts = { directory, log, hardState, snapshot };
-    const extent = await verify(runtime, parts);
-    if (isDone) return outcomeOf(identity, extent, { former: options.confirm, wasDone: true });
-    checkAllowed(identity, extent, {
+    const extent = await verifyStoredData(runtime, parts);
+    if (isDone) {
+      return buildRecoverOutcome(identity, extent, { former: options.confirm, wasDone: true });
+    }
+    checkRecoveryAllowed(identity, extent, {
       ...options,
       tlsFlags: await readTlsFlags(runtime.files, path),
     });
     const snapshotFile = snapshot === null ? null : snapshotPath(path, snapshot, "snapshot");
     const given = await options.revisionFloorOf?.({ snapshotFile, log }) ?? 0;
     const renumberTo = indexAfterRestore(extent.lastIndex, Math.max(options.above ?? 0, given));
-    return await apply(runtime, parts, { ...extent, renumberTo });
+    return await applyRecovery(runtime, parts, { ...extent, renumberTo });
   } finally {
     for (const part of opened) await part.close();
   }
 }
 
-async function verify(runtime: Runtime, parts: Parts): Promise<Extent> {
+async function verifyStoredData(runtime: Runtime, parts: Parts): Promise<Extent> {
   const { directory: { path, identity }, log, hardState, snapshot } = parts;
   if (snapshot !== null) {
     const { clusterId } = snapshot;
@@ -207,7 +209,7 @@ async function verify(runtime: Runtime, parts: Parts): Promise<Extent> {
   };
 }
 
-function checkAllowed(
+function checkRecoveryAllowed(
   identity: Identity,
   extent: Extent,
   options: RecoverOptions & { readonly tlsFlags: readonly string[] },
@@ -252,7 +254,7 @@ function checkAllowed(
 }
 
 /** Skips the steps that an earlier attempt completed. */
-async function apply(
+async function applyRecovery(
   runtime: Runtime,
   parts: Parts,
   extent: Extent & { readonly renumberTo: Index },
@@ -322,7 +324,7 @@ async function apply(
     recoveries: [...identity.recoveries ?? [], record].slice(-RECOVERIES_KEPT),
   };
   await directory.replaceIdentity(recovered);
-  return outcomeOf(recovered, extent, { former: identity.clusterId, wasDone: false });
+  return buildRecoverOutcome(recovered, extent, { former: identity.clusterId, wasDone: false });
 }
 
 /** Appends the configuration in a new term. */
@@ -344,7 +346,7 @@ async function appendConfiguration(
   await syncLog(log);
 }
 
-function outcomeOf(
+function buildRecoverOutcome(
   { clusterId, clusterName, nodeId, renumberTo }: Identity,
   { lastIndex, lastTerm, configuration }: Extent,
   { former, wasDone }: { readonly former: ClusterId; readonly wasDone: boolean },

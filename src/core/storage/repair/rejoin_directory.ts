@@ -127,13 +127,15 @@ export async function rejoinDirectory(
     const names = await files.readDirectory(path);
     const isMarked = names.includes(REJOINING_MARK);
     const isCommitted = isMarked && !names.includes(quarantineName(identity.instanceId));
-    if (!isMarked && isDone(identity, options)) return outcomeOf(path, identity, null);
+    if (!isMarked && checkAlreadyPrepared(identity, options)) {
+      return buildRejoinOutcome(path, identity, null);
+    }
     if (!isMarked && objection !== null) throw objection;
     if (!isMarked) await checkSpace(runtime, options);
-    if (!isCommitted) identity = await replace(runtime, identity, options);
-    const kept = await rebuild(runtime, identity, options);
+    if (!isCommitted) identity = await replaceInstance(runtime, identity, options);
+    const kept = await rebuildStorage(runtime, identity, options);
     await removeMark(files, path, REJOINING_MARK);
-    return outcomeOf(path, identity, kept);
+    return buildRejoinOutcome(path, identity, kept);
   });
 }
 
@@ -141,18 +143,22 @@ export function quarantineName(instanceId: InstanceId): string {
   return `replaced-${instanceId}`;
 }
 
-function outcomeOf(path: string, identity: Identity, kept: IntactData | null): RejoinOutcome {
-  return { identity, asidePath: `${path}/${quarantineName(replacedBy(identity))}`, kept };
+function buildRejoinOutcome(
+  path: string,
+  identity: Identity,
+  kept: IntactData | null,
+): RejoinOutcome {
+  return { identity, asidePath: `${path}/${quarantineName(replacedInstanceId(identity))}`, kept };
 }
 
-function replacedBy({ instanceId, replaces }: Identity): InstanceId {
+function replacedInstanceId({ instanceId, replaces }: Identity): InstanceId {
   const replaced = replaces.at(-1);
   assert(replaced !== undefined, () => `instance ${instanceId} does not replace another instance`);
   return replaced;
 }
 
 /** True if the directory is already prepared. Throws if a rejoin is not possible or not needed. */
-function isDone(identity: Identity, { path, isNeeded }: RejoinOptions): boolean {
+function checkAlreadyPrepared(identity: Identity, { path, isNeeded }: RejoinOptions): boolean {
   const { nodeId, born, removed, recovery, replaces, deviatesSince } = identity;
   const isRejoining = replaces.length > 0;
   const fault = removed
@@ -176,7 +182,7 @@ function isDone(identity: Identity, { path, isNeeded }: RejoinOptions): boolean 
   );
 }
 
-async function replace(
+async function replaceInstance(
   runtime: Runtime,
   before: Identity,
   { path, keepsDrain }: RejoinOptions,
@@ -245,7 +251,7 @@ async function checkSpace(runtime: Runtime, options: RejoinOptions): Promise<voi
 }
 
 /** Creates the snapshot, log and hard state, replacing those of an interrupted attempt. */
-async function rebuild(
+async function rebuildStorage(
   runtime: Runtime,
   identity: Identity,
   options: RejoinOptions,
@@ -254,7 +260,7 @@ async function rebuild(
   const { onProgress = () => {} } = options;
   const { files } = runtime;
   await makeSubdirectories(files, path);
-  const folder = quarantineName(replacedBy(identity));
+  const folder = quarantineName(replacedInstanceId(identity));
   const from = `${path}/${folder}`;
   const exists = (await files.readDirectory(path)).includes(folder);
   const before = exists ? await readIdentity(runtime, from) : null;
@@ -382,7 +388,7 @@ async function copyLog(
   const view = await LogView.open(runtime, from);
   const totalBytes = view.segments.reduce((sum, { fileBytes }) => sum + fileBytes, 0);
   const log = await SegmentedLog.open(runtime, { path, segmentBytes, create: false });
-  const copy = new LogCopy(log, { start, owner }, startsAfter(view, start.index));
+  const copy = new LogCopy(log, { start, owner }, logStartsAfter(view, start.index));
   let doneBytes = 0;
   try {
     const fromIndex = Math.min(start.index, owner.fromIndex);
@@ -402,7 +408,7 @@ async function copyLog(
 }
 
 /** True if the log starts directly after `index`. */
-function startsAfter({ segments, bad }: LogView, index: Index): boolean {
+function logStartsAfter({ segments, bad }: LogView, index: Index): boolean {
   const first = segments[0];
   return first?.firstIndex === index + 1 && bad.every(({ firstIndex }) => firstIndex > index);
 }
@@ -411,26 +417,26 @@ class LogCopy {
   damage: DamageSite | null = null;
   reason = "";
   readonly #log: SegmentedLog;
-  readonly #start: Position;
+  readonly #snapshotPosition: Position;
   readonly #owner: LogOwner;
-  /** True once the old log is known to continue from `#start`, the snapshot's last entry. */
-  #isJoined: boolean;
-  /** Corruption seen while `#isJoined` was false. It is reported only if the log never joins. */
-  #damageBefore: DamageSite | null = null;
+  /** True once the old log is known to continue from `#snapshotPosition`, the snapshot's last entry. */
+  #continuesSnapshot: boolean;
+  /** Corruption seen while `#continuesSnapshot` was false. It is reported only if the log never joins. */
+  #damageBeforeStart: DamageSite | null = null;
   #unsyncedBytes = 0;
 
   constructor(log: SegmentedLog, { start, owner }: CopyStart, isJoined: boolean) {
     this.#log = log;
-    this.#start = start;
+    this.#snapshotPosition = start;
     this.#owner = owner;
-    this.#isJoined = isJoined;
+    this.#continuesSnapshot = isJoined;
   }
 
   /** Returns false if the copy must stop. */
   async take(event: LogEvent): Promise<boolean> {
     if (event.type === "problem") {
       const { segment: file, offset } = event.problem;
-      if (!this.#isJoined) this.#damageBefore ??= { file, offset };
+      if (!this.#continuesSnapshot) this.#damageBeforeStart ??= { file, offset };
       else this.damage = { file, offset };
       return this.damage === null;
     }
@@ -441,44 +447,44 @@ class LogCopy {
       }
       return false;
     }
-    return event.type !== "unit" || await this.#takeUnit(event.unit);
+    return event.type !== "unit" || await this.#copyUnit(event.unit);
   }
 
   /** Syncs the new log and returns its last entry. Discards the entries of another instance. */
   async end(): Promise<Position> {
     const { lastIndex } = this.#log;
-    if (!this.#isJoined) {
-      this.damage ??= this.#damageBefore;
+    if (!this.#continuesSnapshot) {
+      this.damage ??= this.#damageBeforeStart;
       if (this.reason === "" && this.damage === null) {
-        const { index } = this.#start;
+        const { index } = this.#snapshotPosition;
         this.reason = index === 0
           ? "the old log is unusable, because it does not begin with the first entry and no " +
             "usable snapshot covers the gap"
           : `the old log is unusable, because it does not continue from the snapshot at index ${index}`;
       }
     }
-    if (lastIndex === this.#start.index) return this.#start;
+    if (lastIndex === this.#snapshotPosition.index) return this.#snapshotPosition;
     const objection = this.#owner.mismatch();
     if (objection !== null) {
       this.reason = objection;
-      await this.#log.truncateSuffix(this.#start.index);
-      return this.#start;
+      await this.#log.truncateSuffix(this.#snapshotPosition.index);
+      return this.#snapshotPosition;
     }
     await syncLog(this.#log);
     const { bytes } = await this.#log.read({ firstIndex: lastIndex, lastIndex, bytesMax: 1 });
     return { index: lastIndex, term: recordHeader(bytes, 0).term };
   }
 
-  async #takeUnit({ header, bytes }: GoodUnit): Promise<boolean> {
+  async #copyUnit({ header, bytes }: GoodUnit): Promise<boolean> {
     const end = UNIT_HEADER_BYTES + header.recordBytes;
     const lastIndex = header.firstIndex + header.recordCount - 1;
     let from = UNIT_HEADER_BYTES;
-    if (header.firstIndex <= this.#start.index) {
-      from = this.#skip(bytes, end);
+    if (header.firstIndex <= this.#snapshotPosition.index) {
+      from = this.#skipSnapshottedRecords(bytes, end);
       if (this.reason !== "") return false;
-      if (lastIndex <= this.#start.index) return true;
+      if (lastIndex <= this.#snapshotPosition.index) return true;
     }
-    if (!this.#isJoined) return false;
+    if (!this.#continuesSnapshot) return false;
     const firstIndex = this.#log.lastIndex + 1;
     assert(
       lastIndex >= firstIndex,
@@ -501,15 +507,15 @@ class LogCopy {
     return true;
   }
 
-  #skip(bytes: Uint8Array, end: number): number {
-    const { index, term } = this.#start;
+  #skipSnapshottedRecords(bytes: Uint8Array, end: number): number {
+    const { index, term } = this.#snapshotPosition;
     let offset = UNIT_HEADER_BYTES;
     for (; offset < end; offset = recordEnd(bytes, offset)) {
       const record = recordHeader(bytes, offset);
       if (record.index > index) return offset;
       this.#owner.take(bytes, offset, record);
       if (record.index < index) continue;
-      if (record.term === term) this.#isJoined = true;
+      if (record.term === term) this.#continuesSnapshot = true;
       else this.reason = `entry ${index} in its log has term ${record.term}, expected ${term}`;
     }
     return end;

@@ -123,11 +123,11 @@ export async function restoreDirectory(
   return await withLock(files, path, async () => {
     await checkEmpty(files, path);
     await syncAncestors(files, path);
-    return await make(runtime, options, { ...verified, revision });
+    return await buildRestoredDirectory(runtime, options, { ...verified, revision });
   });
 }
 
-async function make(
+async function buildRestoredDirectory(
   runtime: Runtime,
   options: RestoreOptions,
   { meta: from, totalBytes, revision }: StoredSnapshot & { readonly revision: Index },

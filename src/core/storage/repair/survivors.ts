@@ -87,7 +87,7 @@ export async function readSurvivor(
     problems: report.problems
       .filter(({ isHarmless }) => isHarmless !== true)
       .map(({ segment, message }) => `${segment}: ${message}`),
-    excluded: exclusionOf(identity),
+    excluded: exclusionReason(identity),
     isInUse: await directoryHolder(runtime, path) !== null,
   };
 }
@@ -142,7 +142,7 @@ function hasMajorityOutside(half: readonly Member[], given: ReadonlySet<NodeId>)
   return half.filter(({ id }) => !given.has(id)).length >= majority(half.length);
 }
 
-function exclusionOf(identity: Identity): string | null {
+function exclusionReason(identity: Identity): string | null {
   const { removed, born, recovery, earlierCluster, isRetired } = identity;
   if (recovery !== null) return "recover apply was interrupted in this directory: run it again";
   if (earlierCluster !== null) {

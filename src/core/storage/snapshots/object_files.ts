@@ -66,13 +66,13 @@ class ObjectFiles implements SnapshotFiles {
   readonly isDurable = true;
   readonly #store: ObjectStore;
   #entries: FileEntry[] = [];
-  #lastNumber = 0;
+  #lastFileNumber = 0;
   /** One number per open handle. The parts of an open file are not removed. */
-  readonly #open: number[] = [];
+  readonly #openFileNumbers: number[] = [];
   /** The queue that runs changes one at a time. Never rejects. */
-  #changes: Promise<unknown> = Promise.resolve();
+  #changeQueue: Promise<unknown> = Promise.resolve();
   /** Resolves after all `get` calls so far have finished. Never rejects. */
-  #gets: Promise<unknown> = Promise.resolve();
+  #pendingGets: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
   constructor(store: ObjectStore) {
@@ -82,7 +82,7 @@ class ObjectFiles implements SnapshotFiles {
   /** Loads or creates the file list, and removes the parts of files that are not listed. */
   async makeDirectory(): Promise<void> {
     const list = await this.get(LIST);
-    if (list !== null) this.#entries = decodeList(list);
+    if (list !== null) this.#entries = decodeFileList(list);
     else {
       const [stray] = await this.#store.list();
       if (stray !== undefined) {
@@ -93,8 +93,8 @@ class ObjectFiles implements SnapshotFiles {
       }
       await this.saveList();
     }
-    this.#lastNumber = Math.max(0, ...this.#entries.map(({ number }) => number));
-    await this.#removeUnused();
+    this.#lastFileNumber = Math.max(0, ...this.#entries.map(({ number }) => number));
+    await this.#removeUnusedParts();
   }
 
   /** Every change of the file list is already durable. */
@@ -105,7 +105,7 @@ class ObjectFiles implements SnapshotFiles {
   }
 
   async size(path: string): Promise<number | null> {
-    return this.#find(path)?.bytes ?? null;
+    return this.#findEntry(path)?.bytes ?? null;
   }
 
   async freeBytes(): Promise<number | null> {
@@ -113,71 +113,74 @@ class ObjectFiles implements SnapshotFiles {
   }
 
   async open(path: string, mode: "read" | "write" | "create"): Promise<File> {
-    let entry = this.#find(path);
+    let entry = this.#findEntry(path);
     assert(mode !== "create" || entry === undefined, () => `"${path}" already exists`);
     if (entry === undefined) {
       if (mode === "read") throw new FileError("ENOENT", path, `Cannot find "${path}"`);
-      this.#lastNumber += 1;
-      entry = { name: baseName(path), number: this.#lastNumber, bytes: 0 };
+      this.#lastFileNumber += 1;
+      entry = { name: baseName(path), number: this.#lastFileNumber, bytes: 0 };
       this.#entries.push(entry);
     }
-    this.#open.push(entry.number);
+    this.#openFileNumbers.push(entry.number);
     return new ObjectFile(path, entry, this);
   }
 
   async rename(from: string, to: string): Promise<void> {
-    const entry = this.#find(from);
+    const entry = this.#findEntry(from);
     assert(entry !== undefined, () => `there is no "${from}"`);
     this.#entries = this.#entries.filter(({ name }) => name !== baseName(to));
     entry.name = baseName(to);
     await this.saveList();
-    await this.#removeUnused();
+    await this.#removeUnusedParts();
   }
 
   async remove(path: string): Promise<void> {
     this.#entries = this.#entries.filter(({ name }) => name !== baseName(path));
     await this.saveList();
-    await this.#removeUnused();
+    await this.#removeUnusedParts();
   }
 
   /** Waits for running operations. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([this.#changes, this.#gets]);
+    await Promise.all([this.#changeQueue, this.#pendingGets]);
     await this.#store.close();
   }
 
   get(name: string): Promise<Uint8Array | null> {
-    const got = this.#attempt(`read object "${name}"`, () => this.#store.get(name));
-    const others = this.#gets;
-    this.#gets = got.then(() => others, () => others);
+    const got = this.#withFileErrors(`read object "${name}"`, () => this.#store.get(name));
+    const others = this.#pendingGets;
+    this.#pendingGets = got.then(() => others, () => others);
     return got;
   }
 
   /** Calls `bytes` after all previously queued changes have finished. */
   put(name: string, bytes: () => Bytes): Promise<void> {
-    return this.#change(`store object "${name}"`, async () => this.#store.put(name, bytes()));
+    return this.#enqueueChange(
+      `store object "${name}"`,
+      async () => this.#store.put(name, bytes()),
+    );
   }
 
   /** `change` runs just before the list is serialized. */
   saveList(change: () => void = () => {}): Promise<void> {
     return this.put(LIST, () => {
       change();
-      return encodeList(this.#entries);
+      return encodeFileList(this.#entries);
     });
   }
 
   async closeFile(number: number): Promise<void> {
-    this.#open.splice(this.#open.indexOf(number), 1);
-    if (!this.#entries.some((entry) => entry.number === number)) await this.#removeUnused();
+    this.#openFileNumbers.splice(this.#openFileNumbers.indexOf(number), 1);
+    if (!this.#entries.some((entry) => entry.number === number)) await this.#removeUnusedParts();
   }
 
   /** Errors are ignored, because leftover parts are harmless. */
-  #removeUnused(): Promise<void> {
-    const removed = this.#change("remove objects", async () => {
+  #removeUnusedParts(): Promise<void> {
+    const removed = this.#enqueueChange("remove objects", async () => {
       for (const name of await this.#store.list()) {
         const number = Number(PART_NAME.exec(name)?.[1]);
-        const isUsed = Number.isNaN(number) || this.#open.includes(number) ||
+        const isUsed = Number.isNaN(number) || this.#openFileNumbers.includes(number) ||
           this.#entries.some((entry) => entry.number === number);
         if (!isUsed) await this.#store.remove(name);
       }
@@ -185,24 +188,24 @@ class ObjectFiles implements SnapshotFiles {
     return removed.catch(() => {});
   }
 
-  #change(what: string, step: () => Promise<void>): Promise<void> {
-    const changed = this.#changes.then(() => this.#attempt(what, step));
-    this.#changes = changed.catch(() => {});
+  #enqueueChange(what: string, step: () => Promise<void>): Promise<void> {
+    const changed = this.#changeQueue.then(() => this.#withFileErrors(what, step));
+    this.#changeQueue = changed.catch(() => {});
     return changed;
   }
 
-  async #attempt<T>(what: string, step: () => Promise<T>): Promise<T> {
+  async #withFileErrors<T>(what: string, step: () => Promise<T>): Promise<T> {
     try {
       if (this.#isClosed) throw new Error("the store is closed");
       return await step();
     } catch (error) {
       if (error instanceof FileError) throw error;
-      const { code, message } = asError(error);
+      const { code, message } = errorCodeAndMessage(error);
       throw new FileError(code, "objects", `Cannot ${what}: ${message}`, { cause: error });
     }
   }
 
-  #find(path: string): FileEntry | undefined {
+  #findEntry(path: string): FileEntry | undefined {
     return this.#entries.find(({ name }) => name === baseName(path));
   }
 }
@@ -215,10 +218,10 @@ class ObjectFile implements File {
   /** Includes the bytes that the file list does not record yet. */
   #bytes = 0;
   /** The last part, which is not full yet. */
-  #tail = new Uint8Array(0);
+  #partialLastPart = new Uint8Array(0);
   #failure: unknown = null;
   /** The part that was read last, cached for sequential reads. */
-  #latest: { readonly part: number; readonly bytes: Promise<Uint8Array> } | null = null;
+  #cachedPart: { readonly part: number; readonly bytes: Promise<Uint8Array> } | null = null;
 
   constructor(path: string, entry: FileEntry, files: ObjectFiles) {
     this.path = path;
@@ -234,19 +237,19 @@ class ObjectFile implements File {
     for (const bytes of parts) {
       for (let at = 0; at < bytes.length;) {
         const start = this.#bytes % PART_BYTES;
-        if (start === 0) this.#tail = new Uint8Array(PART_BYTES);
+        if (start === 0) this.#partialLastPart = new Uint8Array(PART_BYTES);
         const chunk = bytes.subarray(at, at + PART_BYTES - start);
-        this.#tail.set(chunk, start);
+        this.#partialLastPart.set(chunk, start);
         this.#bytes += chunk.length;
         at += chunk.length;
-        if (start + chunk.length === PART_BYTES) this.#put(this.#tail);
+        if (start + chunk.length === PART_BYTES) this.#putLastPart(this.#partialLastPart);
       }
     }
   }
 
   sync(done: (error: Error | null) => void): void {
     const rest = this.#bytes % PART_BYTES;
-    if (rest > 0) this.#put(this.#tail.slice(0, rest));
+    if (rest > 0) this.#putLastPart(this.#partialLastPart.slice(0, rest));
     this.#commitLength(this.#bytes).then(() => done(null), done);
   }
 
@@ -255,7 +258,7 @@ class ObjectFile implements File {
     let at = position;
     while (at < end) {
       const start = at % PART_BYTES;
-      const bytes = (await this.#get(Math.floor(at / PART_BYTES))).subarray(
+      const bytes = (await this.#getPart(Math.floor(at / PART_BYTES))).subarray(
         start,
         start + end - at,
       );
@@ -277,8 +280,12 @@ class ObjectFile implements File {
       () => `cannot truncate to ${bytes} bytes: the file has only ${this.#entry.bytes}`,
     );
     const rest = bytes % PART_BYTES;
-    this.#tail = new Uint8Array(PART_BYTES);
-    if (rest > 0) this.#tail.set((await this.#get((bytes - rest) / PART_BYTES)).subarray(0, rest));
+    this.#partialLastPart = new Uint8Array(PART_BYTES);
+    if (rest > 0) {
+      this.#partialLastPart.set(
+        (await this.#getPart((bytes - rest) / PART_BYTES)).subarray(0, rest),
+      );
+    }
     this.#bytes = bytes;
     await this.#commitLength(bytes);
   }
@@ -294,7 +301,7 @@ class ObjectFile implements File {
   }
 
   /** Stores `bytes` as the part that contains the last written byte. */
-  #put(bytes: Bytes): void {
+  #putLastPart(bytes: Bytes): void {
     const name = `${this.#entry.number}-${Math.ceil(this.#bytes / PART_BYTES) - 1}`;
     this.#files.put(name, () => bytes).catch((error) => this.#failure ??= error);
   }
@@ -308,26 +315,26 @@ class ObjectFile implements File {
   }
 
   /** Returns an empty array if the part is missing. */
-  #get(part: number): Promise<Uint8Array> {
-    if (this.#latest?.part !== part) {
+  #getPart(part: number): Promise<Uint8Array> {
+    if (this.#cachedPart?.part !== part) {
       const got = this.#files.get(`${this.#entry.number}-${part}`);
-      this.#latest = { part, bytes: got.then((bytes) => bytes ?? new Uint8Array(0)) };
+      this.#cachedPart = { part, bytes: got.then((bytes) => bytes ?? new Uint8Array(0)) };
     }
-    return this.#latest.bytes;
+    return this.#cachedPart.bytes;
   }
 }
 
-function asError(error: unknown): { readonly code: string; readonly message: string } {
+function errorCodeAndMessage(error: unknown): { readonly code: string; readonly message: string } {
   const code = error instanceof Error && "code" in error ? String(error.code) : "EIO";
   return { code, message: error instanceof Error ? error.message : String(error) };
 }
 
-function encodeList(entries: readonly FileEntry[]): Bytes {
+function encodeFileList(entries: readonly FileEntry[]): Bytes {
   const header = { magic: MAGIC, formatVersion: OBJECT_FILES_FORMAT_VERSION, generation: 0 };
   return encodeChecked(header, new TextEncoder().encode(JSON.stringify(entries)));
 }
 
-function decodeList(bytes: Uint8Array): FileEntry[] {
+function decodeFileList(bytes: Uint8Array): FileEntry[] {
   const checked = decodeChecked(MAGIC, bytes);
   if (typeof checked === "string") {
     throw new BadDataError(

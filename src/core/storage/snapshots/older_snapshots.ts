@@ -18,7 +18,7 @@ export interface RetainedHistory {
   readonly index: Index;
 }
 
-const indexOf = ({ meta }: StoredSnapshot): Index => meta.lastIncludedIndex;
+const snapshotIndex = ({ meta }: StoredSnapshot): Index => meta.lastIncludedIndex;
 
 /**
  * Returns the longest history that fits into `bytesMax`, or null. It includes some intermediate
@@ -33,15 +33,15 @@ export function historyWithin(
 ): RetainedHistory | null {
   if (bytesMax === 0 || log.firstIndexWithin === undefined) return null;
   const usable = snapshots.filter((one) =>
-    indexOf(one) >= log.firstIndex - 1 && indexOf(one) < index
+    snapshotIndex(one) >= log.firstIndex - 1 && snapshotIndex(one) < index
   );
-  for (const start of [...log.firstIndex === 1 ? [0] : [], ...usable.map(indexOf)]) {
-    const kept = usable.filter((one) => indexOf(one) >= start);
+  for (const start of [...log.firstIndex === 1 ? [0] : [], ...usable.map(snapshotIndex)]) {
+    const kept = usable.filter((one) => snapshotIndex(one) >= start);
     const fits = (): boolean => {
       const leftBytes = kept.reduce((left, { totalBytes }) => left - totalBytes, bytesMax);
       return leftBytes >= 0 && log.firstIndexWithin!(index, leftBytes) <= start + 1;
     };
-    while (kept.length > OLDER_SNAPSHOTS_MAX) kept.splice(leastUseful(kept, index), 1);
+    while (kept.length > OLDER_SNAPSHOTS_MAX) kept.splice(positionToEvict(kept, index), 1);
     if (fits()) return { snapshots: kept, index: start };
   }
   return null;
@@ -51,8 +51,8 @@ export function historyWithin(
  * Returns the position of the snapshot, other than the first, whose removal leaves the smallest
  * gap.
  */
-function leastUseful(snapshots: readonly StoredSnapshot[], index: Index): number {
-  const indexes = [...snapshots.map(indexOf), index];
+function positionToEvict(snapshots: readonly StoredSnapshot[], index: Index): number {
+  const indexes = [...snapshots.map(snapshotIndex), index];
   const gaps = snapshots.slice(1).map((_, at) => indexes[at + 2]! - indexes[at]!);
   return gaps.indexOf(Math.min(...gaps)) + 1;
 }

@@ -67,12 +67,12 @@ interface SnapshotRuntime {
 export class SnapshotDirectory implements SnapshotStore {
   readonly #runtime: SnapshotRuntime;
   readonly #path: string;
-  #latest: StoredSnapshot | null = null;
-  #older: readonly StoredSnapshot[] = [];
+  #latestSnapshot: StoredSnapshot | null = null;
+  #olderSnapshots: readonly StoredSnapshot[] = [];
   #receiver: SnapshotFileReceiver | null = null;
-  #writing: Promise<unknown> | null = null;
+  #writeInProgress: Promise<unknown> | null = null;
   /** Serializes calls to `receive`. */
-  #receiving: Promise<unknown> = Promise.resolve();
+  #receiveQueue: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
   private constructor(runtime: SnapshotRuntime, path: string) {
@@ -100,11 +100,11 @@ export class SnapshotDirectory implements SnapshotStore {
       const found = await findSnapshots(files, path);
       for (const name of found) if (name.state === "writing") await store.#remove(name);
       const newest = found.findLast(({ state }) => state === "snapshot");
-      if (newest !== undefined) store.#latest = await store.#inspect(newest);
+      if (newest !== undefined) store.#latestSnapshot = await store.#readHeaderAndTrailer(newest);
       for (const name of found.filter((one) => one.state === "snapshot" && one !== newest)) {
         // Ignore errors, because startup does not need the older snapshots.
-        const older = await store.#inspect(name).catch(() => null);
-        if (older !== null) store.#older = [...store.#older, older];
+        const older = await store.#readHeaderAndTrailer(name).catch(() => null);
+        if (older !== null) store.#olderSnapshots = [...store.#olderSnapshots, older];
       }
       return store;
     } catch (error) {
@@ -113,17 +113,17 @@ export class SnapshotDirectory implements SnapshotStore {
   }
 
   get latest(): StoredSnapshot | null {
-    return this.#latest;
+    return this.#latestSnapshot;
   }
 
   get older(): readonly StoredSnapshot[] {
-    return this.#older;
+    return this.#olderSnapshots;
   }
 
   /** Ignores errors, because storing the next snapshot removes any leftovers. */
   async removeOlder(): Promise<void> {
-    const older = this.#older;
-    this.#older = [];
+    const older = this.#olderSnapshots;
+    this.#olderSnapshots = [];
     for (const { meta } of older) {
       await this.#remove({ ...meta, state: "snapshot" }).catch(() => {});
     }
@@ -139,16 +139,16 @@ export class SnapshotDirectory implements SnapshotStore {
     kept: readonly StoredSnapshot[] = [],
   ): Promise<StoredSnapshot> {
     assert(!this.#isClosed, () => `"${this.#path}" is closed`);
-    assert(this.#writing === null, "another snapshot is being written");
+    assert(this.#writeInProgress === null, "another snapshot is being written");
     const written = this.#write(meta, chunks, kept);
-    this.#writing = written;
+    this.#writeInProgress = written;
     try {
       return await written;
     } catch (error) {
       chunks.return?.();
       throw asStorageError(`Cannot write the snapshot at index ${meta.lastIncludedIndex}`, error);
     } finally {
-      this.#writing = null;
+      this.#writeInProgress = null;
     }
   }
 
@@ -192,17 +192,17 @@ export class SnapshotDirectory implements SnapshotStore {
   }
 
   receive(reception: Reception): Promise<SnapshotReceiver> {
-    const begun = this.#receiving.then(() => this.#receive(reception));
-    this.#receiving = begun.catch(() => {});
+    const begun = this.#receiveQueue.then(() => this.#openReceiver(reception));
+    this.#receiveQueue = begun.catch(() => {});
     return begun;
   }
 
   async close(): Promise<void> {
     assert(!this.#isClosed, () => `"${this.#path}" is already closed`);
     this.#isClosed = true;
-    await this.#receiving;
+    await this.#receiveQueue;
     await this.#receiver?.close();
-    await this.#writing?.catch(() => {});
+    await this.#writeInProgress?.catch(() => {});
     await this.#runtime.files.close?.();
   }
 
@@ -213,7 +213,7 @@ export class SnapshotDirectory implements SnapshotStore {
   ): Promise<StoredSnapshot> {
     const { files, clock } = this.#runtime;
     const name: SnapshotName = { ...meta, state: "writing" };
-    const open = () => files.open(this.#pathOf(name), "create");
+    const open = () => files.open(this.#snapshotPath(name), "create");
     const file = await open().catch(async (error) => {
       if (!(error instanceof FileError && error.code === "ENOENT")) throw error;
       // The directory was deleted while the node was running. Recreate it, because this snapshot
@@ -225,7 +225,7 @@ export class SnapshotDirectory implements SnapshotStore {
       const isStopped = () => this.#isClosed;
       const totalBytes = await writeSnapshotFile({ file, clock, meta, chunks, isStopped })
         .finally(() => file.close());
-      return await this.#publish(name, { meta, totalBytes }, kept);
+      return await this.#publishSnapshot(name, { meta, totalBytes }, kept);
     } catch (error) {
       // Report the original error. If the removal fails, the next start removes the file.
       await this.#remove(name).catch(() => {});
@@ -233,7 +233,7 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  async #receive(reception: Reception): Promise<SnapshotReceiver> {
+  async #openReceiver(reception: Reception): Promise<SnapshotReceiver> {
     assert(!this.#isClosed, () => `"${this.#path}" is closed`);
     const current = this.#receiver;
     const { snapshotId, lastIncludedIndex, totalBytes } = reception;
@@ -253,12 +253,12 @@ export class SnapshotDirectory implements SnapshotStore {
           await this.#remove(other);
         }
       }
-      const file = await this.#runtime.files.open(this.#pathOf(name), "write");
+      const file = await this.#runtime.files.open(this.#snapshotPath(name), "write");
       const receiver = new SnapshotFileReceiver({
         file,
         reception,
         isDurable: this.#runtime.files.isDurable ?? false,
-        publish: (meta) => this.#publish(name, { meta, totalBytes }),
+        publish: (meta) => this.#publishSnapshot(name, { meta, totalBytes }),
         remove: () => this.#remove(name),
       });
       this.#receiver = receiver;
@@ -273,7 +273,7 @@ export class SnapshotDirectory implements SnapshotStore {
   /** Fails early if the snapshot does not fit, to keep the free space for other writes. */
   async #checkSpace({ totalBytes, storedBytes }: SnapshotFileReceiver): Promise<void> {
     // The older snapshots would be removed after the transfer anyway.
-    if (this.#older.length > 0) await this.removeOlder();
+    if (this.#olderSnapshots.length > 0) await this.removeOlder();
     const freeBytes = await this.freeBytes();
     const neededBytes = totalBytes - storedBytes;
     if (freeBytes === null || freeBytes >= neededBytes) return;
@@ -285,7 +285,7 @@ export class SnapshotDirectory implements SnapshotStore {
   }
 
   /** Durably renames a complete, synced file to its final name. This is the commit point. */
-  async #publish(
+  async #publishSnapshot(
     name: SnapshotName,
     snapshot: StoredSnapshot,
     wanted: readonly StoredSnapshot[] = [],
@@ -293,13 +293,18 @@ export class SnapshotDirectory implements SnapshotStore {
     const { files } = this.#runtime;
     const { lastIncludedIndex } = snapshot.meta;
     const published: SnapshotName = { ...name, state: "snapshot" };
-    this.#checkNewest(lastIncludedIndex);
-    await files.rename(this.#pathOf(name), this.#pathOf(published));
+    this.#throwIfNewerStored(lastIncludedIndex);
+    await files.rename(this.#snapshotPath(name), this.#snapshotPath(published));
     await files.syncDirectory(this.#path);
-    this.#checkNewest(lastIncludedIndex);
-    this.#older = wanted.filter((one) => one === this.#latest || this.#older.includes(one));
-    this.#latest = snapshot;
-    const kept = this.#older.map(({ meta }): SnapshotName => ({ ...meta, state: "snapshot" }));
+    this.#throwIfNewerStored(lastIncludedIndex);
+    this.#olderSnapshots = wanted.filter((one) =>
+      one === this.#latestSnapshot || this.#olderSnapshots.includes(one)
+    );
+    this.#latestSnapshot = snapshot;
+    const kept = this.#olderSnapshots.map(({ meta }): SnapshotName => ({
+      ...meta,
+      state: "snapshot",
+    }));
     try {
       await removeOldSnapshots(files, { path: this.#path, newest: published, kept });
     } catch (error) {
@@ -309,24 +314,24 @@ export class SnapshotDirectory implements SnapshotStore {
     return snapshot;
   }
 
-  #checkNewest(lastIncludedIndex: number): void {
-    const newest = this.#latest?.meta.lastIncludedIndex ?? 0;
+  #throwIfNewerStored(lastIncludedIndex: number): void {
+    const newest = this.#latestSnapshot?.meta.lastIncludedIndex ?? 0;
     if (lastIncludedIndex >= newest) return;
     throw new ProtocolError(`a newer snapshot, at index ${newest}, is already stored`);
   }
 
   async #remove(name: SnapshotName): Promise<void> {
-    const path = this.#pathOf(name);
+    const path = this.#snapshotPath(name);
     if (await this.#runtime.files.size(path) !== null) await this.#runtime.files.remove(path);
   }
 
-  #pathOf(name: SnapshotName): string {
+  #snapshotPath(name: SnapshotName): string {
     return `${this.#path}/${snapshotName(name)}`;
   }
 
   async #openFile(snapshot: StoredSnapshot): Promise<File> {
     assert(!this.#isClosed, () => `"${this.#path}" is closed`);
-    const path = this.#pathOf({ ...snapshot.meta, state: "snapshot" });
+    const path = this.#snapshotPath({ ...snapshot.meta, state: "snapshot" });
     try {
       return await this.#runtime.files.open(path, "read");
     } catch (error) {
@@ -334,8 +339,8 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
-  async #inspect(name: SnapshotName): Promise<StoredSnapshot> {
-    const file = await this.#runtime.files.open(this.#pathOf(name), "read");
+  async #readHeaderAndTrailer(name: SnapshotName): Promise<StoredSnapshot> {
+    const file = await this.#runtime.files.open(this.#snapshotPath(name), "read");
     try {
       return await readSnapshotEnds(file, name);
     } finally {

@@ -150,7 +150,7 @@ export class SnapshotScanner {
   /** The buffered bytes, which start at `#offset`. */
   #buffers: Uint8Array[] = [];
   #bufferedBytes = 0;
-  #needed: number = CHECKED_HEADER_BYTES;
+  #neededBytes: number = CHECKED_HEADER_BYTES;
 
   /** Null until the header has been parsed. */
   get meta(): SnapshotMeta | null {
@@ -176,15 +176,15 @@ export class SnapshotScanner {
     this.#buffers.push(bytes);
     this.#bufferedBytes += bytes.length;
     const chunks: Uint8Array[] = [];
-    if (this.#bufferedBytes >= this.#needed && !this.#isComplete) {
+    if (this.#bufferedBytes >= this.#neededBytes && !this.#isComplete) {
       let rest = this.#buffers.length === 1 ? this.#buffers[0]! : joinBytes(this.#buffers);
-      this.#needed = this.#partBytes(rest);
-      while (rest.length >= this.#needed && !this.#isComplete) {
-        const part = rest.subarray(0, this.#needed);
-        rest = rest.subarray(this.#needed);
+      this.#neededBytes = this.#nextPartBytes(rest);
+      while (rest.length >= this.#neededBytes && !this.#isComplete) {
+        const part = rest.subarray(0, this.#neededBytes);
+        rest = rest.subarray(this.#neededBytes);
         if (this.#meta === null) this.#readHeader(part);
         else if (this.#readPart(part)) chunks.push(part.subarray(PART_HEADER_BYTES));
-        this.#needed = this.#partBytes(rest);
+        this.#neededBytes = this.#nextPartBytes(rest);
       }
       this.#buffers = [rest];
       this.#bufferedBytes = rest.length;
@@ -199,11 +199,11 @@ export class SnapshotScanner {
   dropRest(): void {
     this.#buffers = [];
     this.#bufferedBytes = 0;
-    this.#needed = this.#meta === null ? CHECKED_HEADER_BYTES : PART_HEADER_BYTES;
+    this.#neededBytes = this.#meta === null ? CHECKED_HEADER_BYTES : PART_HEADER_BYTES;
   }
 
   /** Returns the length of the next part, or the number of bytes needed to read that length. */
-  #partBytes(rest: Uint8Array): number {
+  #nextPartBytes(rest: Uint8Array): number {
     if (this.#meta === null) {
       return rest.length < CHECKED_HEADER_BYTES ? CHECKED_HEADER_BYTES : headerBytes(rest);
     }
@@ -288,7 +288,7 @@ export async function* readBackup(
     }
     onProgress({ bytes: totalBytes, totalBytes });
   } catch (error) {
-    throw backupError(error);
+    throw withBackupAdvice(error);
   } finally {
     await file.close();
   }
@@ -304,7 +304,7 @@ export async function readBackupEnds(runtime: Runtime, path: string): Promise<St
   try {
     return await readSnapshotEnds(file, null);
   } catch (error) {
-    throw backupError(error);
+    throw withBackupAdvice(error);
   } finally {
     await file.close();
   }
@@ -326,7 +326,7 @@ export async function verifyBackup(
 }
 
 /** Replaces the advice for a damaged data directory with the advice for a damaged backup. */
-function backupError(error: unknown): unknown {
+function withBackupAdvice(error: unknown): unknown {
   if (!(error instanceof DamagedSnapshotError)) return error;
   return new DamagedSnapshotError(error.message, {
     path: error.path,

@@ -109,7 +109,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
       const unsynced = this.#storedBytes - this.#syncedBytes;
       if (unsynced >= SNAPSHOT_UNSYNCED_BYTES_MAX && this.#syncing === null) await this.#sync();
     } catch (error) {
-      throw await this.#failed(error);
+      throw await this.#abortAndWrapError(error);
     }
   }
 
@@ -125,7 +125,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
       await this.close();
       return await this.#options.publish(meta);
     } catch (error) {
-      throw await this.#failed(error);
+      throw await this.#abortAndWrapError(error);
     }
   }
 
@@ -174,7 +174,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   }
 
   /** Deletes the partial file, and returns the error that the caller should throw. */
-  async #failed(error: unknown): Promise<unknown> {
+  async #abortAndWrapError(error: unknown): Promise<unknown> {
     const what = `Cannot receive snapshot ${this.snapshotId} at index ${this.lastIncludedIndex}`;
     try {
       await this.abort();

@@ -43,7 +43,7 @@ export async function writeSnapshotFile(options: WriteSnapshotOptions): Promise<
   const writer = new SnapshotFileWriter(file, encodeHeader(meta));
   const slice = new TimeSlice(clock);
   for (let isDone = false; !isDone;) {
-    isDone = writeSlice(writer, { slice, chunks });
+    isDone = writeForTimeSlice(writer, { slice, chunks });
     if (writer.unsyncedBytes >= SNAPSHOT_UNSYNCED_BYTES_MAX) {
       await writer.sync();
       await slice.end();
@@ -96,7 +96,7 @@ export async function publishSnapshot(
 }
 
 /** Writes chunks until the time slice is used up. Returns true if there are no more chunks. */
-function writeSlice(
+function writeForTimeSlice(
   writer: SnapshotFileWriter,
   { slice, chunks }: { readonly slice: TimeSlice; readonly chunks: StateChunks },
 ): boolean {
@@ -201,7 +201,7 @@ export class TimeSlice {
   /** Yields to the event loop, then starts the next slice. */
   async end(): Promise<void> {
     await nextTurn(this.#clock);
-    this.#begin();
+    this.#beginSlice();
   }
 
   /**
@@ -212,10 +212,10 @@ export class TimeSlice {
     const sleepMs = Math.min(SLEEP_MS_MAX, 2 * (this.#clock.nowMs() - this.#startMs));
     if (sleepMs < SLEEP_MS_MIN) return await this.end();
     await new Promise<void>((resolve) => this.#clock.setTimer(resolve, sleepMs));
-    this.#begin();
+    this.#beginSlice();
   }
 
-  #begin(): void {
+  #beginSlice(): void {
     this.#bytes = 0;
     this.#startMs = this.#clock.nowMs();
   }

@@ -57,17 +57,17 @@ interface Reader {
 /** An in-memory pipe. For backpressure, `sync` completes only after the data has been read. */
 class PipeFile implements FileSink {
   /** If false, written data is discarded and only its length is counted. */
-  readonly #isRead: boolean;
+  readonly #hasConsumer: boolean;
   #parts: Uint8Array[] = [];
-  #heldBytes = 0;
+  #bufferedBytes = 0;
   #writtenBytes = 0;
   #requestedBytes = 0;
-  #readers: Reader[] = [];
-  #synced: ((error: Error | null) => void) | null = null;
+  #pendingReads: Reader[] = [];
+  #syncCallback: ((error: Error | null) => void) | null = null;
   #failure: unknown = null;
 
   constructor(isRead: boolean) {
-    this.#isRead = isRead;
+    this.#hasConsumer = isRead;
   }
 
   get isClosed(): boolean {
@@ -81,17 +81,17 @@ class PipeFile implements FileSink {
     );
     for (const part of parts) {
       this.#writtenBytes += part.length;
-      if (!this.#isRead) continue;
+      if (!this.#hasConsumer) continue;
       // The writer reuses its buffer.
       this.#parts.push(part.slice());
-      this.#heldBytes += part.length;
+      this.#bufferedBytes += part.length;
     }
   }
 
   sync(done: (error: Error | null) => void): void {
-    assert(this.#synced === null, "another sync is in progress");
-    this.#synced = done;
-    this.#serve();
+    assert(this.#syncCallback === null, "another sync is in progress");
+    this.#syncCallback = done;
+    this.#servePendingReads();
   }
 
   /** `offset` must be the end of the previous read. */
@@ -103,8 +103,8 @@ class PipeFile implements FileSink {
     }
     this.#requestedBytes += bytes;
     return new Promise((resolve, reject) => {
-      this.#readers.push({ bytes, resolve, reject });
-      this.#serve();
+      this.#pendingReads.push({ bytes, resolve, reject });
+      this.#servePendingReads();
     });
   }
 
@@ -112,27 +112,27 @@ class PipeFile implements FileSink {
   fail(error: unknown): void {
     this.#failure ??= error;
     this.#parts = [];
-    this.#heldBytes = 0;
-    this.#serve();
+    this.#bufferedBytes = 0;
+    this.#servePendingReads();
   }
 
-  #serve(): void {
+  #servePendingReads(): void {
     if (this.#failure !== null) {
-      for (const { reject } of this.#readers.splice(0)) reject(this.#failure);
+      for (const { reject } of this.#pendingReads.splice(0)) reject(this.#failure);
     }
-    while (this.#readers.length > 0 && this.#heldBytes >= this.#readers[0]!.bytes) {
-      const { bytes, resolve } = this.#readers.shift()!;
-      resolve(this.#cut(bytes));
+    while (this.#pendingReads.length > 0 && this.#bufferedBytes >= this.#pendingReads[0]!.bytes) {
+      const { bytes, resolve } = this.#pendingReads.shift()!;
+      resolve(this.#takeBytes(bytes));
     }
     // Resume the writer if the buffer is empty, or if a pending read needs more than is buffered.
-    const isWanted = this.#readers.length > 0 || this.#heldBytes === 0;
-    const done = this.#synced;
+    const isWanted = this.#pendingReads.length > 0 || this.#bufferedBytes === 0;
+    const done = this.#syncCallback;
     if (done === null || !(isWanted || this.isClosed)) return;
-    this.#synced = null;
+    this.#syncCallback = null;
     done(null);
   }
 
-  #cut(bytes: number): Uint8Array {
+  #takeBytes(bytes: number): Uint8Array {
     const target = new Uint8Array(bytes);
     for (let at = 0; at < bytes;) {
       const first = this.#parts[0]!;
@@ -142,7 +142,7 @@ class PipeFile implements FileSink {
       if (chunk.length === first.length) this.#parts.shift();
       else this.#parts[0] = first.subarray(chunk.length);
     }
-    this.#heldBytes -= bytes;
+    this.#bufferedBytes -= bytes;
     return target;
   }
 }

@@ -144,12 +144,12 @@ export function readHotTransaction(bytes: Uint8Array): TxnRequest | null {
   if (!cursor.isAt(compareEnd) || !cursor.accept(FIELD_2_BYTES)) return null;
   const thenEnd = cursor.innerEnd();
   if (!cursor.accept(FIELD_2_BYTES) || cursor.innerEnd() !== thenEnd) return null;
-  const success = [stepOf(readPut(), undefined)];
+  const success = [buildRequestOp(readPut(), undefined)];
   if (!cursor.isAt(thenEnd)) return null;
   if (cursor.isAt(cursor.end)) return { compare, success, failure: [] };
   if (!cursor.accept(FIELD_3_BYTES) || cursor.innerEnd() !== cursor.end) return null;
   if (!cursor.accept(FIELD_1_BYTES) || cursor.innerEnd() !== cursor.end) return null;
-  const failure = [stepOf(undefined, readRange())];
+  const failure = [buildRequestOp(undefined, readRange())];
   return cursor.isAt(cursor.end) ? { compare, success, failure } : null;
 }
 
@@ -167,7 +167,7 @@ function revisionCompare(key: Uint8Array, modRevision: number): Compare {
   };
 }
 
-function stepOf(
+function buildRequestOp(
   requestPut: RequestOp["requestPut"],
   requestRange: RequestOp["requestRange"],
 ): RequestOp {
@@ -176,11 +176,11 @@ function stepOf(
 
 export class HotResponses {
   /** The encoded cluster id and member id, with which every response header starts. */
-  readonly #ids: Uint8Array;
+  readonly #encodedHeaderIds: Uint8Array;
 
   constructor({ clusterId, memberId }: Pick<ResponseHeader, "clusterId" | "memberId">) {
-    const bytes = [0x08, ...wideBytes(clusterId), 0x10, ...wideBytes(memberId)];
-    this.#ids = Uint8Array.from(bytes);
+    const bytes = [0x08, ...encodeBigVarint(clusterId), 0x10, ...encodeBigVarint(memberId)];
+    this.#encodedHeaderIds = Uint8Array.from(bytes);
   }
 
   put(revision: number, raftTerm: number): Uint8Array {
@@ -193,7 +193,7 @@ export class HotResponses {
   /** Encodes the response to a successful transaction whose only operation was a put. */
   transaction(revision: number, raftTerm: number): Uint8Array {
     const headerBytes = this.#headerBytes(revision, raftTerm);
-    const revisionBytes = 1 + integerBytes(revision);
+    const revisionBytes = 1 + varintLength(revision);
     const bytes = new Uint8Array(2 + headerBytes + 2 + 6 + revisionBytes);
     const at = this.#writeHeader(bytes, { revision, raftTerm, headerBytes });
     // Write `succeeded = true`, then the nested ResponseOp, PutResponse and ResponseHeader.
@@ -206,7 +206,7 @@ export class HotResponses {
     bytes[at + 6] = FIELD_1_BYTES;
     bytes[at + 7] = revisionBytes;
     bytes[at + 8] = 0x18;
-    writeInteger(bytes, at + 9, revision);
+    writeVarint(bytes, at + 9, revision);
     return bytes;
   }
 
@@ -219,19 +219,19 @@ export class HotResponses {
     const headerBytes = this.#headerBytes(revision, raftTerm);
     if (!found.found) return this.put(revision, raftTerm);
     const { value, createRevision, version } = found;
-    const valueBytes = value.length === 0 ? 0 : 1 + integerBytes(value.length) + value.length;
-    const itemBytes = 1 + integerBytes(key.length) + key.length + 1 + integerBytes(createRevision) +
-      1 + integerBytes(found.revision) + 1 + integerBytes(version) + valueBytes;
-    const bytes = new Uint8Array(2 + headerBytes + 1 + integerBytes(itemBytes) + itemBytes + 2);
+    const valueBytes = value.length === 0 ? 0 : 1 + varintLength(value.length) + value.length;
+    const itemBytes = 1 + varintLength(key.length) + key.length + 1 + varintLength(createRevision) +
+      1 + varintLength(found.revision) + 1 + varintLength(version) + valueBytes;
+    const bytes = new Uint8Array(2 + headerBytes + 1 + varintLength(itemBytes) + itemBytes + 2);
     let at = this.#writeHeader(bytes, { revision, raftTerm, headerBytes });
-    at = writeField(bytes, at, FIELD_2_BYTES, itemBytes);
-    at = writeField(bytes, at, FIELD_1_BYTES, key.length);
+    at = writeVarintField(bytes, at, FIELD_2_BYTES, itemBytes);
+    at = writeVarintField(bytes, at, FIELD_1_BYTES, key.length);
     bytes.set(key, at);
-    at = writeField(bytes, at + key.length, 0x10, createRevision);
-    at = writeField(bytes, at, 0x18, found.revision);
-    at = writeField(bytes, at, 0x20, version);
+    at = writeVarintField(bytes, at + key.length, 0x10, createRevision);
+    at = writeVarintField(bytes, at, 0x18, found.revision);
+    at = writeVarintField(bytes, at, 0x20, version);
     if (value.length > 0) {
-      at = writeField(bytes, at, 0x2a, value.length);
+      at = writeVarintField(bytes, at, 0x2a, value.length);
       bytes.set(value, at);
       at += value.length;
     }
@@ -242,7 +242,7 @@ export class HotResponses {
   }
 
   #headerBytes(revision: number, raftTerm: number): number {
-    return this.#ids.length + 2 + integerBytes(revision) + integerBytes(raftTerm);
+    return this.#encodedHeaderIds.length + 2 + varintLength(revision) + varintLength(raftTerm);
   }
 
   /** A header is always shorter than 128 bytes, so its length prefix is a single byte. */
@@ -256,18 +256,18 @@ export class HotResponses {
   ): number {
     bytes[0] = FIELD_1_BYTES;
     bytes[1] = headerBytes;
-    bytes.set(this.#ids, 2);
-    const at = writeField(bytes, 2 + this.#ids.length, 0x18, revision);
-    return writeField(bytes, at, 0x20, raftTerm);
+    bytes.set(this.#encodedHeaderIds, 2);
+    const at = writeVarintField(bytes, 2 + this.#encodedHeaderIds.length, 0x18, revision);
+    return writeVarintField(bytes, at, 0x20, raftTerm);
   }
 }
 
-function writeField(bytes: Uint8Array, at: number, tag: number, value: number): number {
+function writeVarintField(bytes: Uint8Array, at: number, tag: number, value: number): number {
   bytes[at] = tag;
-  return writeInteger(bytes, at + 1, value);
+  return writeVarint(bytes, at + 1, value);
 }
 
-function writeInteger(bytes: Uint8Array, at: number, value: number): number {
+function writeVarint(bytes: Uint8Array, at: number, value: number): number {
   let rest = value;
   while (rest >= TWO_POW_32 / 2) {
     bytes[at] = rest % 128 + 128;
@@ -283,13 +283,13 @@ function writeInteger(bytes: Uint8Array, at: number, value: number): number {
   return at + 1;
 }
 
-function integerBytes(value: number): number {
+function varintLength(value: number): number {
   let count = 1;
   for (let limit = 128; value >= limit; limit *= 128) count += 1;
   return count;
 }
 
-function wideBytes(value: bigint): number[] {
+function encodeBigVarint(value: bigint): number[] {
   const bytes: number[] = [];
   let rest = value;
   for (; rest >= 128n; rest >>= 7n) bytes.push(Number(rest & 127n) | 128);

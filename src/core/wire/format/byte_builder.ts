@@ -32,11 +32,11 @@ export class ByteBuilder {
   #nextSlabBytes: number;
   #bytes: Uint8Array = EMPTY;
   /** Offset of the first byte that `take` has not returned yet. */
-  #start = 0;
+  #pendingStart = 0;
   /** Offset after the last written byte. All bytes from this offset on are zero. */
-  #end = 0;
-  /** A view from `#start` that `sendTo` can use again, because replies often have the same size. */
-  #sent: Uint8Array = EMPTY;
+  #pendingEnd = 0;
+  /** A view from `#pendingStart` that `sendTo` can use again, because replies often have the same size. */
+  #reusableSendView: Uint8Array = EMPTY;
 
   constructor(slabBytes: number = SLAB_BYTES_DEFAULT) {
     assert(slabBytes > 0, () => `slab size ${slabBytes} is not positive`);
@@ -46,7 +46,7 @@ export class ByteBuilder {
 
   /** The number of bytes that {@linkcode take} would return. */
   get length(): number {
-    return this.#end - this.#start;
+    return this.#pendingEnd - this.#pendingStart;
   }
 
   /** Read this after {@linkcode reserve}, because that call can replace the buffer. */
@@ -57,9 +57,9 @@ export class ByteBuilder {
   /** Appends `count` zero bytes for the caller to overwrite. Returns their offset in `bytes`. */
   reserve(count: number): number {
     assert(count >= 0, "count {} is negative", count);
-    if (this.#end + count > this.#bytes.length) this.#grow(count);
-    const offset = this.#end;
-    this.#end = offset + count;
+    if (this.#pendingEnd + count > this.#bytes.length) this.#grow(count);
+    const offset = this.#pendingEnd;
+    this.#pendingEnd = offset + count;
     return offset;
   }
 
@@ -69,15 +69,18 @@ export class ByteBuilder {
   }
 
   take(): Uint8Array {
-    const isSameView = this.#sent !== EMPTY && this.#sent.length === this.length;
-    const taken = isSameView ? this.#sent : this.#bytes.subarray(this.#start, this.#end);
-    this.#sent = EMPTY;
-    this.#start = this.#end;
+    const isSameView = this.#reusableSendView !== EMPTY &&
+      this.#reusableSendView.length === this.length;
+    const taken = isSameView
+      ? this.#reusableSendView
+      : this.#bytes.subarray(this.#pendingStart, this.#pendingEnd);
+    this.#reusableSendView = EMPTY;
+    this.#pendingStart = this.#pendingEnd;
     // Release an oversized buffer, so that later small messages do not keep it in memory.
     if (this.#bytes.length > this.#slabBytes) {
       this.#bytes = EMPTY;
-      this.#start = 0;
-      this.#end = 0;
+      this.#pendingStart = 0;
+      this.#pendingEnd = 0;
     }
     return taken;
   }
@@ -88,17 +91,17 @@ export class ByteBuilder {
    */
   sendTo(stream: Pick<ByteStream, "write">): void {
     const bytes = this.#bytes;
-    const start = this.#start;
+    const start = this.#pendingStart;
     const taken = this.take();
     const end = start + taken.length;
     const isDone = stream.write(taken);
     // Do not reuse the memory if `take` released the buffer, or if a callback of the write appended
     // more bytes.
-    if (!isDone || this.#bytes !== bytes || this.#end !== end) return;
+    if (!isDone || this.#bytes !== bytes || this.#pendingEnd !== end) return;
     taken.fill(0);
-    this.#sent = taken;
-    this.#start = start;
-    this.#end = start;
+    this.#reusableSendView = taken;
+    this.#pendingStart = start;
+    this.#pendingEnd = start;
   }
 
   /** Grows to at least twice the pending bytes, so that total copying stays linear. */
@@ -108,13 +111,13 @@ export class ByteBuilder {
     const capacity = Math.max(wanted, 2 * length, this.#nextSlabBytes);
     this.#nextSlabBytes = Math.min(2 * this.#nextSlabBytes, this.#slabBytes);
     const grown = new Uint8Array(capacity);
-    grown.set(this.#bytes.subarray(this.#start, this.#end));
+    grown.set(this.#bytes.subarray(this.#pendingStart, this.#pendingEnd));
     this.#bytes = grown;
-    this.#sent = EMPTY;
-    this.#start = 0;
-    this.#end = length;
+    this.#reusableSendView = EMPTY;
+    this.#pendingStart = 0;
+    this.#pendingEnd = length;
     assert(
-      this.#end + count <= grown.length,
+      this.#pendingEnd + count <= grown.length,
       () => `${wanted} bytes do not fit in ${grown.length}`,
     );
   }

@@ -62,15 +62,15 @@ export class FrameDecoder {
   #chunk: Uint8Array = EMPTY;
   #offset = 0;
   /** Chunks that were pushed before the current chunk was fully consumed. */
-  #queue: Uint8Array[] = [];
+  #queuedChunks: Uint8Array[] = [];
   /** Reassembly buffer for a frame that spans chunks. It never holds bytes of a later frame. */
-  #assembly: Uint8Array = EMPTY;
+  #reassemblyBuffer: Uint8Array = EMPTY;
   #assembledBytes = 0;
   #error: ProtocolError | null = null;
 
   /** The number of bytes that were pushed but not yet returned in a frame. */
   get bufferedBytes(): number {
-    const queued = this.#queue.reduce((sum, chunk) => sum + chunk.length, 0);
+    const queued = this.#queuedChunks.reduce((sum, chunk) => sum + chunk.length, 0);
     return this.#assembledBytes + this.#chunk.length - this.#offset + queued;
   }
 
@@ -85,13 +85,13 @@ export class FrameDecoder {
    */
   push(chunk: Uint8Array): void {
     if (this.#offset < this.#chunk.length) {
-      this.#queue.push(chunk);
+      this.#queuedChunks.push(chunk);
       return;
     }
     assert(
-      this.#queue.length === 0,
+      this.#queuedChunks.length === 0,
       "{} chunks are queued, but there is no current chunk",
-      this.#queue.length,
+      this.#queuedChunks.length,
     );
     this.#chunk = chunk;
     this.#offset = 0;
@@ -113,7 +113,7 @@ export class FrameDecoder {
           this.#offset === this.#chunk.length,
           "the chunk has unread bytes, but produced no frame",
         );
-        const chunk = this.#queue.shift();
+        const chunk = this.#queuedChunks.shift();
         this.#chunk = chunk ?? EMPTY;
         this.#offset = 0;
         if (chunk === undefined) return null;
@@ -133,10 +133,10 @@ export class FrameDecoder {
       this.#assembledBytes === 0,
       () => `${this.#assembledBytes} bytes of an incomplete frame are left over`,
     );
-    const rest = [this.#chunk.subarray(this.#offset), ...this.#queue];
+    const rest = [this.#chunk.subarray(this.#offset), ...this.#queuedChunks];
     this.#chunk = EMPTY;
     this.#offset = 0;
-    this.#queue = [];
+    this.#queuedChunks = [];
     return rest.length === 1 ? rest[0]! : joinBytes(rest);
   }
 
@@ -144,7 +144,7 @@ export class FrameDecoder {
     const start = this.#offset;
     const available = this.#chunk.length - start;
     if (available === 0) return null;
-    const frameBytes = this.#frameBytes(this.#chunk, start, available);
+    const frameBytes = this.#readFrameSize(this.#chunk, start, available);
     if (frameBytes === null || frameBytes > available) {
       this.#assembleUpTo(frameBytes ?? FRAME_HEADER_BYTES);
       return null;
@@ -157,38 +157,38 @@ export class FrameDecoder {
 
   #nextAssembled(): Uint8Array | null {
     this.#assembleUpTo(Math.max(FRAME_HEADER_BYTES, this.#assembledBytes));
-    const frameBytes = this.#frameBytes(this.#assembly, 0, this.#assembledBytes);
+    const frameBytes = this.#readFrameSize(this.#reassemblyBuffer, 0, this.#assembledBytes);
     if (frameBytes === null) return null;
     this.#assembleUpTo(frameBytes);
     if (this.#assembledBytes < frameBytes) return null;
-    const frame = this.#assembly.subarray(0, frameBytes);
-    this.#assembly = EMPTY;
+    const frame = this.#reassemblyBuffer.subarray(0, frameBytes);
+    this.#reassemblyBuffer = EMPTY;
     this.#assembledBytes = 0;
     return frame;
   }
 
-  /** Copies from the current chunk until `#assembly` has `targetBytes` bytes or the chunk ends. */
+  /** Copies from the current chunk until `#reassemblyBuffer` has `targetBytes` bytes or the chunk ends. */
   #assembleUpTo(targetBytes: number): void {
     const start = this.#assembledBytes;
     const count = Math.min(targetBytes - start, this.#chunk.length - this.#offset);
     assert(count >= 0, () => `assembled ${start} bytes, expected at most ${targetBytes}`);
     const total = start + count;
-    if (total > this.#assembly.length) {
+    if (total > this.#reassemblyBuffer.length) {
       // Grow to four times the bytes received. Never allocate from the untrusted header size alone.
       const capacity = Math.min(targetBytes, Math.max(ASSEMBLY_BYTES_MIN, 4 * total));
       const grown = new Uint8Array(capacity);
-      grown.set(this.#assembly.subarray(0, start));
-      this.#assembly = grown;
+      grown.set(this.#reassemblyBuffer.subarray(0, start));
+      this.#reassemblyBuffer = grown;
     }
-    this.#assembly.set(this.#chunk.subarray(this.#offset, this.#offset + count), start);
+    this.#reassemblyBuffer.set(this.#chunk.subarray(this.#offset, this.#offset + count), start);
     this.#assembledBytes = total;
     this.#offset += count;
   }
 
   /** Validates the header at `start` and returns the frame size, or null if it is incomplete. */
-  #frameBytes(bytes: Uint8Array, start: number, available: number): number | null {
+  #readFrameSize(bytes: Uint8Array, start: number, available: number): number | null {
     if (available < 4) return null;
-    if (getUint32(bytes, start) !== 0) throw foreignBytes(bytes, start);
+    if (getUint32(bytes, start) !== 0) throw badFrameStartError(bytes, start);
     if (available < FRAME_HEADER_BYTES) return null;
     const words = getUint32(bytes, start + 4);
     if (words < SEGMENT_WORDS_MIN) {
@@ -232,7 +232,7 @@ export class ForeignBytesError extends ProtocolError {
 }
 
 /** Identifies another protocol by the first four bytes of its message. */
-function foreignProtocol(first: Uint8Array): string | null {
+function detectOtherProtocol(first: Uint8Array): string | null {
   const text = String.fromCharCode(...first);
   if (HTTP_STARTS.includes(text)) return "an HTTP request, but this port uses the Raft protocol";
   if (text === "HTTP") return "an HTTP response";
@@ -241,8 +241,8 @@ function foreignProtocol(first: Uint8Array): string | null {
   return text.startsWith("SSH") ? "SSH" : null;
 }
 
-function foreignBytes(bytes: Uint8Array, start: number): ProtocolError {
-  const protocol = foreignProtocol(bytes.subarray(start, start + 4));
+function badFrameStartError(bytes: Uint8Array, start: number): ProtocolError {
+  const protocol = detectOtherProtocol(bytes.subarray(start, start + 4));
   if (protocol !== null) return new ForeignBytesError(`it looks like ${protocol}`);
   const count = getUint32(bytes, start) + 1;
   return new ProtocolError(`Cannot read a message of ${count} segments: expected exactly 1`);

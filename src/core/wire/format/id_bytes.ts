@@ -25,7 +25,7 @@ export function idToBytes(id: string): Uint8Array {
   assert(HEX_ID.test(id), () => `id "${id}" is not 32 lower-case hexadecimal digits`);
   const bytes = new Uint8Array(ID_BYTES);
   for (let i = 0; i < ID_BYTES; i += 1) {
-    bytes[i] = 16 * digitAt(id, 2 * i) + digitAt(id, 2 * i + 1);
+    bytes[i] = 16 * hexDigitAt(id, 2 * i) + hexDigitAt(id, 2 * i + 1);
   }
   return bytes;
 }
@@ -67,7 +67,7 @@ export function bytesToIds(bytes: Uint8Array): string[] {
 }
 
 /** The character codes are 48 to 57 for "0"–"9", and 97 to 102 for "a"–"f". */
-function digitAt(id: string, position: number): number {
+function hexDigitAt(id: string, position: number): number {
   const code = id.charCodeAt(position);
   return code < 58 ? code - 48 : code - 87;
 }

@@ -140,54 +140,58 @@ interface Sections {
 class MessageCheck {
   readonly #bytes: Uint8Array;
   readonly #start: number;
-  readonly #words: number;
+  readonly #wordCount: number;
   /** Total number of words reached through pointers. Starts at 1 for the root pointer. */
-  #visited = 1;
+  #visitedWords = 1;
   /** Names of the struct and the field being checked, for error messages. */
-  #struct = "";
-  #field = "";
+  #structName = "";
+  #fieldName = "";
 
   constructor(bytes: Uint8Array, start: number) {
     this.#bytes = bytes;
     this.#start = start;
-    this.#words = (bytes.length - start) / 8;
+    this.#wordCount = (bytes.length - start) / 8;
   }
 
   run(layout: StructLayout): number {
-    if (this.#low(0) === 0 && this.#high(0) === 0) {
+    if (this.#readLow32(0) === 0 && this.#readHigh32(0) === 0) {
       throw new ProtocolError(`Cannot read a message without a root: expected a "${layout.name}"`);
     }
     this.#checkStruct(0, layout, 1);
-    return this.#visited;
+    return this.#visitedWords;
   }
 
   #checkStruct(word: number, layout: StructLayout, depth: number): void {
-    const low = this.#low(word);
-    const high = this.#high(word);
+    const low = this.#readLow32(word);
+    const high = this.#readHigh32(word);
     if (low === 0 && high === 0) return;
-    if ((low & 3) !== POINTER_STRUCT) throw this.#fault("expected a pointer to a struct");
+    if ((low & 3) !== POINTER_STRUCT) {
+      throw this.#invalidFieldError("expected a pointer to a struct");
+    }
     const dataWords = high & 0xffff;
     const pointers = high >>> 16;
-    const target = this.#visit(word, { low, count: dataWords + pointers, depth });
+    const target = this.#followPointer(word, { low, count: dataWords + pointers, depth });
     this.#checkContent({ dataWord: target, dataWords, pointers, depth }, layout);
   }
 
   #checkContent(sections: Sections, layout: StructLayout): void {
-    const outer = this.#struct;
-    this.#struct = layout.name;
+    const outer = this.#structName;
+    this.#structName = layout.name;
     this.#checkBody(sections, layout.body);
-    this.#struct = outer;
+    this.#structName = outer;
   }
 
   #checkBody(sections: Sections, body: BodyLayout): void {
     const tag = body.tagByte < 0 ? -1 : this.#uint16(sections, body.tagByte);
     if (tag >= body.tagCount) {
-      this.#field = "union";
-      throw this.#unknown(`its union tag is ${tag}: expected a value below ${body.tagCount}`);
+      this.#fieldName = "union";
+      throw this.#unknownMemberError(
+        `its union tag is ${tag}: expected a value below ${body.tagCount}`,
+      );
     }
     for (const field of body.fields) {
       if (field.tag !== -1 && field.tag !== tag) continue;
-      this.#field = field.name;
+      this.#fieldName = field.name;
       this.#checkField(sections, field);
     }
   }
@@ -201,7 +205,7 @@ class MessageCheck {
         const value = this.#uint16(sections, field.byte);
         const count = field.values.length;
         if (value < count) return;
-        throw this.#unknown(`its value is ${value}: expected a value below ${count}`);
+        throw this.#unknownMemberError(`its value is ${value}: expected a value below ${count}`);
       }
       case "group":
         this.#checkBody(sections, field.body);
@@ -220,71 +224,71 @@ class MessageCheck {
   #checkInteger(sections: Sections, field: FieldLayout & { readonly kind: "integer" }): void {
     if (field.byte + 8 > sections.dataWords * 8) return;
     const word = sections.dataWord + field.byte / 8;
-    const high = this.#high(word);
+    const high = this.#readHigh32(word);
     if (high <= INTEGER_HIGH_MAX) return;
     const negative = high > INTEGER_HIGH_MIN ||
-      (high === INTEGER_HIGH_MIN && this.#low(word) !== 0);
+      (high === INTEGER_HIGH_MIN && this.#readLow32(word) !== 0);
     if (field.signed && negative) return;
-    throw this.#fault(`its value is beyond 2^53 − 1`);
+    throw this.#invalidFieldError(`its value is beyond 2^53 − 1`);
   }
 
   #checkBytes(word: number, depth: number): { readonly offset: number; readonly count: number } {
-    const low = this.#low(word);
-    const high = this.#high(word);
+    const low = this.#readLow32(word);
+    const high = this.#readHigh32(word);
     if (low === 0 && high === 0) return { offset: 0, count: 0 };
     if ((low & 3) !== POINTER_LIST || (high & 7) !== ELEMENT_BYTE) {
-      throw this.#fault("expected a pointer to bytes");
+      throw this.#invalidFieldError("expected a pointer to bytes");
     }
     const count = high >>> 3;
-    const target = this.#visit(word, { low, count: Math.ceil(count / 8), depth });
+    const target = this.#followPointer(word, { low, count: Math.ceil(count / 8), depth });
     return { offset: this.#start + target * 8, count };
   }
 
   #checkText(word: number, depth: number): void {
-    if (this.#low(word) === 0 && this.#high(word) === 0) return;
+    if (this.#readLow32(word) === 0 && this.#readHigh32(word) === 0) return;
     const { offset, count } = this.#checkBytes(word, depth);
     if (count === 0 || this.#bytes[offset + count - 1] !== 0) {
-      throw this.#fault(`the text does not end with a NUL`);
+      throw this.#invalidFieldError(`the text does not end with a NUL`);
     }
     if (isAscii(this.#bytes, offset, offset + count)) return;
     try {
       utf8.decode(this.#bytes.subarray(offset, offset + count));
     } catch (cause) {
-      throw new ProtocolError(this.#fault(`the text is not UTF-8`).message, { cause });
+      throw new ProtocolError(this.#invalidFieldError(`the text is not UTF-8`).message, { cause });
     }
   }
 
   #checkTextList(word: number, depth: number): void {
-    const low = this.#low(word);
-    const high = this.#high(word);
+    const low = this.#readLow32(word);
+    const high = this.#readHigh32(word);
     if (low === 0 && high === 0) return;
     if ((low & 3) !== POINTER_LIST || (high & 7) !== ELEMENT_POINTER) {
-      throw this.#fault("expected a pointer to a list of texts");
+      throw this.#invalidFieldError("expected a pointer to a list of texts");
     }
     const count = high >>> 3;
-    const target = this.#visit(word, { low, count, depth });
+    const target = this.#followPointer(word, { low, count, depth });
     for (let i = 0; i < count; i += 1) this.#checkText(target + i, depth + 1);
   }
 
   #checkStructList(word: number, layout: StructLayout, depth: number): void {
-    const low = this.#low(word);
-    const high = this.#high(word);
+    const low = this.#readLow32(word);
+    const high = this.#readHigh32(word);
     if (low === 0 && high === 0) return;
     if ((low & 3) !== POINTER_LIST || (high & 7) !== ELEMENT_COMPOSITE) {
-      throw this.#fault("expected a pointer to a list of structs");
+      throw this.#invalidFieldError("expected a pointer to a list of structs");
     }
     const listWords = high >>> 3;
-    const target = this.#visit(word, { low, count: listWords + 1, depth });
-    const tag = this.#low(target);
+    const target = this.#followPointer(word, { low, count: listWords + 1, depth });
+    const tag = this.#readLow32(target);
     const count = tag >>> 2;
-    const dataWords = this.#high(target) & 0xffff;
-    const pointers = this.#high(target) >>> 16;
+    const dataWords = this.#readHigh32(target) & 0xffff;
+    const pointers = this.#readHigh32(target) >>> 16;
     if (count === 0) return;
     if ((tag & 3) !== 0 || count * (dataWords + pointers) !== listWords) {
-      throw this.#fault(`its ${count} elements do not fill ${listWords} words`);
+      throw this.#invalidFieldError(`its ${count} elements do not fill ${listWords} words`);
     }
     if (dataWords < layout.dataWords || pointers < layout.pointers) {
-      throw this.#fault(`its elements are shorter than a "${layout.name}"`);
+      throw this.#invalidFieldError(`its elements are shorter than a "${layout.name}"`);
     }
     for (let i = 0; i < count; i += 1) {
       const dataWord = target + 1 + i * (dataWords + pointers);
@@ -293,25 +297,29 @@ class MessageCheck {
   }
 
   /** Checks and counts the target of the pointer at `word`. Returns the target's first word. */
-  #visit(
+  #followPointer(
     word: number,
     to: { readonly low: number; readonly count: number; readonly depth: number },
   ): number {
     const target = word + 1 + (to.low >> 2);
-    if (target < 0 || target + to.count > this.#words) {
-      throw this.#fault("the pointer points outside the message");
+    if (target < 0 || target + to.count > this.#wordCount) {
+      throw this.#invalidFieldError("the pointer points outside the message");
     }
-    if (to.depth > DEPTH_MAX) throw this.#fault(`it is nested deeper than ${DEPTH_MAX}`);
-    this.#visited += to.count;
-    if (this.#visited > this.#words) throw this.#fault("it overlaps another field");
+    if (to.depth > DEPTH_MAX) {
+      throw this.#invalidFieldError(`it is nested deeper than ${DEPTH_MAX}`);
+    }
+    this.#visitedWords += to.count;
+    if (this.#visitedWords > this.#wordCount) {
+      throw this.#invalidFieldError("it overlaps another field");
+    }
     return target;
   }
 
-  #low(word: number): number {
+  #readLow32(word: number): number {
     return getUint32(this.#bytes, this.#start + word * 8) | 0;
   }
 
-  #high(word: number): number {
+  #readHigh32(word: number): number {
     return getUint32(this.#bytes, this.#start + word * 8 + 4);
   }
 
@@ -321,12 +329,14 @@ class MessageCheck {
     return this.#bytes[offset]! | (this.#bytes[offset + 1]! << 8);
   }
 
-  #unknown(what: string): UnknownMemberError {
-    return new UnknownMemberError(this.#fault(what).message);
+  #unknownMemberError(what: string): UnknownMemberError {
+    return new UnknownMemberError(this.#invalidFieldError(what).message);
   }
 
-  #fault(what: string): ProtocolError {
-    return new ProtocolError(`Invalid field "${this.#field}" of "${this.#struct}": ${what}`);
+  #invalidFieldError(what: string): ProtocolError {
+    return new ProtocolError(
+      `Invalid field "${this.#fieldName}" of "${this.#structName}": ${what}`,
+    );
   }
 }
 

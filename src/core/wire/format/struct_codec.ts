@@ -40,11 +40,11 @@ export type Encoding<Value> = (scope: Scope, name: string) => Field<Value>;
 /** A field table: maps each property of `Value` to its encoding. */
 export type Table<Value> = { readonly [Name in keyof Value]-?: Encoding<Value[Name]> };
 
-function scopeOf({ fields, unchecked }: BodyLayout): Scope {
+function allLayoutFields({ fields, unchecked }: BodyLayout): Scope {
   return (fields as Scope).concat(unchecked);
 }
 
-function find<Kind extends SchemaField["kind"]>(
+function findSchemaField<Kind extends SchemaField["kind"]>(
   scope: Scope,
   name: string,
   kind?: Kind,
@@ -60,7 +60,7 @@ export function fieldOf<Value>(
   name: string,
   encoding: Encoding<Value>,
 ): Field<Value> {
-  return encoding(scopeOf(layout.body), name);
+  return encoding(allLayoutFields(layout.body), name);
 }
 
 export function structOf<Value>(layout: StructLayout, table: Table<Value>): Codec<Value> {
@@ -158,7 +158,7 @@ export function omittable<Value extends { readonly length: number }>(
 
 /** A UInt64 field. */
 export function integer(scope: Scope, name: string): Field<number> {
-  const { byte, signed } = find(scope, name, "integer");
+  const { byte, signed } = findSchemaField(scope, name, "integer");
   assert(!signed, 'the schema field "{}" is signed', name);
   return {
     read: (struct) => struct.integer(byte),
@@ -167,7 +167,7 @@ export function integer(scope: Scope, name: string): Field<number> {
 }
 
 export function signedInteger(scope: Scope, name: string): Field<number> {
-  const { byte, signed } = find(scope, name, "integer");
+  const { byte, signed } = findSchemaField(scope, name, "integer");
   assert(signed, 'the schema field "{}" is unsigned', name);
   return {
     read: (struct) => struct.signedInteger(byte),
@@ -179,7 +179,7 @@ export function signedInteger(scope: Scope, name: string): Field<number> {
 export const duration: Encoding<number> = converted(integer, (ms) => ms, wholeMs);
 
 export function uint32(scope: Scope, name: string): Field<number> {
-  const byte = find(scope, name, "uint32").offset;
+  const byte = findSchemaField(scope, name, "uint32").offset;
   return {
     read: (struct) => struct.uint32(byte),
     write: (struct, value) => struct.uint32(byte, value),
@@ -192,7 +192,7 @@ const uint16At = (byte: number): Field<number> => ({
 });
 
 export function uint16(scope: Scope, name: string): Field<number> {
-  return uint16At(find(scope, name, "uint16").offset);
+  return uint16At(findSchemaField(scope, name, "uint16").offset);
 }
 
 /** The newest data format that a node supports. Older builds omit it, so 0 means `FORMAT_MIN`. */
@@ -201,7 +201,7 @@ export const formatMax: Encoding<number> = converted(uint16, (n) => n || FORMAT_
 /** An enum field. `names` must list the values of the schema's enum in order. */
 export const choice =
   <Name extends string>(names: readonly Name[]): Encoding<Name> => (scope, name) => {
-    const { byte, values } = find(scope, name, "enum");
+    const { byte, values } = findSchemaField(scope, name, "enum");
     assert(
       names.join() === values.join(),
       'the values of "{}" are {}, not {}',
@@ -216,12 +216,12 @@ export const choice =
   };
 
 export function bool(scope: Scope, name: string): Field<boolean> {
-  const bit = find(scope, name, "bool").offset;
+  const bit = findSchemaField(scope, name, "bool").offset;
   return { read: (struct) => struct.bool(bit), write: (struct, value) => struct.bool(bit, value) };
 }
 
 export function text(scope: Scope, name: string): Field<string> {
-  const { slot } = find(scope, name, "text");
+  const { slot } = findSchemaField(scope, name, "text");
   return {
     read: (struct) => struct.text(slot),
     write: (struct, value) => struct.text(slot, value),
@@ -229,7 +229,7 @@ export function text(scope: Scope, name: string): Field<string> {
 }
 
 export function texts(scope: Scope, name: string): Field<readonly string[]> {
-  const { slot } = find(scope, name, "textList");
+  const { slot } = findSchemaField(scope, name, "textList");
   return {
     read: (struct) => struct.texts(slot),
     write: (struct, value) => struct.texts(slot, value),
@@ -238,7 +238,7 @@ export function texts(scope: Scope, name: string): Field<readonly string[]> {
 
 /** Reading returns a view of the message, not a copy. */
 export function data(scope: Scope, name: string): Field<Uint8Array> {
-  const { slot } = find(scope, name, "data");
+  const { slot } = findSchemaField(scope, name, "data");
   return {
     read: (struct) => struct.data(slot),
     write: (struct, value) => struct.data(slot, value),
@@ -275,7 +275,7 @@ function bindNested<Value>(layout: StructLayout, nested: Nested<Value>): Field<V
 export const struct =
   <Value>(nested: Nested<Value>, sizeOf?: (value: Value) => StructSize): Encoding<Value> =>
   (scope, name) => {
-    const { slot, layout } = find(scope, name, "struct");
+    const { slot, layout } = findSchemaField(scope, name, "struct");
     const { read, write } = bindNested(layout, nested);
     return {
       read: (outer) => read(outer.struct(slot)),
@@ -286,7 +286,7 @@ export const struct =
 /** A nested struct. A null pointer is read as null. */
 export function nullable<Value>(nested: Nested<Value>): Encoding<Value | null> {
   return (scope, name) => {
-    const { slot } = find(scope, name, "struct");
+    const { slot } = findSchemaField(scope, name, "struct");
     const { read, write } = struct(nested)(scope, name);
     return {
       read: (outer) => outer.has(slot) ? read(outer) : null,
@@ -302,7 +302,7 @@ export function optionalStruct<Value>(nested: Nested<Value>): Encoding<Value | u
 
 export function list<Value>(nested: Nested<Value>): Encoding<readonly Value[]> {
   return (scope, name) => {
-    const { slot, layout } = find(scope, name, "structList");
+    const { slot, layout } = findSchemaField(scope, name, "structList");
     const { read, write } = bindNested(layout, nested);
     return {
       read: (outer) => outer.structs(slot).map(read),
@@ -336,9 +336,9 @@ export function memberOf<Value>(
   name: string,
   encoding: Encoding<Value>,
 ): Member<Value> {
-  const scope = scopeOf(layout.body);
-  const member = find(scope, name);
-  const own = member.kind === "group" ? scopeOf(member.body) : [member];
+  const scope = allLayoutFields(layout.body);
+  const member = findSchemaField(scope, name);
+  const own = member.kind === "group" ? allLayoutFields(member.body) : [member];
   return { tag: member.tag, ...encoding(own.concat(scope.filter(({ tag }) => tag < 0)), name) };
 }
 
@@ -368,7 +368,8 @@ export function unionOf<Value extends { readonly type: string }, Common = unknow
     size: layout,
     read: (struct) => {
       const tag = struct.uint16(tagByte);
-      const type = types[tag] ??= scopeOf(layout.body).find((one) => one.tag === tag)?.name ?? "";
+      const type = types[tag] ??=
+        allLayoutFields(layout.body).find((one) => one.tag === tag)?.name ?? "";
       const member = members[type] ?? bind(type);
       // Avoid object spread, which costs microseconds on Node 20.
       const value = Object.assign({ type }, common.read(struct), member.read(struct));

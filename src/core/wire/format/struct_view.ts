@@ -53,14 +53,14 @@ export class StructView {
   readonly #dataStart: number;
   readonly #dataBytes: number;
   readonly #pointersStart: number;
-  readonly #pointers: number;
+  readonly #pointerCount: number;
 
   private constructor(bytes: Uint8Array, start: number, size: number) {
     this.#bytes = bytes;
     this.#dataStart = start;
     this.#dataBytes = (size & 0xffff) * 8;
     this.#pointersStart = start + this.#dataBytes;
-    this.#pointers = size >>> 16;
+    this.#pointerCount = size >>> 16;
   }
 
   /** Follows the struct pointer at `offset`. A null pointer gives a struct with default values. */
@@ -71,7 +71,7 @@ export class StructView {
       offset,
       bytes.length,
     );
-    return new StructView(bytes, target(bytes, offset), getUint32(bytes, offset + 4));
+    return new StructView(bytes, pointerTargetOffset(bytes, offset), getUint32(bytes, offset + 4));
   }
 
   /** Reads a UInt64. */
@@ -102,21 +102,21 @@ export class StructView {
 
   /** Returns a view of the message, not a copy. */
   data(slot: number): Uint8Array {
-    const offset = this.#pointer(slot);
+    const offset = this.#pointerOffset(slot);
     if (offset < 0) return NO_BYTES;
-    const start = target(this.#bytes, offset);
+    const start = pointerTargetOffset(this.#bytes, offset);
     return this.#bytes.subarray(start, start + (getUint32(this.#bytes, offset + 4) >>> 3));
   }
 
   text(slot: number): string {
-    const offset = this.#pointer(slot);
+    const offset = this.#pointerOffset(slot);
     return offset < 0 ? "" : textAt(this.#bytes, offset);
   }
 
   texts(slot: number): string[] {
-    const offset = this.#pointer(slot);
+    const offset = this.#pointerOffset(slot);
     if (offset < 0) return [];
-    const start = target(this.#bytes, offset);
+    const start = pointerTargetOffset(this.#bytes, offset);
     const count = getUint32(this.#bytes, offset + 4) >>> 3;
     const texts: string[] = [];
     for (let i = 0; i < count; i += 1) {
@@ -128,19 +128,19 @@ export class StructView {
 
   /** A null pointer gives a struct with default values. */
   struct(slot: number): StructView {
-    const offset = this.#pointer(slot);
+    const offset = this.#pointerOffset(slot);
     return offset < 0 ? new StructView(this.#bytes, 0, 0) : StructView.at(this.#bytes, offset);
   }
 
   has(slot: number): boolean {
-    return this.#pointer(slot) >= 0;
+    return this.#pointerOffset(slot) >= 0;
   }
 
   structs(slot: number): StructView[] {
-    const offset = this.#pointer(slot);
+    const offset = this.#pointerOffset(slot);
     if (offset < 0) return [];
     // The list starts with a tag word that holds the number of elements and their size.
-    const tag = target(this.#bytes, offset);
+    const tag = pointerTargetOffset(this.#bytes, offset);
     const count = getUint32(this.#bytes, tag) >>> 2;
     const size = getUint32(this.#bytes, tag + 4);
     const bytes = 8 * ((size & 0xffff) + (size >>> 16));
@@ -152,8 +152,8 @@ export class StructView {
   }
 
   /** Returns the byte offset of the pointer in `slot`, or -1 if the pointer is null or missing. */
-  #pointer(slot: number): number {
-    if (slot >= this.#pointers) return -1;
+  #pointerOffset(slot: number): number {
+    if (slot >= this.#pointerCount) return -1;
     const offset = this.#pointersStart + 8 * slot;
     const isNull = getUint32(this.#bytes, offset) === 0 &&
       getUint32(this.#bytes, offset + 4) === 0;
@@ -161,12 +161,12 @@ export class StructView {
   }
 }
 
-function target(bytes: Uint8Array, offset: number): number {
+function pointerTargetOffset(bytes: Uint8Array, offset: number): number {
   return offset + 8 + ((getUint32(bytes, offset) | 0) >> 2) * 8;
 }
 
 function textAt(bytes: Uint8Array, offset: number): string {
-  const start = target(bytes, offset);
+  const start = pointerTargetOffset(bytes, offset);
   // Exclude the terminating NUL byte.
   const end = start + (getUint32(bytes, offset + 4) >>> 3) - 1;
   if (end - start > SHORT_TEXT_BYTES) return utf8.decode(bytes.subarray(start, end));

@@ -89,7 +89,7 @@ class MessageBytes {
   /** Appends a struct, points `pointer` to it, and returns the struct's offset. */
   addStruct(pointer: number, { dataWords, pointers }: StructSize): number {
     const start = this.allocate(8 * (dataWords + pointers));
-    this.#point(pointer, start, 0);
+    this.#writePointerLow32(pointer, start, 0);
     putUint32(this.bytes, pointer + 4, dataWords | (pointers << 16));
     return start;
   }
@@ -97,13 +97,13 @@ class MessageBytes {
   /** Appends a list. `count` is the number of elements or, for a list of structs, of words. */
   addList(pointer: number, elementSize: number, { count, byteCount }: ListSize): number {
     const start = this.allocate(byteCount);
-    this.#point(pointer, start, 1);
+    this.#writePointerLow32(pointer, start, 1);
     putUint32(this.bytes, pointer + 4, elementSize | (count << 3));
     return start;
   }
 
   /** Writes the lower 32 bits of a pointer, which hold its kind and the offset of its target. */
-  #point(pointer: number, start: number, kind: number): void {
+  #writePointerLow32(pointer: number, start: number, kind: number): void {
     putUint32(this.bytes, pointer, kind | (((start - pointer) / 8 - 1) << 2));
   }
 }
@@ -157,22 +157,22 @@ export class StructWriter {
 
   data(slot: number, value: Uint8Array): void {
     const size = { count: value.length, byteCount: value.length };
-    const start = this.#message.addList(this.#pointer(slot), BYTES, size);
+    const start = this.#message.addList(this.#pointerOffset(slot), BYTES, size);
     this.#message.bytes.set(value, start);
   }
 
   text(slot: number, value: string): void {
-    this.#textAt(this.#pointer(slot), value);
+    this.#writeTextAt(this.#pointerOffset(slot), value);
   }
 
   texts(slot: number, values: readonly string[]): void {
     const size = { count: values.length, byteCount: 8 * values.length };
-    const start = this.#message.addList(this.#pointer(slot), POINTERS, size);
-    for (const [i, value] of values.entries()) this.#textAt(start + 8 * i, value);
+    const start = this.#message.addList(this.#pointerOffset(slot), POINTERS, size);
+    for (const [i, value] of values.entries()) this.#writeTextAt(start + 8 * i, value);
   }
 
   struct(slot: number, size: StructSize): StructWriter {
-    const start = this.#message.addStruct(this.#pointer(slot), size);
+    const start = this.#message.addStruct(this.#pointerOffset(slot), size);
     return new StructWriter(this.#message, start, size);
   }
 
@@ -184,7 +184,7 @@ export class StructWriter {
     const { size, values } = list;
     const words = size.dataWords + size.pointers;
     const count = words * values.length;
-    const start = this.#message.addList(this.#pointer(slot), STRUCTS, {
+    const start = this.#message.addList(this.#pointerOffset(slot), STRUCTS, {
       count,
       byteCount: 8 * (1 + count),
     });
@@ -196,11 +196,11 @@ export class StructWriter {
     }
   }
 
-  #pointer(slot: number): number {
+  #pointerOffset(slot: number): number {
     return this.#pointersStart + 8 * slot;
   }
 
-  #textAt(pointer: number, value: string): void {
+  #writeTextAt(pointer: number, value: string): void {
     const bytes = utf8.encode(value);
     // Include the terminating NUL byte.
     const length = bytes.length + 1;

@@ -116,11 +116,11 @@ export function copyClientMessage(
  */
 export function decodeClientMessage(frame: Uint8Array): ClientMessage {
   verifyFrame(frame);
-  return readFixed(frame) ?? readAnyLayout(frame);
+  return readFixedLayout(frame) ?? readAnyLayout(frame);
 }
 
 /** Returns null unless the frame has one of the fixed layouts. */
-function readFixed(frame: Uint8Array): ClientMessage | null {
+function readFixedLayout(frame: Uint8Array): ClientMessage | null {
   switch (frame[TAG_OFFSET]) {
     case Which.PROPOSE:
       return readPropose(frame);

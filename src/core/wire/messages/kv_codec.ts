@@ -259,11 +259,11 @@ export function encodePutResult(revision: number, created: boolean): Uint8Array 
 
 /** Encodes like {@linkcode encodePutResult}, but each call overwrites the previous result. */
 export class ReusedPutResult {
-  readonly #created = encodePutResult(0, true);
-  readonly #overwritten = encodePutResult(0, false);
+  readonly #createdResult = encodePutResult(0, true);
+  readonly #overwrittenResult = encodePutResult(0, false);
 
   encode(revision: number, created: boolean): Uint8Array {
-    const bytes = created ? this.#created : this.#overwritten;
+    const bytes = created ? this.#createdResult : this.#overwrittenResult;
     putInteger(bytes, 8, revision);
     return bytes;
   }
@@ -303,7 +303,7 @@ export function encodeGetResult(result: Omit<KvGetResult, "type">): Uint8Array {
 
 /** Decodes the output of {@linkcode encodeGetResult}. Returns null for any other input. */
 export function readGetResult(bytes: Uint8Array): KvGetResult | null {
-  if (bytes.length === 24) return readMissing(bytes);
+  if (bytes.length === 24) return readMissingKeyResult(bytes);
   if (bytes.length < GET_RESULT_VALUE_OFFSET || getUint32(bytes, 4) !== GET_RESULT_SIZE) {
     return null;
   }
@@ -319,7 +319,7 @@ export function readGetResult(bytes: Uint8Array): KvGetResult | null {
   return { type: "get", found: true, revision, createRevision, version, value };
 }
 
-function readMissing(bytes: Uint8Array): KvGetResult | null {
+function readMissingKeyResult(bytes: Uint8Array): KvGetResult | null {
   const isMissing = getUint32(bytes, 0) === 0 && getUint32(bytes, 4) === GET_RESULT_MISSING_SIZE &&
     getUint64(bytes, 8) === 0 && getUint32(bytes, 16) === GET_RESULT_WORD &&
     getUint32(bytes, 20) === 0;

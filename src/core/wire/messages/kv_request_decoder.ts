@@ -93,8 +93,8 @@ export function decodeKvCommand(bytes: Uint8Array): KvCommand {
   checkMessage(bytes, { segmentStart: 0, layout: kvCommandLayout });
   const view = StructView.at(bytes, 0);
   if (COMMAND_TAG.read(view) >= Command_Which.TRANSACTION) return LATER_COMMANDS.read(view);
-  if (isInOrder(bytes)) return COMMANDS.read(view);
-  return readByLibrary(bytes, COMMAND, COMMANDS);
+  if (hasSequentialLayout(bytes)) return COMMANDS.read(view);
+  return readWithCapnpLibrary(bytes, COMMAND, COMMANDS);
 }
 
 /** The struct sizes that our encoder writes for a full command and for a short command. */
@@ -106,14 +106,14 @@ const CONDITION_SIZE = structSize(2, 1);
  * in pointer order, without gaps, up to the end. No fields can overlap then, so reading in place
  * gives the same result as capnp-ts and saves every node several microseconds.
  */
-function isInOrder(bytes: Uint8Array): boolean {
+function hasSequentialLayout(bytes: Uint8Array): boolean {
   const size = getUint32(bytes, 4);
   return getUint32(bytes, 0) === 0 && COMMAND_SIZES.includes(size) &&
-    endInOrder(bytes, { start: 8, size }) === bytes.length;
+    sequentialLayoutEnd(bytes, { start: 8, size }) === bytes.length;
 }
 
 /** Returns the end offset of a struct and its pointer targets, or -1 if they are out of order. */
-function endInOrder(
+function sequentialLayoutEnd(
   bytes: Uint8Array,
   { start, size }: { readonly start: number; readonly size: number },
 ): number {
@@ -129,7 +129,7 @@ function endInOrder(
     const isBytes = low === toEnd + 1 && (high & 7) === 2;
     const isCondition = low === toEnd && high === CONDITION_SIZE && size !== CONDITION_SIZE;
     if (isBytes) end += paddedBytes(high >>> 3);
-    else end = isCondition ? endInOrder(bytes, { start: end, size: high }) : -1;
+    else end = isCondition ? sequentialLayoutEnd(bytes, { start: end, size: high }) : -1;
   }
   return end;
 }
@@ -142,7 +142,7 @@ export function decodeKvQuery(bytes: Uint8Array): KvQuery {
   checkMessage(bytes, { segmentStart: 0, layout: kvQueryLayout });
   const view = StructView.at(bytes, 0);
   if (QUERY_TAG.read(view) >= Query_Which.RANGE) return LATER_QUERIES.read(view);
-  return readByLibrary(bytes, QUERY, QUERIES);
+  return readWithCapnpLibrary(bytes, QUERY, QUERIES);
 }
 
 /** Returns the minimum cluster format that an encoded query requires. */
@@ -152,7 +152,7 @@ export function formatOfKvQuery(bytes: Uint8Array): Format {
   return isLater ? 3 : FORMAT_MIN;
 }
 
-function libraryClass({ name, dataWords, pointers }: StructLayout): StructClass {
+function capnpStructClass({ name, dataWords, pointers }: StructLayout): StructClass {
   const size = new ObjectSize(8 * dataWords, pointers);
   return class extends Struct {
     static override readonly _capnp = { displayName: name, id: "", size };
@@ -161,11 +161,11 @@ function libraryClass({ name, dataWords, pointers }: StructLayout): StructClass 
 
 type StructClass = Parameters<typeof Message.getRoot<Struct>>[0];
 
-const COMMAND = libraryClass(kvCommandLayout);
-const QUERY = libraryClass(kvQueryLayout);
-const CONDITION = libraryClass(kvConditionLayout);
+const COMMAND = capnpStructClass(kvCommandLayout);
+const QUERY = capnpStructClass(kvQueryLayout);
+const CONDITION = capnpStructClass(kvConditionLayout);
 
-function readByLibrary<Value>(
+function readWithCapnpLibrary<Value>(
   bytes: Uint8Array,
   structClass: StructClass,
   { read }: Codec<Value>,
@@ -195,11 +195,11 @@ class LibraryView {
   }
 
   integer(byte: number): number {
-    return toNumber(Struct.getUint64(byte, this.#struct));
+    return toSafeInteger(Struct.getUint64(byte, this.#struct));
   }
 
   signedInteger(byte: number): number {
-    return toNumber(Struct.getInt64(byte, this.#struct));
+    return toSafeInteger(Struct.getInt64(byte, this.#struct));
   }
 
   uint32(byte: number): number {
@@ -228,7 +228,7 @@ class LibraryView {
   }
 }
 
-function toNumber(value: bigint): number {
+function toSafeInteger(value: bigint): number {
   const number = Number(value);
   if (Number.isSafeInteger(number)) return number;
   throw new ProtocolError(`Cannot use the integer ${value}: expected a value within ±(2^53 − 1)`);

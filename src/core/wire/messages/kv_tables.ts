@@ -148,7 +148,7 @@ export const COMMANDS: Codec<FirstCommand> = {
   },
 };
 
-const etcdIdIn = (lowName: string, highName: string): Encoding<bigint> =>
+const etcdIdEncoding = (lowName: string, highName: string): Encoding<bigint> =>
   converted(
     group({ low: named(lowName, uint32), high: named(highName, uint32) }),
     ({ low, high }) => joinHalves(low, high),
@@ -158,7 +158,7 @@ const etcdIdIn = (lowName: string, highName: string): Encoding<bigint> =>
     },
   );
 
-const etcdId = etcdIdIn("etcdIdLow", "etcdIdHigh");
+const etcdId = etcdIdEncoding("etcdIdLow", "etcdIdHigh");
 
 const ACCESS_RULE = structOf<KvAccessRule>(kvAccessRuleLayout, {
   name: text,
@@ -234,22 +234,25 @@ const LEASE = structOf<Omit<KvLease, "etcdId">>(kvLeaseLayout, {
 
 const withEtcdId = (lease: KvLease, etcdId = 0n): KvLease =>
   etcdId === 0n ? lease : { ...lease, etcdId: formatEtcdId(etcdId) };
-const etcdIdOf = (lease: KvLease): bigint => parseEtcdId(lease.etcdId ?? "") ?? 0n;
+const leaseEtcdId = (lease: KvLease): bigint => parseEtcdId(lease.etcdId ?? "") ?? 0n;
 
 const lease = converted(
   group({ lease: struct(LEASE), etcdId }),
   (stored) => withEtcdId(stored.lease, stored.etcdId),
-  (value) => ({ lease: value, etcdId: etcdIdOf(value) }),
+  (value) => ({ lease: value, etcdId: leaseEtcdId(value) }),
 );
 
 const leases = converted(
-  group({ leases: list(LEASE), etcdIds: omittable(list({ etcdId: etcdIdIn("low", "high") })) }),
+  group({
+    leases: list(LEASE),
+    etcdIds: omittable(list({ etcdId: etcdIdEncoding("low", "high") })),
+  }),
   (stored): readonly KvLease[] =>
     stored.leases.map((one, at) => withEtcdId(one, stored.etcdIds?.[at]?.etcdId)),
   (values) => ({
     leases: values,
     etcdIds: values.some((one) => one.etcdId !== undefined)
-      ? values.map((one) => ({ etcdId: etcdIdOf(one) }))
+      ? values.map((one) => ({ etcdId: leaseEtcdId(one) }))
       : undefined,
   }),
 );

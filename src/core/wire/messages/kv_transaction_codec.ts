@@ -300,23 +300,23 @@ export const transactionResult: Encoding<Omit<KvTransactionResult, "type">> = co
 /** A cursor over a flat list, used to rebuild the tree of nested transactions. */
 class ListCursor<Value> {
   readonly #values: readonly Value[];
-  #taken = 0;
+  #takenCount = 0;
 
   constructor(values: readonly Value[]) {
     this.#values = values;
   }
 
   next(depth: number): Value {
-    const value = this.#values[this.#taken];
+    const value = this.#values[this.#takenCount];
     if (value === undefined) {
       throw new ProtocolError(
-        `The transaction refers to more than the ${this.#taken} steps that it contains`,
+        `The transaction refers to more than the ${this.#takenCount} steps that it contains`,
       );
     }
     if (depth > TRANSACTION_STEPS_MAX) {
       throw new ProtocolError(`Transactions are nested too deeply: ${depth} levels`);
     }
-    this.#taken += 1;
+    this.#takenCount += 1;
     return value;
   }
 
@@ -327,9 +327,9 @@ class ListCursor<Value> {
   }
 
   end(): void {
-    if (this.#taken === this.#values.length) return;
+    if (this.#takenCount === this.#values.length) return;
     throw new ProtocolError(
-      `The transaction contains ${this.#values.length} steps: expected ${this.#taken}`,
+      `The transaction contains ${this.#values.length} steps: expected ${this.#takenCount}`,
     );
   }
 }

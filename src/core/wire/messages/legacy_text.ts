@@ -73,16 +73,16 @@ const ERROR_FRAGMENTS: Fragments = [
 const STUCK_MESSAGE =
   /Node \d+ is stuck\. ([^]*)\. ((?:No node|Whether nodes?|Nodes?) [^.]*got past that entry.*)$/;
 
-function codeIn(text: string, fragments: Fragments): RefusalCode | undefined {
+function refusalCodeFromText(text: string, fragments: Fragments): RefusalCode | undefined {
   return fragments.find(([fragment]) => text.includes(fragment))?.[1];
 }
 
 export function legacyHandshakeCode(reason: string): RefusalCode | undefined {
-  return codeIn(reason, HANDSHAKE_FRAGMENTS);
+  return refusalCodeFromText(reason, HANDSHAKE_FRAGMENTS);
 }
 
 export function legacyErrorCode(message: string): RefusalCode | undefined {
-  return STUCK_MESSAGE.test(message) ? "node_stuck" : codeIn(message, ERROR_FRAGMENTS);
+  return STUCK_MESSAGE.test(message) ? "node_stuck" : refusalCodeFromText(message, ERROR_FRAGMENTS);
 }
 
 /** Extracts the reason arguments for the code that {@linkcode legacyErrorCode} returns. */

@@ -326,11 +326,11 @@ function readAnyLayout(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   }
   const message = readHandshake(root) ?? MESSAGES.read(root);
   if (message.type === "appendEntriesRequest") return checkedRequest(message);
-  if (message.type === "installSnapshotRequest") checkChunk(message);
+  if (message.type === "installSnapshotRequest") checkSnapshotChunk(message);
   return message;
 }
 
-function checkChunk({ offset, data, totalBytes }: InstallSnapshotRequest): void {
+function checkSnapshotChunk({ offset, data, totalBytes }: InstallSnapshotRequest): void {
   if (offset + data.length <= totalBytes) return;
   throw new ProtocolError(
     `A chunk of ${data.length} bytes at offset ${offset} does not fit a snapshot of ` +

@@ -109,13 +109,13 @@ export function encodeAppendEntries(source: AppendEntriesParts): readonly Uint8A
   const recordsBytes = checkRecords(source);
   if (recordsBytes <= COPIED_RECORD_BYTES_MAX) {
     const frame = new Uint8Array(RECORDS_OFFSET + recordsBytes);
-    putRequest(frame, 0, source, recordsBytes);
+    putAppendEntries(frame, 0, source, recordsBytes);
     copyRecords(frame, RECORDS_OFFSET, source.records);
     sealFrame(frame);
     return [frame];
   }
   const header = new Uint8Array(RECORDS_OFFSET);
-  putRequest(header, 0, source, recordsBytes);
+  putAppendEntries(header, 0, source, recordsBytes);
   const parts = [header, ...source.records];
   sealParts(parts);
   return parts;
@@ -126,7 +126,7 @@ export function writeAppendEntries(target: ByteBuilder, source: AppendEntriesPar
   const frameBytes = RECORDS_OFFSET + recordsBytes;
   const offset = target.reserve(frameBytes);
   const bytes = target.bytes;
-  putRequest(bytes, offset, source, recordsBytes);
+  putAppendEntries(bytes, offset, source, recordsBytes);
   copyRecords(bytes, offset + RECORDS_OFFSET, source.records);
   sealFrameAt(bytes, offset, frameBytes);
 }
@@ -167,7 +167,7 @@ function checkRecords(source: AppendEntriesParts): number {
   return recordsBytes;
 }
 
-function putRequest(
+function putAppendEntries(
   bytes: Uint8Array,
   offset: number,
   source: AppendEntriesParts,

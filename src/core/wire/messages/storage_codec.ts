@@ -309,7 +309,7 @@ const SNAPSHOT_HEADER = structOf<SnapshotHeader>(storageSnapshotHeaderLayout, {
   configurationIndex: integer,
   configuration: struct<Configuration>(
     { size: storageConfigurationLayout, read: readConfiguration, write: writeConfiguration },
-    sizeOf,
+    configurationStructSize,
   ),
   isBase: flag,
   usesTls: flag,
@@ -343,10 +343,13 @@ export function encodeConfiguration(
   configuration: Configuration,
   stamp?: Stamp | null,
 ): Uint8Array {
-  return buildFramed(stamp ? storageConfigurationLayout : sizeOf(configuration), (root) => {
-    writeConfiguration(root, configuration);
-    if (stamp) STAMP_FIELDS.write(root, stamp);
-  });
+  return buildFramed(
+    stamp ? storageConfigurationLayout : configurationStructSize(configuration),
+    (root) => {
+      writeConfiguration(root, configuration);
+      if (stamp) STAMP_FIELDS.write(root, stamp);
+    },
+  );
 }
 
 /** Returns the stamp of a configuration entry, or null if it has none. */
@@ -356,7 +359,9 @@ export function decodeUpgradeStamp(bytes: Uint8Array): Stamp | null {
 }
 
 /** Older formats omit the newer fields. */
-function sizeOf({ format, removedAutomatically, removedByOperator }: Configuration): StructSize {
+function configurationStructSize(
+  { format, removedAutomatically, removedByOperator }: Configuration,
+): StructSize {
   if (format === FORMAT_MIN) return { dataWords: 0, pointers: 4 };
   if (format < WITNESS_FORMAT) return { dataWords: 1, pointers: 5 };
   if (format < SPARE_FORMAT) return { dataWords: 2, pointers: 5 };

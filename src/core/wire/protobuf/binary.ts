@@ -80,7 +80,7 @@ const plans = new WeakMap<MessageType, Plan>();
  * @throws {ProtocolError} If the bytes are not a valid message of this type.
  */
 export function decodeMessage<Value>(type: MessageType<Value>, bytes: Uint8Array): Value {
-  return new Reader(bytes).message(planOf(type), undefined) as Value;
+  return new Reader(bytes).message(cachedCodecPlan(type), undefined) as Value;
 }
 
 export function encodeMessage<Value>(type: MessageType<Value>, value: Sendable<Value>): Uint8Array {
@@ -94,7 +94,7 @@ export function encodeChunks<Value>(
   value: Sendable<Value>,
 ): readonly Uint8Array[] {
   const writer = new Writer();
-  writer.message(planOf(type), value as Values);
+  writer.message(cachedCodecPlan(type), value as Values);
   return writer.take();
 }
 
@@ -119,10 +119,10 @@ export function isOmitted(
   return kind === "word" ? value === names![0] : !value;
 }
 
-function planOf(type: MessageType): Plan {
+function cachedCodecPlan(type: MessageType): Plan {
   const known = plans.get(type);
   if (known !== undefined) return known;
-  const slots = type.fields.map(slotOf);
+  const slots = type.fields.map(buildFieldSlot);
   const plan: Plan = {
     name: type.name,
     defaults: Object.fromEntries(type.fields.map((field) => [field.name, defaultOf(field)])),
@@ -134,27 +134,29 @@ function planOf(type: MessageType): Plan {
   return plan;
 }
 
-function slotOf({ name, schemaName, number, kind, use, names = [], message }: NamedField): Slot {
+function buildFieldSlot(
+  { name, schemaName, number, kind, use, names = [], message }: NamedField,
+): Slot {
   const isDelimited = kind === "bytes" || kind === "text" || kind === "message";
   const wireType = isDelimited ? DELIMITED : VARINT;
   const tag = number * 8 + wireType;
   return { name, schemaName, kind, use, names, wireType, tag, type: message, plan: undefined };
 }
 
-function innerPlanOf(slot: Slot): Plan {
-  return slot.plan ??= planOf(slot.type!());
+function nestedCodecPlan(slot: Slot): Plan {
+  return slot.plan ??= cachedCodecPlan(slot.type!());
 }
 
 class Reader {
   readonly #bytes: Uint8Array;
-  #at = 0;
+  #offset = 0;
   /** The end offset of the innermost message. */
   #end: number;
   #depth = 0;
-  #items = 0;
+  #itemCount = 0;
   /** The two 32-bit halves of the last varint that was read. */
-  #low = 0;
-  #high = 0;
+  #varintLow = 0;
+  #varintHigh = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
@@ -164,17 +166,19 @@ class Reader {
   /** Reads fields up to `#end`. If the message occurred `earlier`, merges the fields into it. */
   message(plan: Plan, earlier: Values | undefined): Values {
     const value: Values = earlier ?? { ...plan.defaults };
-    while (this.#at < this.#end) {
+    while (this.#offset < this.#end) {
       this.#varint();
-      const slot = this.#high === 0 ? plan.slotsByNumber.get(this.#low >>> 3) : undefined;
-      if (slot === undefined) this.#skip(plan);
-      else this.#field(plan, slot, value);
+      const slot = this.#varintHigh === 0
+        ? plan.slotsByNumber.get(this.#varintLow >>> 3)
+        : undefined;
+      if (slot === undefined) this.#skipField(plan);
+      else this.#readField(plan, slot, value);
     }
     return value;
   }
 
-  #field(plan: Plan, slot: Slot, value: Values): void {
-    const wireType = this.#low & 7;
+  #readField(plan: Plan, slot: Slot, value: Values): void {
+    const wireType = this.#varintLow & 7;
     const { name, use } = slot;
     if (wireType !== slot.wireType && (wireType !== DELIMITED || use !== "list")) {
       this.#fail(
@@ -184,40 +188,40 @@ class Reader {
     if (use === "list") {
       if (value[name] === NO_ITEMS) value[name] = [];
       const items = value[name] as unknown[];
-      if (wireType === slot.wireType) items.push(this.#item(slot, undefined));
-      else this.#packed(slot, items);
+      if (wireType === slot.wireType) items.push(this.#fieldValue(slot, undefined));
+      else this.#readPackedList(slot, items);
       return;
     }
-    const item = this.#item(slot, value[name]);
+    const item = this.#fieldValue(slot, value[name]);
     if (use === "choice") { for (const other of plan.choices) value[other] = undefined; }
     value[name] = item;
   }
 
-  #packed(slot: Slot, items: unknown[]): void {
+  #readPackedList(slot: Slot, items: unknown[]): void {
     const outerEnd = this.#end;
-    this.#end = this.#chunkEnd();
-    while (this.#at < this.#end) items.push(this.#item(slot, undefined));
+    this.#end = this.#readDelimitedEnd();
+    while (this.#offset < this.#end) items.push(this.#fieldValue(slot, undefined));
     this.#end = outerEnd;
   }
 
-  #item(slot: Slot, earlier: unknown): unknown {
-    if (slot.use === "list" || slot.kind === "message") this.#count();
+  #fieldValue(slot: Slot, earlier: unknown): unknown {
+    if (slot.use === "list" || slot.kind === "message") this.#countItem();
     switch (slot.kind) {
       case "bytes":
-        return this.#chunk();
+        return this.#delimitedBytes();
       case "text":
-        return this.#text();
+        return this.#readText();
       case "message":
-        return this.#inner(slot, earlier as Values | undefined);
+        return this.#readNestedMessage(slot, earlier as Values | undefined);
       default:
         this.#varint();
-        return this.#scalar(slot);
+        return this.#scalarFromVarint(slot);
     }
   }
 
-  #scalar(slot: Slot): unknown {
-    const low = this.#low;
-    const high = this.#high;
+  #scalarFromVarint(slot: Slot): unknown {
+    const low = this.#varintLow;
+    const high = this.#varintHigh;
     switch (slot.kind) {
       case "flag":
         return low !== 0 || high !== 0;
@@ -234,63 +238,65 @@ class Reader {
     }
   }
 
-  #inner(slot: Slot, earlier: Values | undefined): Values {
+  #readNestedMessage(slot: Slot, earlier: Values | undefined): Values {
     const outerEnd = this.#end;
-    this.#end = this.#chunkEnd();
-    this.#descend();
-    const value = this.message(innerPlanOf(slot), earlier);
+    this.#end = this.#readDelimitedEnd();
+    this.#increaseDepth();
+    const value = this.message(nestedCodecPlan(slot), earlier);
     this.#depth -= 1;
     this.#end = outerEnd;
     return value;
   }
 
-  #text(): string {
-    const start = this.#at;
+  #readText(): string {
+    const start = this.#offset;
     try {
-      return decoder.decode(this.#chunk());
+      return decoder.decode(this.#delimitedBytes());
     } catch (error) {
       if (error instanceof ProtocolError) throw error;
       throw new ProtocolError(`Invalid message: the text at byte ${start} is not valid UTF-8`);
     }
   }
 
-  #chunk(): Uint8Array {
-    const end = this.#chunkEnd();
-    const start = this.#at;
-    this.#at = end;
+  #delimitedBytes(): Uint8Array {
+    const end = this.#readDelimitedEnd();
+    const start = this.#offset;
+    this.#offset = end;
     return this.#bytes.subarray(start, end);
   }
 
   /** Reads a length prefix and returns the offset at which the content ends. */
-  #chunkEnd(): number {
+  #readDelimitedEnd(): number {
     this.#varint();
-    const end = this.#at + this.#high * TWO_POW_32 + this.#low;
+    const end = this.#offset + this.#varintHigh * TWO_POW_32 + this.#varintLow;
     if (end > this.#end) this.#fail(`it ends ${counted(end - this.#end, "byte")} too soon`);
     return end;
   }
 
-  #skip(plan: Plan): void {
-    const number = this.#low >>> 3;
-    const wireType = this.#low & 7;
-    if (number === 0 || this.#high !== 0) this.#fail(`${plan.name} has an invalid field number`);
+  #skipField(plan: Plan): void {
+    const number = this.#varintLow >>> 3;
+    const wireType = this.#varintLow & 7;
+    if (number === 0 || this.#varintHigh !== 0) {
+      this.#fail(`${plan.name} has an invalid field number`);
+    }
     if (wireType === VARINT) this.#varint();
-    else if (wireType === DELIMITED) this.#at = this.#chunkEnd();
-    else if (wireType === FIXED_64) this.#at += 8;
-    else if (wireType === FIXED_32) this.#at += 4;
+    else if (wireType === DELIMITED) this.#offset = this.#readDelimitedEnd();
+    else if (wireType === FIXED_64) this.#offset += 8;
+    else if (wireType === FIXED_32) this.#offset += 4;
     else if (wireType === GROUP_START) this.#skipGroup(plan, number);
     else this.#fail(`field ${number} of ${plan.name} has the invalid wire type ${wireType}`);
-    if (this.#at > this.#end) {
-      this.#fail(`it ends ${counted(this.#at - this.#end, "byte")} too soon`);
+    if (this.#offset > this.#end) {
+      this.#fail(`it ends ${counted(this.#offset - this.#end, "byte")} too soon`);
     }
   }
 
   /** A group is the deprecated encoding of a nested message. */
   #skipGroup(plan: Plan, number: number): void {
-    this.#descend();
+    this.#increaseDepth();
     for (;;) {
       this.#varint();
-      if (this.#high === 0 && this.#low === ((number << 3 | GROUP_END) >>> 0)) break;
-      this.#skip(plan);
+      if (this.#varintHigh === 0 && this.#varintLow === ((number << 3 | GROUP_END) >>> 0)) break;
+      this.#skipField(plan);
     }
     this.#depth -= 1;
   }
@@ -299,23 +305,23 @@ class Reader {
     let low = 0;
     let high = 0;
     for (let shift = 0; shift < 70; shift += 7) {
-      if (this.#at >= this.#end) this.#fail("it ends within an integer");
-      const byte = this.#bytes[this.#at]!;
-      this.#at += 1;
+      if (this.#offset >= this.#end) this.#fail("it ends within an integer");
+      const byte = this.#bytes[this.#offset]!;
+      this.#offset += 1;
       const bits = byte & 127;
       if (shift < 32) low |= bits << shift;
       if (shift > 28) high |= bits << (shift - 32);
       else if (shift === 28) high = bits >>> 4;
       if (byte < 128) {
-        this.#low = low >>> 0;
-        this.#high = high >>> 0;
+        this.#varintLow = low >>> 0;
+        this.#varintHigh = high >>> 0;
         return;
       }
     }
     this.#fail("an integer has more than 10 bytes");
   }
 
-  #descend(): void {
+  #increaseDepth(): void {
     this.#depth += 1;
     if (this.#depth > MESSAGE_DEPTH_MAX) {
       this.#fail(`it is more than ${MESSAGE_DEPTH_MAX} messages deep`);
@@ -323,15 +329,15 @@ class Reader {
   }
 
   /** Limits the number of items, because one byte of input can take a hundred bytes of memory. */
-  #count(): void {
-    this.#items += 1;
-    if (this.#items > MESSAGE_ITEMS_MAX) {
+  #countItem(): void {
+    this.#itemCount += 1;
+    if (this.#itemCount > MESSAGE_ITEMS_MAX) {
       this.#fail(`it has more than ${MESSAGE_ITEMS_MAX} items`);
     }
   }
 
   #fail(why: string): never {
-    throw new ProtocolError(`Invalid message: ${why}, at byte ${this.#at}`);
+    throw new ProtocolError(`Invalid message: ${why}, at byte ${this.#offset}`);
   }
 }
 
@@ -345,15 +351,15 @@ let scratch: Uint8Array = new Uint8Array(SCRATCH_BYTES);
 class Writer {
   #bytes: Uint8Array = scratch;
   /** The written bytes extend from this offset to the end of the buffer. */
-  #at: number = scratch.length;
+  #offset: number = scratch.length;
 
   /** The finished chunks, in reverse order. */
   readonly #chunks: Uint8Array[] = [];
   #chunkBytes = 0;
 
   take(): readonly Uint8Array[] {
-    if (this.#chunks.length === 0) return [this.#written()];
-    this.#flush();
+    if (this.#chunks.length === 0) return [this.#copyWrittenBytes()];
+    this.#finishChunk();
     return this.#chunks.reverse();
   }
 
@@ -363,91 +369,91 @@ class Writer {
       const slot = slots[index]!;
       const held = value[slot.name];
       if (held === undefined) continue;
-      if (held instanceof EncodedItems) this.#insert(held.chunks);
-      else if (slot.use === "list") this.#list(slot, held as readonly unknown[]);
+      if (held instanceof EncodedItems) this.#prependChunks(held.chunks);
+      else if (slot.use === "list") this.#writeList(slot, held as readonly unknown[]);
       else if (!isOmitted(slot, held)) {
-        this.#item(slot, held);
-        this.#number(slot.tag);
+        this.#fieldValue(slot, held);
+        this.#writeNumber(slot.tag);
       }
     }
   }
 
-  #insert(chunks: readonly Uint8Array[]): void {
-    this.#flush();
+  #prependChunks(chunks: readonly Uint8Array[]): void {
+    this.#finishChunk();
     for (let index = chunks.length - 1; index >= 0; index -= 1) {
       this.#chunks.push(chunks[index]!);
       this.#chunkBytes += chunks[index]!.length;
     }
   }
 
-  #flush(): void {
-    if (this.#at === this.#bytes.length) return;
-    const chunk = this.#written();
+  #finishChunk(): void {
+    if (this.#offset === this.#bytes.length) return;
+    const chunk = this.#copyWrittenBytes();
     this.#chunks.push(chunk);
     this.#chunkBytes += chunk.length;
     this.#bytes = scratch;
-    this.#at = scratch.length;
+    this.#offset = scratch.length;
   }
 
-  #written(): Uint8Array {
-    return this.#bytes.slice(this.#at);
+  #copyWrittenBytes(): Uint8Array {
+    return this.#bytes.slice(this.#offset);
   }
 
-  #list(slot: Slot, items: readonly unknown[]): void {
+  #writeList(slot: Slot, items: readonly unknown[]): void {
     const isPacked = slot.wireType === VARINT;
     const end = this.#end();
     for (let index = items.length - 1; index >= 0; index -= 1) {
-      this.#item(slot, items[index]);
-      if (!isPacked) this.#number(slot.tag);
+      this.#fieldValue(slot, items[index]);
+      if (!isPacked) this.#writeNumber(slot.tag);
     }
     if (!isPacked || items.length === 0) return;
-    this.#number(this.#end() - end);
-    this.#number(slot.tag - VARINT + DELIMITED);
+    this.#writeNumber(this.#end() - end);
+    this.#writeNumber(slot.tag - VARINT + DELIMITED);
   }
 
-  #item(slot: Slot, value: unknown): void {
+  #fieldValue(slot: Slot, value: unknown): void {
     switch (slot.kind) {
       case "bytes":
-        return this.#chunk(value as Uint8Array);
+        return this.#delimitedBytes(value as Uint8Array);
       case "text":
-        return this.#chunk(encoder.encode(value as string));
+        return this.#delimitedBytes(encoder.encode(value as string));
       case "message": {
         const end = this.#end();
-        this.message(innerPlanOf(slot), value as Values);
-        return this.#number(this.#end() - end);
+        this.message(nestedCodecPlan(slot), value as Values);
+        return this.#writeNumber(this.#end() - end);
       }
       case "flag":
-        return this.#number(value === true ? 1 : 0);
+        return this.#writeNumber(value === true ? 1 : 0);
       case "word": {
         const ordinal = slot.names.indexOf(value as string);
         assert(ordinal >= 0, () => `${slot.schemaName} has no enum value ${String(value)}`);
-        return this.#number(ordinal);
+        return this.#writeNumber(ordinal);
       }
       case "wide":
       case "wideUnsigned":
-        return this.#wide(value as bigint);
+        return this.#writeBigint(value as bigint);
       default:
-        return this.#number(value as number);
+        return this.#writeNumber(value as number);
     }
   }
 
   #end(): number {
-    return this.#chunkBytes + this.#bytes.length - this.#at;
+    return this.#chunkBytes + this.#bytes.length - this.#offset;
   }
 
-  #chunk(bytes: Uint8Array): void {
+  #delimitedBytes(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
-    this.#bytes.set(bytes, this.#at);
-    this.#number(bytes.length);
+    this.#bytes.set(bytes, this.#offset);
+    this.#writeNumber(bytes.length);
   }
 
-  #number(value: number): void {
+  #writeNumber(value: number): void {
     // The largest int64 is rounded up to 2^63 as a JavaScript number, so clamp it.
     if (value >= TWO_POW_63) this.#varint(0xffffffff, 0x7fffffff);
     else this.#varint(value >>> 0, Math.floor(value / TWO_POW_32) >>> 0);
   }
 
-  #wide(value: bigint): void {
+  #writeBigint(value: bigint): void {
     const low = BigInt.asUintN(32, value);
     this.#varint(Number(low), Number(BigInt.asUintN(32, value >> 32n)));
   }
@@ -457,8 +463,8 @@ class Writer {
     const size = Math.max(1, Math.ceil(bits / 7));
     this.#reserve(size);
     const bytes = this.#bytes;
-    const last = this.#at + size - 1;
-    for (let at = this.#at; at < last; at += 1) {
+    const last = this.#offset + size - 1;
+    for (let at = this.#offset; at < last; at += 1) {
       bytes[at] = low & 127 | 128;
       low = low >>> 7 | high << 25;
       high >>>= 7;
@@ -468,14 +474,14 @@ class Writer {
 
   /** Reserves `count` bytes before the written bytes. */
   #reserve(count: number): void {
-    if (count > this.#at) {
-      const written = this.#bytes.subarray(this.#at);
+    if (count > this.#offset) {
+      const written = this.#bytes.subarray(this.#offset);
       const size = Math.max(2 * this.#bytes.length, written.length + count + SCRATCH_BYTES);
       this.#bytes = new Uint8Array(size);
       if (size <= SCRATCH_BYTES_MAX) scratch = this.#bytes;
-      this.#at = size - written.length;
-      this.#bytes.set(written, this.#at);
+      this.#offset = size - written.length;
+      this.#bytes.set(written, this.#offset);
     }
-    this.#at -= count;
+    this.#offset -= count;
   }
 }

@@ -45,9 +45,9 @@ export function* jsonChunks<Value>(
     if (isList ? isEmpty(held) : isOmitted(field, held)) continue;
     yield `${before}${JSON.stringify(field.schemaName)}:${isList ? "[" : ""}`;
     before = ",";
-    if (held instanceof EncodedItems) yield* encodedChunks(type, field, held);
-    else if (isList) yield* itemChunks(field, held as readonly unknown[]);
-    else yield* itemChunks(field, [held]);
+    if (held instanceof EncodedItems) yield* encodedItemsToJson(type, field, held);
+    else if (isList) yield* itemJsonChunks(field, held as readonly unknown[]);
+    else yield* itemJsonChunks(field, [held]);
     if (isList) yield "]";
   }
   yield before === "{" ? "{}" : "}";
@@ -57,7 +57,7 @@ function isEmpty(held: unknown): boolean {
   return held === undefined || (held as readonly unknown[]).length === 0;
 }
 
-function* encodedChunks(
+function* encodedItemsToJson(
   type: MessageType,
   field: NamedField,
   { chunks }: EncodedItems<unknown>,
@@ -71,7 +71,10 @@ function* encodedChunks(
   }
 }
 
-function* itemChunks(field: NamedField, items: readonly unknown[]): Generator<string, void, void> {
+function* itemJsonChunks(
+  field: NamedField,
+  items: readonly unknown[],
+): Generator<string, void, void> {
   for (const [index, item] of items.entries()) {
     if (index > 0) yield ",";
     if (field.kind === "message") yield* jsonChunks(field.message!(), item as Values);
@@ -138,14 +141,14 @@ interface Position {
 
 function messageFromJson(type: MessageType, json: unknown, pos: Position): Values {
   if (json === null || typeof json !== "object" || Array.isArray(json)) {
-    refuse(pos, json, "an object");
+    throwUnexpectedValue(pos, json, "an object");
   }
   if (pos.depth > MESSAGE_DEPTH_MAX) {
     throw new ProtocolError(`Invalid message: it is more than ${MESSAGE_DEPTH_MAX} messages deep`);
   }
   const value: Values = {};
   for (const field of type.fields) value[field.name] = defaultOf(field);
-  const names = namesOf(type);
+  const names = fieldsByJsonName(type);
   for (const [name, held] of Object.entries(json as Values)) {
     const field = names.get(name);
     if (field === undefined || held === null) continue;
@@ -162,7 +165,7 @@ function messageFromJson(type: MessageType, json: unknown, pos: Position): Value
   return value;
 }
 
-function namesOf(type: MessageType): ReadonlyMap<string, NamedField> {
+function fieldsByJsonName(type: MessageType): ReadonlyMap<string, NamedField> {
   const known = fieldsByName.get(type);
   if (known !== undefined) return known;
   const camelCase = (name: string): string =>
@@ -177,7 +180,7 @@ function namesOf(type: MessageType): ReadonlyMap<string, NamedField> {
 
 function fieldFromJson(field: NamedField, json: unknown, pos: Position): unknown {
   if (field.use !== "list") return itemFromJson(field, json, pos);
-  if (!Array.isArray(json)) refuse(pos, json, "a list");
+  if (!Array.isArray(json)) throwUnexpectedValue(pos, json, "a list");
   return json.map((item, at) =>
     itemFromJson(field, item, { path: `${pos.path}[${at}]`, depth: pos.depth })
   );
@@ -188,9 +191,9 @@ function itemFromJson(field: NamedField, json: unknown, pos: Position): unknown 
     case "bytes":
       return bytesFromJson(json, pos);
     case "text":
-      return typeof json === "string" ? json : refuse(pos, json, "a string");
+      return typeof json === "string" ? json : throwUnexpectedValue(pos, json, "a string");
     case "flag":
-      return typeof json === "boolean" ? json : refuse(pos, json, "true or false");
+      return typeof json === "boolean" ? json : throwUnexpectedValue(pos, json, "true or false");
     case "word":
       return enumFromJson(field.names!, json, pos);
     case "message":
@@ -207,7 +210,7 @@ function itemFromJson(field: NamedField, json: unknown, pos: Position): unknown 
 }
 
 function bytesFromJson(json: unknown, pos: Position): Uint8Array {
-  if (typeof json !== "string") refuse(pos, json, "base64");
+  if (typeof json !== "string") throwUnexpectedValue(pos, json, "base64");
   const bytes = fromBase64(json);
   if (typeof bytes !== "number") return bytes;
   throw new ProtocolError(
@@ -217,7 +220,7 @@ function bytesFromJson(json: unknown, pos: Position): Uint8Array {
 
 function enumFromJson(names: readonly string[], json: unknown, pos: Position): string {
   const word = typeof json === "number" ? names[json] : names.find((one) => one === json);
-  return word ?? refuse(pos, json, `one of ${names.join(", ")}`);
+  return word ?? throwUnexpectedValue(pos, json, `one of ${names.join(", ")}`);
 }
 
 function integerFromJson(
@@ -232,10 +235,14 @@ function integerFromJson(
     const kept = isSigned ? BigInt.asIntN(bits, integer) : BigInt.asUintN(bits, integer);
     if (kept === integer) return integer;
   }
-  return refuse(pos, json, `${isSigned ? "a signed" : "an unsigned"} ${bits}-bit integer`);
+  return throwUnexpectedValue(
+    pos,
+    json,
+    `${isSigned ? "a signed" : "an unsigned"} ${bits}-bit integer`,
+  );
 }
 
-function refuse(pos: Position, found: unknown, wanted: string): never {
+function throwUnexpectedValue(pos: Position, found: unknown, wanted: string): never {
   const what = describeValue(found);
   throw new ProtocolError(`Invalid message: ${pos.path} is ${what}, expected ${wanted}`);
 }
@@ -249,13 +256,13 @@ function quoteLongIntegers(text: string): string {
     const outside = text.slice(at, start < 0 ? text.length : start);
     chunks.push(outside.replace(LONG_INTEGER, '"$&"'));
     if (start < 0) break;
-    at = textEnd(text, start);
+    at = stringLiteralEnd(text, start);
     chunks.push(text.slice(start, at));
   }
   return chunks.join("");
 }
 
-function textEnd(text: string, start: number): number {
+function stringLiteralEnd(text: string, start: number): number {
   let at = start + 1;
   while (text.charCodeAt(at) !== QUOTE) at += text.charCodeAt(at) === BACKSLASH ? 2 : 1;
   return at + 1;

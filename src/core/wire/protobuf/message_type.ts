@@ -89,17 +89,17 @@ export function messageType<All extends Fields>(
   return { name, fields: named.sort((a, b) => a.number - b.number) };
 }
 
-function scalar<Value>(kind: FieldKind): (number: number) => Field<Value> {
+function scalarFieldBuilder<Value>(kind: FieldKind): (number: number) => Field<Value> {
   return (number) => ({ number, kind, use: "plain" });
 }
 
-export const bytes = scalar<Uint8Array>("bytes");
-export const text = scalar<string>("text");
-export const flag = scalar<boolean>("flag");
-export const integer = scalar<number>("integer");
-export const short = scalar<number>("short");
-export const wide = scalar<bigint>("wide");
-export const wideUnsigned = scalar<bigint>("wideUnsigned");
+export const bytes = scalarFieldBuilder<Uint8Array>("bytes");
+export const text = scalarFieldBuilder<string>("text");
+export const flag = scalarFieldBuilder<boolean>("flag");
+export const integer = scalarFieldBuilder<number>("integer");
+export const short = scalarFieldBuilder<number>("short");
+export const wide = scalarFieldBuilder<bigint>("wide");
+export const wideUnsigned = scalarFieldBuilder<bigint>("wideUnsigned");
 
 /**
  * Clamps a decoded int64 to the range of safe integers. Clients send the largest int64 to mean "no

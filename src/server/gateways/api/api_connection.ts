@@ -68,15 +68,15 @@ export class ApiConnection implements Holder, WatchConnection {
   readonly #options: ApiConnectionOptions;
   readonly #http: HttpConnection;
   readonly #context: RouterContext;
-  /** The clients that have sent a request, by `keyOf`. */
+  /** The clients that have sent a request, by `clientKeyForToken`. */
   readonly #clients = new Map<string, AdmittedClient>();
   #isClosed = false;
   /** The latest lock or SQL request. It needs the cluster after a disconnect, to release its lock. */
-  #waiting: Promise<void> | null = null;
+  #lockOrSqlRequest: Promise<void> | null = null;
   /** Closes the connection of a rejected client that does not complete a request in time. */
-  #refusedTimer: TimerHandle | null = null;
+  #rejectedClientTimer: TimerHandle | null = null;
   /** True after a probe, which is not rejected for a missing certificate. */
-  #isProbe = false;
+  #hasSeenHealthProbe = false;
 
   constructor(stream: ByteStream, options: ApiConnectionOptions) {
     const { port, served, onSocketClosed } = options;
@@ -88,7 +88,7 @@ export class ApiConnection implements Holder, WatchConnection {
       machine: served?.machine ?? "keyValue",
       sqlRoutes: served?.sqlRoutes ?? null,
       knownHosts: served?.knownHosts ?? (() => []),
-      cluster: () => this.#clients.get(keyOf(null))?.cluster ?? this.#admit(null),
+      cluster: () => this.#clients.get(clientKeyForToken(null))?.cluster ?? this.#admit(null),
     };
     this.#http = new HttpConnection(stream, {
       clock,
@@ -99,14 +99,14 @@ export class ApiConnection implements Holder, WatchConnection {
       received: () => {
         port.memory.begin();
         if (this.#clients.size > 0 || this.#refusal() === null) return;
-        this.#refusedTimer ??= clock.setTimer(() => this.cut(), HANDSHAKE_TIMEOUT_MS);
+        this.#rejectedClientTimer ??= clock.setTimer(() => this.cut(), HANDSHAKE_TIMEOUT_MS);
       },
       closed: (fault) => {
         this.#isClosed = true;
-        const isServed = this.#isProbe || this.#clients.size > 0;
-        if (this.#waiting === null) this.#releaseClients();
-        else void this.#waiting.then(() => this.#releaseClients());
-        if (this.#refusedTimer !== null) clock.clearTimer(this.#refusedTimer);
+        const isServed = this.#hasSeenHealthProbe || this.#clients.size > 0;
+        if (this.#lockOrSqlRequest === null) this.#releaseClients();
+        else void this.#lockOrSqlRequest.then(() => this.#releaseClients());
+        if (this.#rejectedClientTimer !== null) clock.clearTimer(this.#rejectedClientTimer);
         const reason = fault ?? (isServed ? null : stream.refusal ?? null);
         if (reason !== null) port.logOnce(stream, reason);
       },
@@ -149,10 +149,10 @@ export class ApiConnection implements Holder, WatchConnection {
         ? this.#handleWithToken(exchange, header.replace(BEARER, ""))
         : handleRequest(exchange, this.#context);
       const mayLock = this.#context.sqlRoutes !== null || exchange.path.startsWith("/v1/locks/");
-      if (exchange.method === "POST" && mayLock) this.#waiting = handled;
+      if (exchange.method === "POST" && mayLock) this.#lockOrSqlRequest = handled;
       return;
     }
-    this.#isProbe = true;
+    this.#hasSeenHealthProbe = true;
     if (this.#refusal() !== null) this.stop();
     const page = probe.page(this.#options.served?.host.requests.readings() ?? STARTING);
     const isTrusted = (this.stream.refusal ?? null) === null &&
@@ -170,10 +170,12 @@ export class ApiConnection implements Holder, WatchConnection {
     const endMonitoring = tokens!.monitor(token, ({ message }) => {
       const { clock } = this.#context;
       this.#http.dismiss(message);
-      if (!this.#isClosed) this.#refusedTimer = clock.setTimer(() => this.cut(), REJECTED_GRACE_MS);
+      if (!this.#isClosed) {
+        this.#rejectedClientTimer = clock.setTimer(() => this.cut(), REJECTED_GRACE_MS);
+      }
     });
     const cluster = (): ClusterCalls =>
-      this.#clients.get(keyOf(result))?.cluster ?? this.#admit(result);
+      this.#clients.get(clientKeyForToken(result))?.cluster ?? this.#admit(result);
     await handleRequest(exchange, { ...this.#context, cluster, knownHosts: null });
     endMonitoring();
   }
@@ -205,7 +207,9 @@ export class ApiConnection implements Holder, WatchConnection {
   #admit(token: TokenClaims | null): ClusterCalls {
     const refusal = this.#refusal({ hasToken: token !== null });
     if (refusal !== null) this.#reject(refusal);
-    if (this.#refusedTimer !== null) this.#context.clock.clearTimer(this.#refusedTimer);
+    if (this.#rejectedClientTimer !== null) {
+      this.#context.clock.clearTimer(this.#rejectedClientTimer);
+    }
     // The earlier requests have ended, because a connection handles one request at a time.
     if (this.#clients.size >= CLIENTS_MAX) this.#releaseClients();
     const { host, forwarders, commandIds } = this.#options.served!;
@@ -227,7 +231,7 @@ export class ApiConnection implements Holder, WatchConnection {
       connection: this,
       appliedIndex: () => driver()?.appliedIndex ?? 0,
     });
-    this.#clients.set(keyOf(token), { cluster, release: forwarder.release });
+    this.#clients.set(clientKeyForToken(token), { cluster, release: forwarder.release });
     return cluster;
   }
 
@@ -241,7 +245,7 @@ export class ApiConnection implements Holder, WatchConnection {
 }
 
 /** Tokens with the same name and role have the same permissions. Null stands for the certificate. */
-function keyOf(token: TokenClaims | null): string {
+function clientKeyForToken(token: TokenClaims | null): string {
   return token === null ? "" : `${token.role} ${token.name}`;
 }
 

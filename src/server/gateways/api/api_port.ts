@@ -27,9 +27,9 @@ export class ApiPort implements Gateway {
   readonly #options: ApiOptions;
   readonly #connections = new Set<ApiConnection>();
   #listener: NamedListener<Listener> | null = null;
-  #nodes: NodeAddresses | null = null;
+  #nodeAddresses: NodeAddresses | null = null;
   /** Null until the node has started. */
-  #served: ServedApi | null = null;
+  #servedApi: ServedApi | null = null;
 
   private constructor(port: Port, options: ApiOptions) {
     this.#port = port;
@@ -60,7 +60,7 @@ export class ApiPort implements Gateway {
     const { requests, store } = host;
     this.#listener?.onExposed((address) => this.#port.warnAboutPlaintext(address));
     const sqlRoutes = sqlRoutesOf(host.options.stateMachine);
-    this.#served = {
+    this.#servedApi = {
       host,
       machine: sqlRoutes !== null ? "sql" : store === null ? "custom" : "keyValue",
       sqlRoutes,
@@ -70,13 +70,13 @@ export class ApiPort implements Gateway {
       knownHosts: () => [
         this.#options.host,
         ...this.#options.allowedHosts ?? [],
-        ...[host.ownAddress(), ...this.#nodes?.all() ?? []].map(hostOf),
+        ...[host.ownAddress(), ...this.#nodeAddresses?.all() ?? []].map(hostOf),
       ],
     };
   }
 
   async follow(nodes: NodeAddresses): Promise<void> {
-    this.#nodes = nodes;
+    this.#nodeAddresses = nodes;
     await this.#listener?.follow(nodes);
   }
 
@@ -88,8 +88,8 @@ export class ApiPort implements Gateway {
 
   stop(): void {
     void this.#listener?.close();
-    this.#served?.forwarders.close();
-    this.#served?.tokens?.close();
+    this.#servedApi?.forwarders.close();
+    this.#servedApi?.tokens?.close();
     for (const connection of this.#connections) connection.stop();
   }
 
@@ -113,7 +113,7 @@ export class ApiPort implements Gateway {
     }
     const connection = new ApiConnection(stream, {
       port,
-      served: this.#served,
+      served: this.#servedApi,
       overLimit: connections.refusalOf(stream),
       acceptsTokens: this.#options.tokens === true,
       onSocketClosed: () => {

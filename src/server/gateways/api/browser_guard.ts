@@ -43,15 +43,15 @@ export function browserRequestProblem(
   // Browsers always send the header, but HTTP/1.0 health checks may omit it.
   if (header === null || knownHosts === null || exchange.client.certificate !== null) return null;
   if (IP_ADDRESS.test(header)) return null;
-  const host = normalized(header.replace(/:\d*$/, ""));
+  const host = normalizeHost(header.replace(/:\d*$/, ""));
   if (host === "localhost") return null;
-  if (knownHosts().some((known) => normalized(known) === host)) return null;
+  if (knownHosts().some((known) => normalizeHost(known) === host)) return null;
   return new Problem("denied", `The host name "${host}" is not allowed`, {
     why: ["the node accepts only its known host names, to prevent DNS rebinding"],
     fix: [HOST_FIX],
   });
 }
 
-function normalized(host: string): string {
+function normalizeHost(host: string): string {
   return withoutFinalDot(host.toLowerCase());
 }

@@ -81,12 +81,12 @@ const PROTOCOL: GatewayProtocol<Caller> = {
 
 export class ClusterCalls {
   readonly #options: ClusterCallsOptions;
-  readonly #loop: RetryLoop<Caller>;
+  readonly #retryLoop: RetryLoop<Caller>;
   #isClosed = false;
 
   constructor(options: ClusterCallsOptions) {
     this.#options = options;
-    this.#loop = new RetryLoop(options, PROTOCOL);
+    this.#retryLoop = new RetryLoop(options, PROTOCOL);
   }
 
   /** `givenId` is the id from the client's `Idempotency-Key`, or null. */
@@ -94,14 +94,14 @@ export class ClusterCalls {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw closedProblem();
       const startIndex = givenId === null ? 0 : this.#options.appliedIndex?.() ?? 0;
-      this.#loop.propose(command, givenId, { resolve, reject, startIndex });
+      this.#retryLoop.propose(command, givenId, { resolve, reject, startIndex });
     });
   }
 
   query(query: Uint8Array, freshness: QueryFreshness): Promise<QueryOutcome> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw closedProblem();
-      this.#loop.query(query, freshness, { resolve, reject });
+      this.#retryLoop.query(query, freshness, { resolve, reject });
     });
   }
 
@@ -116,7 +116,7 @@ export class ClusterCalls {
       try {
         return await call!(request);
       } catch (error) {
-        if (!mayRepeat(error)) throw error;
+        if (!isRetryable(error)) throw error;
         const waitedMs = clock.nowMs() - (failedAtMs ??= clock.nowMs());
         if (waitedMs >= API_REQUEST_MS_MAX) throw new NoQuorumError(error.message);
         const delayMs = CALL_RETRY_MS + waitedMs / 10;
@@ -138,7 +138,7 @@ export class ClusterCalls {
       listener.keepAlive();
     };
     let timer = clock.setTimer(keepAlive, WATCH_PROGRESS_MS);
-    const loop = this.#loop;
+    const loop = this.#retryLoop;
     const started = new Promise<void>((resolve, reject) => {
       if (this.#isClosed) throw closedProblem();
       let hasStarted = false;
@@ -179,12 +179,12 @@ export class ClusterCalls {
   /** Fails the pending requests and all later ones, after the connection has closed. */
   close(): void {
     this.#isClosed = true;
-    this.#loop.close();
+    this.#retryLoop.close();
   }
 }
 
 /** If the local node stops, the client must switch to another node. */
-function mayRepeat(error: unknown): error is RaftError {
+function isRetryable(error: unknown): error is RaftError {
   return error instanceof RaftError && error.applied === "no" &&
     !(error instanceof ShutdownError) &&
     isTemporary(error instanceof ForwardedError ? error.answer.code : errorCodeOf(error));

@@ -195,7 +195,7 @@ const list = route({
       revision: revision || page.revision,
       items: page.entries.map((entry) => entryJson(entry, values)),
       more: page.more,
-      next: last && nextPage(call.parameters, last.key),
+      next: last && nextPageUrl(call.parameters, last.key),
     });
   },
 });
@@ -254,9 +254,9 @@ const transact = route({
     const outcome = isWrite ? await sendCommand(call, encodeKvCommand(command)) : null;
     const result = outcome === null
       ? await read(call, command)
-      : expect(outcome.result, "transaction");
+      : decodeExpectedResult(outcome.result, "transaction");
     // Check every cached result, because Idempotent-Replayed is absent if its origin is uncertain.
-    if (outcome?.duplicate && hasOtherKeys(result, command)) {
+    if (outcome?.duplicate && hasUnrequestedKeys(result, command)) {
       delete call.responseHeaders["idempotent-replayed"];
       throw new Problem(
         "request_id_reused",
@@ -274,14 +274,17 @@ async function read<Query extends KvQuery>(
   call: Parameters<typeof sendQuery>[0],
   query: Query,
 ): Promise<ResultOf<Query["type"]>> {
-  return expect<Query["type"]>((await sendQuery(call, encodeKvQuery(query))).result, query.type);
+  return decodeExpectedResult<Query["type"]>(
+    (await sendQuery(call, encodeKvQuery(query))).result,
+    query.type,
+  );
 }
 
 async function write<Command extends KvCommand>(
   call: Parameters<typeof sendCommand>[0],
   command: Command,
 ): Promise<ResultOf<Command["type"]>> {
-  return expect<Command["type"]>(
+  return decodeExpectedResult<Command["type"]>(
     (await sendCommand(call, encodeKvCommand(command))).result,
     command.type,
   );
@@ -297,7 +300,7 @@ async function writeIf<Step extends KvOperation>(
   return result as ResultOf<Step["type"]>;
 }
 
-function expect<Type extends string>(bytes: Uint8Array, type: Type): ResultOf<Type> {
+function decodeExpectedResult<Type extends string>(bytes: Uint8Array, type: Type): ResultOf<Type> {
   const result = decodeKvResult(bytes);
   if (result.type === type) return result as ResultOf<Type>;
   switch (result.type) {
@@ -328,14 +331,14 @@ function expect<Type extends string>(bytes: Uint8Array, type: Type): ResultOf<Ty
  * True if `result` has a key that `step` does not read. Before format 9, the digest of a
  * transaction excludes its reads, so a cached result can have keys that this client may not read.
  */
-function hasOtherKeys(result: KvOperationResult, step: KvOperation | undefined): boolean {
+function hasUnrequestedKeys(result: KvOperationResult, step: KvOperation | undefined): boolean {
   if (result.type === "range") {
     return step?.type !== "range" || result.entries.some(({ key }) => !isInRange(key, step.keys));
   }
   if (result.type !== "transaction") return false;
   if (step?.type !== "transaction") return true;
   const steps = result.succeeded ? step.then : step.else;
-  return result.results.some((one, at) => hasOtherKeys(one, steps[at]));
+  return result.results.some((one, at) => hasUnrequestedKeys(one, steps[at]));
 }
 
 function conditionFailed(revision: Index): Problem {
@@ -343,7 +346,7 @@ function conditionFailed(revision: Index): Problem {
   return new Problem("condition_failed", `The condition does not hold: ${state}`, { revision });
 }
 
-function nextPage(given: Readonly<Record<string, unknown>>, lastKey: Uint8Array): string {
+function nextPageUrl(given: Readonly<Record<string, unknown>>, lastKey: Uint8Array): string {
   const kept = Object.entries(given).filter(([name]) => name !== "after")
     .map(([name, value]) => `${name}=${percentEncode(fromByteString(String(value)))}`);
   return `/v1/kv?${[...kept, `after=${percentEncode(lastKey)}`].join("&")}`;

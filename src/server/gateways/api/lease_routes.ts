@@ -68,7 +68,7 @@ const renew = storeRoute({
   responses: { 200: { description: "Renewed.", media: JSON_MEDIA, schema: lease } },
   problems: [...UNKEYED_WRITE_PROBLEMS, "lease_not_found"],
   async handle(call, store) {
-    const { id, ttlMs } = await store.keepLeaseAlive(idOf(call));
+    const { id, ttlMs } = await store.keepLeaseAlive(leaseIdFromPath(call));
     return jsonReply({ id, ttlMs });
   },
 });
@@ -93,7 +93,7 @@ const show = storeRoute({
   problems: [...READ_PROBLEMS, "lease_not_found"],
   async handle(call, store) {
     const { id, ttlMs, remainingMs, keyCount } =
-      (await store.lease(idOf(call), { limit: 1 })).lease;
+      (await store.lease(leaseIdFromPath(call), { limit: 1 })).lease;
     return jsonReply({ id, ttlMs, remainingMs, keyCount });
   },
 });
@@ -119,7 +119,10 @@ const revoke = storeRoute({
   problems: WRITE_PROBLEMS,
   async handle(call, store) {
     try {
-      return jsonReply({ revoked: true, deleted: (await store.revokeLease(idOf(call))).count });
+      return jsonReply({
+        revoked: true,
+        deleted: (await store.revokeLease(leaseIdFromPath(call))).count,
+      });
     } catch (error) {
       if (error instanceof LeaseNotFoundError) return jsonReply({ revoked: false, deleted: 0 });
       throw error;
@@ -129,7 +132,7 @@ const revoke = storeRoute({
 
 export const leaseRoutes: readonly Route[] = [grant, renew, show, revoke];
 
-function idOf({ key }: Call): Index {
+function leaseIdFromPath({ key }: Call): Index {
   const text = toByteString(key);
   if (/^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
   throw invalidRequest(

@@ -41,10 +41,10 @@ export class LockAttempt {
   readonly #call: Call;
   readonly #options: LockAttemptOptions;
   readonly #key: string;
-  #token: Index = 0;
+  #fencingToken: Index = 0;
   /** The revision of this attempt's write to the entry. */
-  #revision: Index = 0;
-  #mayDelete = false;
+  #entryRevision: Index = 0;
+  #mayDeleteEntry = false;
   #hasWaited = false;
   #isTimedOut: boolean;
   /** True if the node has responded with 503 because it is stopping. */
@@ -67,10 +67,10 @@ export class LockAttempt {
     exchange.listen({
       stopping: (reason) => {
         this.#isStopping = true;
-        this.#cancel(stillQueued(new Problem("shutdown", reason)));
+        this.#cancel(stillQueuedProblem(new Problem("shutdown", reason)));
       },
       // A half-close cannot be distinguished from a disconnect, so it ends a wait.
-      halfClosed: () => this.#hasWaited && this.#cancel(halfClosed()),
+      halfClosed: () => this.#hasWaited && this.#cancel(halfClosedProblem()),
       cancelled: () => this.#wake(),
       drained: () => {},
     });
@@ -79,8 +79,8 @@ export class LockAttempt {
       this.#wake();
     }, this.#options.waitMs);
     try {
-      await this.#join();
-      return await this.#untilFirst().catch((error) => this.#giveUp(error));
+      await this.#joinQueue();
+      return await this.#untilFirstInQueue().catch((error) => this.#giveUp(error));
     } finally {
       clock.clearTimer(timer);
     }
@@ -95,34 +95,34 @@ export class LockAttempt {
     this.#wake();
   }
 
-  async #join(): Promise<void> {
+  async #joinQueue(): Promise<void> {
     const { store, leaseId, value } = this.#options;
     const lifetime = { type: "lease", leaseId } as const;
     do {
       try {
         const put = await store.put(this.#key, value, { condition: { type: "absent" }, lifetime });
-        this.#token = this.#revision = put.revision;
-        this.#mayDelete = true;
+        this.#fencingToken = this.#entryRevision = put.revision;
+        this.#mayDeleteEntry = true;
         return;
       } catch (error) {
         if (!(error instanceof ConditionFailedError)) throw error;
-        this.#token = error.current!.createRevision;
+        this.#fencingToken = error.current!.createRevision;
       }
-    } while (!await this.#rewrite());
+    } while (!await this.#takeOverEntry());
   }
 
   /** Makes this attempt the last writer of the entry. Returns false if the entry was deleted. */
-  async #rewrite(): Promise<boolean> {
+  async #takeOverEntry(): Promise<boolean> {
     const { store, leaseId } = this.#options;
     const key = this.#key;
     const result = await store.transaction({
-      compare: [{ key, createRevision: this.#token }, { key, leaseId }],
+      compare: [{ key, createRevision: this.#fencingToken }, { key, leaseId }],
       then: [{ put: key, keepValue: true, keepLifetime: true }],
       else: [{ get: key }],
     });
-    this.#mayDelete = false;
-    if (result.succeeded) this.#revision = result.revision;
-    else if (result.results[0]?.createRevision === this.#token) {
+    this.#mayDeleteEntry = false;
+    if (result.succeeded) this.#entryRevision = result.revision;
+    else if (result.results[0]?.createRevision === this.#fencingToken) {
       throw invalidRequest(
         `Cannot join the queue of the lock: the key "${key}" exists, and is not attached to the lease`,
         "use a new lease, or a lock name that is not a prefix of other keys",
@@ -131,17 +131,20 @@ export class LockAttempt {
     return result.succeeded;
   }
 
-  async #untilFirst(): Promise<LockPlace> {
+  async #untilFirstInQueue(): Promise<LockPlace> {
     const { store, name, leaseId } = this.#options;
     for (;;) {
-      const position = await queuePosition(store, name, { key: this.#key, token: this.#token });
+      const position = await queuePosition(store, name, {
+        key: this.#key,
+        token: this.#fencingToken,
+      });
       if (position === null) break;
       const { own, ahead } = position;
-      this.#mayDelete ||= ahead !== null;
+      this.#mayDeleteEntry ||= ahead !== null;
       if (ahead === null) {
-        const isLastWriter = (await store.getItem(this.#key))?.revision === this.#revision;
-        if (this.#isCancelled) throw cancelled();
-        if (isLastWriter || await this.#rewrite()) return own;
+        const isLastWriter = (await store.getItem(this.#key))?.revision === this.#entryRevision;
+        if (this.#isCancelled) throw connectionClosedProblem();
+        if (isLastWriter || await this.#takeOverEntry()) return own;
         break;
       }
       if (this.#isTimedOut) {
@@ -149,9 +152,9 @@ export class LockAttempt {
       }
       this.#hasWaited = true;
       if (!this.#isCancelled) await this.#untilDeleted(ahead);
-      if (this.#isCancelled) throw cancelled();
+      if (this.#isCancelled) throw connectionClosedProblem();
     }
-    this.#mayDelete = false;
+    this.#mayDeleteEntry = false;
     // Throws if the lease has ended, which is the usual reason.
     await store.lease(leaseId, { limit: 1 });
     throw new Problem(
@@ -163,7 +166,7 @@ export class LockAttempt {
   /** Waits until the predecessor or this entry is deleted. May return earlier. */
   async #untilDeleted(ahead: LockPlace): Promise<void> {
     const { store, name } = this.#options;
-    const entries = [ahead, { key: this.#key, token: this.#token }];
+    const entries = [ahead, { key: this.#key, token: this.#fencingToken }];
     const keys = entries.map(({ key }) => toBytes(key));
     const woken = new Promise<void>((resolve) => this.#wake = resolve);
     const wake = this.#wake;
@@ -198,15 +201,15 @@ export class LockAttempt {
   async #giveUp(error: unknown): Promise<never> {
     const problem = problemOf(error);
     const isRetried = UNAVAILABLE.includes(problem.code) && !this.#isCancelled;
-    if (isRetried || this.#isStopping) throw stillQueued(problem);
-    if (this.#mayDelete) await this.#leave();
+    if (isRetried || this.#isStopping) throw stillQueuedProblem(problem);
+    if (this.#mayDeleteEntry) await this.#leaveQueue();
     throw error;
   }
 
-  async #leave(): Promise<void> {
+  async #leaveQueue(): Promise<void> {
     const { clock } = this.#call;
     const deadlineMs = clock.nowMs() + API_LOCK_CLEANUP_MS_MAX;
-    const condition = { type: "revision", revision: this.#revision } as const;
+    const condition = { type: "revision", revision: this.#entryRevision } as const;
     for (;;) {
       try {
         return void await this.#options.store.delete(this.#key, { condition });
@@ -214,13 +217,13 @@ export class LockAttempt {
         if (error instanceof ConditionFailedError) {
           if (error.current === null) return;
           const detail = "Another request with the same lease is waiting for the lock, or holds it";
-          throw stillQueued(new Problem("unknown_outcome", detail));
+          throw stillQueuedProblem(new Problem("unknown_outcome", detail));
         }
         // A connected client receives the error. For any other client, only this node can clean up.
         const problem = problemOf(error);
         const isOutage = problem.code === "no_quorum" || problem.code === "unknown_outcome";
         if (!isOutage || !this.#isCancelled || clock.nowMs() >= deadlineMs) {
-          throw stillQueued(problem);
+          throw stillQueuedProblem(problem);
         }
       }
     }
@@ -228,17 +231,17 @@ export class LockAttempt {
 }
 
 /** No client receives this error. */
-function cancelled(): Problem {
+function connectionClosedProblem(): Problem {
   return new Problem("shutdown", "The connection was closed");
 }
 
-function halfClosed(): Problem {
+function halfClosedProblem(): Problem {
   const detail = "Cannot wait for the lock, because the client has half-closed the connection";
   const fix = ["keep both directions of the connection open until the response arrives"];
   return new Problem("invalid_request", detail, { applied: "unknown", fix });
 }
 
-function stillQueued({ code, message }: Problem): Problem {
+function stillQueuedProblem({ code, message }: Problem): Problem {
   return new Problem(code, message, {
     applied: "unknown",
     why: ["the lease may still be in the queue, so it may acquire the lock later"],

@@ -46,11 +46,14 @@ const entry = named(
   }),
 );
 
-function required(what: string, description: string): z.ZodMiniInt {
+function positiveIntSchema(what: string, description: string): z.ZodMiniInt {
   return described(z.int({ error: what }).check(z.gte(1, { error: what })), description);
 }
 
-const lease = required("the id that POST /v1/leases returned", "The id of the client's lease.");
+const lease = positiveIntSchema(
+  "the id that POST /v1/leases returned",
+  "The id of the client's lease.",
+);
 
 const acquire = storeRoute({
   operationId: "acquireLock",
@@ -71,7 +74,13 @@ const acquire = storeRoute({
     const fault = valueFault(value);
     if (fault !== null) throw new Problem("too_large", fault);
     const waitMs = durationOf(wait, { name: "wait", min: 0, max: API_LOCK_WAIT_MS_MAX });
-    const attempt = new LockAttempt(call, { store, name: nameOf(call), leaseId, value, waitMs });
+    const attempt = new LockAttempt(call, {
+      store,
+      name: lockNameFromPath(call),
+      leaseId,
+      value,
+      waitMs,
+    });
     return jsonReply(holderJson(await attempt.acquire()));
   },
 });
@@ -92,7 +101,7 @@ const show = storeRoute({
   },
   problems: [...READ_PROBLEMS, "not_found"],
   async handle(call, store) {
-    const name = nameOf(call);
+    const name = lockNameFromPath(call);
     const [holder, ...waiting] = (await lockPlaces(store, name)).map(holderJson);
     if (holder !== undefined) return jsonReply({ name, holder, waiting });
     throw new Problem("not_found", "The lock is not held", {
@@ -109,7 +118,10 @@ const release = storeRoute({
   parameters: fields({
     lease,
     // Without the token, a delayed release would end a later acquisition with the same lease.
-    token: required("the token that POST /v1/locks/NAME returned", "The token of the acquisition."),
+    token: positiveIntSchema(
+      "the token that POST /v1/locks/NAME returned",
+      "The token of the acquisition.",
+    ),
   }),
   headers: headers.write,
   responses: {
@@ -123,7 +135,7 @@ const release = storeRoute({
   problems: WRITE_PROBLEMS,
   async handle(call, store) {
     const { lease: leaseId, token } = call.parameters;
-    const key = queueKey(nameOf(call), leaseId);
+    const key = queueKey(lockNameFromPath(call), leaseId);
     const { succeeded } = await store.transaction({
       compare: [{ key, createRevision: token }, { key, leaseId }],
       then: [{ delete: key }],
@@ -134,7 +146,7 @@ const release = storeRoute({
 
 export const lockRoutes: readonly Route[] = [acquire, show, release];
 
-function nameOf({ key }: Call): string {
+function lockNameFromPath({ key }: Call): string {
   const name = toText(key);
   if (name !== null) return name;
   throw invalidRequest("The name of the lock is not UTF-8", "percent-encode the name as UTF-8");

@@ -90,13 +90,15 @@ export async function handleRequest(
       return exchange.respond(reply.status, reply.contentType, reply.body);
     }
     const { found, key } = findRoute(exchange, responseHeaders);
-    if ((found.machine ?? context.machine) !== context.machine) throw wrongMachine(context.machine);
+    if ((found.machine ?? context.machine) !== context.machine) {
+      throw wrongStateMachineProblem(context.machine);
+    }
     if (found.body !== undefined) checkBodyIsPlain(exchange);
     const reply = await found.handle({
       key,
       parameters: readParameters(found.parameters, exchange.query),
       headers: readHeaders(found.headers, exchange),
-      body: checkBody(await exchange.body(), found),
+      body: rejectUnexpectedBody(await exchange.body(), found),
       cluster,
       clock: context.clock,
       exchange,
@@ -166,7 +168,7 @@ function checkBodyIsPlain(exchange: Http1Exchange): void {
   ).with({ status: 415 });
 }
 
-function checkBody(bytes: Uint8Array, { body, method, path }: Route): Uint8Array {
+function rejectUnexpectedBody(bytes: Uint8Array, { body, method, path }: Route): Uint8Array {
   if (body !== undefined || bytes.length === 0) return bytes;
   throw invalidRequest(
     `${method} ${path} takes no body`,
@@ -174,7 +176,7 @@ function checkBody(bytes: Uint8Array, { body, method, path }: Route): Uint8Array
   );
 }
 
-function wrongMachine(machine: RouterContext["machine"]): Problem {
+function wrongStateMachineProblem(machine: RouterContext["machine"]): Problem {
   const [runs, fix] = ({
     custom: ["a custom state machine", "use POST /v1/propose and POST /v1/query"],
     keyValue: ["the key-value store", NO_CUSTOM_MACHINE_FIX],

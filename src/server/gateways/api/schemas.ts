@@ -20,12 +20,12 @@ import {
 import { encoding, keyEncoding } from "../../../client/key_value/transaction_schema.ts";
 import { type ProblemCode, PROBLEMS } from "./problems.ts";
 
-function matching(pattern: RegExp, error: string) {
+function stringMatching(pattern: RegExp, error: string) {
   return z.string({ error }).check(z.regex(pattern, { error }));
 }
 
 export const duration = (): z.ZodMiniString<string> =>
-  matching(/^\d[\w.]*[a-z]$/, "a duration with a unit, such as 30s or 5m");
+  stringMatching(/^\d[\w.]*[a-z]$/, "a duration with a unit, such as 30s or 5m");
 
 const freshness = {
   consistency: optional(
@@ -72,7 +72,7 @@ export const parameters = {
 
 const idempotency = {
   "Idempotency-Key": optional(
-    matching(/^(?!""$)[\x20-\x7e]{1,128}$/, "1 to 128 ASCII characters, such as a UUID"),
+    stringMatching(/^(?!""$)[\x20-\x7e]{1,128}$/, "1 to 128 ASCII characters, such as a UUID"),
     "A unique text for this write. Retries with the same text are applied once, within the " +
       "deduplication window.",
   ),
@@ -80,8 +80,8 @@ const idempotency = {
 
 /** An entity tag, or a revision without quotes. The tags "0" and "*" are mistakes. */
 const TAG = /(?:(?:W\/)?"(?![0*]")[^"\s]+"|(?:W\/)?[1-9]\d{0,15})/.source;
-const tags = () =>
-  matching(
+const etagListSchema = () =>
+  stringMatching(
     new RegExp(
       `^(?:\\*|[ \\t,]*${TAG}(?:[ \\t]*,[ \\t,]*${TAG}){0,${ENTITY_TAGS_MAX - 1}}[ \\t,]*)$`,
     ),
@@ -94,9 +94,12 @@ export const headers = {
   none: fields({}),
   write: fields(idempotency),
   conditionalWrite: fields({
-    "If-Match": optional(tags(), "The key must have one of these ETags, or must exist for *."),
+    "If-Match": optional(
+      etagListSchema(),
+      "The key must have one of these ETags, or must exist for *.",
+    ),
     "If-None-Match": optional(
-      tags(),
+      etagListSchema(),
       "The key must have none of these ETags, or must not exist for *.",
     ),
     ...idempotency,
@@ -107,13 +110,16 @@ export const headers = {
   }),
   subscribe: fields({
     "Last-Event-ID": optional(
-      matching(/^\d{0,15}$/, "the id of an event, such as 12"),
+      stringMatching(/^\d{0,15}$/, "the id of an event, such as 12"),
       "The first result is not older than the event with this id.",
     ),
   }),
   watch: fields({
     "Last-Event-ID": optional(
-      matching(/^(?:\d{1,16}(?:\.[1-9]\d{0,8})?)?$/, "the id of an event, such as 12 or 12.3"),
+      stringMatching(
+        /^(?:\d{1,16}(?:\.[1-9]\d{0,8})?)?$/,
+        "the id of an event, such as 12 or 12.3",
+      ),
       "Resumes after the event with this id. It takes precedence over the parameter from.",
     ),
   }),

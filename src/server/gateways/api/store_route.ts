@@ -39,7 +39,7 @@ export function storeRoute<Parameters extends Fields, Headers extends Fields>(
     machine: "keyValue",
     async handle(call) {
       try {
-        return await declaration.handle(call, storeOf(call));
+        return await declaration.handle(call, keyValueClientFor(call));
       } catch (error) {
         if (error instanceof LeaseNotFoundError) {
           throw new Problem("lease_not_found", error.message);
@@ -51,7 +51,7 @@ export function storeRoute<Parameters extends Fields, Headers extends Fields>(
 }
 
 /** All reads are linearizable. The store cannot watch. */
-function storeOf(call: Call<unknown, Readonly<Record<string, unknown>>>): KeyValueClient {
+function keyValueClientFor(call: Call<unknown, Readonly<Record<string, unknown>>>): KeyValueClient {
   let key = call.headers["Idempotency-Key"] as string | undefined;
   return new KeyValueClient({
     query: (query) => call.cluster.query(query, freshnessOf({})),

@@ -23,7 +23,7 @@ const decoder = new TextDecoder();
 const strictDecoder = new TextDecoder("utf-8", { fatal: true });
 
 /** `input` is a byte string. */
-function queryOf(name: Uint8Array, input: string): Uint8Array {
+function encodeNamedQuery(name: Uint8Array, input: string): Uint8Array {
   try {
     const json = strictDecoder.decode(fromByteString(input));
     JSON.parse(json);
@@ -56,7 +56,7 @@ export const subscribeRoute: Route = route({
   handle(call) {
     const watch = encodeLiveMessage({
       index: Number(call.headers["Last-Event-ID"] ?? 0),
-      body: queryOf(call.key, call.parameters.input ?? "null"),
+      body: encodeNamedQuery(call.key, call.parameters.input ?? "null"),
     });
     return streamWatch(call, { watch, freshness: freshnessOf(call.parameters) }, (bytes) => {
       const { index, body } = decodeLiveMessage(bytes)!;

@@ -32,9 +32,9 @@ interface RunningRequest {
 export class TokenVerifier {
   readonly #options: TokenVerifierOptions;
   /** Caches the signature check, which is valid for as long as the CAs stay the same. */
-  readonly #signed = new Map<string, { claims: TokenClaims; authorities: string }>();
-  readonly #running = new Set<RunningRequest>();
-  #timer: TimerHandle | null = null;
+  readonly #signatureCache = new Map<string, { claims: TokenClaims; authorities: string }>();
+  readonly #runningRequests = new Set<RunningRequest>();
+  #recheckTimer: TimerHandle | null = null;
 
   constructor(options: TokenVerifierOptions) {
     this.#options = options;
@@ -43,7 +43,7 @@ export class TokenVerifier {
   /** Never rejects. */
   async verify(token: string): Promise<TokenClaims | Problem> {
     const { clock, cluster, isRevoked } = this.#options;
-    const claims = await this.#claimsOf(token);
+    const claims = await this.#readSignedClaims(token);
     if (claims === null) {
       return unauthenticated(
         "The token is malformed, or was not signed by a trusted CA",
@@ -64,42 +64,47 @@ export class TokenVerifier {
   /** Calls `rejected` if the token becomes invalid. Returns a function that ends the checks. */
   monitor(token: string, rejected: RunningRequest["rejected"]): () => void {
     const request = { token, rejected };
-    this.#running.add(request);
-    this.#schedule();
-    return () => void this.#running.delete(request);
+    this.#runningRequests.add(request);
+    this.#scheduleRecheck();
+    return () => void this.#runningRequests.delete(request);
   }
 
   close(): void {
-    this.#running.clear();
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
+    this.#runningRequests.clear();
+    if (this.#recheckTimer !== null) this.#options.clock.clearTimer(this.#recheckTimer);
   }
 
-  #schedule(): void {
-    this.#timer ??= this.#options.clock.setTimer(() => void this.#review(), REVIEW_MS);
+  #scheduleRecheck(): void {
+    this.#recheckTimer ??= this.#options.clock.setTimer(
+      () => void this.#recheckRunningRequests(),
+      REVIEW_MS,
+    );
   }
 
-  async #review(): Promise<void> {
-    for (const request of [...this.#running]) {
+  async #recheckRunningRequests(): Promise<void> {
+    for (const request of [...this.#runningRequests]) {
       const result = await this.verify(request.token);
-      if (result instanceof Error && this.#running.delete(request)) request.rejected(result);
+      if (result instanceof Error && this.#runningRequests.delete(request)) {
+        request.rejected(result);
+      }
     }
-    this.#timer = null;
-    if (this.#running.size > 0) this.#schedule();
+    this.#recheckTimer = null;
+    if (this.#runningRequests.size > 0) this.#scheduleRecheck();
   }
 
-  async #claimsOf(token: string): Promise<TokenClaims | null> {
+  async #readSignedClaims(token: string): Promise<TokenClaims | null> {
     const authorities = this.#options.authorities();
-    const cached = this.#signed.get(token);
+    const cached = this.#signatureCache.get(token);
     if (cached?.authorities === authorities) return cached.claims;
     const claims = await readSignedToken(token, authorities);
     if (claims === null) return null;
-    if (this.#signed.size >= CACHED_TOKENS_MAX) this.#signed.clear();
-    if (!this.#signed.has(token)) {
+    if (this.#signatureCache.size >= CACHED_TOKENS_MAX) this.#signatureCache.clear();
+    if (!this.#signatureCache.has(token)) {
       // An operator who no longer has a token needs its id to revoke it.
       const fields = { event: "token_seen", client: claims.name, tokenId: claims.id };
       this.#options.logger.info("A client presented a token for the first time", fields);
     }
-    this.#signed.set(token, { claims, authorities });
+    this.#signatureCache.set(token, { claims, authorities });
     return claims;
   }
 }

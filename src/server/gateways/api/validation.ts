@@ -27,7 +27,7 @@ export function readParameters<Schema extends Fields>(
   const values: Record<string, unknown> = {};
   for (const [name, text] of parseQueryString(query)) {
     if (!Object.hasOwn(schema.shape, name)) throw unknownParameter(name, Object.keys(schema.shape));
-    values[name] = typedValue(schema.shape[name]!, text);
+    values[name] = coerceToSchemaType(schema.shape[name]!, text);
   }
   const parameters = validate(schema, values, "parameter");
   if (query === "") acceptsNone.add(schema);
@@ -39,7 +39,7 @@ export function readHeaders<Schema extends Fields>(
   request: { readonly method: string; header(name: string): string | null },
 ): z.output<Schema> {
   let values: Record<string, string> | null = null;
-  for (const [name, lowerCase] of namesOf(schema)) {
+  for (const [name, lowerCase] of cachedHeaderNames(schema)) {
     const value = request.header(lowerCase);
     if (value !== null) (values ??= {})[name] = value;
   }
@@ -56,11 +56,11 @@ export function readHeaders<Schema extends Fields>(
 const headerNames = new Map<Fields, readonly (readonly [string, string])[]>();
 
 /** Returns each header's name in the schema and in lower case. */
-function namesOf(schema: Fields): readonly (readonly [string, string])[] {
+function cachedHeaderNames(schema: Fields): readonly (readonly [string, string])[] {
   const known = headerNames.get(schema);
   if (known !== undefined) return known;
   headerNames.set(schema, Object.keys(schema.shape).map((name) => [name, name.toLowerCase()]));
-  return namesOf(schema);
+  return cachedHeaderNames(schema);
 }
 
 /** `kind` is the word for a member of `value` in an error message. */
@@ -81,7 +81,7 @@ function validate<Schema extends z.ZodMiniType>(
 }
 
 /** Text that does not have the form of the schema's type is left for the schema to reject. */
-function typedValue(schema: z.core.$ZodType, text: string): unknown {
+function coerceToSchemaType(schema: z.core.$ZodType, text: string): unknown {
   const { type } = ((schema as z.ZodMiniOptional).def.innerType ?? schema)._zod.def;
   if (type === "number" && /^-?\d+$/.test(text)) return Number(text);
   if (type === "boolean" && (text === "true" || text === "false")) return text === "true";

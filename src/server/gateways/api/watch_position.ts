@@ -21,7 +21,7 @@ export class WatchPosition {
   readonly resumesWithin: boolean;
   /** The first revision that was not sent completely, and the count of its changes so far. */
   #revision: Index;
-  #count = 0;
+  #changesInRevision = 0;
   /** The client already has this many changes of the revision `from`. */
   readonly #skipCount: number;
 
@@ -43,17 +43,20 @@ export class WatchPosition {
     let text = "";
     for (const [at, change] of changes.entries()) {
       const { revision } = change;
-      this.#count = revision === this.#revision ? this.#count + 1 : 1;
+      this.#changesInRevision = revision === this.#revision ? this.#changesInRevision + 1 : 1;
       this.#revision = revision;
-      if (revision === this.from && this.#count <= this.#skipCount) continue;
+      if (revision === this.from && this.#changesInRevision <= this.#skipCount) continue;
       const isLast = revision <= complete && changes[at + 1]?.revision !== revision;
       text += eventText(change.op, {
-        id: isLast ? `${revision}` : `${revision}.${this.#count}`,
+        id: isLast ? `${revision}` : `${revision}.${this.#changesInRevision}`,
         data: changeJson(change),
       });
     }
     if (text !== "") return text;
-    const count = Math.max(this.#count, this.#revision === this.from ? this.#skipCount : 0);
+    const count = Math.max(
+      this.#changesInRevision,
+      this.#revision === this.from ? this.#skipCount : 0,
+    );
     // The id must not move the client's position back to the start of a revision.
     const id = this.#revision > complete && count > 0
       ? `${this.#revision}.${count}`

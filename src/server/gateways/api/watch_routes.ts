@@ -47,7 +47,7 @@ export const watchRoutes: readonly Route[] = [
     path: "/v1/watch/{key}",
     summary: "Stream the changes of a key",
     parameters: parameters.watchKey,
-    handle: (call) => stream(call, keyRange(call.key)),
+    handle: (call) => streamChanges(call, keyRange(call.key)),
   }),
   route({
     ...common,
@@ -55,11 +55,12 @@ export const watchRoutes: readonly Route[] = [
     path: "/v1/watch",
     summary: "Stream the changes of the keys with a prefix",
     parameters: parameters.watchPrefix,
-    handle: (call) => stream(call, prefixRange(fromByteString(call.parameters.prefix ?? ""))),
+    handle: (call) =>
+      streamChanges(call, prefixRange(fromByteString(call.parameters.prefix ?? ""))),
   }),
 ];
 
-async function stream(
+async function streamChanges(
   call: Call<z.output<typeof parameters.watchKey>, z.output<typeof headers.watch>>,
   keys: KvKeys,
 ): Promise<null> {

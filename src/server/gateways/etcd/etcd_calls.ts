@@ -120,9 +120,9 @@ class CallTally implements Tally {
   readonly traffic: Tally["traffic"] = { sentBytes: 0, receivedBytes: 0 };
   readonly #clock: Clock | null;
   readonly #durations = new DurationHistogram();
-  #begun = 0;
+  #startedCount = 0;
   /** The number of finished calls, indexed by gRPC status code. */
-  readonly #ended: number[] = Array.from({ length: STATUSES }, () => 0);
+  readonly #finishedByStatus: number[] = Array.from({ length: STATUSES }, () => 0);
 
   constructor(clock: Clock | null) {
     this.#clock = clock;
@@ -130,7 +130,7 @@ class CallTally implements Tally {
 
   /** The caller must call `end()` on the returned object when the call finishes. */
   begin(): Tally {
-    this.#begun += 1;
+    this.#startedCount += 1;
     const clock = this.#clock;
     if (clock === null) return this;
     const begunAtMs = clock.nowMs();
@@ -142,12 +142,17 @@ class CallTally implements Tally {
   }
 
   end(status: number): void {
-    this.#ended[status]! += 1;
+    this.#finishedByStatus[status]! += 1;
   }
 
   read(): Omit<CallReadings, "service" | "method" | "isStream"> {
     const durations = this.#clock === null ? null : this.#durations.read();
-    return { ...this.traffic, begun: this.#begun, ended: [...this.#ended], durations };
+    return {
+      ...this.traffic,
+      begun: this.#startedCount,
+      ended: [...this.#finishedByStatus],
+      durations,
+    };
   }
 }
 

@@ -40,9 +40,9 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
   readonly #acceptsCalls: () => boolean;
   /** Created on the first call, because the client's identity is not known earlier. */
   #context: CallContext | null = null;
-  #release: () => void = () => {};
+  #releaseClient: () => void = () => {};
   /** Closes the connection of a rejected client that does not send a request. */
-  #refusedTimer: TimerHandle | null = null;
+  #rejectedClientTimer: TimerHandle | null = null;
 
   /** Takes ownership of `stream` and starts serving HTTP on it. */
   constructor(
@@ -60,11 +60,13 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
       isMemoryFull: () => memory.isReached,
       received: () => {
         memory.begin();
-        if (this.#refusal !== null) this.#closeSoon();
+        if (this.#refusal !== null) this.#armRejectedClientTimer();
       },
       closed: (problem) => {
-        this.#release();
-        if (this.#refusedTimer !== null) gateway.httpOptions.clock.clearTimer(this.#refusedTimer);
+        this.#releaseClient();
+        if (this.#rejectedClientTimer !== null) {
+          gateway.httpOptions.clock.clearTimer(this.#rejectedClientTimer);
+        }
         closed(problem ?? this.#refusal);
       },
     });
@@ -91,7 +93,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
       call.finish(GRPC_STATUS.unauthenticated, `etcdserver: ${this.#refusal}; ${ETCD_TLS_FIX}`);
       return this.stop();
     }
-    handleGrpc(call, this.#contextOf(call.client));
+    handleGrpc(call, this.#ensureCallContext(call.client));
   }
 
   /** Handles a request for the JSON gateway, or for a page such as `/health`. */
@@ -104,7 +106,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
     // The client would treat an error response as final.
     if (exchange.method === "POST" && !this.#acceptsCalls()) return this.cut();
     const metrics = () => this.#gateway.metrics();
-    handleHttp(exchange, { ...this.#contextOf(exchange.client), metrics });
+    handleHttp(exchange, { ...this.#ensureCallContext(exchange.client), metrics });
   }
 
   /**
@@ -124,15 +126,15 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
     return this.#stream.refusal ?? null;
   }
 
-  #closeSoon(): void {
+  #armRejectedClientTimer(): void {
     const { clock } = this.#gateway.httpOptions;
-    this.#refusedTimer ??= clock.setTimer(() => this.cut(), HANDSHAKE_TIMEOUT_MS);
+    this.#rejectedClientTimer ??= clock.setTimer(() => this.cut(), HANDSHAKE_TIMEOUT_MS);
   }
 
-  #contextOf(peer: HttpClient): CallContext {
+  #ensureCallContext(peer: HttpClient): CallContext {
     if (this.#context !== null) return this.#context;
     const { client, release } = this.#gateway.admit(peer, this);
-    this.#release = release;
+    this.#releaseClient = release;
     const { calls, stopping } = this.#gateway;
     return this.#context = { client, calls, stopping };
   }

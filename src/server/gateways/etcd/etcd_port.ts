@@ -49,8 +49,8 @@ export class EtcdPort implements Gateway {
   /** Null until the node has started. */
   #gateway: EtcdGateway | null = null;
   /** True while the node is a follower that cannot store new entries. */
-  #isStuck = false;
-  #timer: TimerHandle | null = null;
+  #cannotStoreEntries = false;
+  #storageCheckTimer: TimerHandle | null = null;
 
   private constructor(port: Port) {
     this.#port = port;
@@ -63,7 +63,7 @@ export class EtcdPort implements Gateway {
   ): Promise<EtcdPort> {
     const opened = new EtcdPort(port);
     opened.#listener = await port.openListener(listen, {
-      protocols: () => opened.#isStuck ? PROTOCOLS_OF_PAGES : PROTOCOLS,
+      protocols: () => opened.#cannotStoreEntries ? PROTOCOLS_OF_PAGES : PROTOCOLS,
       hearsRefused: true,
       onConnection: (stream) => opened.#accept(stream),
     });
@@ -113,7 +113,9 @@ export class EtcdPort implements Gateway {
   stop(): void {
     void this.#listener?.close();
     this.#gateway?.stop();
-    if (this.#timer !== null) this.#port.runtime.clock.clearTimer(this.#timer);
+    if (this.#storageCheckTimer !== null) {
+      this.#port.runtime.clock.clearTimer(this.#storageCheckTimer);
+    }
     for (const connection of this.#connections.keys()) connection.stop();
     for (const connection of this.#startupConnections) connection.cut();
   }
@@ -121,18 +123,21 @@ export class EtcdPort implements Gateway {
   #checkStorage(node: Pick<ServingNode, "driver" | "logger">): void {
     const driver = node.driver();
     const isStuck = driver !== null && driver.logWriter.isFull && !driver.isLeader;
-    if (isStuck && !this.#isStuck) {
+    if (isStuck && !this.#cannotStoreEntries) {
       node.logger.warn(
         "Disconnecting etcd clients so that they use other nodes: this node " +
           "cannot store new entries",
         { event: "etcd_clients_disconnected" },
       );
       for (const connection of this.#connections.keys()) connection.stop();
-    } else if (!isStuck && this.#isStuck) {
+    } else if (!isStuck && this.#cannotStoreEntries) {
       node.logger.info("Serving etcd clients again", { event: "etcd_clients_accepted" });
     }
-    this.#isStuck = isStuck;
-    this.#timer = this.#port.runtime.clock.setTimer(() => this.#checkStorage(node), CHECK_MS);
+    this.#cannotStoreEntries = isStuck;
+    this.#storageCheckTimer = this.#port.runtime.clock.setTimer(
+      () => this.#checkStorage(node),
+      CHECK_MS,
+    );
   }
 
   /**
@@ -177,7 +182,7 @@ export class EtcdPort implements Gateway {
         if (problem !== null) this.#port.logOnce(stream, problem);
       },
       memory,
-      acceptsCalls: () => !this.#isStuck,
+      acceptsCalls: () => !this.#cannotStoreEntries,
       // The connection counts towards the limits until its socket is closed, because it uses a file
       // descriptor until then.
       onSocketClosed: () => {

@@ -38,12 +38,12 @@ export class HttpConnection implements ByteStreamHandler {
   readonly #finished = new Promise<void>((resolve) => this.#resolveFinished = resolve);
   #isFinished = false;
   /** Closes the connection if the client does not send its first bytes in time. */
-  #timer: TimerHandle;
+  #firstBytesTimer: TimerHandle;
   /** Null until the HTTP version is known. */
   #protocol: HttpProtocol | null = null;
-  #first = new Uint8Array(0);
+  #firstBytes = new Uint8Array(0);
   /** Functions that cancel the certificate expiry timers. */
-  readonly #cancels: (() => void)[] = [];
+  readonly #expiryTimerCancels: (() => void)[] = [];
   #expiryReason: string | null = null;
   /** Null unless the connection is being drained. */
   #drainReason: string | null = null;
@@ -51,8 +51,8 @@ export class HttpConnection implements ByteStreamHandler {
   constructor(stream: ByteStream, options: HttpOptions) {
     this.#stream = stream;
     this.#onClosed = options.closed;
-    this.#options = { ...options, closed: (fault) => this.#end(fault) };
-    this.#timer = options.clock.setTimer(() => this.#close(), HANDSHAKE_TIMEOUT_MS);
+    this.#options = { ...options, closed: (fault) => this.#finishClose(fault) };
+    this.#firstBytesTimer = options.clock.setTimer(() => this.#close(), HANDSHAKE_TIMEOUT_MS);
     stream.start(this);
   }
 
@@ -60,18 +60,18 @@ export class HttpConnection implements ByteStreamHandler {
     if (this.#isFinished) return;
     this.#options.received?.();
     if (this.#protocol !== null) return this.#protocol.data(chunk);
-    const bytes = joinBytes([this.#first, chunk]);
+    const bytes = joinBytes([this.#firstBytes, chunk]);
     const prefix = bytes.subarray(0, SNIFF_BYTES);
     const isHttp2 = prefix.every((byte, i) => byte === PREFACE[i]);
     if (isHttp2 && prefix.length < SNIFF_BYTES) {
-      this.#first = bytes;
+      this.#firstBytes = bytes;
       return;
     }
     if (isHttp2 && this.#options.acceptsCalls?.() === false) return this.cut();
-    this.#options.clock.clearTimer(this.#timer);
+    this.#options.clock.clearTimer(this.#firstBytesTimer);
     const Protocol = isHttp2 ? Http2Connection : Http1Connection;
     this.#protocol = new Protocol(this.#stream, this.#options);
-    this.#endAtExpiry(this.#protocol);
+    this.#closeAtCertificateExpiry(this.#protocol);
     if (this.#drainReason !== null) this.#protocol.drain(this.#drainReason);
     this.#protocol.data(bytes);
   }
@@ -86,7 +86,7 @@ export class HttpConnection implements ByteStreamHandler {
     if (this.#protocol !== null) return this.#protocol.closed(error);
     // A failed TLS handshake sends no HTTP data, so the error is reported here.
     const isTlsError = error instanceof NetworkError && error.code.startsWith("ETLS");
-    this.#end(isTlsError ? error.message : null);
+    this.#finishClose(isTlsError ? error.message : null);
   }
 
   /** Approximate memory use of pending requests and unread responses. */
@@ -122,20 +122,20 @@ export class HttpConnection implements ByteStreamHandler {
     if (this.#protocol !== null) this.#protocol.drain(reason);
     else if (!this.#isFinished) {
       const { clock } = this.#options;
-      clock.clearTimer(this.#timer);
-      this.#timer = clock.setTimer(() => this.#close(), STOP_GRACE_MS);
+      clock.clearTimer(this.#firstBytesTimer);
+      this.#firstBytesTimer = clock.setTimer(() => this.#close(), STOP_GRACE_MS);
     }
     return this.#finished;
   }
 
-  #endAtExpiry(protocol: HttpProtocol): void {
+  #closeAtCertificateExpiry(protocol: HttpProtocol): void {
     const { certificate } = this.#stream;
     if (!certificate) return;
     onDistrust(this.#stream, (reason) => protocol.dismiss(reason));
     const { clock } = this.#options;
     const after = (laterMs: number, expired: () => void): void => {
       const expiresAtMs = certificate.expiresAtMs + laterMs;
-      this.#cancels.push(afterExpiry({ expiresAtMs }, { clock, expired }));
+      this.#expiryTimerCancels.push(afterExpiry({ expiresAtMs }, { clock, expired }));
     };
     after(EXPIRED_GRACE_MS, () => this.cut());
     after(-EXPIRY_NOTICE_MS, () => protocol.dismissSoon?.());
@@ -145,14 +145,14 @@ export class HttpConnection implements ByteStreamHandler {
   #close(): void {
     if (this.#isFinished) return;
     this.#stream.close();
-    this.#end(null);
+    this.#finishClose(null);
   }
 
-  #end(fault: string | null): void {
+  #finishClose(fault: string | null): void {
     if (this.#isFinished) return;
     this.#isFinished = true;
-    this.#options.clock.clearTimer(this.#timer);
-    for (const cancel of this.#cancels) cancel();
+    this.#options.clock.clearTimer(this.#firstBytesTimer);
+    for (const cancel of this.#expiryTimerCancels) cancel();
     this.#onClosed(fault ?? this.#expiryReason);
     this.#resolveFinished();
   }

@@ -21,7 +21,7 @@ export const NO_LISTENER: GrpcListener = {
 
 export class RequestBody {
   /** Chunks are copied, because a small view could keep a much larger buffer alive. */
-  #first: Uint8Array = NO_BYTES;
+  #firstChunk: Uint8Array = NO_BYTES;
   /** Created for the second chunk, because most bodies have at most one. */
   #builder: ByteBuilder | null = null;
   #outcome: Uint8Array | Error | null = null;
@@ -30,7 +30,7 @@ export class RequestBody {
   /** An incomplete body counts twice, because its buffer grows by doubling. */
   get heldBytes(): number {
     const complete = this.#outcome instanceof Uint8Array ? this.#outcome.length : 0;
-    return complete + this.#first.length + 2 * (this.#builder?.length ?? 0);
+    return complete + this.#firstChunk.length + 2 * (this.#builder?.length ?? 0);
   }
 
   read(): Promise<Uint8Array> {
@@ -45,30 +45,32 @@ export class RequestBody {
 
   push(bytes: Uint8Array): void {
     if (this.#outcome !== null) return;
-    if (this.#builder === null && this.#first.length === 0 && bytes.length <= FRAME_BYTES_MAX) {
-      this.#first = bytes.slice();
+    if (
+      this.#builder === null && this.#firstChunk.length === 0 && bytes.length <= FRAME_BYTES_MAX
+    ) {
+      this.#firstChunk = bytes.slice();
       return;
     }
     this.#builder ??= new ByteBuilder();
-    this.#builder.append(this.#first);
-    this.#first = NO_BYTES;
+    this.#builder.append(this.#firstChunk);
+    this.#firstChunk = NO_BYTES;
     this.#builder.append(bytes);
     if (this.#builder.length <= FRAME_BYTES_MAX) return;
     this.fail(`The request has more than ${FRAME_BYTES_MAX} bytes`);
   }
 
   end(): void {
-    this.#conclude(this.#builder?.take() ?? this.#first);
+    this.#setOutcome(this.#builder?.take() ?? this.#firstChunk);
   }
 
   /** Makes `read` reject, unless the body is already complete. */
   fail(reason: string): void {
-    this.#conclude(new Error(reason));
+    this.#setOutcome(new Error(reason));
   }
 
-  #conclude(outcome: Uint8Array | Error): void {
+  #setOutcome(outcome: Uint8Array | Error): void {
     this.#outcome ??= outcome;
-    this.#first = NO_BYTES;
+    this.#firstChunk = NO_BYTES;
     this.#builder = null;
     this.#settle?.();
   }

@@ -31,7 +31,7 @@ export class ActiveRules {
   readonly #deps: Deps;
   readonly #machine: MachineAccess | null;
   /** Null unless this node is a server with TLS, and its state machine supports rules. */
-  readonly #logged: LoggedRules | null;
+  readonly #rulesInLog: LoggedRules | null;
   readonly #isTlsWitness: boolean;
   #hasJoined = false;
   /** On a witness: whether rules exist, or undefined if that is unknown. */
@@ -43,7 +43,7 @@ export class ActiveRules {
     const hasTls = deps.port.certificate !== null;
     this.#deps = deps;
     this.#machine = machine;
-    this.#logged = hasTls && machine !== null ? new LoggedRules(machine) : null;
+    this.#rulesInLog = hasTls && machine !== null ? new LoggedRules(machine) : null;
     this.#isTlsWitness = hasTls && deps.directory.identity.isWitness === true;
     this.#hasRules = deps.directory.identity.hasRules;
   }
@@ -53,32 +53,34 @@ export class ActiveRules {
       return this.#hasRules === undefined ? "unknown" : this.#hasRules ? "exist" : "none";
     }
     if (this.#machine === null) return "none";
-    if (this.#logged !== null && !this.#hasHistory) return "unknown";
-    const access = this.#logged === null ? this.#machine.rules : this.#logged.newest;
+    if (this.#rulesInLog !== null && !this.#hasCompleteHistory) return "unknown";
+    const access = this.#rulesInLog === null ? this.#machine.rules : this.#rulesInLog.newest;
     return access === null ? "unknown" : access.rules.length > 0 ? "known" : "none";
   }
 
   /** Only for a state machine that supports rules. */
   get access(): KvAccessResult {
-    return this.#logged?.newest ?? this.#machine!.rules;
+    return this.#rulesInLog?.newest ?? this.#machine!.rules;
   }
 
   /** Call this before the node serves clients. */
   async load(appliedIndex: Index): Promise<void> {
-    await this.#logged?.load(this.#deps.storage.log, appliedIndex);
+    await this.#rulesInLog?.load(this.#deps.storage.log, appliedIndex);
   }
 
   appended(batch: RecordBatch): void {
-    if (this.#logged?.append(batch)) this.notifyWitness();
+    if (this.#rulesInLog?.append(batch)) this.notifyWitness();
   }
 
   truncated(lastIndexKept: Index): void {
-    if (this.#logged?.keep(0, lastIndexKept)) this.#changed();
+    if (this.#rulesInLog?.keep(0, lastIndexKept)) this.#onRulesChanged();
   }
 
   applied(): void {
-    if (this.#logged === null || this.#logged.isEmpty) return;
-    if (this.#logged.keep(this.#deps.driver()!.appliedIndex + 1, Infinity)) this.#changed();
+    if (this.#rulesInLog === null || this.#rulesInLog.isEmpty) return;
+    if (this.#rulesInLog.keep(this.#deps.driver()!.appliedIndex + 1, Infinity)) {
+      this.#onRulesChanged();
+    }
   }
 
   roleChanged(): void {
@@ -86,7 +88,7 @@ export class ActiveRules {
     const { leaderId, nodeId, term } = this.#deps.driver()!.consensus;
     // A leader of an older release, or without TLS, sends no notice if it adds the first rule.
     const isUnreported = leaderId !== null && leaderId !== nodeId && term > this.#noticeTerm;
-    if (isUnreported && this.#hasRules === false) this.#store(undefined);
+    if (isUnreported && this.#hasRules === false) this.#saveHasRules(undefined);
   }
 
   /** Does nothing unless this node is the leader. Call it again after each reconnect. */
@@ -105,11 +107,11 @@ export class ActiveRules {
     const newestTerm = Math.max(this.#noticeTerm, this.#deps.driver()?.consensus.term ?? 0);
     if (!this.#isTlsWitness || term < newestTerm) return;
     this.#noticeTerm = term;
-    this.#store(hasRules);
+    this.#saveHasRules(hasRules);
   }
 
   /** True if the applied state and the log reach from the first entry to this node's join. */
-  get #hasHistory(): boolean {
+  get #hasCompleteHistory(): boolean {
     const { storage } = this.#deps;
     const driver = this.#deps.driver();
     if (driver === null) return false;
@@ -118,13 +120,13 @@ export class ActiveRules {
     return this.#hasJoined && driver.appliedIndex + 1 >= storage.log.firstIndex;
   }
 
-  #changed(): void {
+  #onRulesChanged(): void {
     // Otherwise the state machine reports the change after it has restored the snapshot.
-    if (this.#hasHistory) this.#machine!.rulesChanged();
+    if (this.#hasCompleteHistory) this.#machine!.rulesChanged();
     this.notifyWitness();
   }
 
-  #store(hasRules: boolean | undefined): void {
+  #saveHasRules(hasRules: boolean | undefined): void {
     if (hasRules === this.#hasRules) return;
     this.#hasRules = hasRules;
     this.#deps.identityWriter.saveUnlessClosed({ hasRules });

@@ -43,7 +43,7 @@ export class AuditLog {
   record<Result>(action: string, outcome: Promise<Result>, details?: LogFields): Promise<Result> {
     outcome.then(
       () => this.#log(action, "done", details),
-      (error) => this.#failed(action, error, details),
+      (error) => this.#logIfOutcomeUnknown(action, error, details),
     );
     return outcome;
   }
@@ -59,7 +59,7 @@ export class AuditLog {
         leader.proposeTo(
           id,
           bytes,
-          command === null ? sink : this.#sink(command, sink),
+          command === null ? sink : this.#auditingSink(command, sink),
           correlationId,
         );
       },
@@ -78,8 +78,8 @@ export class AuditLog {
     };
   }
 
-  #sink(command: AdministrativeCommand, sink: ProposalSink): ProposalSink {
-    const [action, details] = describe(command, this.#machine!.rules.rules);
+  #auditingSink(command: AdministrativeCommand, sink: ProposalSink): ProposalSink {
+    const [action, details] = describeCommand(command, this.#machine!.rules.rules);
     return {
       authorizer: sink.authorizer ?? null,
       client: sink.client ?? sink,
@@ -92,13 +92,13 @@ export class AuditLog {
         sink.proposalApplied(correlationId, outcome);
       },
       proposalFailed: (correlationId, error) => {
-        this.#failed(action, error, details);
+        this.#logIfOutcomeUnknown(action, error, details);
         sink.proposalFailed(correlationId, error);
       },
     };
   }
 
-  #failed(action: string, error: unknown, details?: LogFields): void {
+  #logIfOutcomeUnknown(action: string, error: unknown, details?: LogFields): void {
     if (!(error instanceof RaftError) || error.applied !== "no") {
       this.#log(action, "unknown", details);
     }
@@ -121,7 +121,7 @@ export function clientFields({ caller, address, isForwarded }: AuditedClient): L
 }
 
 /** Omits the prefixes of the rules, because a log line must not contain key names. */
-function describe(
+function describeCommand(
   command: AdministrativeCommand,
   rules: readonly KvAccessRule[],
 ): [action: string, details: LogFields] {

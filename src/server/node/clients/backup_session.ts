@@ -37,7 +37,7 @@ export class BackupSession {
   #recording: RecordingReader | null = null;
   #isReadingEntries = false;
   /** Reads in flight per reader. A replaced reader is closed after its last read completes. */
-  #reads = new Map<SnapshotReader, number>();
+  #readsInFlight = new Map<SnapshotReader, number>();
   /** True if the client has requested the last chunk of the open snapshot. */
   #isAtEnd = false;
   #isOpening = false;
@@ -57,7 +57,7 @@ export class BackupSession {
     this.#isOpening = true;
     try {
       const reader = await this.#node.openSnapshot(consistency);
-      this.#replace(reader);
+      this.#replaceReader(reader);
       const { meta, totalBytes } = reader.snapshot;
       return {
         type: "snapshotOpened",
@@ -83,9 +83,9 @@ export class BackupSession {
     if (this.#isOpening) throw new OverloadedError("This connection is already opening a snapshot");
     this.#isOpening = true;
     try {
-      const recording = await this.#node.openRecording(version).catch(rethrow);
+      const recording = await this.#node.openRecording(version).catch(rethrowReadError);
       const { snapshot, firstIndex, lastIndex } = recording;
-      this.#replace(snapshot);
+      this.#replaceReader(snapshot);
       this.#recording = recording;
       const { nodeId } = this.#node;
       const sizes = { snapshotBytes: snapshot?.snapshot.totalBytes ?? 0, firstIndex, lastIndex };
@@ -106,7 +106,7 @@ export class BackupSession {
     }
     this.#isReadingEntries = true;
     try {
-      const data = await this.#recording.read(index).catch(rethrow);
+      const data = await this.#recording.read(index).catch(rethrowReadError);
       return { type: "entriesData", correlationId, data };
     } finally {
       this.#isReadingEntries = false;
@@ -122,44 +122,44 @@ export class BackupSession {
         `Cannot read the snapshot at offset ${offset}: it has only ${totalBytes} bytes`;
       throw new InvalidRequestError(message);
     }
-    const readsCount = [...this.#reads.values()].reduce((sum, count) => sum + count, 0);
+    const readsCount = [...this.#readsInFlight.values()].reduce((sum, count) => sum + count, 0);
     if (readsCount >= BACKUP_READS_MAX) {
       throw new OverloadedError(
         `Too many concurrent snapshot reads: ${readsCount} chunks are being read`,
       );
     }
     this.#isAtEnd ||= offset + SNAPSHOT_SEND_BYTES_MAX >= totalBytes;
-    this.#count(reader, 1);
+    this.#adjustReadsInFlight(reader, 1);
     try {
       const data = await reader.read(offset, SNAPSHOT_SEND_BYTES_MAX);
       return { type: "snapshotData", correlationId, offset, data };
     } finally {
-      this.#count(reader, -1);
+      this.#adjustReadsInFlight(reader, -1);
     }
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#replace(null);
+    this.#replaceReader(null);
   }
 
-  #replace(reader: SnapshotReader | null): void {
+  #replaceReader(reader: SnapshotReader | null): void {
     const before = this.#reader;
     this.#recording = null;
     this.#isAtEnd = false;
     this.#reader = this.#isClosed ? null : reader;
-    if (before !== null) this.#closeIdle(before);
-    if (reader !== null && this.#isClosed) this.#closeIdle(reader);
+    if (before !== null) this.#closeReaderIfIdle(before);
+    if (reader !== null && this.#isClosed) this.#closeReaderIfIdle(reader);
   }
 
-  #count(reader: SnapshotReader, change: 1 | -1): void {
-    this.#reads.set(reader, (this.#reads.get(reader) ?? 0) + change);
-    if (reader !== this.#reader) this.#closeIdle(reader);
+  #adjustReadsInFlight(reader: SnapshotReader, change: 1 | -1): void {
+    this.#readsInFlight.set(reader, (this.#readsInFlight.get(reader) ?? 0) + change);
+    if (reader !== this.#reader) this.#closeReaderIfIdle(reader);
   }
 
-  #closeIdle(reader: SnapshotReader): void {
-    if ((this.#reads.get(reader) ?? 0) > 0) return;
-    this.#reads.delete(reader);
+  #closeReaderIfIdle(reader: SnapshotReader): void {
+    if ((this.#readsInFlight.get(reader) ?? 0) > 0) return;
+    this.#readsInFlight.delete(reader);
     reader.close().catch(() => {
       // The file was only read, so no data can be lost.
     });
@@ -169,7 +169,7 @@ export class BackupSession {
 /**
  * Converts file read errors to `InternalError`, because the client protocol has no code for them.
  */
-function rethrow(cause: unknown): never {
+function rethrowReadError(cause: unknown): never {
   const isFileError = cause instanceof StorageError || cause instanceof BadDataError;
   if (cause instanceof RaftError && !isFileError) throw cause;
   const reason = cause instanceof Error ? cause.message : String(cause);

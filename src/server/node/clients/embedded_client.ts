@@ -86,15 +86,15 @@ function connectLocal(clock: Clock, service: ClientService): ByteStream {
 class PipeEnd implements ByteStream {
   readonly remoteAddress = "this process";
   readonly #clock: Clock;
-  #other: PipeEnd = this;
+  #otherEnd: PipeEnd = this;
   #handler: ByteStreamHandler | null = null;
   /** Chunks that have not been delivered to the handler yet. */
-  #arrived: Uint8Array[] = [];
-  #arrivedBytes = 0;
+  #pendingChunks: Uint8Array[] = [];
+  #pendingBytes = 0;
   #isPaused = false;
-  #isScheduled = false;
+  #isDeliveryScheduled = false;
   /** True if the other end has closed. The remaining chunks are still delivered. */
-  #isEnding = false;
+  #isOtherEndClosed = false;
   #isClosed = false;
 
   private constructor(clock: Clock) {
@@ -103,22 +103,22 @@ class PipeEnd implements ByteStream {
 
   static pair(clock: Clock): [PipeEnd, PipeEnd] {
     const [one, two] = [new PipeEnd(clock), new PipeEnd(clock)];
-    one.#other = two;
-    two.#other = one;
+    one.#otherEnd = two;
+    two.#otherEnd = one;
     return [one, two];
   }
 
   get writeBufferedBytes(): number {
-    return this.#other.#arrivedBytes;
+    return this.#otherEnd.#pendingBytes;
   }
 
   start(handler: ByteStreamHandler): void {
     this.#handler = handler;
-    this.#schedule();
+    this.#scheduleDelivery();
   }
 
   write(bytes: Uint8Array): boolean {
-    if (!this.#isClosed) this.#other.#arrive(bytes);
+    if (!this.#isClosed) this.#otherEnd.#receiveChunk(bytes);
     // The other end keeps the buffer, so the caller must not reuse it.
     return false;
   }
@@ -129,49 +129,51 @@ class PipeEnd implements ByteStream {
 
   resume(): void {
     this.#isPaused = false;
-    this.#schedule();
+    this.#scheduleDelivery();
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     // Otherwise the other end would wait for its write buffer to drain.
-    this.#arrived = [];
-    this.#arrivedBytes = 0;
-    this.#schedule();
-    this.#other.#isEnding = true;
-    this.#other.#schedule();
+    this.#pendingChunks = [];
+    this.#pendingBytes = 0;
+    this.#scheduleDelivery();
+    this.#otherEnd.#isOtherEndClosed = true;
+    this.#otherEnd.#scheduleDelivery();
   }
 
   destroy(): void {
     this.close();
   }
 
-  #arrive(bytes: Uint8Array): void {
+  #receiveChunk(bytes: Uint8Array): void {
     if (this.#isClosed) return;
-    this.#arrived.push(bytes);
-    this.#arrivedBytes += bytes.length;
-    this.#schedule();
+    this.#pendingChunks.push(bytes);
+    this.#pendingBytes += bytes.length;
+    this.#scheduleDelivery();
   }
 
   /** Delivers after the pending events, as a real socket would. */
-  #schedule(): void {
-    if (this.#isScheduled || this.#handler === null) return;
-    this.#isScheduled = true;
+  #scheduleDelivery(): void {
+    if (this.#isDeliveryScheduled || this.#handler === null) return;
+    this.#isDeliveryScheduled = true;
     this.#clock.defer(() => {
-      this.#isScheduled = false;
+      this.#isDeliveryScheduled = false;
       this.#deliver();
     });
   }
 
   #deliver(): void {
     const handler = this.#handler;
-    while (handler !== null && !this.#isClosed && !this.#isPaused && this.#arrived.length > 0) {
-      const chunk = this.#arrived.shift()!;
-      this.#arrivedBytes -= chunk.length;
+    while (
+      handler !== null && !this.#isClosed && !this.#isPaused && this.#pendingChunks.length > 0
+    ) {
+      const chunk = this.#pendingChunks.shift()!;
+      this.#pendingBytes -= chunk.length;
       handler.data(chunk);
     }
-    const isOver = this.#isClosed || (this.#isEnding && this.#arrived.length === 0);
+    const isOver = this.#isClosed || (this.#isOtherEndClosed && this.#pendingChunks.length === 0);
     if (handler === null || !isOver) return;
     this.#isClosed = true;
     this.#handler = null;

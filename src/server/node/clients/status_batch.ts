@@ -21,7 +21,7 @@ export class StatusBatch {
   readonly #clock: Clock;
   readonly #node: Pick<Requests, "status">;
   /** The function that responds to each waiting connection. */
-  readonly #waiting = new Map<object, (frame: Uint8Array) => void>();
+  readonly #waitingConnections = new Map<object, (frame: Uint8Array) => void>();
 
   constructor(clock: Clock, node: Pick<Requests, "status">) {
     this.#clock = clock;
@@ -30,20 +30,20 @@ export class StatusBatch {
 
   /** Returns false if the connection is already waiting, so that the batch stays bounded. */
   add(connection: object, respond: (frame: Uint8Array) => void): boolean {
-    if (this.#waiting.has(connection)) return false;
-    if (this.#waiting.size === 0) this.#clock.setTimer(() => this.#respond(), WAIT_MS);
-    this.#waiting.set(connection, respond);
+    if (this.#waitingConnections.has(connection)) return false;
+    if (this.#waitingConnections.size === 0) this.#clock.setTimer(() => this.#respond(), WAIT_MS);
+    this.#waitingConnections.set(connection, respond);
     return true;
   }
 
   remove(connection: object): void {
-    this.#waiting.delete(connection);
+    this.#waitingConnections.delete(connection);
   }
 
   #respond(): void {
-    const waiting = [...this.#waiting.values()];
+    const waiting = [...this.#waitingConnections.values()];
     if (waiting.length === 0) return;
-    this.#waiting.clear();
+    this.#waitingConnections.clear();
     const builder = new ByteBuilder();
     const status = { ...this.#node.status(), activity: null };
     writeClientMessage(builder, { ...status, type: "statusAnswer", correlationId: 0 });

@@ -74,29 +74,29 @@ export class ConfiguredPeers {
    * This node's own address in the peer list. Another cluster there never stops the node, because
    * the node may have moved.
    */
-  readonly #listedAddress: Address | null;
-  readonly #results = new Map<Address, ProbeResult>();
+  readonly #ownListedAddress: Address | null;
+  readonly #probeResults = new Map<Address, ProbeResult>();
   /**
    * The addresses with a TLS error. Such an error suggests another cluster, because two clusters
    * rarely share a certificate authority.
    */
-  readonly #untrusted = new Map<Address, { readonly reason: string; readonly atMs: number }>();
+  readonly #tlsFailures = new Map<Address, { readonly reason: string; readonly atMs: number }>();
   /** True if the cluster had no other member when this node started. */
-  #isAlone = true;
+  #wasAloneAtStart = true;
 
   constructor(deps: Deps) {
     this.#deps = deps;
     const { born, replaces } = deps.directory.identity;
     const named = born || replaces.length > 0 ? configuredPeers(deps.options) : [];
     this.#addresses = [...new Set(named.map(({ address }) => address))];
-    this.#listedAddress = named.find(({ id }) => id === deps.options.nodeId)?.address ?? null;
+    this.#ownListedAddress = named.find(({ id }) => id === deps.options.nodeId)?.address ?? null;
   }
 
   /** Call this after the node listens and knows its address. */
   start(): void {
     const { directory: { identity }, ownAddress } = this.#deps;
     const known = [...identity.members, ...this.#deps.members.all];
-    this.#isAlone = known.every(({ id }) => id === identity.nodeId);
+    this.#wasAloneAtStart = known.every(({ id }) => id === identity.nodeId);
     const dialed = known.filter(({ id }) => id !== identity.nodeId).map(({ address }) => address);
     for (const address of this.#addresses) {
       if (address !== ownAddress() && !dialed.includes(address)) void this.#probe(address);
@@ -108,16 +108,16 @@ export class ConfiguredPeers {
     if (!this.#addresses.includes(address) || !this.#deps.peerAddresses.isAtKnownAddress(peer)) {
       return;
     }
-    this.#record(address, { reply, advice: null });
+    this.#recordProbeResult(address, { reply, advice: null });
   }
 
   get notes(): Note[] {
     const sinceMs = this.#deps.clock.nowMs() - SEED_CACHE_MS;
-    const untrusted = [...this.#untrusted.values()].filter(({ atMs }) => atMs > sinceMs);
+    const untrusted = [...this.#tlsFailures.values()].filter(({ atMs }) => atMs > sinceMs);
     return [
       ...this.#otherClusters.flatMap((results) => [
-        prefixedNote("other_cluster", this.#format(this.#message(results))),
-        ...this.#fix(results, true).map((step) =>
+        prefixedNote("other_cluster", this.#format(this.#conflictMessage(results))),
+        ...this.#fixSteps(results, true).map((step) =>
           prefixedNote("other_cluster_fix", this.#format(step))
         ),
       ]),
@@ -128,7 +128,7 @@ export class ConfiguredPeers {
   /** The probe results that have not expired, grouped by cluster. */
   get #otherClusters(): ProbeResult[][] {
     const sinceMs = this.#deps.clock.nowMs() - SEED_CACHE_MS;
-    const fresh = [...this.#results.values()].filter(({ atMs }) => atMs > sinceMs);
+    const fresh = [...this.#probeResults.values()].filter(({ atMs }) => atMs > sinceMs);
     const ids = new Set(fresh.map(({ clusterId }) => clusterId));
     return [...ids].map((id) => fresh.filter(({ clusterId }) => clusterId === id));
   }
@@ -140,7 +140,7 @@ export class ConfiguredPeers {
       ? await this.#joinAdvice(address, reply)
       : null;
     if (this.#deps.signal.aborted) return;
-    if (reply !== null) this.#record(address, { reply, advice });
+    if (reply !== null) this.#recordProbeResult(address, { reply, advice });
     if (reply?.clusterId === identity.clusterId) return;
     timers.setTimer(() => void this.#probe(address), SEED_PROBE_MS);
   }
@@ -150,20 +150,20 @@ export class ConfiguredPeers {
     const { clock, directory: { identity }, logger, runtime, signal } = this.#deps;
     try {
       const { reply } = await probeNode(runtime, anyCluster(identity, { address, signal }));
-      this.#untrusted.delete(address);
+      this.#tlsFailures.delete(address);
       return reply;
     } catch (error) {
       if (!(error instanceof NetworkError) || !error.code.startsWith("ETLS")) return null;
       const reason = this.#format(
         untrustedPeerMessage(identity, error.message),
       );
-      if (!this.#untrusted.has(address)) {
+      if (!this.#tlsFailures.has(address)) {
         logger.warn("There may be two clusters: cannot check the cluster of a configured peer", {
           event: "peer_cluster_unknown",
           reason,
         });
       }
-      this.#untrusted.set(address, { reason, atMs: clock.nowMs() });
+      this.#tlsFailures.set(address, { reason, atMs: clock.nowMs() });
       return null;
     }
   }
@@ -194,36 +194,36 @@ export class ConfiguredPeers {
     return { start, how: ["join", address], holder };
   }
 
-  #record(
+  #recordProbeResult(
     address: Address,
     { reply, advice }: { readonly reply: HelloReply; readonly advice: JoinAdvice | null },
   ): void {
-    if (!this.#isOtherCluster(reply)) return void this.#results.delete(address);
+    if (!this.#isOtherCluster(reply)) return void this.#probeResults.delete(address);
     const { clusterId, clusterName } = reply;
     const isNew = !this.#otherClusters.flat().some((one) =>
       one.clusterId === clusterId &&
-      (one.address === address || one.address !== this.#listedAddress)
+      (one.address === address || one.address !== this.#ownListedAddress)
     );
     const atMs = this.#deps.clock.nowMs();
-    this.#results.set(address, { address, clusterId, clusterName, atMs, advice });
-    if (isNew) this.#report();
+    this.#probeResults.set(address, { address, clusterId, clusterName, atMs, advice });
+    if (isNew) this.#reportOtherClusters();
   }
 
-  readonly #report = (): void => {
+  readonly #reportOtherClusters = (): void => {
     const { afterApplied, directory: { identity }, logger, fail } = this.#deps;
     const driver = this.#deps.driver();
     if (this.#deps.signal.aborted) return;
-    const isEmpty = this.#isAlone && this.#deps.members.all.length === 1 &&
+    const isEmpty = this.#wasAloneAtStart && this.#deps.members.all.length === 1 &&
       identity.formerClusterIds.length === 0 && this.#deps.hasNeverHadData();
     // Wait until the whole log is applied, because an unapplied entry may write the first key.
     if (isEmpty && driver!.appliedIndex < driver!.consensus.status().lastIndex) {
-      return void afterApplied.add(this.#report);
+      return void afterApplied.add(this.#reportOtherClusters);
     }
-    afterApplied.delete(this.#report);
+    afterApplied.delete(this.#reportOtherClusters);
     for (const results of this.#otherClusters) {
-      const message = this.#format(this.#message(results));
-      const ends = isEmpty && results.some(({ address }) => address !== this.#listedAddress);
-      const fix = this.#fix(results, !ends);
+      const message = this.#format(this.#conflictMessage(results));
+      const ends = isEmpty && results.some(({ address }) => address !== this.#ownListedAddress);
+      const fix = this.#fixSteps(results, !ends);
       if (ends) return fail(new DeniedError(message, { fix }));
       logger.warn(
         "Found two clusters: a configured peer is in another cluster, and this node " +
@@ -237,14 +237,14 @@ export class ConfiguredPeers {
     }
   };
 
-  #message(results: readonly ProbeResult[]): Words {
+  #conflictMessage(results: readonly ProbeResult[]): Words {
     const { identity, path } = this.#deps.directory;
     const addresses = results.map(({ address }) => address);
     return twoClusters({ ...identity, path }, { ...results[0]!, addresses });
   }
 
   /** Returns the steps that fix the problem, with the harmless option first. */
-  #fix(results: readonly ProbeResult[], keepsRunning: boolean): Words[] {
+  #fixSteps(results: readonly ProbeResult[], keepsRunning: boolean): Words[] {
     const { clusterId, formerClusterIds } = this.#deps.directory.identity;
     const { clusterId: otherId, advice } = results.find(({ advice }) => advice !== null) ??
       results[0]!;

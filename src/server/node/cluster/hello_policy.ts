@@ -104,7 +104,9 @@ export function checkHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
     return refuse("notReady", `Node ${policy.nodeId} is still joining its cluster`);
   }
   const isFormer = policy.formerClusterIds.includes(hello.clusterId);
-  if (isFormer && hello.clusterId !== policy.automaticOriginId) return refuseFormer(hello, policy);
+  if (isFormer && hello.clusterId !== policy.automaticOriginId) {
+    return refuseFormerCluster(hello, policy);
+  }
   const isOther = hello.clusterId !== policy.clusterId;
   // A client may leave the cluster id empty, but a peer must send the correct id.
   if (isOther && (hello.role !== "client" || hello.clusterId !== "")) {
@@ -124,7 +126,7 @@ export function checkHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
   return hello.role === "client" ? ACCEPTED : checkPeer(hello, policy);
 }
 
-function refuseFormer(hello: Hello, policy: HelloPolicy): HelloVerdict {
+function refuseFormerCluster(hello: Hello, policy: HelloPolicy): HelloVerdict {
   return refuse(
     "formerCluster",
     `Cluster ${hello.clusterId} was replaced by cluster ${policy.clusterId}, which was ` +

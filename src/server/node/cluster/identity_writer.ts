@@ -19,7 +19,7 @@ type Deps = Dependencies<"clock" | "logger" | "directory" | "fail">;
  */
 export class IdentityWriter {
   readonly #deps: Deps;
-  #saving: Promise<void> = Promise.resolve();
+  #saveQueue: Promise<void> = Promise.resolve();
   readonly #closing = new AbortController();
   readonly #closed = new Promise((resolve) => this.#closing.signal.onabort = resolve);
 
@@ -29,14 +29,16 @@ export class IdentityWriter {
 
   /** Delays all later changes until `what` resolves. They fail if the node stops first. */
   waitFor(what: () => Promise<void>): void {
-    this.#saving = this.#saving.then(() => Promise.race([what(), this.#closed.then(stopping)]));
+    this.#saveQueue = this.#saveQueue.then(() =>
+      Promise.race([what(), this.#closed.then(throwShutdownError)])
+    );
   }
 
   /** Queues a change, and resolves after it is durable. A failed write stops the node. */
   save(change: Partial<Identity>): Promise<void> {
-    this.#saving = this.#saving.then(() => this.#save(change));
-    this.#saving.catch((error) => this.#deps.fail(error));
-    return this.#saving;
+    this.#saveQueue = this.#saveQueue.then(() => this.#save(change));
+    this.#saveQueue.catch((error) => this.#deps.fail(error));
+    return this.#saveQueue;
   }
 
   /** Like `save`, but drops the change if the node is stopping. */
@@ -47,7 +49,7 @@ export class IdentityWriter {
   /** Stops retrying, and waits for the pending writes to finish or fail. */
   async settled(): Promise<void> {
     this.#closing.abort();
-    await this.#saving.catch(() => {});
+    await this.#saveQueue.catch(() => {});
   }
 
   async #save(change: Partial<Identity>): Promise<void> {
@@ -72,6 +74,6 @@ export class IdentityWriter {
   }
 }
 
-function stopping(): never {
+function throwShutdownError(): never {
   throw new ShutdownError("Cannot save the identity file because the node is stopping");
 }

@@ -32,7 +32,7 @@ export class Initialization {
   #formation: Formation | null = null;
   #joiner: Joiner | null = null;
   /** Null until the bootstrap begins to write the log. */
-  #writing: Promise<void> | null = null;
+  #bootstrapWrite: Promise<void> | null = null;
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -56,7 +56,7 @@ export class Initialization {
 
   /** Waits for the writes of a bootstrap. Call it at shutdown, before closing the storage. */
   async settled(): Promise<void> {
-    await Promise.allSettled([this.#formation?.saved, this.#writing]);
+    await Promise.allSettled([this.#formation?.saved, this.#bootstrapWrite]);
   }
 
   /**
@@ -117,7 +117,7 @@ export class Initialization {
     }
     formation.complete.then(async () => {
       if (this.#deps.signal.aborted) return;
-      await (this.#writing = formation.bootstrap());
+      await (this.#bootstrapWrite = formation.bootstrap());
       await options.observer?.opened(nodeStart(storage));
       if (this.#deps.signal.aborted) return;
       logger.info("The cluster has formed", {
@@ -159,7 +159,7 @@ export class Initialization {
       const driver = this.#deps.driver();
       if (driver === null) this.#deps.done();
       else if (members.isJoinPending) driver.consensus.setJoinIndex(configurationIndex);
-      this.#watch(formation);
+      this.#retryJoinIfNoLeader(formation);
     }).catch((error) => this.#deps.fail(error));
   }
 
@@ -167,13 +167,13 @@ export class Initialization {
    * Repeats the join request if no leader contacts this node. The leader may have removed the node
    * without ever reaching it, and the node knows no peers that could report that.
    */
-  #watch(formation: JoinFormation): void {
+  #retryJoinIfNoLeader(formation: JoinFormation): void {
     const { timers, timing } = this.#deps;
     const timeoutMs = 3 * timing.electionTimeoutMs;
     timers.setTimer(() => {
       if (!this.#deps.members.isJoinPending) return;
       const hasLeader = (this.#deps.driver()?.leaderContact.ageMs ?? 0) < timeoutMs;
-      if (hasLeader) this.#watch(formation);
+      if (hasLeader) this.#retryJoinIfNoLeader(formation);
       else this.#requestJoin(formation);
     }, timeoutMs);
   }

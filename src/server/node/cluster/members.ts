@@ -65,23 +65,23 @@ type Deps =
 
 export class Members {
   readonly #deps: Deps;
-  readonly #provisional = new Map<NodeId, Provisional>();
+  readonly #provisionalPeers = new Map<NodeId, Provisional>();
   /** Disconnected provisional peers that have a member's id but a different data directory. */
-  readonly #lostProvisional = new Map<NodeId, Provisional>();
+  readonly #disconnectedProvisionalPeers = new Map<NodeId, Provisional>();
   /** The peers that reject this node because they have another data directory registered for it. */
   readonly #rejectingPeers = new Set<NodeId>();
-  readonly #untrusted: UntrustedPeers;
+  readonly #untrustedPeers: UntrustedPeers;
   #formation: Formation | null = null;
   #isJoining = false;
   /** True while a join request is in progress. */
   #isRequestingJoin = false;
   #isLeaving = false;
   /** The outdated registered address of this node that was last logged, or "". */
-  #wrongAddress: Address = "";
+  #loggedStaleAddress: Address = "";
 
   constructor(deps: Deps) {
     this.#deps = deps;
-    this.#untrusted = new UntrustedPeers(deps.options.nodeId);
+    this.#untrustedPeers = new UntrustedPeers(deps.options.nodeId);
   }
 
   forming(formation: Formation): void {
@@ -181,9 +181,9 @@ export class Members {
       this.#deps.peerAddresses.advertised(id, address);
     }
     const isProvisional = known?.instanceId !== instanceId || hasMoved;
-    const isFull = this.#provisional.size >= MEMBERS_MAX && !this.#provisional.has(id);
+    const isFull = this.#provisionalPeers.size >= MEMBERS_MAX && !this.#provisionalPeers.has(id);
     if (!isProvisional || isFull || splitAddress(address) === null) return null;
-    this.#provisional.set(id, { id, address, instanceId, configurationIndex });
+    this.#provisionalPeers.set(id, { id, address, instanceId, configurationIndex });
     this.applyConfiguration();
     return null;
   }
@@ -192,11 +192,13 @@ export class Members {
   checkInstance(peer: NodeId, instanceId: InstanceId | ""): void {
     // Restore a provisional peer after a reconnect. Its own connection to this node may still be
     // open, in which case it sends no new hello.
-    const lost = this.#provisional.has(peer) ? undefined : this.#lostProvisional.get(peer);
+    const lost = this.#provisionalPeers.has(peer)
+      ? undefined
+      : this.#disconnectedProvisionalPeers.get(peer);
     if (lost?.instanceId === instanceId && lost.configurationIndex > this.viewState.latestIndex) {
-      this.#provisional.set(peer, lost);
+      this.#provisionalPeers.set(peer, lost);
     }
-    const known = this.#provisional.get(peer)?.instanceId ?? this.instanceOf(peer);
+    const known = this.#provisionalPeers.get(peer)?.instanceId ?? this.instanceOf(peer);
     if (known === null || known === instanceId) return;
     throw new DeniedError(
       `Node ${peer} responded with another data directory (${instanceId || "none"}) than the ` +
@@ -224,7 +226,7 @@ export class Members {
     this.#deps.onChanged();
     this.#deps.superseded.accepted(peer);
     this.#rejectingPeers.delete(peer);
-    this.#untrusted.reached(peer);
+    this.#untrustedPeers.reached(peer);
   }
 
   /** Stops the node if certificate errors show that it can never connect. */
@@ -232,7 +234,7 @@ export class Members {
     const formation = this.membership === null ? this.#formation : null;
     const { nodeId } = this.#deps.options;
     const others = this.all.map(({ id }) => id).filter((id) => id !== nodeId);
-    const failure = this.#untrusted.failed(peer, error, {
+    const failure = this.#untrustedPeers.failed(peer, error, {
       ids: formation?.others ?? others,
       isForming: formation !== null,
     });
@@ -242,11 +244,11 @@ export class Members {
   /** Drops a disconnected provisional peer, which reconnects if it is still running. */
   lost(peer: NodeId): void {
     this.#deps.peerAddresses.lost(peer);
-    const provisional = this.#provisional.get(peer);
+    const provisional = this.#provisionalPeers.get(peer);
     if (provisional === undefined) return;
-    this.#provisional.delete(peer);
+    this.#provisionalPeers.delete(peer);
     const isReplacing = ![null, provisional.instanceId].includes(this.instanceOf(peer));
-    if (isReplacing) this.#lostProvisional.set(peer, provisional);
+    if (isReplacing) this.#disconnectedProvisionalPeers.set(peer, provisional);
     this.applyConfiguration();
   }
 
@@ -294,7 +296,7 @@ export class Members {
       `node ${id} refuses this node, because it has this node registered with another data ` +
       `directory: check that node ${id} was started with its own data directory`
     );
-    const untrusted = [...this.#untrusted.reasons].filter(([id]) => this.isKnown(id)).map((
+    const untrusted = [...this.#untrustedPeers.reasons].filter(([id]) => this.isKnown(id)).map((
       [id, why],
     ) => `node ${id}: ${why}`);
     return [...refusing, ...untrusted].map((message) => ({ code: "peer_refused", message }));
@@ -315,8 +317,8 @@ export class Members {
       peers.set(id, { id, address: this.#deps.peerAddresses.of(id, address) });
     }
     this.#deps.peerAddresses.keep(new Set(peers.keys()));
-    for (const [id, provisional] of this.#provisional) {
-      if (isCaughtUp(view, provisional)) this.#provisional.delete(id);
+    for (const [id, provisional] of this.#provisionalPeers) {
+      if (logListsPeer(view, provisional)) this.#provisionalPeers.delete(id);
       else peers.set(id, provisional);
     }
     peers.delete(nodeId);
@@ -380,9 +382,9 @@ export class Members {
     const { options: { nodeId }, logger } = this.#deps;
     const address = this.#deps.ownAddress();
     const known = memberOf(latest.configuration, nodeId)?.address ?? "";
-    if (known === "" || known === address) this.#wrongAddress = "";
-    else if (known !== this.#wrongAddress) {
-      this.#wrongAddress = known;
+    if (known === "" || known === address) this.#loggedStaleAddress = "";
+    else if (known !== this.#loggedStaleAddress) {
+      this.#loggedStaleAddress = known;
       logger.warn(
         "This node is registered at another address, and peers still connect to that address",
         { event: "address_mismatch", known, address, fix: movedFix(nodeId, address) },
@@ -419,7 +421,7 @@ export class Members {
 }
 
 /** Returns true if the log now lists a provisional peer with its data directory and address. */
-function isCaughtUp({ latest }: MembershipView, provisional: Provisional): boolean {
+function logListsPeer({ latest }: MembershipView, provisional: Provisional): boolean {
   const known = memberOf(latest.configuration, provisional.id);
   if (known === null || known.instanceId !== provisional.instanceId) return false;
   return known.address === provisional.address || latest.index >= provisional.configurationIndex;

@@ -48,7 +48,7 @@ export class PeerAddresses {
   of(id: NodeId, configured: Address): Address {
     let route = this.#routes.get(id);
     if (route === undefined || route.configured !== configured) {
-      this.#clear(route);
+      this.#clearRouteTimer(route);
       const reached = route?.address === configured ? route.reached : "";
       const known = { configured, advertised: route?.advertised ?? "", reached };
       route = { ...known, address: configured, dialMs: DIAL_MS_MIN, timer: null };
@@ -65,7 +65,7 @@ export class PeerAddresses {
     route.advertised = address;
     if (route.address === address || this.#deps.transport.isConnected(id)) return;
     route.address = address;
-    this.#clear(route);
+    this.#clearRouteTimer(route);
     this.#deps.changed();
   }
 
@@ -100,14 +100,14 @@ export class PeerAddresses {
 
   hasAlternatives(id: NodeId): boolean {
     const route = this.#routes.get(id);
-    return route !== undefined && this.#candidates(id, route).length > 1;
+    return route !== undefined && this.#candidateAddresses(id, route).length > 1;
   }
 
   /** Discards the state of all peers that are not in `ids`. */
   keep(ids: ReadonlySet<NodeId>): void {
     for (const [id, route] of this.#routes) {
       if (ids.has(id)) continue;
-      this.#clear(route);
+      this.#clearRouteTimer(route);
       this.#routes.delete(id);
     }
   }
@@ -117,7 +117,7 @@ export class PeerAddresses {
     this.keep(new Set());
   }
 
-  #candidates(id: NodeId, { configured, reached, advertised }: Route): Address[] {
+  #candidateAddresses(id: NodeId, { configured, reached, advertised }: Route): Address[] {
     const { discovery, options: { otherAddresses = [] } } = this.#deps;
     const named = otherAddresses.filter((one) => one.id === undefined || one.id === id);
     const all = [
@@ -140,7 +140,7 @@ export class PeerAddresses {
     route.timer = clock.setTimer(() => {
       route.timer = null;
       if (transport.isConnected(id)) return;
-      const candidates = this.#candidates(id, route);
+      const candidates = this.#candidateAddresses(id, route);
       route.address = candidates[(candidates.indexOf(route.address) + 1) % candidates.length]!;
       // Allow more time in the next round, because the network may be slow.
       if (route.address === candidates[0]) route.dialMs = Math.min(DIAL_MS_MAX, 2 * route.dialMs);
@@ -149,7 +149,7 @@ export class PeerAddresses {
     }, route.dialMs);
   }
 
-  #clear(route: Route | undefined): void {
+  #clearRouteTimer(route: Route | undefined): void {
     if (route === undefined || route.timer === null) return;
     this.#deps.clock.clearTimer(route.timer);
     route.timer = null;

@@ -56,13 +56,13 @@ export class Replacement {
   #outages = new Map<NodeId, Outage>();
   #term: Term = 0;
   /** The highest member id at the first check in `#term`. This leader added any higher ones. */
-  #lastId: NodeId = 0;
-  #checkedMs = -Infinity;
+  #highestIdAtTermStart: NodeId = 0;
+  #lastCheckAtMs = -Infinity;
   #nextCheckMs = 0;
   #waitReason: string | null = null;
   #blockedRemovalNotes: Note[] = [];
   /** The last join request of a witness that is waiting to replace an unreachable one. */
-  #newWitness:
+  #waitingWitness:
     | { readonly address: Address; readonly replaces: NodeId; readonly atMs: number }
     | null = null;
 
@@ -87,7 +87,7 @@ export class Replacement {
   }
 
   get statusFields(): Partial<RaftStatus> {
-    const replacements = this.#pending;
+    const replacements = this.#pendingReplacements;
     const { discovery } = this.#deps;
     return {
       ...(replacements.length > 0 && { replacements }),
@@ -96,7 +96,7 @@ export class Replacement {
   }
 
   /** The voters that this leader will replace, including those that failed after the last check. */
-  get #pending(): PendingReplacement[] {
+  get #pendingReplacements(): PendingReplacement[] {
     const { clock, discovery, timing: { electionTimeoutMs } } = this.#deps;
     const driver = this.#deps.driver();
     const replaceAfterMs = discovery?.replaceAfterMs ?? null;
@@ -110,7 +110,7 @@ export class Replacement {
       isPromotable: (id) => isPromotable(driver, id),
     }, (id) => {
       const dueMs = outages.get(id)!.sinceMs + replaceAfterMs;
-      if (dueMs <= this.#checkedMs) return 0;
+      if (dueMs <= this.#lastCheckAtMs) return 0;
       // The leader acts at its first check at or after `dueMs`.
       const laterChecks = Math.max(0, Math.ceil((dueMs - checkMs) / electionTimeoutMs));
       return Math.ceil(checkMs + laterChecks * electionTimeoutMs - nowMs);
@@ -136,7 +136,7 @@ export class Replacement {
     if (!changes.some(({ action }) => action === "remove" || action === "addSpare")) return;
     for (const { action, id } of changes) {
       if (action !== "promote" || !driver.consensus.configuration.spares?.includes(id)) continue;
-      const fault = faultOf(driver, id);
+      const fault = reasonNotToPromote(driver, id);
       if (fault !== null) {
         throw new RefusedError(`Cannot promote spare ${id} because ${fault}`, []);
       }
@@ -158,15 +158,15 @@ export class Replacement {
     if (old.instanceId === joiner.instanceId || old.instanceId === "") return;
     const isUp = consensus.isUp(old.id) && transport.isConnected(old.id);
     if (isUp && old.address !== joiner.address) return;
-    this.#newWitness = { address: joiner.address, replaces: old.id, atMs: clock.nowMs() };
+    this.#waitingWitness = { address: joiner.address, replaces: old.id, atMs: clock.nowMs() };
     throw new ChangeInProgressError(waitingWitnessMessage(old.id));
   }
 
   /** Returns true if a check at `atMs` may use the results of the previous check. */
-  #isContinuous({ consensus }: DriverLoop, atMs: number): boolean {
+  #isPreviousCheckValid({ consensus }: DriverLoop, atMs: number): boolean {
     // After a pause of this process, any member may have failed or responded in the meantime.
     return consensus.term === this.#term &&
-      atMs - this.#checkedMs < CHECKS_MISSED_MAX * this.#deps.timing.electionTimeoutMs;
+      atMs - this.#lastCheckAtMs < CHECKS_MISSED_MAX * this.#deps.timing.electionTimeoutMs;
   }
 
   /** Returns the unreachable members, as a check at `atMs` would record them. */
@@ -174,7 +174,7 @@ export class Replacement {
     const { options: { nodeId }, transport } = this.#deps;
     const { consensus } = driver;
     const { configuration } = consensus;
-    const before = this.#isContinuous(driver, atMs) ? this.#outages : null;
+    const before = this.#isPreviousCheckValid(driver, atMs) ? this.#outages : null;
     const unreachable = allMembers(configuration)
       .filter(({ id }) => id !== nodeId && !(consensus.isUp(id) && transport.isConnected(id)));
     return new Map(unreachable.map(({ id, instanceId }) => {
@@ -189,11 +189,11 @@ export class Replacement {
     const { consensus } = driver;
     const { term, configuration, followers } = consensus.status();
     const nowMs = clock.nowMs();
-    const isContinuous = this.#isContinuous(driver, nowMs);
+    const isContinuous = this.#isPreviousCheckValid(driver, nowMs);
     this.#outages = this.#outagesAt(driver, nowMs);
-    this.#checkedMs = nowMs;
+    this.#lastCheckAtMs = nowMs;
     if (term !== this.#term) {
-      this.#lastId = Math.max(...allMembers(configuration).map(({ id }) => id));
+      this.#highestIdAtTermStart = Math.max(...allMembers(configuration).map(({ id }) => id));
     }
     this.#term = term;
     if (!isContinuous) {
@@ -204,10 +204,10 @@ export class Replacement {
     if (latest.index !== committed?.index || configuration.votersOld.length > 0) return;
     const holdFacts = (member: Member): HoldFacts => ({
       isWitness: member.id === configuration.witness,
-      declared: this.#declarationOf(member),
+      declared: this.#declaredCapabilities(member),
     });
     const reachable = allMembers(configuration).filter(({ id }) => !this.#outages.has(id));
-    const newWitness = this.#newWitness;
+    const newWitness = this.#waitingWitness;
     const isWitnessWaiting = newWitness !== null && newWitness.replaces === configuration.witness &&
       nowMs - newWitness.atMs < NEW_WITNESS_MEMORY_MS;
     const facts: ReplacementFacts = {
@@ -216,7 +216,8 @@ export class Replacement {
       configuration,
       unreachableMs: (id) => this.#outages.has(id) ? nowMs - this.#outages.get(id)!.sinceMs : null,
       isStarting: (id) =>
-        id > this.#lastId && followers.some((one) => one.id === id && one.matchIndex === 0),
+        id > this.#highestIdAtTermStart &&
+        followers.some((one) => one.id === id && one.matchIndex === 0),
       isPromotable: (id) => isPromotable(driver, id),
       applyBehind: consensus.applyBehind,
       mayBlockUpgrade: (id) =>
@@ -233,11 +234,11 @@ export class Replacement {
       logger.warn("The cluster is missing voters", { event: "voters_wait", reason: waits });
     }
     this.#waitReason = waits;
-    if (step !== null) this.#submit(driver, step);
+    if (step !== null) this.#submitMembershipChange(driver, step);
   }
 
   /** The transport keeps a member's last handshake after the connection has closed. */
-  #declarationOf({ id, instanceId }: Member): HoldFacts["declared"] {
+  #declaredCapabilities({ id, instanceId }: Member): HoldFacts["declared"] {
     const { options, transport } = this.#deps;
     if (id === options.nodeId) return declarationOf(options);
     const reply = transport.peerReply(id);
@@ -245,7 +246,7 @@ export class Replacement {
   }
 
   /** If the change is rejected, the next check plans it again. */
-  #submit(driver: DriverLoop, { event, changes, message }: ReplacementStep): void {
+  #submitMembershipChange(driver: DriverLoop, { event, changes, message }: ReplacementStep): void {
     const { logger } = this.#deps;
     driver.changeMembership({ changes, force: false, isAutomatic: true }).then(
       () => logger.info(message, { event, nodes: changes.map(({ id }) => id) }),
@@ -274,11 +275,11 @@ export function mayRemoveItself(
 }
 
 function isPromotable(driver: DriverLoop, id: NodeId): boolean {
-  return driver.consensus.isCaughtUp(id) && faultOf(driver, id) === null;
+  return driver.consensus.isCaughtUp(id) && reasonNotToPromote(driver, id) === null;
 }
 
 /** Returns why a spare must not be promoted even if it has caught up, or null. */
-function faultOf(driver: DriverLoop, id: NodeId): string | null {
+function reasonNotToPromote(driver: DriverLoop, id: NodeId): string | null {
   const { consensus } = driver;
   if (consensus.configuration.drained.includes(id)) {
     return "it is drained (its vote was removed for maintenance)";

@@ -44,7 +44,7 @@ export async function retireNode(
     clusterId,
   });
   const [backupFailure] = await Promise.all([
-    backups === null ? "" : markDestination(clock, backups),
+    backups === null ? "" : markBackupsRetired(clock, backups),
     record(),
   ]);
   clock.setTimer(() => fail(removedError(directory)), 0);
@@ -55,7 +55,7 @@ export async function retireNode(
  * Returns the failure reason, or "" on success. It has a timeout, because an unresponsive
  * destination must not keep the node running.
  */
-async function markDestination(clock: Clock, backups: NodeBackups): Promise<string> {
+async function markBackupsRetired(clock: Clock, backups: NodeBackups): Promise<string> {
   const ending = new AbortController();
   const failure = await Promise.race([
     backups.retire().then(() => "", (error: Error) => error.message),

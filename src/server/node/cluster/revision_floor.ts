@@ -49,7 +49,7 @@ export class RevisionFloor {
 
   /** Applies only after the fork has ended. */
   get notes(): Note[] {
-    if (this.#revision >= this.#target) return [];
+    if (this.#revision >= this.#targetFloor) return [];
     const message = "a fork has ended, but this cluster still issues lower fencing tokens than " +
       "the other side did. It raises its revision as soon as it can commit a write" +
       (this.#failure && `; the last attempt failed: ${this.#failure}`);
@@ -64,7 +64,7 @@ export class RevisionFloor {
 
   /** Call this repeatedly while no fork is detected. Never rejects. */
   async raise(): Promise<void> {
-    const above = this.#target;
+    const above = this.#targetFloor;
     if (this.#revision >= above) return this.#setFloor(0);
     if (this.#isRaising || !this.#deps.driver()?.leaderContact.leader) return;
     this.#isRaising = true;
@@ -88,7 +88,7 @@ export class RevisionFloor {
   }
 
   /** Only the leader uses the destination, because a new member's revision is always lower. */
-  get #target(): Index {
+  get #targetFloor(): Index {
     const { driver, options } = this.#deps;
     const recorded = driver()?.leaderContact.leader?.id === options.nodeId
       ? this.#deps.recorded()

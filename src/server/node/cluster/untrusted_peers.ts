@@ -19,7 +19,7 @@ export class UntrustedPeers {
   readonly #nodeId: NodeId;
   /** The certificate error of the last connection attempt to each peer. */
   readonly #errors = new Map<NodeId, Error & CodedReason>();
-  #hasReachedSome = false;
+  #hasReachedAnyPeer = false;
 
   constructor(nodeId: NodeId) {
     this.#nodeId = nodeId;
@@ -31,7 +31,7 @@ export class UntrustedPeers {
 
   /** Records that this node and a peer have accepted each other's certificates. */
   reached(peer: NodeId): void {
-    this.#hasReachedSome = true;
+    this.#hasReachedAnyPeer = true;
     this.#errors.delete(peer);
   }
 
@@ -44,7 +44,7 @@ export class UntrustedPeers {
       return null;
     }
     this.#errors.set(peer, error);
-    if (this.#hasReachedSome || ids.length === 0) return null;
+    if (this.#hasReachedAnyPeer || ids.length === 0) return null;
     const isFinal = ids.every((id) => {
       const last = this.#errors.get(id);
       // A date error is temporary, because the clock can be corrected or the certificate renewed.

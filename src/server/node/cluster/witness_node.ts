@@ -52,7 +52,7 @@ export function checkWitnessOptions({ formation, etcd, api, holdVersion }: NodeO
 export function optionsFor({ path, identity }: DataDirectory, options: NodeOptions): NodeOptions {
   if (identity.isWitness === true) {
     checkWitnessOptions({ ...options, ...(identity.born && { formation: { kind: "existing" } }) });
-    return { ...options, witness: true, stateMachine: noMachine() };
+    return { ...options, witness: true, stateMachine: stubStateMachine() };
   }
   if (options.witness !== true) return options;
   throw new InvalidRequestError(
@@ -67,7 +67,7 @@ export function witnessHasNoState(id: NodeId): RefusedError {
   });
 }
 
-function noMachine(): StateMachine {
+function stubStateMachine(): StateMachine {
   const never = (): never => unreachable("the state machine of a witness was called" as never);
   return { apply: never, query: never, takeSnapshot: never, restoreSnapshot: never };
 }

@@ -31,15 +31,15 @@ export class ClonedNodeError extends DeniedError {
 }
 
 export function markAsClone(files: FileSystem, directory: Directory): Promise<void> {
-  return setMark(files, directory.path, markName(directory));
+  return setMark(files, directory.path, markerFileName(directory));
 }
 
 export async function checkNotClone(files: FileSystem, directory: Directory): Promise<void> {
-  if (await files.size(`${directory.path}/${markName(directory)}`) === null) return;
+  if (await files.size(`${directory.path}/${markerFileName(directory)}`) === null) return;
   throw new ClonedNodeError(directory, null);
 }
 
 /** The instance id in the name keeps the marker from blocking a new identity in this directory. */
-function markName({ identity }: Directory): string {
+function markerFileName({ identity }: Directory): string {
   return `clone-of-${identity.instanceId}`;
 }

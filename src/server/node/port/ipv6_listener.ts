@@ -23,13 +23,13 @@ export class Ipv6Listener {
   readonly #options: Ipv6ListenerOptions;
   readonly #listeners = new Map<string, Opened>();
   /** The hosts whose failure has been logged. */
-  readonly #failed = new Set<string>();
+  readonly #failedHosts = new Set<string>();
   /** The advertised host. Null until it is known, and after `close`. */
   #host: string | null = null;
   #isClosed = false;
-  #timer: TimerHandle | null = null;
+  #refreshTimer: TimerHandle | null = null;
   /** Serializes the opening and closing of listeners. */
-  #changing: Promise<void> = Promise.resolve();
+  #listenerUpdateQueue: Promise<void> = Promise.resolve();
 
   constructor(options: Ipv6ListenerOptions) {
     this.#options = options;
@@ -60,16 +60,16 @@ export class Ipv6Listener {
     if (hasIpv4 || host !== this.#host) return;
     const delayMs = this.#listeners.size > 0 ? ROUTE_CACHE_MS : ROUTE_RETRY_MS;
     this.#clearTimer();
-    this.#timer = clock.setTimer(() => void this.#refresh(host), delayMs);
+    this.#refreshTimer = clock.setTimer(() => void this.#refresh(host), delayMs);
   }
 
   #clearTimer(): void {
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
-    this.#timer = null;
+    if (this.#refreshTimer !== null) this.#options.clock.clearTimer(this.#refreshTimer);
+    this.#refreshTimer = null;
   }
 
   #listenOn(hosts: readonly string[]): Promise<void> {
-    return this.#changing = this.#changing.then(async () => {
+    return this.#listenerUpdateQueue = this.#listenerUpdateQueue.then(async () => {
       for (const [host, listener] of this.#listeners) {
         if (hosts.includes(host)) continue;
         this.#listeners.delete(host);
@@ -87,8 +87,8 @@ export class Ipv6Listener {
     } catch (error) {
       // An address that this host lacks is no error. It may belong to a proxy or a previous host.
       const isAbsent = error instanceof NetworkError && ABSENT_CODES.includes(error.code);
-      if (isAbsent || this.#failed.has(host)) return;
-      this.#failed.add(host);
+      if (isAbsent || this.#failedHosts.has(host)) return;
+      this.#failedHosts.add(host);
       const reason = error instanceof Error ? error.message : String(error);
       logger.error("Cannot listen on the advertised IPv6 address, retrying", {
         event: "listen_failed",
@@ -97,7 +97,7 @@ export class Ipv6Listener {
       });
       return;
     }
-    this.#failed.delete(host);
+    this.#failedHosts.delete(host);
     logger.info("Also listening on the advertised IPv6 address", { event: "listening", address });
     onListening(address);
   }

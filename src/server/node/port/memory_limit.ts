@@ -25,7 +25,7 @@ export interface Holder {
 }
 
 export class MemoryLimit {
-  readonly #holders = new Set<Holder>();
+  readonly #bufferHolders = new Set<Holder>();
   readonly #clock: Clock;
   readonly #reports: LimitReports;
   #timer: TimerHandle | null = null;
@@ -37,7 +37,7 @@ export class MemoryLimit {
 
   get heldBytes(): number {
     let heldBytes = 0;
-    for (const holder of this.#holders) heldBytes += holder.heldBytes;
+    for (const holder of this.#bufferHolders) heldBytes += holder.heldBytes;
     return heldBytes;
   }
 
@@ -46,18 +46,18 @@ export class MemoryLimit {
   }
 
   add(holder: Holder): void {
-    this.#holders.add(holder);
+    this.#bufferHolders.add(holder);
   }
 
   delete(holder: Holder): void {
-    this.#holders.delete(holder);
+    this.#bufferHolders.delete(holder);
   }
 
   /** Call this when a connection buffers data. The checks stop when no data is buffered. */
   begin(): void {
     this.#timer ??= this.#clock.setTimer(() => {
       this.#timer = null;
-      this.#check();
+      this.#enforceLimit();
     }, CHECK_MS);
   }
 
@@ -65,10 +65,10 @@ export class MemoryLimit {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
   }
 
-  #check(): void {
+  #enforceLimit(): void {
     let heldBytes = 0;
     const clients = new Map<string, number>();
-    for (const { clientName = "", heldBytes: bytes } of this.#holders) {
+    for (const { clientName = "", heldBytes: bytes } of this.#bufferHolders) {
       heldBytes += bytes;
       clients.set(clientName, (clients.get(clientName) ?? 0) + bytes);
     }
@@ -77,7 +77,7 @@ export class MemoryLimit {
     const [client, bytes] = [...clients].reduce((a, b) => b[1] > a[1] ? b : a);
     const reason = `this client uses ${bytes} of the ${heldBytes} bytes buffered for all clients`;
     const fix = "check this client: it sends incomplete requests, or does not read its responses";
-    const largestFirst = [...this.#holders]
+    const largestFirst = [...this.#bufferHolders]
       .filter(({ clientName = "" }) => clientName === client)
       .toSorted((a, b) => b.heldBytes - a.heldBytes);
     for (const holder of largestFirst) {

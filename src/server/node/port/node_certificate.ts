@@ -53,7 +53,7 @@ export class NodeCertificate {
   readonly #tasks: TaskScope;
   #opening: Promise<void> | null = null;
   /** The note about the last failed reload, or "". Each reason is logged only once. */
-  #failure = "";
+  #reloadFailure = "";
 
   /** `open` loads the certificate. */
   constructor(runtime: Runtime, options: NodeCertificateOptions) {
@@ -133,8 +133,8 @@ export class NodeCertificate {
    * this rejects and the previous one stays in use.
    */
   renew(): Promise<boolean> {
-    this.#failure = "";
-    return this.#renew();
+    this.#reloadFailure = "";
+    return this.#reloadCredentials();
   }
 
   get notes(): Note[] {
@@ -142,7 +142,7 @@ export class NodeCertificate {
   }
 
   get #problems(): string[] {
-    const notes = this.#failure === "" ? [] : [this.#failure];
+    const notes = this.#reloadFailure === "" ? [] : [this.#reloadFailure];
     const { facts } = this;
     if (facts === null) return notes;
     const { own, authority, expiresAtMs } = facts;
@@ -190,23 +190,23 @@ export class NodeCertificate {
     this.#tasks.close();
   }
 
-  async #renew(): Promise<boolean> {
+  async #reloadCredentials(): Promise<boolean> {
     const { logger } = this.#options;
     try {
       const isNew = await this.#credentials.reload();
-      this.#failure = "";
+      this.#reloadFailure = "";
       return isNew;
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       const what = error instanceof RevocationListError ? "revocation list" : "certificate";
       const note = `the new ${what} cannot be used, so the previous one remains in use: ${reason}`;
-      if (this.#failure !== note) {
+      if (this.#reloadFailure !== note) {
         logger.error(`Cannot use the new ${what}, keeping the previous one`, {
           event: "certificate_not_loaded",
           reason,
         });
       }
-      this.#failure = note;
+      this.#reloadFailure = note;
       throw error;
     }
   }
@@ -234,7 +234,8 @@ export class NodeCertificate {
 
   #scheduleReload(): void {
     if ("ca" in this.#options.tls) return;
-    const reload = () => this.#renew().catch(() => {}).finally(() => this.#scheduleReload());
+    const reload = () =>
+      this.#reloadCredentials().catch(() => {}).finally(() => this.#scheduleReload());
     this.#tasks.setTimer(reload, TLS_RELOAD_MS);
   }
 
@@ -259,7 +260,7 @@ export class NodeCertificate {
       (this.facts?.isTrusted && !isTrusted
         ? "its issuer is not among the new trusted CA certificates"
         : null);
-    if (problem !== null) throw this.#denial(problem, [certificateFix(nodeId)]);
+    if (problem !== null) throw this.#unusableCertificateError(problem, [certificateFix(nodeId)]);
   }
 
   #checkDates(facts: TlsFacts): void {
@@ -276,7 +277,7 @@ export class NodeCertificate {
       facts.own.ids.join() === this.facts?.own.ids?.join();
     if (isSame && !isFormerValid) return;
     if (isFormerValid || dateProblem({ ...facts, signers: [] }, nowMs) !== null) {
-      throw this.#denial(reason, fix);
+      throw this.#unusableCertificateError(reason, fix);
     }
     logger.warn("Peers and clients will reject this node's certificate until its chain is valid", {
       event: "certificate_invalid",
@@ -285,7 +286,7 @@ export class NodeCertificate {
     });
   }
 
-  #denial(problem: string, fix: readonly Words[]): DeniedError {
+  #unusableCertificateError(problem: string, fix: readonly Words[]): DeniedError {
     const { nodeId } = this.#options;
     const node = nodeId === ANY_ID ? "a node without an id" : `node ${nodeId}`;
     return new DeniedError(`Cannot use this certificate for ${node}: ${problem}`, { fix });

@@ -96,7 +96,7 @@ export class Port {
    * The last logged rejection for each node id or host. The size is limited, because a remote side
    * can claim any id.
    */
-  readonly #refusals = new Map<NodeId | string, string>();
+  readonly #lastLoggedRejections = new Map<NodeId | string, string>();
 
   /** Does not listen yet. */
   constructor(runtime: Runtime, options: PortOptions, shared?: SharedParts) {
@@ -226,7 +226,7 @@ export class Port {
 
   /** Makes the next rejection of this node appear in the log again. */
   accepted(nodeId: NodeId): void {
-    this.#refusals.delete(nodeId);
+    this.#lastLoggedRejections.delete(nodeId);
   }
 
   #accept(stream: ByteStream): void {
@@ -313,11 +313,13 @@ export class Port {
   }
 
   #isNewReason(key: NodeId | string, reason: string): boolean {
-    if (this.#refusals.get(key) === reason) return false;
-    this.#refusals.delete(key);
-    const oldest = this.#refusals.keys().next();
-    if (this.#refusals.size >= MEMBERS_MAX && !oldest.done) this.#refusals.delete(oldest.value);
-    this.#refusals.set(key, reason);
+    if (this.#lastLoggedRejections.get(key) === reason) return false;
+    this.#lastLoggedRejections.delete(key);
+    const oldest = this.#lastLoggedRejections.keys().next();
+    if (this.#lastLoggedRejections.size >= MEMBERS_MAX && !oldest.done) {
+      this.#lastLoggedRejections.delete(oldest.value);
+    }
+    this.#lastLoggedRejections.set(key, reason);
     return true;
   }
 }

@@ -41,7 +41,7 @@ export class SharedPort extends Port {
   readonly options: SharedPortOptions;
   readonly groups = new Set<GroupPort>();
   /** The cluster names of the groups that are starting. */
-  readonly #starting = new Set<string>();
+  readonly #startingClusterNames = new Set<string>();
   readonly #nodes = new Set<Promise<Stoppable>>();
   #following: Promise<void> | null = null;
   #stopping: Promise<void> | null = null;
@@ -83,11 +83,11 @@ export class SharedPort extends Port {
     }
     // Check the name before the data directory is created and permanently tied to it.
     const names = [...this.groups].map(({ identity }) => identity.clusterName);
-    if (this.#starting.has(clusterName) || names.includes(clusterName)) {
+    if (this.#startingClusterNames.has(clusterName) || names.includes(clusterName)) {
       const error = `Cannot start a second node of cluster "${clusterName}" on the same port`;
       throw new InvalidRequestError(`${error}: use another clusterName`);
     }
-    this.#starting.add(clusterName);
+    this.#startingClusterNames.add(clusterName);
     const started = begin(new GroupPort(this, options));
     this.#nodes.add(started);
     const forget = (): void => void this.#nodes.delete(started);
@@ -99,7 +99,7 @@ export class SharedPort extends Port {
       forget();
       throw error;
     } finally {
-      this.#starting.delete(clusterName);
+      this.#startingClusterNames.delete(clusterName);
     }
   }
 
@@ -109,7 +109,7 @@ export class SharedPort extends Port {
   }
 
   override dispatch(connection: InboundConnection): void {
-    const group = this.#groupOf(connection.hello);
+    const group = this.#findGroupForHello(connection.hello);
     if (group === null) this.refuse(connection, this.#unknownClusterReply(connection.hello));
     else group.dispatch(connection);
   }
@@ -131,7 +131,7 @@ export class SharedPort extends Port {
   }
 
   /** A group's reply gives its id and name, and shows whether it replaced the requested cluster. */
-  #groupOf(hello: Hello): GroupPort | null {
+  #findGroupForHello(hello: Hello): GroupPort | null {
     const groups = [...this.groups];
     const replies = groups.map((group) => group.replyTo(hello));
     const byId = replies.findIndex(({ clusterId, refusal }) =>
@@ -164,13 +164,13 @@ export class SharedPort extends Port {
 class GroupPort extends Port {
   /** Returns the addresses of the nodes in this group's cluster. */
   nodes: NodeAddresses["all"] = () => [];
-  readonly #shared: SharedPort;
+  readonly #sharedPort: SharedPort;
   readonly #clusterName: string | undefined;
   readonly #streams = new WeakSet<ByteStream>();
 
   constructor(shared: SharedPort, options: GroupPortOptions) {
     super(shared.runtime, options, shared);
-    this.#shared = shared;
+    this.#sharedPort = shared;
     this.#clusterName = options.clusterName;
   }
 
@@ -180,7 +180,7 @@ class GroupPort extends Port {
   }
 
   override get address(): Address {
-    return this.#shared.address;
+    return this.#sharedPort.address;
   }
 
   override listen(replyTo: (hello: Hello) => HelloReply): Promise<void> {
@@ -191,13 +191,13 @@ class GroupPort extends Port {
       return Promise.reject(new InvalidRequestError(`${error}, so omit clusterName`));
     }
     this.connections.share(this.clients);
-    this.#shared.groups.add(this);
+    this.#sharedPort.groups.add(this);
     return Promise.resolve();
   }
 
   override follow({ all }: NodeAddresses): Promise<void> {
     this.nodes = all;
-    return this.#shared.followGroups();
+    return this.#sharedPort.followGroups();
   }
 
   override dispatch(connection: InboundConnection): void {
@@ -206,7 +206,7 @@ class GroupPort extends Port {
   }
 
   override close(): Promise<void> {
-    this.#shared.groups.delete(this);
+    this.#sharedPort.groups.delete(this);
     this.connections.unshare(this.clients);
     for (const stream of this.connections.streams) {
       if (this.#streams.has(stream)) stream.destroy();

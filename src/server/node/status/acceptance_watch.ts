@@ -33,9 +33,9 @@ type Deps =
 export class AcceptanceWatch {
   readonly #deps: Deps;
   /** True if the certificate was already invalid at the previous check. */
-  #wasInvalid = false;
+  #wasCertificateInvalid = false;
   /** The number of consecutive failed transfers, and the earliest time for the next one. */
-  #failedCount = 0;
+  #failedTransferCount = 0;
   #retryAtMs = -Infinity;
 
   constructor(deps: Deps) {
@@ -43,7 +43,7 @@ export class AcceptanceWatch {
   }
 
   start(driver: DriverLoop): void {
-    if (this.#deps.port.certificate !== null) this.#check(driver);
+    if (this.#deps.port.certificate !== null) this.#pollCertificate(driver);
   }
 
   get notes(): Note[] {
@@ -105,29 +105,29 @@ export class AcceptanceWatch {
   }
 
   /** Polls, because a change of the wall clock can also invalidate a certificate. */
-  #check(driver: DriverLoop): void {
+  #pollCertificate(driver: DriverLoop): void {
     const { clock, port, timers, timing } = this.#deps;
-    timers.setTimer(() => this.#check(driver), timing.electionTimeoutMs / 2);
+    timers.setTimer(() => this.#pollCertificate(driver), timing.electionTimeoutMs / 2);
     const isInvalid = port.acceptance === "invalidCertificate";
     // Certificates often expire together, so wait one keepalive interval for the peers' reports.
-    const isDue = isInvalid && this.#wasInvalid && clock.nowMs() >= this.#retryAtMs;
-    this.#wasInvalid = isInvalid;
-    if (isDue && driver.consensus.isLeader) void this.#transfer(driver);
+    const isDue = isInvalid && this.#wasCertificateInvalid && clock.nowMs() >= this.#retryAtMs;
+    this.#wasCertificateInvalid = isInvalid;
+    if (isDue && driver.consensus.isLeader) void this.#transferLeadership(driver);
   }
 
-  async #transfer(driver: DriverLoop): Promise<void> {
+  async #transferLeadership(driver: DriverLoop): Promise<void> {
     const { clock, directory: { identity }, logger, timing } = this.#deps;
     const successors = this.#transferTargets(driver);
     const isBusy = driver.consensus.status().transferTarget !== null;
     if (successors.length === 0 || isBusy || identity.isWitness === true) return;
-    const target = successors[this.#failedCount % successors.length]!;
+    const target = successors[this.#failedTransferCount % successors.length]!;
     logger.warn("Transferring leadership, because this node's certificate is not valid", {
       event: "certificate_transfer",
       target,
     });
     const isDone = await driver.transferLeadership(target).then(() => true, () => false);
-    this.#failedCount = isDone ? 0 : this.#failedCount + 1;
-    const timeouts = Math.min(2 ** this.#failedCount, RETRY_TIMEOUTS_MAX);
+    this.#failedTransferCount = isDone ? 0 : this.#failedTransferCount + 1;
+    const timeouts = Math.min(2 ** this.#failedTransferCount, RETRY_TIMEOUTS_MAX);
     this.#retryAtMs = clock.nowMs() + timeouts * timing.electionTimeoutMs;
   }
 

@@ -34,7 +34,7 @@ export class CatchUp {
   /** Never reset, so that a later partition or election does not make the node unready. */
   #hasCaughtUp = false;
   /** Never reset, so that a later apply backlog does not make the node unready. */
-  #hasApplied = false;
+  #hasFinishedReplay = false;
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -49,16 +49,16 @@ export class CatchUp {
    * before the first bootstrap.
    */
   get lacksData(): boolean {
-    return this.#lacksLog() || this.#isReplaying();
+    return this.#isLogBehind() || this.#isReplaying();
   }
 
   #isReplaying(): boolean {
     const { clock, timing } = this.#deps;
     const driver = this.#deps.driver();
-    if (this.#hasApplied || driver === null) return false;
+    if (this.#hasFinishedReplay || driver === null) return false;
     const { applyLag, leaderContact } = driver;
     if (applyLag?.isBehind !== true) {
-      this.#hasApplied = Number.isFinite(leaderContact.ageMs);
+      this.#hasFinishedReplay = Number.isFinite(leaderContact.ageMs);
       return false;
     }
     if (driver.appliedIndex < driver.consensus.commitIndex) return true;
@@ -67,17 +67,17 @@ export class CatchUp {
     return leaderlessMs < LEADER_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
   }
 
-  #lacksLog(): boolean {
+  #isLogBehind(): boolean {
     const { identity } = this.#deps.directory;
     const driver = this.#deps.driver();
     if (identity.isWitness === true || this.#hasCaughtUp) return false;
     if (driver === null) return this.#deps.init.isJoining;
     if (!driver.consensus.membership.hasJoined) return true;
-    this.#hasCaughtUp = this.#isCurrent(driver);
+    this.#hasCaughtUp = this.#isCaughtUpWithLeader(driver);
     return !this.#hasCaughtUp && !this.#isReadyWithoutLeader(driver);
   }
 
-  #isCurrent({ consensus, leaderContact }: DriverLoop): boolean {
+  #isCaughtUpWithLeader({ consensus, leaderContact }: DriverLoop): boolean {
     // The leader promotes a learner to voter only after it has caught up.
     if (isVoter(consensus.configuration, consensus.nodeId)) return true;
     const { ageMs, stateAgeMs } = leaderContact;

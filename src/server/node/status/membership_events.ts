@@ -12,7 +12,7 @@ export class MembershipEvents {
   readonly #consensus: Consensus;
   readonly #logger: Journal;
   /** True until the latest configuration is logged. */
-  #isPending = true;
+  #hasUnloggedConfiguration = true;
   #loggedVersion: number;
 
   constructor(consensus: Consensus, logger: Journal) {
@@ -22,16 +22,16 @@ export class MembershipEvents {
   }
 
   configurationChanged(): void {
-    this.#isPending = true;
+    this.#hasUnloggedConfiguration = true;
     this.logIfCommitted();
   }
 
   logIfCommitted(): void {
-    if (!this.#isPending) return;
+    if (!this.#hasUnloggedConfiguration) return;
     const { latest, committed } = this.#consensus.membership;
     const { index, configuration } = latest;
     if (index !== committed?.index || configuration.votersOld.length > 0) return;
-    this.#isPending = false;
+    this.#hasUnloggedConfiguration = false;
     const { drained, format } = configuration;
     const members = allMembers(configuration).map(({ id, address }) => {
       const kind = id === configuration.witness && { witness: true };

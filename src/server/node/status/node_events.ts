@@ -180,9 +180,9 @@ export class NodeEmitter {
   readonly #deps: Deps;
   readonly #emit: (event: Event) => void;
   /** The last key (see `views`) of each event name that has ever had a listener. */
-  readonly #lastKeys = new Map<StateEventName, string | number>();
-  readonly #due = new Set<StateEventName>();
-  readonly #guards = new WeakMap<object, (event: Event) => void>();
+  readonly #lastStateKeys = new Map<StateEventName, string | number>();
+  readonly #pendingEventNames = new Set<StateEventName>();
+  readonly #guardedListeners = new WeakMap<object, (event: Event) => void>();
 
   constructor(node: ObservedNode, deps: Deps, emit: (event: Event) => void) {
     this.#node = node;
@@ -196,27 +196,27 @@ export class NodeEmitter {
     if (name === "restart") return;
     if (name === "alarm") {
       // Emit the existing alarms too, because a node may get stuck before a listener is added.
-      this.#lastKeys.set(name, "");
+      this.#lastStateKeys.set(name, "");
       return this.changed(name);
     }
-    if (this.#lastKeys.has(name)) return;
-    this.#lastKeys.set(name, views[name](this.#node).key);
+    if (this.#lastStateKeys.has(name)) return;
+    this.#lastStateKeys.set(name, views[name](this.#node).key);
     if (name === "applied") this.#node.afterApplied(() => this.changed(name));
   }
 
   /** Observes the node that was started in place of the previous one. */
   restarted(node: ObservedNode): void {
     this.#node = node;
-    if (this.#lastKeys.has("applied")) node.afterApplied(() => this.changed("applied"));
-    for (const name of this.#lastKeys.keys()) this.changed(name);
+    if (this.#lastStateKeys.has("applied")) node.afterApplied(() => this.changed("applied"));
+    for (const name of this.#lastStateKeys.keys()) this.changed(name);
     this.#emit(new RestartEvent(node.nodeId));
   }
 
   /** Schedules a check for this event at the end of the event loop iteration. */
   changed(name: StateEventName): void {
-    if (!this.#lastKeys.has(name) || this.#due.has(name)) return;
-    this.#due.add(name);
-    if (this.#due.size === 1) this.#deps.clock.defer(() => this.#emitDue());
+    if (!this.#lastStateKeys.has(name) || this.#pendingEventNames.has(name)) return;
+    this.#pendingEventNames.add(name);
+    if (this.#pendingEventNames.size === 1) this.#deps.clock.defer(() => this.#emitPendingEvents());
   }
 
   /**
@@ -227,7 +227,7 @@ export class NodeEmitter {
     if (typeof listener !== "function" && typeof listener.handleEvent !== "function") {
       throw invalid("the listener", listener, "a function");
     }
-    let guard = this.#guards.get(listener);
+    let guard = this.#guardedListeners.get(listener);
     if (guard === undefined) {
       const seenAlarms = new Set<string>();
       guard = async (event) => {
@@ -248,10 +248,10 @@ export class NodeEmitter {
           });
         }
       };
-      this.#guards.set(listener, guard);
+      this.#guardedListeners.set(listener, guard);
       // When an abort signal removes the listener, the runtime passes the wrapper to
       // `removeEventListener`.
-      this.#guards.set(guard, guard);
+      this.#guardedListeners.set(guard, guard);
     }
     return guard;
   }
@@ -265,17 +265,17 @@ export class NodeEmitter {
     }
   }
 
-  #emitDue(): void {
-    const due = [...this.#due];
-    this.#due.clear();
+  #emitPendingEvents(): void {
+    const due = [...this.#pendingEventNames];
+    this.#pendingEventNames.clear();
     for (const name of due) {
       if (name === "alarm") {
         this.#emitAlarms();
         continue;
       }
       const { key, event } = views[name](this.#node);
-      if (this.#lastKeys.get(name) === key) continue;
-      this.#lastKeys.set(name, key);
+      if (this.#lastStateKeys.get(name) === key) continue;
+      this.#lastStateKeys.set(name, key);
       this.#emit(event());
     }
   }

@@ -20,7 +20,7 @@ type Deps = Dependencies<"logger" | "afterApplied" | "driver">;
 export class QuotaWatch {
   readonly #deps: Deps;
   readonly #store: KeyValueStore;
-  #reported: Fullness = 0;
+  #reportedFullness: Fullness = 0;
 
   constructor(deps: Deps, store: KeyValueStore) {
     this.#deps = deps;
@@ -39,9 +39,9 @@ export class QuotaWatch {
   readonly #check = (): void => {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
     if (quotaBytes === 0) this.#deps.afterApplied.delete(this.#check);
-    const before = this.#reported;
+    const before = this.#reportedFullness;
     if (fullness === before) return;
-    this.#reported = fullness;
+    this.#reportedFullness = fullness;
     if (!this.#deps.driver()?.consensus.isLeader) return;
     const { logger } = this.#deps;
     const fields = { event: "quota", reason: quotaUse(usedBytes, quotaBytes) };

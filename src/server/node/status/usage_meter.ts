@@ -17,7 +17,7 @@ export class UsageMeter {
   readonly #store: KeyValueStore | null;
   #freeBytes: number | null = null;
   /** Infinity while a measurement is running, so that a stalled disk gets only one request. */
-  #dueMs = -Infinity;
+  #nextMeasurementAtMs = -Infinity;
 
   constructor(deps: Deps, store: KeyValueStore | null) {
     this.#deps = deps;
@@ -28,7 +28,7 @@ export class UsageMeter {
   read(): NodeUsage {
     const { clock, directory: { identity }, storage: { log, snapshots } } = this.#deps;
     const driver = this.#deps.driver();
-    if (clock.nowMs() >= this.#dueMs) void this.#measure();
+    if (clock.nowMs() >= this.#nextMeasurementAtMs) void this.#measureFreeSpace();
     const store = identity.isWitness === true ? null : this.#store;
     const timed = driver?.timedCommits;
     return {
@@ -44,12 +44,12 @@ export class UsageMeter {
     };
   }
 
-  async #measure(): Promise<void> {
+  async #measureFreeSpace(): Promise<void> {
     const { clock, storage } = this.#deps;
-    this.#dueMs = Infinity;
+    this.#nextMeasurementAtMs = Infinity;
     const freeBytes = await storage.snapshots.freeBytes().catch(() => null);
     // Some network file systems report more space than the wire format can represent.
     this.#freeBytes = freeBytes && Math.min(Math.floor(freeBytes), Number.MAX_SAFE_INTEGER);
-    this.#dueMs = clock.nowMs() + MEASURE_MS;
+    this.#nextMeasurementAtMs = clock.nowMs() + MEASURE_MS;
   }
 }

@@ -39,16 +39,18 @@ import type { NodeOptions } from "../options/node_options.ts";
 
 /** Call this before the log is opened. Returns false if {@linkcode checkDataKind} must decide. */
 export function checkRecordedKind(directory: DataDirectory, options: NodeOptions): boolean {
-  const facts = factsOf(directory, options);
+  const facts = machineKindFacts(directory, options);
   const decision = decideKindByRecord(facts);
-  if (decision?.action === "refuse") throw refusal(directory, { ...facts, ...decision });
+  if (decision?.action === "refuse") {
+    throw wrongStateMachineError(directory, { ...facts, ...decision });
+  }
   return decision !== null;
 }
 
 /** Also updates the recorded kind. */
 export async function checkDataKind(storage: RaftStorage, options: NodeOptions): Promise<void> {
   const { directory, log, snapshots } = storage;
-  const facts = factsOf(directory, options);
+  const facts = machineKindFacts(directory, options);
   const data = snapshots.latest === null
     ? await readLogKind(log)
     : await readSnapshotKind(snapshots.state(snapshots.latest), options);
@@ -57,7 +59,7 @@ export async function checkDataKind(storage: RaftStorage, options: NodeOptions):
     decision.action === "refuse" &&
     (decision.needed === MachineKind.sql || !extendsStore(options.stateMachine))
   ) {
-    throw refusal(directory, { ...facts, ...decision });
+    throw wrongStateMachineError(directory, { ...facts, ...decision });
   }
   const machineKind = decision.action === "start" ? decision.record : undefined;
   if (machineKind === facts.recorded) return;
@@ -67,7 +69,7 @@ export async function checkDataKind(storage: RaftStorage, options: NodeOptions):
   });
 }
 
-function factsOf({ identity }: DataDirectory, { stateMachine }: NodeOptions): KindFacts {
+function machineKindFacts({ identity }: DataDirectory, { stateMachine }: NodeOptions): KindFacts {
   const isRejoining = identity.replaces.length > 0;
   return { own: kindOfMachine(stateMachine), recorded: identity.machineKind, isRejoining };
 }
@@ -103,7 +105,7 @@ async function readLogKind(log: Log): Promise<DataKind> {
 }
 
 /** This must not be a BadDataError, because the autopilot would try to repair the directory. */
-function refusal(
+function wrongStateMachineError(
   { path }: DataDirectory,
   { own, needed, recorded }: KindFacts & { readonly needed: MachineKind },
 ): InvalidRequestError {

@@ -65,7 +65,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     await checkNotClone(runtime.files, directory);
     const { witness = false } = optionsFor(directory, options);
     const isKindChecked = witness || checkRecordedKind(directory, options);
-    await chooseCluster(runtime, directory, options);
+    await prepareBootstrap(runtime, directory, options);
     const hardState = await openHardState(directory, options);
     opened.unshift(hardState);
     const log = options.openLog === undefined
@@ -91,12 +91,12 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     checkNoGap(log, meta);
     const inLog = log.recovery.configurations.map(({ payload }) => decodeConfiguration(payload));
     const configurations = meta === null ? inLog : [meta.configuration, ...inLog];
-    checkOwner(directory, configurations);
+    checkLogOwnership(directory, configurations);
     checkTerm(hardState.state, log, meta);
     if (!isKindChecked) await checkDataKind({ directory, log, hardState, snapshots }, options);
-    if (!witness) await checkMachine(options, { log, meta });
+    if (!witness) await checkMachineVersions(options, { log, meta });
     await savePromiseDuration(directory, timingOf(options), options.logger);
-    await lowerFormat(directory, configurations);
+    await downgradeIdentityFormat(directory, configurations);
     await saveTlsFlags(runtime.files, directory.path, tlsFlags);
     return { directory, log, hardState, snapshots };
   } catch (error) {
@@ -143,7 +143,7 @@ export async function closeStorage(
   return (failed?.reason as Error | undefined) ?? null;
 }
 
-async function checkMachine(
+async function checkMachineVersions(
   { dataPath, stateMachine }: NodeOptions,
   { log, meta }: { readonly log: Log; readonly meta: SnapshotMeta | null },
 ): Promise<void> {
@@ -157,7 +157,7 @@ async function checkMachine(
  * Lowers the format in the identity file to the one that the log and the snapshot use. This allows
  * a rollback if the directory was prepared for an upgrade that never happened.
  */
-async function lowerFormat(
+async function downgradeIdentityFormat(
   directory: DataDirectory,
   configurations: readonly Configuration[],
 ): Promise<void> {
@@ -176,7 +176,7 @@ async function lowerFormat(
 }
 
 /** Before a bootstrap, validates the options and stores the id of the new cluster. */
-async function chooseCluster(
+async function prepareBootstrap(
   runtime: Runtime,
   directory: DataDirectory,
   options: NodeOptions,
@@ -227,7 +227,7 @@ function checkSnapshot(directory: DataDirectory, snapshot: SnapshotMeta | null):
 }
 
 /** A log from another data directory of the same node can look like a valid prefix. */
-function checkOwner(
+function checkLogOwnership(
   { path, identity }: DataDirectory,
   configurations: readonly Configuration[],
 ): void {

@@ -36,7 +36,7 @@ export async function cleanQuarantine(deps: Deps): Promise<void> {
       const driver = deps.driver();
       const isLed = driver !== null && driver.leaderContact.leader !== null &&
         driver.leaderContact.ageMs < timing.electionTimeoutMs;
-      if (hasMore && isLed && await deleteOne(deps, driver, folders)) folders = null;
+      if (hasMore && isLed && await emptyFolderIfSpaceLow(deps, driver, folders)) folders = null;
     } catch (error) {
       const reason = (error as Error).message;
       if (reason !== lastFailure && !signal.aborted) {
@@ -53,7 +53,7 @@ export async function cleanQuarantine(deps: Deps): Promise<void> {
 }
 
 /** Empties one folder if space is low, preferring redundant data. Returns true if it did. */
-async function deleteOne(
+async function emptyFolderIfSpaceLow(
   deps: Deps,
   driver: DriverLoop,
   folders: readonly Quarantined[],

@@ -45,7 +45,7 @@ export function watchWitnessDisk(
     const depth = hasFailed || sinceWriteMs >= WITNESS_PROBE_WRITE_MS ? "write" : "open";
     if (depth === "write") sinceWriteMs = 0;
     pendingMs = 0;
-    const fault = await directory.probeWrites(depth).then(() => null, faultOf);
+    const fault = await directory.probeWrites(depth).then(() => null, classifyWriteError);
     pendingMs = null;
     hasFailed = fault !== null;
     if (!signal.aborted) report(fault);
@@ -67,7 +67,7 @@ export function watchWitnessDisk(
   signal.addEventListener("abort", () => clock.clearTimer(timer), { once: true });
 }
 
-function faultOf(error: unknown): WriteFault {
+function classifyWriteError(error: unknown): WriteFault {
   const reason = error instanceof Error ? error.message : String(error);
   const code = error instanceof FileError ? error.code : "";
   if (code === "EROFS") return { code: "read_only", reason };

@@ -43,7 +43,7 @@ export class ChangeFeed {
   /** The number of revisions that the next poll reads. Halved if a poll reaches the byte limit. */
   #revisionsPerPoll = REVISIONS_MAX;
   #isPolling = false;
-  #polledMs = -Infinity;
+  #polledAtMs = -Infinity;
 
   constructor({ client, clock }: { client: Proposer; clock: Clock }) {
     this.#store = new KeyValueClient(client);
@@ -58,8 +58,8 @@ export class ChangeFeed {
   /** Does nothing if a poll is running or the last one was too recent. Never rejects. */
   async poll(): Promise<void> {
     const nowMs = this.#clock.nowMs();
-    if (this.#isPolling || nowMs - this.#polledMs < POLL_MS) return;
-    this.#polledMs = nowMs;
+    if (this.#isPolling || nowMs - this.#polledAtMs < POLL_MS) return;
+    this.#polledAtMs = nowMs;
     this.#isPolling = true;
     try {
       const options = { consistency: "stale", timeoutMs: TIMEOUT_MS } as const;
@@ -72,7 +72,7 @@ export class ChangeFeed {
           this.#lastReadRevision + 1,
           revision - this.#revisionsPerPoll + 1,
         );
-        this.#lastReadRevision = await this.#read(from, revision);
+        this.#lastReadRevision = await this.#readChanges(from, revision);
       }
     } catch {
       // The next poll may reach a node that responds.
@@ -82,7 +82,7 @@ export class ChangeFeed {
   }
 
   /** Returns the last revision read, which is below `to` if a limit was reached. */
-  async #read(from: Index, to: Index): Promise<Index> {
+  async #readChanges(from: Index, to: Index): Promise<Index> {
     const watch = this.#store.watchPrefix("", {
       from,
       consistency: "stale",
@@ -95,7 +95,7 @@ export class ChangeFeed {
     let bytes = 0;
     try {
       for await (const change of watch) {
-        read.push(liveChangeOf(change));
+        read.push(toLiveChange(change));
         bytes += change.key.length + change.value.length;
         if (watch.revision >= to || read.length >= READ_MAX || bytes >= READ_BYTES_MAX) break;
       }
@@ -112,12 +112,17 @@ export class ChangeFeed {
   }
 }
 
-function liveChangeOf({ op, key, value, revision }: KvChange): LiveChange {
-  return { revision, operation: op, key: textOf(key), value: op === "put" ? textOf(value) : null };
+function toLiveChange({ op, key, value, revision }: KvChange): LiveChange {
+  return {
+    revision,
+    operation: op,
+    key: previewText(key),
+    value: op === "put" ? previewText(value) : null,
+  };
 }
 
 /** Formats bytes as UTF-8, or as base64 if they are not valid UTF-8. */
-function textOf(bytes: Uint8Array): string {
+function previewText(bytes: Uint8Array): string {
   const isCut = bytes.length > SHOWN_BYTES;
   const shown = isCut ? bytes.subarray(0, SHOWN_BYTES) : bytes;
   const end = isCut ? "…" : "";

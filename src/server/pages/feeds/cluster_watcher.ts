@@ -74,11 +74,11 @@ export class ClusterWatcher {
   readonly #options: ClusterWatcherOptions;
   readonly #seeds: readonly Address[];
   readonly #targets = new Map<Address, Target>();
-  readonly #events: EventFeed;
-  readonly #changes: ChangeFeed;
+  readonly #eventFeed: EventFeed;
+  readonly #changeFeed: ChangeFeed;
   /** Null while there are no viewers. */
-  #timer: TimerHandle | null = null;
-  #polledMs = 0;
+  #pollTimer: TimerHandle | null = null;
+  #polledAtMs = 0;
   #intervalMs = POLL_MS;
   /** The last log index seen at the previous poll. */
   #lastIndex = Infinity;
@@ -86,8 +86,8 @@ export class ClusterWatcher {
   /** The time of the last request from a viewer that may see events and keys. */
   #lastTrustedRequestMs = -Infinity;
   /** The requests that are waiting for the next view. */
-  #waiting: (() => void)[] = [];
-  #publishedMs = 0;
+  #viewWaiters: (() => void)[] = [];
+  #publishedAtMs = 0;
   #viewId = 0;
   /** The last view from before polling resumed. It must not be returned. */
   #staleViewId = 0;
@@ -97,8 +97,8 @@ export class ClusterWatcher {
   constructor(options: ClusterWatcherOptions) {
     this.#options = options;
     this.#seeds = options.client.observations.map(({ address }) => address);
-    this.#events = new EventFeed({ ...options, onEvents: () => this.#pollSoon() });
-    this.#changes = new ChangeFeed(options);
+    this.#eventFeed = new EventFeed({ ...options, onEvents: () => this.#pollSoon() });
+    this.#changeFeed = new ChangeFeed(options);
   }
 
   /**
@@ -110,43 +110,45 @@ export class ClusterWatcher {
     const { clock } = this.#options;
     this.#lastRequestMs = clock.nowMs();
     if (isTrusted) this.#lastTrustedRequestMs = this.#lastRequestMs;
-    if (this.#timer === null) {
+    if (this.#pollTimer === null) {
       this.#staleViewId = this.#viewId;
-      this.#publishedMs = this.#lastRequestMs;
+      this.#publishedAtMs = this.#lastRequestMs;
       this.#poll();
     }
     if (this.#viewId === seen || this.#viewId === this.#staleViewId) {
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
+      await new Promise<void>((resolve) => this.#viewWaiters.push(resolve));
     }
     return this.#view ??= this.#buildView(clock.nowMs());
   }
 
   /** Stops polling. The next call to `view` starts it again. */
   close(): void {
-    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
-    this.#timer = null;
+    if (this.#pollTimer !== null) this.#options.clock.clearTimer(this.#pollTimer);
+    this.#pollTimer = null;
     this.#targets.clear();
-    this.#events.pause();
-    this.#publish();
+    this.#eventFeed.pause();
+    this.#publishView();
   }
 
   #poll(): void {
     const { clock } = this.#options;
     if (clock.nowMs() - this.#lastRequestMs > WATCHED_MS) return this.close();
-    this.#polledMs = clock.nowMs();
-    const isLate = this.#polledMs - this.#publishedMs >= this.#intervalMs + LATE_MS;
-    this.#intervalMs = this.#isBusy() ? BUSY_POLL_MS : POLL_MS;
+    this.#polledAtMs = clock.nowMs();
+    const isLate = this.#polledAtMs - this.#publishedAtMs >= this.#intervalMs + LATE_MS;
+    this.#intervalMs = this.#checkWriteLoad() ? BUSY_POLL_MS : POLL_MS;
     this.#schedulePoll(this.#intervalMs);
-    this.#requestAll();
-    this.#events.follow([...this.#targets.keys()].filter((address) => this.#isUp(address)));
+    this.#requestAllStatuses();
+    this.#eventFeed.follow(
+      [...this.#targets.keys()].filter((address) => this.#isReachable(address)),
+    );
     const isTrusted = clock.nowMs() - this.#lastTrustedRequestMs <= WATCHED_MS;
-    if (isTrusted && this.#hasStore) void this.#changes.poll();
-    if (!this.#isAwaited || isLate) this.#publish();
+    if (isTrusted && this.#hasKeyValueStore) void this.#changeFeed.poll();
+    if (!this.#isAwaitingStatus || isLate) this.#publishView();
   }
 
   /** True if at least `BUSY_ENTRIES_MIN` entries were appended since the last call. */
-  #isBusy(): boolean {
-    const lastIndex = this.#newestServer?.lastIndex ?? Infinity;
+  #checkWriteLoad(): boolean {
+    const lastIndex = this.#newestServerStatus?.lastIndex ?? Infinity;
     const entries = lastIndex - this.#lastIndex;
     this.#lastIndex = lastIndex;
     return entries >= BUSY_ENTRIES_MIN;
@@ -154,27 +156,27 @@ export class ClusterWatcher {
 
   #schedulePoll(durationMs: number): void {
     const { clock } = this.#options;
-    this.#timer = clock.setTimer(() => this.#poll(), durationMs);
-    clock.unref?.(this.#timer);
+    this.#pollTimer = clock.setTimer(() => this.#poll(), durationMs);
+    clock.unref?.(this.#pollTimer);
   }
 
   /** After an event from one member, the other members may have changed too. */
   #pollSoon(): void {
     const { clock } = this.#options;
-    if (this.#timer === null) return;
-    clock.clearTimer(this.#timer);
-    this.#schedulePoll(Math.max(0, this.#polledMs + EVENT_POLL_MS - clock.nowMs()));
+    if (this.#pollTimer === null) return;
+    clock.clearTimer(this.#pollTimer);
+    this.#schedulePoll(Math.max(0, this.#polledAtMs + EVENT_POLL_MS - clock.nowMs()));
   }
 
-  #requestAll(): void {
-    const addresses = this.#addresses;
+  #requestAllStatuses(): void {
+    const addresses = this.#addressesToPoll;
     for (const address of this.#targets.keys()) {
       if (!addresses.has(address)) this.#targets.delete(address);
     }
-    for (const address of addresses) void this.#request(address);
+    for (const address of addresses) void this.#requestStatus(address);
   }
 
-  async #request(endpoint: Address): Promise<void> {
+  async #requestStatus(endpoint: Address): Promise<void> {
     const { client, clock } = this.#options;
     const target = this.#targets.get(endpoint) ??
       { isPending: false, status: null, receivedMs: 0, dueMs: 0 };
@@ -195,29 +197,29 @@ export class ClusterWatcher {
       // The client records the cause, and the member will be shown as unreachable.
     }
     target.isPending = false;
-    if (this.#timer === null) return;
+    if (this.#pollTimer === null) return;
     // The response may list new members, and the view should wait for them.
-    for (const address of this.#addresses) {
-      if (!this.#targets.has(address)) void this.#request(address);
+    for (const address of this.#addressesToPoll) {
+      if (!this.#targets.has(address)) void this.#requestStatus(address);
     }
-    if (!this.#isAwaited) this.#publish();
+    if (!this.#isAwaitingStatus) this.#publishView();
   }
 
-  #publish(): void {
-    this.#publishedMs = this.#options.clock.nowMs();
+  #publishView(): void {
+    this.#publishedAtMs = this.#options.clock.nowMs();
     this.#viewId += 1;
     this.#view = null;
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    const waiting = this.#viewWaiters;
+    this.#viewWaiters = [];
     for (const resolve of waiting) resolve();
   }
 
   /** True if a reachable member has yet to respond. The first view waits for every member. */
-  get #isAwaited(): boolean {
-    return [...this.#addresses].some((address) => {
+  get #isAwaitingStatus(): boolean {
+    return [...this.#addressesToPoll].some((address) => {
       const target = this.#targets.get(address);
       if (!target?.status) return this.#viewId === this.#staleViewId;
-      return target.isPending && this.#isUp(address);
+      return target.isPending && this.#isReachable(address);
     });
   }
 
@@ -225,18 +227,18 @@ export class ClusterWatcher {
    * The members' addresses, plus each seed address that is not known to lead to a member that is
    * reachable at its registered address.
    */
-  get #addresses(): ReadonlySet<Address> {
-    const members = this.#newest?.members ?? [];
+  get #addressesToPoll(): ReadonlySet<Address> {
+    const members = this.#newestStatus?.members ?? [];
     const addresses = new Set(members.map(({ address }) => address));
     for (const seed of this.#seeds) {
       const id = this.#targets.get(seed)?.status?.nodeId;
       const own = members.find((member) => member.id === id)?.address;
-      if (own === undefined || !this.#isUp(own)) addresses.add(seed);
+      if (own === undefined || !this.#isReachable(own)) addresses.add(seed);
     }
     return addresses;
   }
 
-  #isUp(address: Address): boolean {
+  #isReachable(address: Address): boolean {
     const { client, clock } = this.#options;
     const target = this.#targets.get(address);
     if (target === undefined || target.status === null) return false;
@@ -246,16 +248,16 @@ export class ClusterWatcher {
   }
 
   /** The received status with the newest configuration. The higher term breaks a tie. */
-  get #newest(): NodeStatus | null {
-    return this.#newestOf(() => true);
+  get #newestStatus(): NodeStatus | null {
+    return this.#newestStatusMatching(() => true);
   }
 
   /** Ignores the witness, whose log and version do not represent the servers. */
-  get #newestServer(): NodeStatus | null {
-    return this.#newestOf((status) => !isFromWitness(status));
+  get #newestServerStatus(): NodeStatus | null {
+    return this.#newestStatusMatching((status) => !isFromWitness(status));
   }
 
-  #newestOf(counts: (status: NodeStatus) => boolean): NodeStatus | null {
+  #newestStatusMatching(counts: (status: NodeStatus) => boolean): NodeStatus | null {
     let newest: NodeStatus | null = null;
     for (const { status } of this.#targets.values()) {
       if (status === null || !counts(status)) continue;
@@ -269,17 +271,17 @@ export class ClusterWatcher {
    * The CLI adds `+` and the name of a custom state machine to the version. An application's own
    * state machine is recognizable only by its usage.
    */
-  get #hasStore(): boolean {
-    const server = this.#newestServer;
+  get #hasKeyValueStore(): boolean {
+    const server = this.#newestServerStatus;
     return server?.version.includes("+") === false && server.activity?.usage?.store !== null;
   }
 
   #buildView(nowMs: number): LiveView {
     const { clock, servedBy } = this.#options;
-    const newest = this.#newest;
+    const newest = this.#newestStatus;
     const members = newest?.members ?? [];
     const responding = [...this.#targets].flatMap(([address, { status }]) =>
-      status !== null && this.#isUp(address) ? status : []
+      status !== null && this.#isReachable(address) ? status : []
     );
     const unique = new Map(responding.map((status) => [status.nodeId, status])).values();
     const statuses = [...unique].sort((a, b) => a.nodeId - b.nodeId);
@@ -297,7 +299,7 @@ export class ClusterWatcher {
       endpoints: members.length === 0 ? this.#seeds : members.map(({ address }) => address),
       members: members.map((member) => ({
         ...this.#buildMember(member, nowMs),
-        lag: leader === undefined ? null : lagOf(member.id, leader),
+        lag: leader === undefined ? null : replicationLag(member.id, leader),
       })).sort((a, b) => a.id - b.id),
       ...(witness && { witness }),
       ...(backup && { backup }),
@@ -307,8 +309,8 @@ export class ClusterWatcher {
       notes: statuses.flatMap((status) =>
         notesBesideWitness(status).map((note) => `node ${status.nodeId}: ${note}`)
       ),
-      events: this.#events.events,
-      changes: this.#hasStore ? this.#changes.changes : null,
+      events: this.#eventFeed.events,
+      changes: this.#hasKeyValueStore ? this.#changeFeed.changes : null,
       refusal: null,
       takesToken: false,
     };
@@ -318,7 +320,7 @@ export class ClusterWatcher {
   get #probes(): Probe[] {
     const { observations } = this.#options.client;
     const probes = [...this.#targets].map(([address, { status }]): Probe => {
-      if (this.#isUp(address)) return { address, id: status!.nodeId, status, failure: null };
+      if (this.#isReachable(address)) return { address, id: status!.nodeId, status, failure: null };
       const seen = observations.find((one) => one.address === address && !one.reached);
       return { address, id: null, status: null, failure: seen?.failure ?? OVERDUE };
     });
@@ -334,16 +336,16 @@ export class ClusterWatcher {
     // Do not show the status of a replacement that has reused this member's address.
     const isSuccessor = (nodeId = id): boolean =>
       nodeId !== id &&
-      this.#newest!.members.some((one) => one.id === nodeId && one.address === address);
+      this.#newestStatus!.members.some((one) => one.id === nodeId && one.address === address);
     const matches = [...this.#targets].filter(([at, { status }]) =>
       (at === address && !isSuccessor(status?.nodeId)) || status?.nodeId === id
     );
-    const match = matches.find(([at]) => this.#isUp(at)) ?? matches[0];
+    const match = matches.find(([at]) => this.#isReachable(at)) ?? matches[0];
     const status = match?.[1].status ?? null;
     const ageMs = status === null ? null : Math.round(nowMs - match![1].receivedMs);
-    const isSpare = this.#newest!.spares?.includes(id);
+    const isSpare = this.#newestStatus!.spares?.includes(id);
     const known = { id, address, isVoter, ageMs, ...(isSpare && { isSpare }) };
-    if (status !== null && this.#isUp(match![0])) {
+    if (status !== null && this.#isReachable(match![0])) {
       const { activity = null } = status;
       return { ...known, status: liveStatusOf(status), activity, problem: null };
     }
@@ -354,7 +356,10 @@ export class ClusterWatcher {
 }
 
 /** Returns by how many entries a member is behind the leader, or null if that is unknown. */
-function lagOf(id: NodeId, { nodeId, lastIndex, members, witness }: NodeStatus): number | null {
+function replicationLag(
+  id: NodeId,
+  { nodeId, lastIndex, members, witness }: NodeStatus,
+): number | null {
   if (id === nodeId) return 0;
   const member = members.find((member) => member.id === id);
   // An idle or unreachable witness receives no entries, so it has no meaningful lag.

@@ -22,39 +22,41 @@ const NODE_FIELDS = ["leader", "node", "member", "peer"];
 
 export class EventFeed {
   readonly #clock: Clock;
-  readonly #follower: EventFollower;
-  #stop: AbortController | null = null;
+  readonly #eventFollower: EventFollower;
+  #stopController: AbortController | null = null;
   #events: LiveEvent[] = [];
 
   constructor({ client, clock, onEvents }: EventFollowerOptions) {
     this.#clock = clock;
-    this.#follower = new EventFollower({ client, clock, onEvents });
+    this.#eventFollower = new EventFollower({ client, clock, onEvents });
   }
 
   /** The latest events, oldest first. */
   get events(): readonly LiveEvent[] {
-    const taken = this.#follower.take(this.#clock.wallMs() - EVENT_HOLD_MS);
+    const taken = this.#eventFollower.take(this.#clock.wallMs() - EVENT_HOLD_MS);
     if (taken.length > 0) {
       // An event that arrives late can be older than events already in the list.
-      const all = [...this.#events, ...taken.map(liveEventOf)].sort((a, b) => a.atMs - b.atMs);
+      const all = [...this.#events, ...taken.map(toLiveEvent)].sort((a, b) => a.atMs - b.atMs);
       this.#events = all.slice(-EVENTS_MAX);
     }
     return this.#events;
   }
 
   follow(nodes: readonly Address[]): void {
-    this.#stop ??= new AbortController();
-    for (const address of nodes) void this.#follower.follow(address, this.#stop.signal);
+    this.#stopController ??= new AbortController();
+    for (const address of nodes) {
+      void this.#eventFollower.follow(address, this.#stopController.signal);
+    }
   }
 
   /** Cancels all subscriptions, but keeps the events received so far. */
   pause(): void {
-    this.#stop?.abort();
-    this.#stop = null;
+    this.#stopController?.abort();
+    this.#stopController = null;
   }
 }
 
-function liveEventOf({ timeMs, event, message, fields }: ClusterEvent): LiveEvent {
+function toLiveEvent({ timeMs, event, message, fields }: ClusterEvent): LiveEvent {
   const nodes = NODE_FIELDS.map((name) => fields[name]).filter((id) => typeof id === "number");
   return {
     key: `${timeMs} ${message}`,

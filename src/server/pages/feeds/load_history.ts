@@ -30,7 +30,7 @@ interface Reading {
 export class LoadHistory {
   readonly #clock: Clock;
   #samples: readonly (Rates & { readonly atMs: number })[] = [];
-  #previous: Reading | null = null;
+  #previousReading: Reading | null = null;
   /** The timer of the next or the running reading. Null while paused. */
   #timer: TimerHandle | null = null;
 
@@ -55,27 +55,29 @@ export class LoadHistory {
   pause(): void {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
     this.#timer = null;
-    if (this.#previous !== null) this.#previous = { ...this.#previous, leader: null };
+    if (this.#previousReading !== null) {
+      this.#previousReading = { ...this.#previousReading, leader: null };
+    }
   }
 
   #scheduleRead(delayMs: number, client: Client): void {
     const timer = this.#clock.setTimer(async () => {
       const leader = await leaderStatus(client).catch(() => null);
       if (this.#timer !== timer) return;
-      this.#add({ atMs: this.#clock.nowMs(), leader });
+      this.#addReading({ atMs: this.#clock.nowMs(), leader });
       this.#scheduleRead(INTERVAL_MS, client);
     }, delayMs);
     this.#clock.unref?.(timer);
     this.#timer = timer;
   }
 
-  #add(reading: Reading): void {
+  #addReading(reading: Reading): void {
     const { atMs } = reading;
-    if (this.#previous !== null) {
+    if (this.#previousReading !== null) {
       const kept = this.#samples.filter((sample) => atMs - sample.atMs <= RETENTION_MS);
-      this.#samples = [...kept, { atMs, ...ratesBetween(this.#previous, reading) }];
+      this.#samples = [...kept, { atMs, ...ratesBetween(this.#previousReading, reading) }];
     }
-    this.#previous = reading;
+    this.#previousReading = reading;
   }
 }
 
@@ -99,11 +101,13 @@ function ratesBetween(start: Reading, end: Reading): Rates {
   // The counters are comparable only within one term, which has one leader process.
   const count = from && to && before.term === after.term ? to.timedCommits - from.timedCommits : 0;
   return {
-    entriesPerSecond: rounded(entries * 1000 / (end.atMs - start.atMs)),
-    commitMs: count > 0 ? rounded((to!.timedCommitsMs - from!.timedCommitsMs) / count) : null,
+    entriesPerSecond: roundToHundredths(entries * 1000 / (end.atMs - start.atMs)),
+    commitMs: count > 0
+      ? roundToHundredths((to!.timedCommitsMs - from!.timedCommitsMs) / count)
+      : null,
   };
 }
 
-function rounded(value: number): number {
+function roundToHundredths(value: number): number {
   return Math.round(value * 100) / 100;
 }

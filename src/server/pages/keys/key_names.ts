@@ -30,13 +30,13 @@ const ESCAPED_IN_VALUES = /(?![\n\t])[\p{Cc}\p{Cs}\p{Bidi_Control}]/gu;
 
 const encoder = new TextEncoder();
 
-function hexOf(character: string): string {
+function hexEscape(character: string): string {
   return Array.from(unescapeBytes(character), (byte) => `\\x${byte.toString(16).padStart(2, "0")}`)
     .join("");
 }
 
 export function keyText(key: Uint8Array): string {
-  return escapeBytes(key).replace(ESCAPED_IN_KEYS, (one) => one === "\\" ? "\\\\" : hexOf(one));
+  return escapeBytes(key).replace(ESCAPED_IN_KEYS, (one) => one === "\\" ? "\\\\" : hexEscape(one));
 }
 
 /** The inverse of `keyText`. */
@@ -55,16 +55,16 @@ export function parseKeyText(text: string): Uint8Array {
 }
 
 /** Returns at most `bytesMax` bytes, without splitting a UTF-8 character. */
-function headOf(bytes: Uint8Array, bytesMax: number): Uint8Array {
+function truncateUtf8(bytes: Uint8Array, bytesMax: number): Uint8Array {
   let end = bytesMax;
   while (end > bytesMax - 3 && ((bytes[end] ?? 0) & 0xc0) === 0x80) end -= 1;
   return bytes.subarray(0, end);
 }
 
 export function shownValue(value: Uint8Array, bytesMax: number): ShownValue {
-  const head = headOf(value, bytesMax);
+  const head = truncateUtf8(value, bytesMax);
   return {
-    text: escapeBytes(head).replace(ESCAPED_IN_VALUES, hexOf),
+    text: escapeBytes(head).replace(ESCAPED_IN_VALUES, hexEscape),
     bytes: value.length,
     isTruncated: head.length < value.length,
     isBinary: toText(head) === null,
@@ -73,14 +73,14 @@ export function shownValue(value: Uint8Array, bytesMax: number): ShownValue {
 
 export class KeyNames {
   /** Least recently listed first. An id grants no access, because each request is authorized. */
-  readonly #remembered = new Map<string, Uint8Array>();
-  #rememberedBytes = 0;
+  readonly #keysByDigest = new Map<string, Uint8Array>();
+  #cachedKeyBytes = 0;
 
   /** `shown` is the part of the key that the label displays. */
   linkTo(key: Uint8Array, shown: Uint8Array = key): KeyLink {
-    const head = headOf(shown, SPELLED_BYTES_MAX);
+    const head = truncateUtf8(shown, SPELLED_BYTES_MAX);
     return {
-      id: key.length > SPELLED_BYTES_MAX ? this.#remember(key) : keyText(key),
+      id: key.length > SPELLED_BYTES_MAX ? this.#cacheKeyByDigest(key) : keyText(key),
       label: keyText(head) + (head.length < shown.length ? "…" : ""),
     };
   }
@@ -101,23 +101,23 @@ export class KeyNames {
   /** @throws {InvalidRequestError} If the id is malformed or no longer remembered. */
   bytesOf(id: string): Uint8Array {
     if (!id.startsWith(DIGEST_MARK)) return parseKeyText(id);
-    const key = this.#remembered.get(id);
+    const key = this.#keysByDigest.get(id);
     if (key !== undefined) return key;
     throw new InvalidRequestError(
       "This link to a long key has expired: open it from the list again",
     );
   }
 
-  #remember(key: Uint8Array): string {
+  #cacheKeyByDigest(key: Uint8Array): string {
     const sum = new Sha256();
     sum.update(key);
     const id = DIGEST_MARK + sum.digest();
-    if (!this.#remembered.delete(id)) this.#rememberedBytes += key.length;
-    this.#remembered.set(id, key.slice());
-    for (const [oldest, { length }] of this.#remembered) {
-      if (this.#rememberedBytes <= REMEMBERED_BYTES_MAX) break;
-      this.#remembered.delete(oldest);
-      this.#rememberedBytes -= length;
+    if (!this.#keysByDigest.delete(id)) this.#cachedKeyBytes += key.length;
+    this.#keysByDigest.set(id, key.slice());
+    for (const [oldest, { length }] of this.#keysByDigest) {
+      if (this.#cachedKeyBytes <= REMEMBERED_BYTES_MAX) break;
+      this.#keysByDigest.delete(oldest);
+      this.#cachedKeyBytes -= length;
     }
     return id;
   }

@@ -51,7 +51,7 @@ const STATUSES: Readonly<Record<KeysFailure["code"], number>> = {
 
 export class KeyPages {
   readonly #options: KeyPagesOptions;
-  readonly #names = new KeyNames();
+  readonly #keyNames = new KeyNames();
   #requestCount = 0;
 
   constructor(options: KeyPagesOptions) {
@@ -59,12 +59,12 @@ export class KeyPages {
   }
 
   async respond(path: KeyPath, request: PageRequest): Promise<{ status: number; body: string }> {
-    const document = await this.#admit(path, request);
+    const document = await this.#admitAndRead(path, request);
     const status = "code" in document ? STATUSES[document.code] : 200;
     return { status, body: JSON.stringify(document) };
   }
 
-  async #admit(path: KeyPath, request: PageRequest): Promise<KeyDocument> {
+  async #admitAndRead(path: KeyPath, request: PageRequest): Promise<KeyDocument> {
     const { guard, clock } = this.#options;
     const viewer = await viewerOf(request, guard);
     if (viewer.refusal !== null) {
@@ -78,7 +78,7 @@ export class KeyPages {
     const timer = clock.setTimer(() => end.abort(), TOTAL_MS);
     try {
       const query = new URLSearchParams(request.query);
-      return await this.#read(path, { viewer, query, signal: end.signal });
+      return await this.#readDocument(path, { viewer, query, signal: end.signal });
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
       if (error instanceof InvalidRequestError || error instanceof TooLargeError) {
@@ -92,12 +92,12 @@ export class KeyPages {
     }
   }
 
-  async #read(
+  async #readDocument(
     path: KeyPath,
     { viewer, query, signal }: { viewer: Viewer; query: URLSearchParams; signal: AbortSignal },
   ): Promise<KeyDocument> {
     const { clock } = this.#options;
-    const names = this.#names;
+    const names = this.#keyNames;
     const bytesOf = (field: string): Uint8Array => names.bytesOf(query.get(field) ?? "");
     const name = bytesOf(path === "/live/key" ? "key" : "prefix");
     const client = await this.#options.client();
@@ -119,7 +119,10 @@ export class KeyPages {
         return await readLevel(reader, { prefix: name, after: bytesOf("after") });
       case "/live/key":
         if (name.length === 0) throw new InvalidRequestError("Cannot read an empty key");
-        return await readKey(reader, { key: name, before: revisionOf(query.get("before")) });
+        return await readKey(reader, {
+          key: name,
+          before: parseBeforeRevision(query.get("before")),
+        });
       case "/live/locks": {
         const endMs = clock.nowMs() + SCAN_MS;
         return await scanLocks({ ...reader, client, isLate: () => clock.nowMs() > endMs }, name);
@@ -128,7 +131,7 @@ export class KeyPages {
   }
 }
 
-function revisionOf(text: string | null): number | null {
+function parseBeforeRevision(text: string | null): number | null {
   if (text === null || text === "") return null;
   if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text)) && Number(text) > 1) {
     return Number(text);

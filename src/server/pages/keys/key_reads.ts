@@ -76,7 +76,7 @@ async function readItem(reader: KeyReader, key: Uint8Array): Promise<LiveItem | 
   // Only a copy includes the deadline, and only an item includes the revisions.
   const copy = await store.copy({ keys: keyRange(key), revision: 0 }, options);
   const [entry] = copy.entries;
-  const item = entry && await itemAt(reader, key, copy.revision);
+  const item = entry && await itemAtRevision(reader, key, copy.revision);
   if (!entry || !item) return null;
   const { leaseId, deadlineMs } = entry;
   const { value, revision, createRevision, version } = item;
@@ -90,7 +90,7 @@ async function readItem(reader: KeyReader, key: Uint8Array): Promise<LiveItem | 
 }
 
 /** Returns the current item if a busy store with a short history has already compacted `revision`. */
-async function itemAt(
+async function itemAtRevision(
   { store, options }: KeyReader,
   key: Uint8Array,
   revision: Index,

@@ -51,16 +51,16 @@ export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promi
   const jobNames: string[] = [];
   let scannedKeys = 0;
   let stoppedAt: Uint8Array | null = null;
-  scan: for await (const entries of pagesOf(scanner, prefix)) {
+  scan: for await (const entries of scanPrefixPages(scanner, prefix)) {
     for (const entry of entries) {
       if (queues.size >= FOUND_MAX || jobNames.length >= FOUND_MAX || scanner.isLate()) {
         stoppedAt = entry.key;
         break scan;
       }
       scannedKeys += 1;
-      if (entry.leaseId !== 0) await addToQueue(scanner, queues, entry);
+      if (entry.leaseId !== 0) await addToLockQueue(scanner, queues, entry);
       if (entry.key.at(-1) !== RECORD_END) continue;
-      const name = await jobNameOf(scanner, entry.key);
+      const name = await jobNameForKey(scanner, entry.key);
       if (name !== null) jobNames.push(name);
     }
   }
@@ -68,8 +68,8 @@ export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promi
   const isScanned = (queue: Uint8Array): boolean =>
     isCovered(queue, [prefix]) && (stoppedAt === null || !isCovered(stoppedAt, [queue]));
   const whole = [...queues.values()].filter((queue) => isScanned(queue.prefix));
-  const locks = await Promise.all(whole.map((queue) => lockOf(scanner, queue)));
-  const jobs = await Promise.all(jobNames.map((name) => jobOf(scanner, name, prefix)));
+  const locks = await Promise.all(whole.map((queue) => readLiveLock(scanner, queue)));
+  const jobs = await Promise.all(jobNames.map((name) => readLiveJob(scanner, name, prefix)));
   return {
     locks: locks.filter((lock) => lock !== null),
     jobs: jobs.filter((job) => job !== null),
@@ -82,7 +82,7 @@ export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promi
 const RECORD_END = RECORD_SUFFIX.charCodeAt(RECORD_SUFFIX.length - 1);
 
 /** Uses range queries, because the items of a `list` query have no lease id. */
-async function* pagesOf(
+async function* scanPrefixPages(
   { client, options }: LockScanner,
   prefix: Uint8Array,
 ): AsyncGenerator<readonly KvEntry[], void> {
@@ -95,7 +95,7 @@ async function* pagesOf(
   }
 }
 
-async function addToQueue(
+async function addToLockQueue(
   { store, options }: LockScanner,
   queues: Map<string, Queue>,
   entry: KvEntry,
@@ -113,7 +113,7 @@ async function addToQueue(
 }
 
 /** Returns null if the holder has released the lock since the scan. */
-async function lockOf(
+async function readLiveLock(
   scanner: LockScanner,
   { prefix, holder, length }: Queue,
 ): Promise<LiveLock | null> {
@@ -128,7 +128,10 @@ async function lockOf(
   };
 }
 
-async function jobNameOf({ store, options }: LockScanner, key: Uint8Array): Promise<string | null> {
+async function jobNameForKey(
+  { store, options }: LockScanner,
+  key: Uint8Array,
+): Promise<string | null> {
   const text = toText(key);
   if (!text?.endsWith(RECORD_SUFFIX)) return null;
   const name = text.slice(0, -RECORD_SUFFIX.length);
@@ -138,7 +141,7 @@ async function jobNameOf({ store, options }: LockScanner, key: Uint8Array): Prom
   return item !== null && parseRun(item) !== null ? name : null;
 }
 
-async function jobOf(
+async function readLiveJob(
   { store, names, options }: LockScanner,
   name: string,
   prefix: Uint8Array,

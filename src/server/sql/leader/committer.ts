@@ -35,95 +35,96 @@ export interface HeldReply {
 export class Committer {
   /** The end of the newest transaction that a process has reported. */
   latest: WalPosition = EMPTY_WAL;
-  #committed = EMPTY_WAL;
+  #committedPosition = EMPTY_WAL;
   /** No commit of the WAL after this one can ever take effect, unless it is proposed later. */
   #proposedCommits = 0;
-  /** The version of the page machine that corresponds to `#committed`. */
-  #version: number;
+  /** The version of the page machine that corresponds to `#committedPosition`. */
+  #committedVersion: number;
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
-  readonly #failed: (error: unknown) => void;
+  readonly #onFailure: (error: unknown) => void;
   readonly #wal: WalReader;
   readonly #encoder = new PartEncoder();
-  readonly #held: HeldReply[] = [];
-  #rounds: Promise<void> | null = null;
+  readonly #heldReplies: HeldReply[] = [];
+  #commitLoop: Promise<void> | null = null;
   /** Ends the wait for a ReadIndex. */
-  #interrupt: (error: Error) => void = () => {};
+  #interruptReadIndex: (error: Error) => void = () => {};
   #isStopped = false;
 
   constructor(parts: ServiceParts, files: PageFiles, failed: (error: unknown) => void) {
     this.#parts = parts;
     this.#files = files;
-    this.#failed = failed;
+    this.#onFailure = failed;
     this.#wal = new WalReader(files);
-    this.#version = files.state.version;
+    this.#committedVersion = files.state.version;
   }
 
   isCommitted({ commits }: WalPosition): boolean {
-    return commits <= this.#committed.commits && !this.#isStopped;
+    return commits <= this.#committedPosition.commits && !this.#isStopped;
   }
 
   /** `position` covers everything that the reply has seen. */
   hold(position: WalPosition, reply: HeldReply): void {
     if (position.commits > this.latest.commits) this.latest = position;
-    this.#held.push(reply);
-    this.#rounds ??= this.#runRounds();
+    this.#heldReplies.push(reply);
+    this.#commitLoop ??= this.#runCommitLoop();
   }
 
   /** Proposes nothing more. A change that is already proposed can still release its replies. */
   stop(): void {
     this.#isStopped = true;
-    this.#interrupt(new SupersededError());
+    this.#interruptReadIndex(new SupersededError());
   }
 
   /** Settles the remaining replies. Call it after `stop`, and after the last `hold`. */
   async close(): Promise<void> {
-    await this.#rounds;
-    for (const { from, to, settle } of this.#held.splice(0)) {
+    await this.#commitLoop;
+    for (const { from, to, settle } of this.#heldReplies.splice(0)) {
       if (from === to || from >= this.#proposedCommits) settle("discarded");
-      else settle(to <= this.#committed.commits ? "committed" : "unknown");
+      else settle(to <= this.#committedPosition.commits ? "committed" : "unknown");
     }
     await this.#wal.close();
   }
 
-  async #runRounds(): Promise<void> {
+  async #runCommitLoop(): Promise<void> {
     // Let the other reports that have arrived join the first round.
     await Promise.resolve();
     try {
-      while (this.#held.length > 0 && !this.#isStopped) {
-        const { length } = this.#held;
-        if (this.latest.commits > this.#committed.commits) await this.#replicate(this.latest);
-        else await this.#confirm();
-        for (const reply of this.#held.splice(0, length)) reply.settle("committed");
+      while (this.#heldReplies.length > 0 && !this.#isStopped) {
+        const { length } = this.#heldReplies;
+        if (this.latest.commits > this.#committedPosition.commits) {
+          await this.#replicateWalUpTo(this.latest);
+        } else await this.#confirmLeadership();
+        for (const reply of this.#heldReplies.splice(0, length)) reply.settle("committed");
       }
     } catch (error) {
       this.#isStopped = true;
-      this.#failed(error);
+      this.#onFailure(error);
     }
-    this.#rounds = null;
+    this.#commitLoop = null;
   }
 
-  async #confirm(): Promise<void> {
+  async #confirmLeadership(): Promise<void> {
     await new Promise((resolve, reject) => {
-      this.#interrupt = reject;
+      this.#interruptReadIndex = reject;
       this.#parts.host.confirm().then(resolve, reject);
     });
-    if (this.#files.state.version !== this.#version) throw new SupersededError();
+    if (this.#files.state.version !== this.#committedVersion) throw new SupersededError();
   }
 
   /** Proposes one part at a time, so that a large change does not delay heartbeats. */
-  async #replicate(target: WalPosition): Promise<void> {
+  async #replicateWalUpTo(target: WalPosition): Promise<void> {
     const encoder = this.#encoder;
-    const change = { version: this.#version, changeId: this.#parts.host.random.uint32() };
+    const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
     let part = 0;
-    const pageCount = await this.#wal.read(this.#committed, target, (number, bytes) => {
+    const pageCount = await this.#wal.read(this.#committedPosition, target, (number, bytes) => {
       encoder.add(number, this.#files.read(number), bytes);
       if (encoder.pagesAdded < PART_PAGES_MAX) return undefined;
       return this.#propose(encoder.finish({ ...change, part: part++, pageCount: 0 }));
     });
-    await this.#proposeLast({ ...change, part, pageCount }, target);
-    this.#version += 1;
-    this.#committed = target;
+    await this.#proposeLastPart({ ...change, part, pageCount }, target);
+    this.#committedVersion += 1;
+    this.#committedPosition = target;
     this.#proposedCommits = target.commits;
   }
 
@@ -131,7 +132,7 @@ export class Committer {
    * The proposal's outcome is unknown after a loss of leadership. This node then usually receives
    * the entry from the next leader, so a leadership transfer fails no commit.
    */
-  async #proposeLast(header: PartHeader, target: WalPosition): Promise<void> {
+  async #proposeLastPart(header: PartHeader, target: WalPosition): Promise<void> {
     const { machine, host } = this.#parts;
     let nextChangeId: number | null = null;
     const listener = ({ version, changeId }: PartHeader): void => {

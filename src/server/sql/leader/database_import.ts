@@ -43,7 +43,7 @@ export class DatabaseImport {
   /** Resolves with true after the last chunk. */
   async add(chunk: ImportChunk, caller: ServiceCaller): Promise<boolean | SqlFailure> {
     if (caller.may !== "operate") return DENIED;
-    if (!isWellFormed(chunk)) return MALFORMED;
+    if (!isValidChunk(chunk)) return MALFORMED;
     const { host, machine: { files } } = this.#parts;
     const { importId: changeId, firstPage } = chunk;
     const pages = new Uint8Array(chunk.pages);
@@ -71,7 +71,7 @@ export class DatabaseImport {
   }
 }
 
-function isWellFormed({ firstPage, pageCount, pages }: ImportChunk): boolean {
+function isValidChunk({ firstPage, pageCount, pages }: ImportChunk): boolean {
   const count = pages.length / PAGE_BYTES;
   if (!Number.isInteger(count) || count === 0 || pages.length > IMPORT_CHUNK_BYTES) return false;
   return firstPage + count - 1 <= pageCount && (firstPage !== 1 || isFirstPage(pages));

@@ -36,14 +36,14 @@ export class OpenDatabase {
   readonly #files: PageFiles;
   readonly #committer: Committer;
   #wake: () => void = () => {};
-  #flush: Promise<void> | null = null;
+  #flushInProgress: Promise<void> | null = null;
   /** The end of the WAL at the last attempt of a checkpoint. */
-  #checkpointed = EMPTY_WAL;
+  #lastCheckpointPosition = EMPTY_WAL;
 
   constructor(parts: ServiceParts, files: PageFiles) {
     this.#parts = parts;
     this.#files = files;
-    this.#committer = new Committer(parts, files, (error) => this.end(writeFailureOf(error)));
+    this.#committer = new Committer(parts, files, (error) => this.end(toWriteFailure(error)));
     this.scheduler = new Scheduler(parts, {
       databasePath: files.databasePath,
       committer: this.#committer,
@@ -69,7 +69,7 @@ export class OpenDatabase {
     } finally {
       this.end();
       watchdog?.close();
-      await Promise.allSettled([this.scheduler.close(), this.#flush]);
+      await Promise.allSettled([this.scheduler.close(), this.#flushInProgress]);
       await this.#files.removeWal();
     }
   }
@@ -100,17 +100,17 @@ export class OpenDatabase {
   }
 
   #startFlush(flush: Promise<void>): void {
-    this.#flush = flush.then(() => {
-      this.#flush = null;
+    this.#flushInProgress = flush.then(() => {
+      this.#flushInProgress = null;
       this.#checkpointIfDue(this.scheduler.written);
       this.scheduler.dispatch();
     });
   }
 
   #checkpointIfDue(position: WalPosition): void {
-    if (this.#flush !== null || this.isEnded) return;
+    if (this.#flushInProgress !== null || this.isEnded) return;
     const dueBytes = Math.min(CHECKPOINT_BYTES, this.#parts.limits.transactionBytes);
-    if (framesBetween(this.#checkpointed, position) * PAGE_BYTES < dueBytes) return;
+    if (framesBetween(this.#lastCheckpointPosition, position) * PAGE_BYTES < dueBytes) return;
     this.#startFlush(this.#checkpoint());
   }
 
@@ -122,7 +122,7 @@ export class OpenDatabase {
     const { scheduler } = this;
     await scheduler.pauseWrites();
     if (this.isEnded) return;
-    const position = this.#checkpointed = scheduler.written;
+    const position = this.#lastCheckpointPosition = scheduler.written;
     await new Promise((settle) => this.#committer.hold(position, { from: 0, to: 0, settle }));
     if (this.isEnded) return;
     const beforeWrite = async (): Promise<boolean> => {
@@ -142,7 +142,7 @@ export class OpenDatabase {
   }
 }
 
-function writeFailureOf(error: unknown): SqlFailure | null {
+function toWriteFailure(error: unknown): SqlFailure | null {
   if (error instanceof SupersededError) return null;
   if (error instanceof RaftError && LEADERSHIP_CODES.includes(error.code)) return null;
   if (error instanceof RefusedError && error.lacks === "room") return DISK_FULL;

@@ -39,15 +39,15 @@ export class ProcessPool<Task> {
   readonly workers: Set<Worker<Task>> = new Set();
   readonly writer: Worker<Task>;
   readonly #parts: ServiceParts;
-  readonly #path: string;
+  readonly #databasePath: string;
   readonly #listener: PoolListener<Task>;
-  #emptied: () => void = () => {};
+  #onPoolEmpty: () => void = () => {};
 
   constructor(parts: ServiceParts, databasePath: string, listener: PoolListener<Task>) {
     this.#parts = parts;
-    this.#path = databasePath;
+    this.#databasePath = databasePath;
     this.#listener = listener;
-    this.writer = this.#start("writes");
+    this.writer = this.#startWorker("writes");
   }
 
   /** Returns a process that can run a read soon, or null. */
@@ -63,7 +63,7 @@ export class ProcessPool<Task> {
       if (worker.purpose === purpose) return worker;
       fallback = worker;
     }
-    return this.workers.size < PROCESSES_MAX ? this.#start(purpose) : fallback;
+    return this.workers.size < PROCESSES_MAX ? this.#startWorker(purpose) : fallback;
   }
 
   send(worker: Worker<Task>, task: Task, message: SqlTask): void {
@@ -88,12 +88,12 @@ export class ProcessPool<Task> {
   /** Resolves after all processes have exited. */
   async close(): Promise<void> {
     for (const worker of this.workers) this.kill(worker);
-    if (this.workers.size > 0) await new Promise<void>((resolve) => this.#emptied = resolve);
+    if (this.workers.size > 0) await new Promise<void>((resolve) => this.#onPoolEmpty = resolve);
   }
 
-  #start(purpose: Worker<Task>["purpose"]): Worker<Task> {
+  #startWorker(purpose: Worker<Task>["purpose"]): Worker<Task> {
     const { host: { clock }, startProcess } = this.#parts;
-    const process = startProcess(this.#path, {
+    const process = startProcess(this.#databasePath, {
       reported: (report) => {
         worker.sinceMs = clock.nowMs();
         worker.hasReported = true;
@@ -102,7 +102,7 @@ export class ProcessPool<Task> {
       exited: (reason) => {
         this.workers.delete(worker);
         this.#listener.exited(worker, reason);
-        if (this.workers.size === 0) this.#emptied();
+        if (this.workers.size === 0) this.#onPoolEmpty();
       },
     });
     const worker: Worker<Task> = {

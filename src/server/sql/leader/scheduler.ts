@@ -47,14 +47,14 @@ export class Scheduler {
   /** The end of the WAL after the last reported task that had the write lock. */
   written: WalPosition = EMPTY_WAL;
   /** The stream that keeps the write lock between its requests, or may do so. */
-  #lockHolder: Stream | null = null;
+  #writeLockHolder: Stream | null = null;
   /** The unreported tasks that may write. They are all in `#writingWorker`. */
-  #writingCount = 0;
+  #writeTaskCount = 0;
   #writingWorker: Worker<Task> | null = null;
   /** While set, the lock is not granted. It is called when the lock is free. */
-  #paused: (() => void) | null = null;
+  #onWritesPaused: (() => void) | null = null;
   /** The size of the results that wait in the committer. */
-  #heldBytes = 0;
+  #heldReplyBytes = 0;
   #isStopped = false;
   /** The reason why the cluster has rejected the last change, if a retry would not help. */
   #writeFailure: SqlFailure | null = null;
@@ -66,8 +66,8 @@ export class Scheduler {
     this.#owner = owner;
     this.streams = new Streams(parts.host.random);
     this.pool = new ProcessPool(parts, owner.databasePath, {
-      reported: (task, report) => this.#reported(task, report),
-      exited: (worker, reason) => this.#exited(worker, reason),
+      reported: (task, report) => this.#onTaskReport(task, report),
+      exited: (worker, reason) => this.#onWorkerExit(worker, reason),
     });
   }
 
@@ -80,43 +80,45 @@ export class Scheduler {
     }
     const stream = this.streams.take(pipeline.baton, caller);
     if ("code" in stream) call.reply(stream);
-    else this.#run(call, stream, stream === this.#lockHolder);
+    else this.#runCall(call, stream, stream === this.#writeLockHolder);
   }
 
   /** Starts the waiting calls that can run now. */
   dispatch(): void {
     if (this.#isStopped) return;
-    if (this.#lockHolder === null && this.#writingCount === 0) this.#paused?.();
-    while (this.writeQueue.size > 0 && this.#lockHolder === null && this.#paused === null) {
+    if (this.#writeLockHolder === null && this.#writeTaskCount === 0) this.#onWritesPaused?.();
+    while (
+      this.writeQueue.size > 0 && this.#writeLockHolder === null && this.#onWritesPaused === null
+    ) {
       const waiter = this.writeQueue.first!;
       const worker = waiter.stream?.worker ?? this.pool.writer;
-      const isOther = this.#writingCount > 0 && worker !== this.#writingWorker;
+      const isOther = this.#writeTaskCount > 0 && worker !== this.#writingWorker;
       if (isOther || worker.isKilled || worker.tasks.length >= TASKS_PER_PROCESS_MAX) break;
       this.writeQueue.delete(waiter);
-      this.#grantLock(waiter);
+      this.#grantWriteLock(waiter);
     }
-    while (this.readQueue.size > 0 && this.#heldBytes < CALLS_PENDING_BYTES_MAX) {
+    while (this.readQueue.size > 0 && this.#heldReplyBytes < CALLS_PENDING_BYTES_MAX) {
       const waiter = this.readQueue.first!;
       const { call } = waiter;
       const worker = this.pool.reader(call.pipeline.closes ? "reads" : "streams", {
         mustBeIdle: call.wasMoved,
-        except: this.#lockHolder?.worker,
+        except: this.#writeLockHolder?.worker,
       });
       if (worker === null) break;
       this.readQueue.delete(waiter);
-      const stream = this.#open(call, worker);
-      if (stream !== null) this.#run(call, stream, false);
+      const stream = this.#openStream(call, worker);
+      if (stream !== null) this.#runCall(call, stream, false);
     }
   }
 
   /** Resolves after the running write transactions have ended, or the scheduler has stopped. */
   async pauseWrites(): Promise<void> {
     if (this.#isStopped) return;
-    await new Promise<void>((resolve) => this.#paused = resolve);
+    await new Promise<void>((resolve) => this.#onWritesPaused = resolve);
   }
 
   resumeWrites(): void {
-    this.#paused = null;
+    this.#onWritesPaused = null;
     this.dispatch();
   }
 
@@ -134,14 +136,14 @@ export class Scheduler {
   drop(stream: Stream): void {
     if (stream.state === "closed" || this.#isStopped) return;
     this.streams.remove(stream);
-    const mayWrite = stream === this.#lockHolder;
-    if (mayWrite) this.#lockHolder = null;
-    this.#send({ call: null, stream, mayWrite }, { type: "drop", stream: stream.number });
+    const mayWrite = stream === this.#writeLockHolder;
+    if (mayWrite) this.#writeLockHolder = null;
+    this.#sendTask({ call: null, stream, mayWrite }, { type: "drop", stream: stream.number });
   }
 
   /** True if the death of the process can leave the WAL or its index in an unknown state. */
   mayBeWriting(worker: Worker<Task>): boolean {
-    return worker === this.pool.writer || worker === this.#lockHolder?.worker ||
+    return worker === this.pool.writer || worker === this.#writeLockHolder?.worker ||
       worker.tasks.some(({ mayWrite }) => mayWrite);
   }
 
@@ -156,7 +158,7 @@ export class Scheduler {
   stop(writeFailure: SqlFailure | null): void {
     this.#isStopped = true;
     this.#writeFailure ??= writeFailure;
-    this.#paused?.();
+    this.#onWritesPaused?.();
   }
 
   /** Ends all processes, and settles every call. Call it after `stop`. */
@@ -171,7 +173,7 @@ export class Scheduler {
     }
   }
 
-  #open(call: Call, worker: Worker<Task>): Stream | null {
+  #openStream(call: Call, worker: Worker<Task>): Stream | null {
     if (!call.pipeline.closes && this.streams.open.size >= STREAMS_MAX) {
       const { host: { clock }, limits } = this.#parts;
       const abandoned = this.streams.longestIdle(clock.nowMs() - limits.idleTimeoutMs);
@@ -184,45 +186,55 @@ export class Scheduler {
     return this.streams.create(call, worker);
   }
 
-  #grantLock({ call, stream: suspended }: Waiter): void {
-    const stream = suspended ?? this.#open(call, this.pool.writer);
+  #grantWriteLock({ call, stream: suspended }: Waiter): void {
+    const stream = suspended ?? this.#openStream(call, this.pool.writer);
     if (stream === null) return;
-    if (!call.pipeline.closes) this.#lockHolder = stream;
-    if (suspended === null) this.#run(call, stream, true);
-    else this.#send({ call, stream, mayWrite: true }, { type: "resume", stream: stream.number });
+    if (!call.pipeline.closes) this.#writeLockHolder = stream;
+    if (suspended === null) this.#runCall(call, stream, true);
+    else {this.#sendTask({ call, stream, mayWrite: true }, {
+        type: "resume",
+        stream: stream.number,
+      });}
   }
 
-  #run(call: Call, stream: Stream, mayWrite: boolean): void {
+  #runCall(call: Call, stream: Stream, mayWrite: boolean): void {
     const { body, caller, pipeline } = call;
     const writes = mayWrite ? "allow" : caller.may === "read" ? "deny" : "ask";
-    this.#send({ call, stream, mayWrite }, { type: "run", stream: stream.number, body, writes });
-    if (!pipeline.closes || stream !== this.#lockHolder) return;
-    this.#lockHolder = null;
+    this.#sendTask({ call, stream, mayWrite }, {
+      type: "run",
+      stream: stream.number,
+      body,
+      writes,
+    });
+    if (!pipeline.closes || stream !== this.#writeLockHolder) return;
+    this.#writeLockHolder = null;
     this.dispatch();
   }
 
-  #send(task: Task & { readonly stream: Stream }, message: SqlTask): void {
+  #sendTask(task: Task & { readonly stream: Stream }, message: SqlTask): void {
     const { worker } = task.stream;
     if (task.mayWrite) {
       this.#writingWorker = worker;
-      this.#writingCount += 1;
+      this.#writeTaskCount += 1;
     }
     this.pool.send(worker, task, message);
   }
 
-  #reported(task: Task, report: SqlReport): void {
+  #onTaskReport(task: Task, report: SqlReport): void {
     const { call, stream, mayWrite } = task;
     // SQLite has rebuilt the WAL's index after a crash, so the position no longer counts commits.
     if (report.position.commits === 0 && report.position.frames > 0) this.#owner.restart();
     if (reportsCorruption(report)) void this.#parts.machine.checkFiles();
     const before = mayWrite ? this.written : report.position;
     if (mayWrite) {
-      this.#writingCount -= 1;
+      this.#writeTaskCount -= 1;
       this.written = report.position;
-      if (stream === this.#lockHolder && report.stream !== "writing") this.#lockHolder = null;
+      if (stream === this.#writeLockHolder && report.stream !== "writing") {
+        this.#writeLockHolder = null;
+      }
     }
     if (call === null || stream === null) task.finished?.(report);
-    else if (report.status === "done") this.#finish({ call, stream }, report, before);
+    else if (report.status === "done") this.#finishCall({ call, stream }, report, before);
     else if (report.status === "invalid") {
       this.streams.remove(stream);
       call.reply({ code: "BAD_REQUEST", message: new TextDecoder().decode(report.body) });
@@ -236,7 +248,7 @@ export class Scheduler {
   }
 
   /** The call has made the commits between `before` and the position of its report. */
-  #finish(
+  #finishCall(
     { call, stream }: { readonly call: Call; readonly stream: Stream },
     report: SqlReport,
     before: WalPosition,
@@ -258,12 +270,12 @@ export class Scheduler {
     if (isInside && committer.isCommitted(position)) return respond();
     const isTooLarge = framesBetween(before, position) * PAGE_BYTES > limits.transactionBytes;
     if (isTooLarge) this.#owner.restart();
-    this.#heldBytes += report.body.length;
+    this.#heldReplyBytes += report.body.length;
     committer.hold(position, {
       from: before.commits,
       to: position.commits,
       settle: (outcome) => {
-        this.#heldBytes -= report.body.length;
+        this.#heldReplyBytes -= report.body.length;
         if (outcome === "committed") respond();
         else if (outcome === "unknown") call.reply(OUTCOME_UNKNOWN);
         else if (isTooLarge) call.reply(transactionTooLarge(limits));
@@ -273,7 +285,7 @@ export class Scheduler {
     });
   }
 
-  #exited(worker: Worker<Task>, reason: string): void {
+  #onWorkerExit(worker: Worker<Task>, reason: string): void {
     const [running] = worker.tasks;
     if (!worker.isKilled) {
       this.#parts.host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
@@ -290,11 +302,11 @@ export class Scheduler {
     for (const waiter of this.writeQueue.toArray()) {
       if (waiter.stream?.worker === worker && this.writeQueue.delete(waiter)) waiter.call.restart();
     }
-    for (const task of worker.tasks) this.#abandon(task, worker);
+    for (const task of worker.tasks) this.#abandonTask(task, worker);
     this.dispatch();
   }
 
-  #abandon(task: Task, { tasks: [running], culprit }: Worker<Task>): void {
+  #abandonTask(task: Task, { tasks: [running], culprit }: Worker<Task>): void {
     const { call } = task;
     if (call === null) return task.finished?.(null);
     const discard = (): void =>

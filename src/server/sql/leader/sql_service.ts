@@ -37,25 +37,25 @@ export class SqlService implements LeaderService {
   notes: readonly Note[] = [];
   readonly #parts: ServiceParts;
   readonly #import: DatabaseImport;
-  readonly #closing = new AbortController();
-  readonly #running: Promise<void>;
+  readonly #closeController = new AbortController();
+  readonly #serviceLoop: Promise<void>;
   #database: OpenDatabase | null = null;
-  #isOpen = false;
+  #isDatabaseOpen = false;
   #failedOpens = 0;
   /** The calls that wait until the database is open. */
-  readonly #waiting: Call[] = [];
+  readonly #callsAwaitingOpen: Call[] = [];
   #pendingCount = 0;
   #pendingBytes = 0;
 
   constructor(parts: ServiceParts) {
     this.#parts = parts;
     this.#import = new DatabaseImport(parts);
-    this.#running = this.#run();
+    this.#serviceLoop = this.#runServiceLoop();
   }
 
   call(body: Uint8Array, caller: ServiceCaller): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      if (this.#isClosed) return reject(leadershipEnded());
+      if (this.#isClosed) return reject(leadershipLostError());
       if (body.length > SQL_REQUEST_BYTES_MAX) return resolve(encodeFailure(REQUEST_TOO_LARGE));
       const chunk = decodeImport(body);
       if (chunk !== null) return resolve(this.#importChunk(chunk, caller));
@@ -66,7 +66,7 @@ export class SqlService implements LeaderService {
       const isFull = this.#pendingCount >= share * CALLS_PENDING_MAX ||
         this.#pendingBytes + body.length > share * CALLS_PENDING_BYTES_MAX;
       if (isFull) return resolve(encodeFailure(OVERLOADED));
-      this.#count(1, body);
+      this.#adjustPendingTotals(1, body);
       const call: Call = {
         body,
         pipeline,
@@ -74,16 +74,16 @@ export class SqlService implements LeaderService {
         arrivedMs: this.#parts.host.clock.nowMs(),
         wasMoved: false,
         reply: (reply) => {
-          this.#count(-1, body);
+          this.#adjustPendingTotals(-1, body);
           resolve(reply instanceof Uint8Array ? reply : encodeFailure(reply));
         },
         restart: () => {
           if (pipeline.baton !== null) call.reply(STREAM_EXPIRED);
-          else if (this.#isClosed) reject(leadershipEnded());
-          else this.#submit(call);
+          else if (this.#isClosed) reject(leadershipLostError());
+          else this.#submitCall(call);
         },
       };
-      this.#submit(call);
+      this.#submitCall(call);
     });
   }
 
@@ -92,24 +92,24 @@ export class SqlService implements LeaderService {
   }
 
   close(): Promise<void> {
-    this.#closing.abort();
+    this.#closeController.abort();
     this.#database?.end();
-    for (const call of this.#waiting.splice(0)) call.restart();
-    return this.#running;
+    for (const call of this.#callsAwaitingOpen.splice(0)) call.restart();
+    return this.#serviceLoop;
   }
 
   get #isClosed(): boolean {
-    return this.#closing.signal.aborted;
+    return this.#closeController.signal.aborted;
   }
 
-  #count(change: 1 | -1, { length }: Uint8Array): void {
+  #adjustPendingTotals(change: 1 | -1, { length }: Uint8Array): void {
     this.#pendingCount += change;
     this.#pendingBytes += change * length;
   }
 
-  #submit(call: Call): void {
-    if (this.#isOpen && !this.#database!.isEnded) this.#database!.scheduler.add(call);
-    else this.#waiting.push(call);
+  #submitCall(call: Call): void {
+    if (this.#isDatabaseOpen && !this.#database!.isEnded) this.#database!.scheduler.add(call);
+    else this.#callsAwaitingOpen.push(call);
   }
 
   async #importChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<Uint8Array> {
@@ -120,7 +120,7 @@ export class SqlService implements LeaderService {
     return typeof result === "boolean" ? IMPORTED : encodeFailure(result);
   }
 
-  async #run(): Promise<void> {
+  async #runServiceLoop(): Promise<void> {
     const { host: { clock }, machine } = this.#parts;
     while (!this.#isClosed) {
       let isInterrupted = false;
@@ -131,25 +131,27 @@ export class SqlService implements LeaderService {
       try {
         await machine.withFiles(async (files) => {
           await files.removeWal();
-          if (!isInterrupted && !this.#isClosed) await this.#serve(files);
+          if (!isInterrupted && !this.#isClosed) await this.#serveDatabase(files);
         }, interrupt);
       } catch (error) {
         if (this.#isClosed) return;
         if (++this.#failedOpens >= OPEN_ATTEMPTS) this.#reportUnavailable(error);
-        await pause(REOPEN_MS, { clock, signal: this.#closing.signal });
+        await pause(REOPEN_MS, { clock, signal: this.#closeController.signal });
       }
     }
   }
 
-  #serve(files: PageFiles): Promise<void> {
-    this.#isOpen = false;
+  #serveDatabase(files: PageFiles): Promise<void> {
+    this.#isDatabaseOpen = false;
     this.#database = new OpenDatabase(this.#parts, files);
     return this.#database.run(() => {
-      this.#isOpen = true;
+      this.#isDatabaseOpen = true;
       this.#failedOpens = 0;
       this.notes = [];
-      const calls = this.#waiting.splice(0).sort((one, other) => one.arrivedMs - other.arrivedMs);
-      for (const call of calls) this.#submit(call);
+      const calls = this.#callsAwaitingOpen.splice(0).sort((one, other) =>
+        one.arrivedMs - other.arrivedMs
+      );
+      for (const call of calls) this.#submitCall(call);
     });
   }
 
@@ -158,12 +160,12 @@ export class SqlService implements LeaderService {
     const message = `The leader cannot open the SQL database: ${reasonOf(error)}`;
     if (this.notes.length === 0) host.warn(message, "sql_unavailable");
     this.notes = [{ code: "sql_unavailable", message }];
-    for (const call of this.#waiting.splice(0)) call.reply(unavailable(message));
+    for (const call of this.#callsAwaitingOpen.splice(0)) call.reply(unavailable(message));
     // Wait before resigning, so that health shows the note even if no node can open the database.
     if (this.#failedOpens % (5 * OPEN_ATTEMPTS) === 0) host.resign();
   }
 }
 
-function leadershipEnded(): NoQuorumError {
+function leadershipLostError(): NoQuorumError {
   return new NoQuorumError("Cannot run the request, because this node is no longer the leader");
 }

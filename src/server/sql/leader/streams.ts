@@ -15,7 +15,7 @@ import type { Worker } from "./process_pool.ts";
 import type { Call } from "./service_parts.ts";
 
 const encoder = new TextEncoder();
-const CLOSED_START = responseStart(null);
+const CLOSED_START = responseJsonPrefix(null);
 const RESPONSE_END = encoder.encode("}");
 
 export interface Task {
@@ -45,7 +45,7 @@ export class Streams {
   /** The streams that outlive their first request, by their secret. */
   readonly open: Map<string, Stream> = new Map();
   readonly #random: Random;
-  #lastNumber = 0;
+  #lastStreamNumber = 0;
   #batonCount = 0;
 
   constructor(random: Random) {
@@ -54,7 +54,7 @@ export class Streams {
 
   create({ caller, pipeline }: Call, worker: Worker<Task>): Stream {
     const stream: Stream = {
-      number: ++this.#lastNumber,
+      number: ++this.#lastStreamNumber,
       secret: pipeline.closes ? "" : randomHexId(this.#random),
       caller,
       worker,
@@ -82,7 +82,7 @@ export class Streams {
     if (report.stream === "closed") return joinBytes([CLOSED_START, report.body, RESPONSE_END]);
     const suffix = report.stream === "idle" ? "" : IN_TRANSACTION;
     stream.baton = `${stream.secret}.${++this.#batonCount}${suffix}`;
-    return joinBytes([responseStart(stream.baton), report.body, RESPONSE_END]);
+    return joinBytes([responseJsonPrefix(stream.baton), report.body, RESPONSE_END]);
   }
 
   /** Considers only the streams whose last reply was before `beforeMs`. */
@@ -101,6 +101,6 @@ export class Streams {
   }
 }
 
-function responseStart(baton: string | null): Uint8Array {
+function responseJsonPrefix(baton: string | null): Uint8Array {
   return encoder.encode(`{"baton":${JSON.stringify(baton)},"base_url":null,"results":`);
 }

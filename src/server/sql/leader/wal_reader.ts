@@ -46,7 +46,9 @@ export class WalReader {
       const frames = this.#buffer.subarray(0, (end - start) * FRAME_BYTES);
       const readBytes = file.readNow!(frames, WAL_HEADER_BYTES + start * FRAME_BYTES);
       for (let at = frames.length - FRAME_BYTES; at >= 0; at -= FRAME_BYTES) {
-        if (readBytes < frames.length || getUint32(frames, at + 12) !== to.salt) throw mismatch();
+        if (readBytes < frames.length || getUint32(frames, at + 12) !== to.salt) {
+          throw walIndexMismatchError();
+        }
         pageCount ??= getUint32BigEndian(frames, at + 4);
         const number = getUint32BigEndian(frames, at);
         if (number > pageCount || seen.has(number)) continue;
@@ -55,7 +57,7 @@ export class WalReader {
         if (pending !== undefined) await pending;
       }
     }
-    if (pageCount === null || pageCount === 0) throw mismatch();
+    if (pageCount === null || pageCount === 0) throw walIndexMismatchError();
     return pageCount;
   }
 
@@ -64,6 +66,6 @@ export class WalReader {
   }
 }
 
-function mismatch(): Error {
+function walIndexMismatchError(): Error {
   return new Error("SQLite's write-ahead log does not match its index");
 }

@@ -31,30 +31,30 @@ export class Watchdog {
   readonly #files: PageFiles;
   readonly #scheduler: Scheduler;
   #timer: TimerHandle;
-  #isMeasuring = false;
+  #isCheckingDisk = false;
   /** The first measurement of each long task. */
-  readonly #measured = new WeakMap<Task, { walBytes: number; freeBytes: number }>();
+  readonly #diskBaselines = new WeakMap<Task, { walBytes: number; freeBytes: number }>();
 
   constructor(parts: ServiceParts, files: PageFiles, scheduler: Scheduler) {
     this.#parts = parts;
     this.#files = files;
     this.#scheduler = scheduler;
-    this.#timer = parts.host.clock.setTimer(() => this.#check(), CHECK_MS);
+    this.#timer = parts.host.clock.setTimer(() => this.#runPeriodicChecks(), CHECK_MS);
   }
 
   close(): void {
     this.#parts.host.clock.clearTimer(this.#timer);
   }
 
-  #check(): void {
+  #runPeriodicChecks(): void {
     const { clock } = this.#parts.host;
-    this.#timer = clock.setTimer(() => this.#check(), CHECK_MS);
+    this.#timer = clock.setTimer(() => this.#runPeriodicChecks(), CHECK_MS);
     const nowMs = clock.nowMs();
     this.#expireStreams(nowMs);
     this.#expireWaiters(nowMs);
     for (const worker of this.#scheduler.pool.workers) this.#checkProcess(worker, nowMs);
     this.#scheduler.dispatch();
-    if (!this.#isMeasuring) void this.#checkDisk();
+    if (!this.#isCheckingDisk) void this.#checkDisk();
   }
 
   #expireStreams(nowMs: number): void {
@@ -112,16 +112,16 @@ export class Watchdog {
     const { context: { files, dataPath }, databasePath } = this.#files;
     const { limits } = this.#parts;
     const tasks = busy.map((worker) => worker.tasks[0]!);
-    this.#isMeasuring = true;
+    this.#isCheckingDisk = true;
     const walBytes = await files.size(`${databasePath}-wal`).catch(() => null) ?? 0;
     const freeBytes = await files.freeBytes(dataPath).catch(() => null) ?? Infinity;
-    this.#isMeasuring = false;
+    this.#isCheckingDisk = false;
     const newBytes = (walBytes / FRAME_BYTES - this.#scheduler.written.frames) * PAGE_BYTES;
     busy.forEach((worker, at) => {
       const task = tasks[at]!;
       if (worker.tasks[0] !== task || task.finished !== undefined) return;
-      const first = this.#measured.get(task);
-      if (first === undefined) this.#measured.set(task, { walBytes, freeBytes });
+      const first = this.#diskBaselines.get(task);
+      if (first === undefined) this.#diskBaselines.set(task, { walBytes, freeBytes });
       // The WAL keeps its size when it restarts, so its size counts only while it grows.
       else if (task.mayWrite && walBytes > first.walBytes && newBytes > limits.transactionBytes) {
         this.#scheduler.abort(worker, transactionTooLarge(limits));

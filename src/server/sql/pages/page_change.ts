@@ -40,14 +40,14 @@ export function pageChecksum(number: number, bytes: Uint8Array): number {
 export class PartEncoder {
   pagesAdded = 0;
   readonly #words = new Uint32Array(HEADER_BYTES / 4 + PART_PAGES_MAX * (PAGE_WORDS + 4));
-  #length = HEADER_BYTES / 4;
+  #wordCount = HEADER_BYTES / 4;
 
   /** Both pages must start at a multiple of four bytes in their buffers. */
   add(number: number, before: Uint8Array, after: Uint8Array): void {
     const old = new Int32Array(before.buffer, before.byteOffset, PAGE_WORDS);
     const next = new Int32Array(after.buffer, after.byteOffset, PAGE_WORDS);
     const words = this.#words;
-    let length = this.#length;
+    let length = this.#wordCount;
     words[length++] = number;
     words[length++] = pageChecksum(number, after);
     for (let at = 0; at < PAGE_WORDS; at += 1) {
@@ -58,20 +58,20 @@ export class PartEncoder {
       words[rangeAt] = (4 * start) | (4 * (at - start)) << 16;
     }
     words[length++] = 0;
-    this.#length = length;
+    this.#wordCount = length;
     this.pagesAdded += 1;
   }
 
   /** Returns the command, and starts a new one. */
   finish({ version, changeId, part, pageCount }: PartHeader): Uint8Array {
-    const command = new Uint8Array(this.#words.buffer.slice(0, 4 * this.#length));
+    const command = new Uint8Array(this.#words.buffer.slice(0, 4 * this.#wordCount));
     putUint32(command, 0, SQL_MAGIC);
     putUint32(command, 4, SQL_FORMAT);
     putUint64(command, 8, version);
     putUint32(command, 16, changeId);
     putUint32(command, 20, part);
     putUint32(command, 24, pageCount);
-    this.#length = HEADER_BYTES / 4;
+    this.#wordCount = HEADER_BYTES / 4;
     this.pagesAdded = 0;
     return command;
   }

@@ -42,19 +42,19 @@ export class PageFiles {
   state: PageState = newState({ version: 0, pageCount: 0, stagedId: 0, stagedParts: 0 });
   readonly context: PersistentContext;
   readonly journal: PageJournal;
-  readonly #database: File;
+  readonly #databaseFile: File;
   /** The states of the snapshots in progress. */
-  readonly #views = new Set<PageState>();
+  readonly #snapshotStates = new Set<PageState>();
   /** The states that the record may describe after a crash. */
-  #saved: PageState[] = [];
-  #flushing: PageState | null = null;
+  #recoverableStates: PageState[] = [];
+  #flushingState: PageState | null = null;
   #verifying: Promise<void> | null = null;
   #unsyncedBytes = 0;
   #isClosed = false;
 
   private constructor(context: PersistentContext, database: File, journal: PageJournal) {
     this.context = context;
-    this.#database = database;
+    this.#databaseFile = database;
     this.journal = journal;
   }
 
@@ -96,7 +96,7 @@ export class PageFiles {
     }
     const { state, mark } = decodeRecord(record);
     this.state = state;
-    this.#saved = [copyState(state)];
+    this.#recoverableStates = [copyState(state)];
     await this.journal.keepOnly(this.#pagesInUse());
     return mark;
   }
@@ -119,32 +119,36 @@ export class PageFiles {
   readRange(state: PageState, first: number, countMax: number): Uint8Array {
     const count = Math.min(countMax, state.pageCount + 1 - first);
     const bytes = new Uint8Array(count * PAGE_BYTES);
-    this.#database.readNow!(bytes, (first - 1) * PAGE_BYTES);
+    this.#databaseFile.readNow!(bytes, (first - 1) * PAGE_BYTES);
     for (let number = first; number < first + count; number += 1) {
       const at = (number - first) * PAGE_BYTES;
       const page = state.changed.get(number);
       if (page !== undefined) bytes.set(this.readJournal(number, page), at);
-      else this.#verify(number, bytes.subarray(at, at + PAGE_BYTES), state.checksums[number]!);
+      else {this.#verifyPageChecksum(
+          number,
+          bytes.subarray(at, at + PAGE_BYTES),
+          state.checksums[number]!,
+        );}
     }
     return bytes;
   }
 
   readJournal(number: number, page: JournalPage): Uint8Array {
     const bytes = this.journal.read(page);
-    if (bytes !== page.content) this.#verify(number, bytes, page.checksum);
+    if (bytes !== page.content) this.#verifyPageChecksum(number, bytes, page.checksum);
     return bytes;
   }
 
   /** Reads all pages in the background. Concurrent callers share one pass. */
   async verify(): Promise<void> {
     try {
-      await (this.#verifying ??= this.#readAll());
+      await (this.#verifying ??= this.#verifyAllPages());
     } finally {
       this.#verifying = null;
     }
   }
 
-  async #readAll(): Promise<void> {
+  async #verifyAllPages(): Promise<void> {
     for (let first = 1; first <= this.state.pageCount && !this.#isClosed; first += SLICE_PAGES) {
       this.readRange(this.state, first, SLICE_PAGES);
       await sleep(this.context.clock, 1);
@@ -154,12 +158,12 @@ export class PageFiles {
   /** Returns a copy of the state that stays readable until `closeView`. */
   openView(): PageState {
     const view = copyState(this.state);
-    this.#views.add(view);
+    this.#snapshotStates.add(view);
     return view;
   }
 
   closeView(view: PageState): void {
-    if (this.#views.delete(view) && this.#isClosed) this.#closeIfUnused().catch(() => {});
+    if (this.#snapshotStates.delete(view) && this.#isClosed) this.#closeIfUnused().catch(() => {});
   }
 
   async save(mark: Uint8Array): Promise<void> {
@@ -171,25 +175,25 @@ export class PageFiles {
     try {
       await replaceFile(files, dataPath, { name: RECORD, bytes: encodeRecord(state, mark) });
     } catch (error) {
-      if (!(error instanceof NoSpaceError)) this.#saved.push(state);
+      if (!(error instanceof NoSpaceError)) this.#recoverableStates.push(state);
       throw error;
     }
-    this.#saved = [state];
+    this.#recoverableStates = [state];
     await this.journal.keepOnly(this.#pagesInUse());
   }
 
   /** Writes the current state into the database file. Only one flush may run at a time. */
   async flush(hooks: FlushHooks = {}): Promise<void> {
-    const state = this.#flushing = copyState(this.state);
+    const state = this.#flushingState = copyState(this.state);
     try {
       if (state.changed.size > 0) await this.context.save();
-      for (const view of [...this.#views]) await this.#preserve(view, state);
+      for (const view of [...this.#snapshotStates]) await this.#preserveSnapshotPages(view, state);
       if (await hooks.beforeWrite?.() === false) return;
-      await this.#writeChanged(state);
+      await this.#writeChangedPages(state);
       hooks.written?.();
       await this.sync();
     } finally {
-      this.#flushing = null;
+      this.#flushingState = null;
     }
     const { changed } = this.state;
     state.changed.forEach((page, number) => changed.get(number) === page && changed.delete(number));
@@ -199,14 +203,14 @@ export class PageFiles {
 
   /** Writes consecutive pages into the database file. */
   async write(first: number, pages: readonly Uint8Array[]): Promise<void> {
-    this.#database.write(pages, (first - 1) * PAGE_BYTES);
+    this.#databaseFile.write(pages, (first - 1) * PAGE_BYTES);
     for (const { length } of pages) this.#unsyncedBytes += length;
     if (this.#unsyncedBytes >= UNSYNCED_BYTES_MAX) await this.sync();
   }
 
   sync(): Promise<void> {
     this.#unsyncedBytes = 0;
-    return syncFile(this.#database);
+    return syncFile(this.#databaseFile);
   }
 
   /** Deletes the files. Open views stay readable. */
@@ -225,40 +229,47 @@ export class PageFiles {
   }
 
   async #closeIfUnused(): Promise<void> {
-    if (this.#views.size > 0) return;
-    await Promise.all([this.#database.close(), this.journal.file.close()]);
+    if (this.#snapshotStates.size > 0) return;
+    await Promise.all([this.#databaseFile.close(), this.journal.file.close()]);
   }
 
   /** Copies the pages that `view` reads from the database file, and that the flush will destroy. */
-  async #preserve(view: PageState, flushed: PageState): Promise<void> {
+  async #preserveSnapshotPages(view: PageState, flushed: PageState): Promise<void> {
     const numbers = [...flushed.changed.keys()];
     for (let number = view.pageCount; number > flushed.pageCount; number -= 1) numbers.push(number);
     for (const number of numbers) {
-      if (!this.#views.has(view)) return;
+      if (!this.#snapshotStates.has(view)) return;
       if (number > view.pageCount || view.changed.has(number)) continue;
       view.changed.set(number, this.journal.add(view.checksums[number]!, this.read(number, view)));
       if (view.changed.size % SLICE_PAGES === 0) await nextTurn(this.context.clock);
     }
   }
 
-  async #writeChanged(state: PageState): Promise<void> {
+  async #writeChangedPages(state: PageState): Promise<void> {
     let count = 0;
     for (const number of [...state.changed.keys()].sort((a, b) => a - b)) {
       await this.write(number, [this.read(number, state)]);
       if (++count % SLICE_PAGES === 0) await nextTurn(this.context.clock);
     }
-    await this.#database.truncate(state.pageCount * PAGE_BYTES);
+    await this.#databaseFile.truncate(state.pageCount * PAGE_BYTES);
   }
 
   *#pagesInUse(): Generator<JournalPage, void> {
-    for (const state of [this.state, this.#flushing, ...this.#saved, ...this.#views]) {
+    for (
+      const state of [
+        this.state,
+        this.#flushingState,
+        ...this.#recoverableStates,
+        ...this.#snapshotStates,
+      ]
+    ) {
       if (state === null) continue;
       yield* state.changed.values();
       yield* state.staged.values();
     }
   }
 
-  #verify(number: number, bytes: Uint8Array, checksum: number): void {
+  #verifyPageChecksum(number: number, bytes: Uint8Array, checksum: number): void {
     if (pageChecksum(number, bytes) === checksum) return;
     const { dataPath } = this.context;
     const error = new Error(`Page ${number} of the SQL database in "${dataPath}" is corrupt`);

@@ -19,7 +19,7 @@ export interface JournalPage {
 
 export class PageJournal {
   readonly file: File;
-  readonly #inMemory = new Set<JournalPage>();
+  readonly #pagesInMemory = new Set<JournalPage>();
   #slotCount: number;
   /** In descending order. The lowest slot is used first, so that the file can shrink. */
   #freeSlots: number[] = [];
@@ -33,10 +33,10 @@ export class PageJournal {
   /** Takes ownership of `bytes`. Never fails, because a committed entry must be applied. */
   add(checksum: number, bytes: Uint8Array): JournalPage {
     const page = { checksum, content: bytes };
-    this.#inMemory.add(page);
-    if (this.#inMemory.size % MEMORY_PAGES_MAX !== 0 || this.#isShrinking) return page;
+    this.#pagesInMemory.add(page);
+    if (this.#pagesInMemory.size % MEMORY_PAGES_MAX !== 0 || this.#isShrinking) return page;
     try {
-      this.write(this.#inMemory);
+      this.write(this.#pagesInMemory);
     } catch {
       // The pages stay in memory. Their number is bounded, because a full disk also stops the log.
     }
@@ -45,7 +45,7 @@ export class PageJournal {
 
   /** Avoids writing a page that a newer version has replaced. The page stays readable. */
   replaced(page: JournalPage): void {
-    this.#inMemory.delete(page);
+    this.#pagesInMemory.delete(page);
   }
 
   /** The caller must verify the checksum, and must not modify the result. */
@@ -64,7 +64,7 @@ export class PageJournal {
       this.file.write([page.content], slot * PAGE_BYTES);
       if (this.#freeSlots.pop() === undefined) this.#slotCount += 1;
       page.content = slot;
-      this.#inMemory.delete(page);
+      this.#pagesInMemory.delete(page);
     }
   }
 

@@ -39,8 +39,8 @@ export class PageMachine implements PersistentStateMachine {
   #files: PageFiles | null = null;
   #checksumSum = 0;
   /** One element for each caller of `withFiles` that has not finished. */
-  readonly #users = new Set<{ readonly interrupt: () => void }>();
-  #lastUse: Promise<unknown> = Promise.resolve();
+  readonly #fileUsers = new Set<{ readonly interrupt: () => void }>();
+  #fileUseQueue: Promise<unknown> = Promise.resolve();
   #nextFlushMs = -Infinity;
 
   get files(): PageFiles {
@@ -54,7 +54,7 @@ export class PageMachine implements PersistentStateMachine {
     this.#sumChecksums();
     if (mark === null) {
       files.state.staged.set(1, this.#newPage(1, emptyDatabase()));
-      this.#publish(1);
+      this.#publishStagedPages(1);
     }
     return mark;
   }
@@ -73,7 +73,7 @@ export class PageMachine implements PersistentStateMachine {
     state.stagedId = header.changeId;
     state.stagedParts = header.part + 1;
     if (header.pageCount === 0) return APPLIED;
-    this.#publish(header.pageCount);
+    this.#publishStagedPages(header.pageCount);
     state.version += 1;
     for (const listener of this.changeListeners) listener(header);
     this.#flushIfDue();
@@ -98,7 +98,7 @@ export class PageMachine implements PersistentStateMachine {
   }
 
   restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    this.#interruptUsers();
+    this.#interruptFileUsers();
     return this.withFiles(async (old) => {
       await old.close();
       await old.remove();
@@ -125,7 +125,7 @@ export class PageMachine implements PersistentStateMachine {
 
   async closeFiles(): Promise<void> {
     if (this.#files === null) return;
-    this.#interruptUsers();
+    this.#interruptFileUsers();
     await this.withFiles((files) => {
       this.#files = null;
       return files.close();
@@ -141,23 +141,23 @@ export class PageMachine implements PersistentStateMachine {
     interrupt: () => void = () => {},
   ): Promise<void> {
     const user = { interrupt };
-    this.#users.add(user);
-    const use = this.#lastUse.then(() => work(this.files));
-    this.#lastUse = use.catch(() => {});
+    this.#fileUsers.add(user);
+    const use = this.#fileUseQueue.then(() => work(this.files));
+    this.#fileUseQueue = use.catch(() => {});
     try {
       await use;
     } finally {
-      this.#users.delete(user);
+      this.#fileUsers.delete(user);
       this.#flushIfDue();
     }
   }
 
-  #interruptUsers(): void {
-    for (const { interrupt } of this.#users) interrupt();
+  #interruptFileUsers(): void {
+    for (const { interrupt } of this.#fileUsers) interrupt();
   }
 
   /** Makes the staged pages visible, and sets the size of the database. */
-  #publish(pageCount: number): void {
+  #publishStagedPages(pageCount: number): void {
     const { state } = this.files;
     if (pageCount >= state.checksums.length) {
       const grown = new Uint32Array(2 * pageCount);
@@ -198,7 +198,9 @@ export class PageMachine implements PersistentStateMachine {
   /** On the leader, the SQL service holds the files and decides when to flush. */
   #flushIfDue(): void {
     const files = this.#files;
-    if (files === null || this.#users.size > 0 || files.state.changed.size < FLUSH_PAGES) return;
+    if (files === null || this.#fileUsers.size > 0 || files.state.changed.size < FLUSH_PAGES) {
+      return;
+    }
     const { clock } = files.context;
     if (files.isClosed || clock.nowMs() < this.#nextFlushMs) return;
     // After a failure, such as a full disk, the pages stay in the journal.

@@ -52,7 +52,7 @@ export async function restoreInto(
     const bytes = chunk.slice(4);
     state.staged.set(number, files.journal.add(pageChecksum(number, bytes), bytes));
   }
-  if (!await source.isAtEnd()) throw wrongSize();
+  if (!await source.isAtEnd()) throw sizeMismatchError();
   await files.sync();
   files.state = state;
 }
@@ -82,11 +82,11 @@ async function* readPages(source: ByteSource, count: number): AsyncGenerator<Uin
 
 async function readExactly(source: ByteSource, length: number): Promise<Uint8Array> {
   const bytes = await source.read(length);
-  if (bytes.length < length) throw wrongSize();
+  if (bytes.length < length) throw sizeMismatchError();
   return bytes;
 }
 
-function wrongSize(): BadDataError {
+function sizeMismatchError(): BadDataError {
   return new BadDataError("The size of the SQL snapshot does not match its header", [
     "use another snapshot or backup",
   ]);

@@ -19,7 +19,9 @@ export function pipelineOfCursor(body: Uint8Array): Uint8Array | null {
   if (isTooComplex(body)) return null;
   try {
     const { baton = null, batch } = JSON.parse(decoder.decode(body));
-    return encoder.encode(stringify({ baton, requests: [{ type: "batch", batch }] }));
+    return encoder.encode(
+      stringifyPreservingFloats({ baton, requests: [{ type: "batch", batch }] }),
+    );
   } catch {
     return null;
   }
@@ -37,21 +39,23 @@ export function cursorLines(reply: Uint8Array): string {
     tables.push(part.slice(0, end).replaceAll('],[{"type"', `]}\n${ROW_START}[{"type"`));
   }
   const { results: [{ response, error }], ...head } = JSON.parse(outline);
-  const lines = [stringify(head)];
-  if (response === undefined) lines.push(stringify({ type: "error", error }));
+  const lines = [stringifyPreservingFloats(head)];
+  if (response === undefined) lines.push(stringifyPreservingFloats({ type: "error", error }));
   const { "step_results": results = [], "step_errors": errors } = response?.result ?? {};
   for (const [step, result] of results.entries()) {
-    if (errors[step]) lines.push(stringify({ type: "step_error", step, error: errors[step] }));
+    if (errors[step]) {
+      lines.push(stringifyPreservingFloats({ type: "step_error", step, error: errors[step] }));
+    }
     if (result === null) continue;
     const { cols, table, ...counts } = result;
-    lines.push(stringify({ type: "step_begin", step, cols }));
+    lines.push(stringifyPreservingFloats({ type: "step_begin", step, cols }));
     if (tables[table] !== "") lines.push(`${ROW_START}${tables[table]}}`);
-    lines.push(stringify({ type: "step_end", ...counts }));
+    lines.push(stringifyPreservingFloats({ type: "step_end", ...counts }));
   }
   return `${lines.join("\n")}\n`;
 }
 
-function stringify(document: unknown): string {
+function stringifyPreservingFloats(document: unknown): string {
   const text = JSON.stringify(document);
   if (!/"value":(?:null|0)[,}]/.test(text)) return text;
   return JSON.stringify(document, (_, value) => {

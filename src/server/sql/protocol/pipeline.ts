@@ -45,7 +45,9 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   const add = (step: Json): void => {
     const sql = step?.stmt?.sql ?? stored?.get(step?.stmt?.sql_id);
     // A BEGIN that may be skipped or rejected proves nothing about the next statement.
-    statements.push(typeof sql !== "string" || (mayNotRun(step) && BEGIN.test(sql)) ? "" : sql);
+    statements.push(
+      typeof sql !== "string" || (stepMightNotRun(step) && BEGIN.test(sql)) ? "" : sql,
+    );
   };
   for (const request of requests as Json[]) {
     const type: unknown = request?.type;
@@ -63,7 +65,7 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   return { baton, closes, isSingle, statements };
 }
 
-function mayNotRun(step: Json): boolean {
+function stepMightNotRun(step: Json): boolean {
   const { sql, args, named_args: namedArgs } = step?.stmt ?? {};
   return Boolean(step?.condition || !sql || args?.length || namedArgs?.length);
 }

@@ -12,14 +12,16 @@ import type { Arguments } from "./requests.ts";
 import { SqlError } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
 
-function fail(message: string): never {
+function throwInvalidArguments(message: string): never {
   throw new SqlError("ARGS_INVALID", message);
 }
 
 /** A named argument may omit the prefix, and takes precedence over a positional one. */
 export function bindArguments({ parameters }: Statement, { args, namedArgs }: Arguments): Bindings {
   if (args.length > parameters.length) {
-    fail(`Too many arguments: received ${args.length}, expected ${parameters.length}`);
+    throwInvalidArguments(
+      `Too many arguments: received ${args.length}, expected ${parameters.length}`,
+    );
   }
   const isPositional = args.length === parameters.length && namedArgs.length === 0;
   if (isPositional && parameters.every((name) => name === "?")) return args;
@@ -32,10 +34,14 @@ export function bindArguments({ parameters }: Statement, { args, namedArgs }: Ar
     const key = name === "?" ? undefined : [name, name.slice(1)].find((key) => given.has(key));
     if (key !== undefined) unused.delete(key);
     const value = key === undefined ? args[index] : given.get(key);
-    if (value === undefined) fail(`No argument for parameter ${index + 1} (${name})`);
+    if (value === undefined) {
+      throwInvalidArguments(`No argument for parameter ${index + 1} (${name})`);
+    }
     if (name !== "?") named[name] = value;
     if (name === "?" || (name[0] === "?" && !sqliteQuirks().skipsNumbered)) positional.push(value);
   });
-  for (const name of unused) fail(`The statement has no parameter named "${name}"`);
+  for (const name of unused) {
+    throwInvalidArguments(`The statement has no parameter named "${name}"`);
+  }
   return parameters.includes("?") ? [named, ...positional] : [named];
 }

@@ -29,7 +29,7 @@ let opened: Database | undefined;
 
 type Outcome = [status: SqlReport["status"], stream: SqlReport["stream"], body?: string];
 
-function perform(task: SqlTask, database: Database): Outcome {
+function runTask(task: SqlTask, database: Database): Outcome {
   if (task.type === "checkpoint") return [database.checkpoint() ? "done" : "blocked", "closed"];
   const stream = streams.get(task.stream) ?? new Stream(database);
   streams.delete(task.stream);
@@ -54,7 +54,7 @@ const reader = new FrameReader((frame) => {
   // The pipe can still hold tasks after the parent has ended.
   abortIfOrphaned();
   opened ??= new Database(scriptFile);
-  const [status, stream, text = "[]"] = perform(decodeTask(frame), opened);
+  const [status, stream, text = "[]"] = runTask(decodeTask(frame), opened);
   const body = encoder.encode(text);
   writeOutput(encodeReport({ status, stream, position: opened.position(), body }));
   // Decoding and encoding make several copies.

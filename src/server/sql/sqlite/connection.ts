@@ -23,17 +23,17 @@ const MAY_SEE_RESET_TABLE = /_raft_reset|sqlite_temp_|table_list|\btemp\W+sqlite
 const BUSY_TIMEOUT_MS = 5_000;
 const CACHE_BYTES_MAX = 2 * MIB;
 
-const estimateBytes = (sql: string): number => 4_096 + 32 * sql.length;
+const estimateStatementBytes = (sql: string): number => 4_096 + 32 * sql.length;
 
 export class Connection {
-  readonly #native: NativeDatabase;
-  readonly #internal = new Map<string, NativeStatement>();
-  readonly #cache = new Map<string, NativeStatement>();
+  readonly #nativeDatabase: NativeDatabase;
+  readonly #internalStatements = new Map<string, NativeStatement>();
+  readonly #statementCache = new Map<string, NativeStatement>();
   #cacheBytes = 0;
   #isWritable = true;
   #hasWritten = false;
   /** True if the connection may have settings or temporary objects. It is then never reused. */
-  #isPrivate = false;
+  #mayHaveSessionState = false;
   #hasResetTable = false;
   /** The value of `total_changes()` when the current stream received the connection. */
   earlierChanges = 0n;
@@ -44,14 +44,14 @@ export class Connection {
     // After the parent has ended, the path may belong to a new node.
     abortIfOrphaned();
     // SQLite accepts such literals by default, so existing schemas and queries contain them.
-    this.#native = new (loadSqlite()!.DatabaseSync)(path, {
+    this.#nativeDatabase = new (loadSqlite()!.DatabaseSync)(path, {
       enableDoubleQuotedStringLiterals: true,
     });
     abortIfOrphaned();
   }
 
   configure(): void {
-    const native = this.#native;
+    const native = this.#nativeDatabase;
     native.exec(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}; PRAGMA wal_autocheckpoint = 0;
       PRAGMA synchronous = OFF; PRAGMA journal_size_limit = ${WAL_FILE_BYTES_MAX};
       PRAGMA foreign_keys = ON`);
@@ -65,12 +65,12 @@ export class Connection {
   }
 
   get isInTransaction(): boolean {
-    return this.#native.isTransaction;
+    return this.#nativeDatabase.isTransaction;
   }
 
   /** False if any other connection could continue the stream. */
   get hasState(): boolean {
-    return this.#hasWritten || this.#isPrivate || this.isInTransaction;
+    return this.#hasWritten || this.#mayHaveSessionState || this.isInTransaction;
   }
 
   get isWritable(): boolean {
@@ -80,10 +80,10 @@ export class Connection {
   /** Must be called before each statement of a client. */
   enter({ sql, kind, pragma }: Statement, isWritable: boolean): void {
     if (kind === "schema" || pragma?.changesConnection || MAY_SEE_RESET_TABLE.test(sql)) {
-      this.#isPrivate = true;
+      this.#mayHaveSessionState = true;
       if (this.#hasResetTable) {
         this.#setWritable(true);
-        this.#native.exec(`DROP TABLE ${RESET_TABLE}`);
+        this.#nativeDatabase.exec(`DROP TABLE ${RESET_TABLE}`);
         this.#hasResetTable = false;
       }
     }
@@ -95,15 +95,17 @@ export class Connection {
   }
 
   #setWritable(isWritable: boolean): void {
-    if (isWritable !== this.#isWritable) this.#native.exec(`PRAGMA query_only = ${!isWritable}`);
+    if (isWritable !== this.#isWritable) {
+      this.#nativeDatabase.exec(`PRAGMA query_only = ${!isWritable}`);
+    }
     this.#isWritable = isWritable;
   }
 
   /** Runs a fixed statement of the store, and returns its first row. */
   row(sql: string): SqlValue[] {
-    let prepared = this.#internal.get(sql);
+    let prepared = this.#internalStatements.get(sql);
     if (prepared === undefined) {
-      this.#internal.set(sql, prepared = prepareNative(this.#native, sql));
+      this.#internalStatements.set(sql, prepared = prepareNative(this.#nativeDatabase, sql));
     }
     return prepared.all()[0] ?? [];
   }
@@ -132,45 +134,45 @@ export class Connection {
     const isControl = kind === "begin" || kind === "end";
     const isCached = !isFresh && (isControl || kind === "query" || kind === "change") &&
       sql.length + boundBytes <= CACHED_LENGTH_MAX;
-    let prepared = isCached ? this.#cache.get(sql) : undefined;
+    let prepared = isCached ? this.#statementCache.get(sql) : undefined;
     if (prepared !== undefined) return use(prepared);
     if (!isControl) this.#refreshSchema();
-    prepared = prepareNative(this.#native, sql);
+    prepared = prepareNative(this.#nativeDatabase, sql);
     try {
       return use(prepared);
     } finally {
       if (isCached) {
-        this.#evict(CACHE_BYTES_MAX);
+        this.#evictStatements(CACHE_BYTES_MAX);
         // A substring would keep its whole script in memory.
-        this.#cache.set(JSON.parse(JSON.stringify(sql)), prepared);
-        this.#cacheBytes += estimateBytes(sql);
-      } else discard(prepared, estimateBytes(sql) + boundBytes);
+        this.#statementCache.set(JSON.parse(JSON.stringify(sql)), prepared);
+        this.#cacheBytes += estimateStatementBytes(sql);
+      } else discardStatement(prepared, estimateStatementBytes(sql) + boundBytes);
     }
   }
 
-  #evict(bytesMax: number): void {
-    for (const [sql, prepared] of this.#cache) {
+  #evictStatements(bytesMax: number): void {
+    for (const [sql, prepared] of this.#statementCache) {
       if (this.#cacheBytes <= bytesMax) return;
-      this.#cache.delete(sql);
-      this.#cacheBytes -= estimateBytes(sql);
-      discard(prepared, estimateBytes(sql));
+      this.#statementCache.delete(sql);
+      this.#cacheBytes -= estimateStatementBytes(sql);
+      discardStatement(prepared, estimateStatementBytes(sql));
     }
   }
 
   /** Frees the cached pages and most cached statements. */
   shrink(): void {
-    this.#evict(CACHE_BYTES_MAX / 16);
-    this.#native.exec("PRAGMA shrink_memory");
+    this.#evictStatements(CACHE_BYTES_MAX / 16);
+    this.#nativeDatabase.exec("PRAGMA shrink_memory");
   }
 
   /** Returns false if the connection must be closed instead. */
   reset(): boolean {
     try {
       if (this.isInTransaction) this.row("ROLLBACK");
-      if (this.#isPrivate) return false;
+      if (this.#mayHaveSessionState) return false;
       if (!this.#hasWritten) return true;
       this.#setWritable(true);
-      if (!this.#hasResetTable) this.#native.exec(`CREATE TABLE ${RESET_TABLE} (unused)`);
+      if (!this.#hasResetTable) this.#nativeDatabase.exec(`CREATE TABLE ${RESET_TABLE} (unused)`);
       this.#hasResetTable = true;
       this.row(`REPLACE INTO ${RESET_TABLE} (rowid) VALUES (0)`);
       // This resets `changes()`.
@@ -185,14 +187,16 @@ export class Connection {
 
   close(): void {
     // An open statement could keep the connection open.
-    for (const prepared of [...this.#cache.values(), ...this.#internal.values()]) {
+    for (
+      const prepared of [...this.#statementCache.values(), ...this.#internalStatements.values()]
+    ) {
       prepared.close?.();
     }
-    this.#native.close();
+    this.#nativeDatabase.close();
   }
 }
 
-function discard(prepared: NativeStatement, bytes: number): void {
+function discardStatement(prepared: NativeStatement, bytes: number): void {
   if (prepared.close === undefined) addGarbage(bytes);
   else prepared.close();
 }

@@ -19,25 +19,27 @@ const POOLED_MAX = 4;
 export class Database {
   readonly #path: string;
   /** SQLite checkpoints when the last connection closes. This one holds a lock and never closes. */
-  readonly #anchor: Connection;
-  readonly #readHeaders: (into: Uint8Array) => number;
-  readonly #headers = new Uint8Array(2 * HEADER_BYTES);
+  readonly #keepOpenConnection: Connection;
+  readonly #readWalIndexHeaders: (into: Uint8Array) => number;
+  readonly #walIndexHeaders = new Uint8Array(2 * HEADER_BYTES);
   /** There are two pools, because changing `query_only` invalidates all prepared statements. */
-  readonly #readers: Connection[] = [];
-  readonly #writers: Connection[] = [];
+  readonly #readConnections: Connection[] = [];
+  readonly #writeConnections: Connection[] = [];
 
   constructor(path: string) {
     this.#path = path;
-    this.#anchor = new Connection(path);
-    this.#anchor.configure();
-    if (this.#anchor.row("PRAGMA journal_mode")[0] !== "wal") abort(`${path} is not in WAL mode`);
-    this.#anchor.row(`PRAGMA busy_timeout = ${CHECKPOINT_WAIT_MS}`);
-    this.#anchor.row(`PRAGMA hard_heap_limit = ${HEAP_BYTES_MAX}`);
-    this.#readHeaders = openHeader(`${path}-shm`);
+    this.#keepOpenConnection = new Connection(path);
+    this.#keepOpenConnection.configure();
+    if (this.#keepOpenConnection.row("PRAGMA journal_mode")[0] !== "wal") {
+      abort(`${path} is not in WAL mode`);
+    }
+    this.#keepOpenConnection.row(`PRAGMA busy_timeout = ${CHECKPOINT_WAIT_MS}`);
+    this.#keepOpenConnection.row(`PRAGMA hard_heap_limit = ${HEAP_BYTES_MAX}`);
+    this.#readWalIndexHeaders = openHeader(`${path}-shm`);
   }
 
   acquire(isWritable: boolean): Connection {
-    const pooled = (isWritable ? this.#writers : this.#readers).pop();
+    const pooled = (isWritable ? this.#writeConnections : this.#readConnections).pop();
     if (pooled !== undefined) return pooled;
     const connection = new Connection(this.#path);
     try {
@@ -52,7 +54,7 @@ export class Database {
   /** Rolls back an open transaction. */
   release(connection: Connection): void {
     const isReusable = connection.reset();
-    const pool = connection.isWritable ? this.#writers : this.#readers;
+    const pool = connection.isWritable ? this.#writeConnections : this.#readConnections;
     if (isReusable && pool.length < POOLED_MAX) pool.push(connection);
     else connection.close();
   }
@@ -60,7 +62,7 @@ export class Database {
   /** Returns false if the checkpoint is incomplete. */
   checkpoint(): boolean {
     try {
-      const [busy, frames, moved] = this.#anchor.row("PRAGMA wal_checkpoint(RESTART)");
+      const [busy, frames, moved] = this.#keepOpenConnection.row("PRAGMA wal_checkpoint(RESTART)");
       return busy === 0n && frames === moved;
     } catch {
       return false;
@@ -68,10 +70,10 @@ export class Database {
   }
 
   position(): WalPosition {
-    const bytes = this.#headers;
+    const bytes = this.#walIndexHeaders;
     for (let waitedMs = 0; waitedMs < HEADER_WAIT_MS; waitedMs += 1) {
       // Byte 12 is `isInit`.
-      let isValid = this.#readHeaders(bytes) === bytes.length && bytes[12] === 1;
+      let isValid = this.#readWalIndexHeaders(bytes) === bytes.length && bytes[12] === 1;
       for (let at = 0; at < HEADER_BYTES; at += 1) {
         isValid &&= bytes[at] === bytes[HEADER_BYTES + at];
       }

@@ -27,7 +27,7 @@ const REFERENCES = `WITH target AS (
 export function dropTable(connection: Connection, sql: string, drop: () => string): string {
   if (connection.hasSetForeignKeys || !connection.isWritable) return drop();
   if (connection.isInTransaction) {
-    requireNoActions(connection, sql);
+    rejectForeignKeyActions(connection, sql);
     return drop();
   }
   connection.rows("PRAGMA foreign_keys = OFF");
@@ -38,7 +38,7 @@ export function dropTable(connection: Connection, sql: string, drop: () => strin
   }
 }
 
-function requireNoActions(connection: Connection, sql: string): void {
+function rejectForeignKeyActions(connection: Connection, sql: string): void {
   const tokenizer = new Tokenizer(sql);
   const tokens = Array.from({ length: 7 }, () => tokenizer.next()).filter((token) => token !== "");
   const table = unquote(tokens.at(-1)!);

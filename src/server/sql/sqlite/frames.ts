@@ -13,7 +13,7 @@ const WRITES = ["allow", "ask", "deny"] as const;
 const STATUSES = ["done", "blocked", "invalid"] as const;
 const STATES = ["closed", "idle", "reading", "writing"] as const;
 
-function frameOf(body: ArrayLike<number>): Uint8Array {
+function buildFrame(body: ArrayLike<number>): Uint8Array {
   const frame = new Uint8Array(HEADER_BYTES + body.length);
   putUint32(frame, 0, frame.length);
   frame.set(body, HEADER_BYTES);
@@ -21,7 +21,7 @@ function frameOf(body: ArrayLike<number>): Uint8Array {
 }
 
 export function encodeTask(task: SqlTask): Uint8Array {
-  const frame = frameOf(task.type === "run" ? task.body : []);
+  const frame = buildFrame(task.type === "run" ? task.body : []);
   frame[4] = TYPES.indexOf(task.type);
   if (task.type === "run") frame[5] = WRITES.indexOf(task.writes);
   if (task.type !== "checkpoint") putUint64(frame, 6, task.stream);
@@ -34,7 +34,7 @@ export function decodeTask(frame: Uint8Array): SqlTask {
 }
 
 export function encodeReport({ status, stream, position, body }: SqlReport): Uint8Array {
-  const frame = frameOf(body);
+  const frame = buildFrame(body);
   frame[4] = STATUSES.indexOf(status);
   frame[5] = STATES.indexOf(stream);
   putUint32(frame, 6, position.commits);
@@ -58,12 +58,12 @@ export function decodeReport(frame: Uint8Array): SqlReport {
 
 /** Splits a byte stream into frames. A frame can be a view of the chunk that completed it. */
 export class FrameReader {
-  readonly #receive: (frame: Uint8Array) => void;
+  readonly #onFrame: (frame: Uint8Array) => void;
   readonly #parts: Uint8Array[] = [];
   #missingBytes = 0;
 
   constructor(receive: (frame: Uint8Array) => void) {
-    this.#receive = receive;
+    this.#onFrame = receive;
   }
 
   push(chunk: Uint8Array): void {
@@ -74,7 +74,7 @@ export class FrameReader {
       const end = at + (bytes.length - at < 4 ? 4 : getUint32(bytes, at));
       this.#missingBytes = end - bytes.length;
       if (this.#missingBytes > 0) this.#parts.push(bytes.slice(at));
-      else this.#receive(bytes.subarray(at, end));
+      else this.#onFrame(bytes.subarray(at, end));
       at = end;
     }
   }

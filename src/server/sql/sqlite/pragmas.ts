@@ -10,22 +10,22 @@
 import { refusal, SqlError } from "./sql_error.ts";
 import { unquote } from "./tokenizer.ts";
 
-const setOf = (names: string): ReadonlySet<string> => new Set(names.split(/\s+/));
+const wordSet = (names: string): ReadonlySet<string> => new Set(names.split(/\s+/));
 
 /** An argument only selects what they report. */
-const REPORTS = setOf(`collation_list compile_options data_version database_list foreign_key_check
+const REPORTS = wordSet(`collation_list compile_options data_version database_list foreign_key_check
   foreign_key_list freelist_count function_list index_info index_list index_xinfo integrity_check
   module_list page_count pragma_list quick_check table_info table_list table_xinfo`);
-const STREAM_SETTINGS = setOf(`analysis_limit automatic_index case_sensitive_like cell_size_check
+const STREAM_SETTINGS = wordSet(`analysis_limit automatic_index case_sensitive_like cell_size_check
   defer_foreign_keys foreign_keys ignore_check_constraints legacy_alter_table query_only
   recursive_triggers reverse_unordered_selects secure_delete trusted_schema`);
-const STORED_SETTINGS = setOf("application_id auto_vacuum user_version");
-const MAINTENANCE = setOf("incremental_vacuum optimize");
+const STORED_SETTINGS = wordSet("application_id auto_vacuum user_version");
+const MAINTENANCE = wordSet("incremental_vacuum optimize");
 /** Applications routinely set these. The value is ignored, and the result is the actual value. */
-const IGNORED = setOf(`busy_timeout cache_size cache_spill checkpoint_fullfsync encoding fullfsync
+const IGNORED = wordSet(`busy_timeout cache_size cache_spill checkpoint_fullfsync encoding fullfsync
   journal_mode journal_size_limit locking_mode mmap_size page_size read_uncommitted shrink_memory
   soft_heap_limit synchronous temp_store threads wal_autocheckpoint`);
-const READ_ONLY = setOf("hard_heap_limit max_page_count schema_version writable_schema");
+const READ_ONLY = wordSet("hard_heap_limit max_page_count schema_version writable_schema");
 const ALLOWED = [REPORTS, STREAM_SETTINGS, STORED_SETTINGS, MAINTENANCE, IGNORED];
 /** Only the store runs checkpoints. This is SQLite's result for an empty WAL. */
 const NO_CHECKPOINT = "SELECT 0 AS busy, 0 AS log, 0 AS checkpointed";
@@ -38,11 +38,11 @@ export interface Pragma {
   readonly changesConnection: boolean;
 }
 
-const quote = (text: string): string => `'${text.replaceAll("'", "''")}'`;
+const quoteSqlString = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
 /** @param tokens The tokens after `PRAGMA`. */
 export function checkPragma(tokens: readonly string[]): Pragma {
-  const schema = tokens[1] === "." ? `${quote(unquote(tokens[0]!))}.` : "";
+  const schema = tokens[1] === "." ? `${quoteSqlString(unquote(tokens[0]!))}.` : "";
   const [first = "", operator, ...rest] = tokens.slice(schema === "" ? 0 : 2);
   const name = unquote(first).toLowerCase();
   let value: string | null = null;
@@ -66,7 +66,7 @@ export function checkPragma(tokens: readonly string[]): Pragma {
   return {
     name,
     value,
-    sql: `PRAGMA ${schema}${name}${value === null ? "" : `(${quote(value)})`}`,
+    sql: `PRAGMA ${schema}${name}${value === null ? "" : `(${quoteSqlString(value)})`}`,
     writes: MAINTENANCE.has(name) || (value !== null && STORED_SETTINGS.has(name)),
     changesConnection: value !== null && !REPORTS.has(name),
   };

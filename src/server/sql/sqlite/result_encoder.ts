@@ -36,15 +36,15 @@ export class ResultEncoder {
   rows(rows: Iterable<SqlValue[]>): string {
     const parts: string[] = [];
     for (const row of rows) {
-      this.#spend(2);
-      parts.push(`[${row.map((value) => this.#value(value)).join()}]`);
+      this.#consumeFreeBytes(2);
+      parts.push(`[${row.map((value) => this.#encodeWithinLimit(value)).join()}]`);
     }
     return `[${parts.join()}]`;
   }
 
   json(value: unknown): string {
     const json = JSON.stringify(value);
-    this.#spend(utf8Length(json));
+    this.#consumeFreeBytes(utf8Length(json));
     return json;
   }
 
@@ -62,20 +62,22 @@ export class ResultEncoder {
     }
   }
 
-  #value(value: SqlValue): string {
+  #encodeWithinLimit(value: SqlValue): string {
     // Check before encoding, which copies the value.
-    if (typeof value === "string" || value instanceof Uint8Array) this.#require(value.length);
+    if (typeof value === "string" || value instanceof Uint8Array) {
+      this.#requireFreeBytes(value.length);
+    }
     const json = encodeValue(value);
-    this.#spend(1 + (typeof value === "string" ? utf8Length(json) : json.length));
+    this.#consumeFreeBytes(1 + (typeof value === "string" ? utf8Length(json) : json.length));
     return json;
   }
 
-  #spend(bytes: number): void {
-    this.#require(bytes);
+  #consumeFreeBytes(bytes: number): void {
+    this.#requireFreeBytes(bytes);
     this.freeBytes -= bytes;
   }
 
-  #require(bytes: number): void {
+  #requireFreeBytes(bytes: number): void {
     if (bytes <= this.freeBytes) return;
     throw new SqlError(
       "RESPONSE_TOO_LARGE",

@@ -20,7 +20,7 @@ import { canWrap, unwrapRows, wrapQuery } from "./wrapped_query.ts";
 
 const NO_ROWS = '"cols":[],"rows":[]';
 
-function resultOf(table: string, [changes, rowid]: readonly unknown[] = [0]): string {
+function resultJson(table: string, [changes, rowid]: readonly unknown[] = [0]): string {
   const id = rowid === undefined ? null : `"${rowid}"`;
   return `{${table},"affected_row_count":${changes},"last_insert_rowid":${id}}`;
 }
@@ -30,13 +30,13 @@ export function runStatement(
   statement: Statement,
   { input, encoder }: { readonly input: Arguments; readonly encoder: ResultEncoder },
 ): string {
-  statement = withOwnTotal(statement, connection);
+  statement = rewriteTotalChanges(statement, connection);
   const { kind } = statement;
   const { hidesErrors, truncatesText } = sqliteQuirks();
   const args = bindArguments(statement, input);
   let boundBytes = 0;
-  for (const value of input.args) boundBytes += lengthOf(value);
-  for (const [, value] of input.namedArgs) boundBytes += lengthOf(value);
+  for (const value of input.args) boundBytes += textOrBlobLength(value);
+  for (const [, value] of input.namedArgs) boundBytes += textOrBlobLength(value);
   const tableOf = (source: Iterable<SqlValue[]>, columns: () => object[]): string => {
     let rows = "[]";
     if (input.wantsRows) rows = encoder.rows(source);
@@ -46,8 +46,8 @@ export function runStatement(
   };
   if (kind === "query" && (hidesErrors || truncatesText) && canWrap(statement.sql)) {
     // The transaction gives both statements the same schema.
-    return resultOf(atomically(connection, () => {
-      const columns = connection.withPrepared(statement, columnsOf, { isFresh: true });
+    return resultJson(withSavepoint(connection, () => {
+      const columns = connection.withPrepared(statement, describeColumns, { isFresh: true });
       return connection.withPrepared(
         { ...statement, sql: wrapQuery(statement.sql, columns.length) },
         (wrapped) => tableOf(unwrapRows(wrapped, args), () => columns),
@@ -62,25 +62,28 @@ export function runStatement(
       encoder.rows(prepared.iterate(...args));
       encoder.freeBytes = freeBytes;
     }
-    return tableOf(prepared[hidesErrors ? "all" : "iterate"](...args), () => columnsOf(prepared));
+    return tableOf(
+      prepared[hidesErrors ? "all" : "iterate"](...args),
+      () => describeColumns(prepared),
+    );
   };
   const run = (prepared: NativeStatement): string => {
     if (kind === "change" && statement.hasReturning) {
       // SQLite makes all changes before it returns a row, and stopping early would commit them.
-      const table = atomically(connection, () => readTable(prepared));
-      return resultOf(table, connection.row("SELECT changes(), last_insert_rowid()"));
+      const table = withSavepoint(connection, () => readTable(prepared));
+      return resultJson(table, connection.row("SELECT changes(), last_insert_rowid()"));
     }
     if (kind === "change") {
       const { changes, lastInsertRowid } = prepared.run(...args);
-      return resultOf(NO_ROWS, [changes, lastInsertRowid]);
+      return resultJson(NO_ROWS, [changes, lastInsertRowid]);
     }
     if (!statement.writes && kind !== "begin" && kind !== "end") {
-      return resultOf(readTable(prepared));
+      return resultJson(readTable(prepared));
     }
     // `run` would stop at the first of the empty rows that `PRAGMA incremental_vacuum` returns.
     prepared.all(...args);
     if (statement.pragma?.name === "auto_vacuum") applyAutoVacuum(connection);
-    return resultOf(NO_ROWS);
+    return resultJson(NO_ROWS);
   };
   const execute = (): string => connection.withPrepared(statement, run, { boundBytes });
   if (statement.head.startsWith("drop table ")) {
@@ -95,7 +98,7 @@ function applyAutoVacuum(connection: Connection): void {
   connection.rows("VACUUM");
 }
 
-function lengthOf(value: unknown): number {
+function textOrBlobLength(value: unknown): number {
   return typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
 }
 
@@ -105,14 +108,14 @@ export function describeStatement(connection: Connection, statement: Statement):
   const hasEffect = pragma !== null && (pragma.changesConnection || writes);
   return {
     params: parameters.map((name = "?") => ({ name: name === "?" ? null : name })),
-    cols: hasEffect ? [] : connection.withPrepared(statement, columnsOf, { isFresh: true }),
+    cols: hasEffect ? [] : connection.withPrepared(statement, describeColumns, { isFresh: true }),
     "is_explain": kind === "explain",
     "is_readonly": !writes,
   };
 }
 
 /** Runs a statement in a savepoint, and undoes it if its result cannot be encoded. */
-function atomically(connection: Connection, read: () => string): string {
+function withSavepoint(connection: Connection, read: () => string): string {
   const isOutermost = !connection.isInTransaction;
   connection.row("SAVEPOINT _raft_statement");
   try {
@@ -133,7 +136,7 @@ function atomically(connection: Connection, read: () => string): string {
 }
 
 /** `total_changes()` cannot be reset, so each call subtracts the changes of earlier streams. */
-function withOwnTotal(statement: Statement, { earlierChanges }: Connection): Statement {
+function rewriteTotalChanges(statement: Statement, { earlierChanges }: Connection): Statement {
   const { sql, kind } = statement;
   if ((kind !== "query" && kind !== "change") || !/total_changes/i.test(sql)) return statement;
   const tokens = new Tokenizer(sql);
@@ -149,10 +152,10 @@ function withOwnTotal(statement: Statement, { earlierChanges }: Connection): Sta
   return { ...statement, sql: result + sql.slice(copied) };
 }
 
-/** The text that `withOwnTotal` adds, which must not appear in column names. */
+/** The text that `rewriteTotalChanges` adds, which must not appear in column names. */
 const ADDED_TEXT = /\(\/\*raft\*\/|\/\*raft\*\/-\d+\)/g;
 
-function columnsOf(prepared: NativeStatement): object[] {
+function describeColumns(prepared: NativeStatement): object[] {
   return prepared.columns()
     .map(({ name, type }) => ({ name: name.replace(ADDED_TEXT, ""), decltype: type }));
 }

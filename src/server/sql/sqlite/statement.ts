@@ -98,14 +98,14 @@ export function classify(sql: string): Statement {
     }
   }
   const head = first.map((token) => token.slice(0, 40).toLowerCase()).join(" ");
-  const kind = kindOf(verb, head.startsWith("explain "));
+  const kind = statementKind(verb, head.startsWith("explain "));
   const pragma = kind === "pragma" ? checkPragma(first.slice(1)) : null;
   const writes = pragma?.writes ?? (kind === "change" || kind === "schema");
-  const parameters = numberParameters(variables);
+  const parameters = assignParameterPositions(variables);
   return { sql: pragma?.sql ?? sql, kind, head, writes, hasReturning, parameters, pragma };
 }
 
-function kindOf(verb: string, isExplain: boolean): Kind {
+function statementKind(verb: string, isExplain: boolean): Kind {
   if (verb === "attach" || verb === "detach") {
     throw refusal(verb.toUpperCase(), "the cluster replicates only one database");
   }
@@ -118,7 +118,7 @@ function kindOf(verb: string, isExplain: boolean): Kind {
 }
 
 /** Assigns positions as SQLite does. */
-function numberParameters(variables: readonly string[]): (string | undefined)[] {
+function assignParameterPositions(variables: readonly string[]): (string | undefined)[] {
   const names: (string | undefined)[] = [];
   const seen = new Set<string>();
   for (const name of variables) {

@@ -29,13 +29,13 @@ export class Stream {
   readonly #database: Database;
   #connection: Connection | null = null;
   #state: SqlReport["stream"] = "idle";
-  readonly #stored = new Map<number, string>();
-  #storedBytes = 0;
+  readonly #storedSql = new Map<number, string>();
+  #storedSqlBytes = 0;
   /** The client's `PRAGMA query_only`. The real setting belongs to the store. */
   #isQueryOnly = false;
-  #writes: Writes = "deny";
+  #writePermission: Writes = "deny";
   #encoder!: ResultEncoder;
-  #work: Work | null = null;
+  #pipelineInProgress: Work | null = null;
 
   constructor(database: Database) {
     this.#database = database;
@@ -46,22 +46,22 @@ export class Stream {
   }
 
   get hasPipeline(): boolean {
-    return this.#work !== null;
+    return this.#pipelineInProgress !== null;
   }
 
   /** Runs nothing yet. Throws if the results could not fit into a response. */
   load(requests: readonly StreamRequest[]): void {
     this.#encoder = new ResultEncoder(requests);
-    this.#work = this.#pipeline(requests);
+    this.#pipelineInProgress = this.#runPipeline(requests);
   }
 
   /** Returns the results, or null if the pipeline is suspended. */
   proceed(writes: Writes): string | null {
-    this.#writes = writes;
-    const { done, value } = this.#work!.next();
+    this.#writePermission = writes;
+    const { done, value } = this.#pipelineInProgress!.next();
     // Thousands of streams can wait for the write lock, so they must not each hold a connection.
-    if (this.#connection?.hasState === false) this.#release();
-    if (done) this.#work = null;
+    if (this.#connection?.hasState === false) this.#releaseConnection();
+    if (done) this.#pipelineInProgress = null;
     return done ? value : null;
   }
 
@@ -70,20 +70,20 @@ export class Stream {
   }
 
   close(): void {
-    this.#release();
+    this.#releaseConnection();
     this.#state = "closed";
   }
 
-  #release(): void {
+  #releaseConnection(): void {
     if (this.#connection !== null) this.#database.release(this.#connection);
     this.#connection = null;
   }
 
-  *#pipeline(requests: readonly StreamRequest[]): Work {
+  *#runPipeline(requests: readonly StreamRequest[]): Work {
     const results: string[] = [];
     for (const request of requests) {
       try {
-        const fields = yield* this.#request(request);
+        const fields = yield* this.#runRequest(request);
         results.push(`{"type":"ok","response":{"type":"${request.type}"${fields}}}`);
       } catch (error) {
         results.push(`{"type":"error","error":${this.#encoder.error(error)}}`);
@@ -93,33 +93,36 @@ export class Stream {
   }
 
   /** Returns the fields of the response after its type. */
-  *#request(request: StreamRequest): Work {
+  *#runRequest(request: StreamRequest): Work {
     if (this.#state === "closed") throw new SqlError("STREAM_CLOSED", "The stream is closed");
     switch (request.type) {
       case "execute":
-        return `,"result":${yield* this.#execute(this.#parse(request.step), request.step)}`;
+        return `,"result":${yield* this.#executeStatement(
+          this.#parseSource(request.step),
+          request.step,
+        )}`;
       case "batch":
-        return `,"result":${yield* this.#batch(request.steps)}`;
+        return `,"result":${yield* this.#runBatch(request.steps)}`;
       case "describe": {
-        const statement = this.#parse(request);
+        const statement = this.#parseSource(request);
         this.#connection ??= this.#database.acquire(false);
         return `,"result":${this.#encoder.json(describeStatement(this.#connection, statement))}`;
       }
       case "get_autocommit":
         return `,"is_autocommit":${this.#state === "idle"}`;
       case "sequence":
-        for (const sql of splitStatements(this.#textOf(request.source))) {
+        for (const sql of splitStatements(this.#resolveSqlText(request.source))) {
           const { freeBytes } = this.#encoder;
-          yield* this.#execute(classify(sql), NO_ARGUMENTS);
+          yield* this.#executeStatement(classify(sql), NO_ARGUMENTS);
           this.#encoder.freeBytes = freeBytes;
         }
         return "";
       case "store_sql":
-        this.#store(request.id, request.sql);
+        this.#storeSql(request.id, request.sql);
         return "";
       case "close_sql":
-        this.#storedBytes -= utf8Length(this.#stored.get(request.id) ?? "");
-        this.#stored.delete(request.id);
+        this.#storedSqlBytes -= utf8Length(this.#storedSql.get(request.id) ?? "");
+        this.#storedSql.delete(request.id);
         return "";
       case "close":
         this.close();
@@ -127,46 +130,48 @@ export class Stream {
     }
   }
 
-  #store(id: number, sql: string): void {
-    if (this.#stored.has(id)) throw new SqlError("SQL_ID_IN_USE", `SQL id ${id} is already in use`);
-    const bytes = this.#storedBytes + utf8Length(sql);
-    if (this.#stored.size === STORED_SQL_MAX || bytes > STORED_SQL_BYTES_MAX) {
+  #storeSql(id: number, sql: string): void {
+    if (this.#storedSql.has(id)) {
+      throw new SqlError("SQL_ID_IN_USE", `SQL id ${id} is already in use`);
+    }
+    const bytes = this.#storedSqlBytes + utf8Length(sql);
+    if (this.#storedSql.size === STORED_SQL_MAX || bytes > STORED_SQL_BYTES_MAX) {
       const limit = `${STORED_SQL_MAX} SQL texts of ${STORED_SQL_BYTES_MAX / MIB} MiB in total`;
       throw new SqlError(
         "SQL_STORE_TOO_MANY",
         `A stream can store at most ${limit}. Release unused texts with close_sql`,
       );
     }
-    this.#stored.set(id, sql);
-    this.#storedBytes = bytes;
+    this.#storedSql.set(id, sql);
+    this.#storedSqlBytes = bytes;
   }
 
-  #textOf(source: SqlSource): string {
-    const sql = typeof source === "string" ? source : this.#stored.get(source);
+  #resolveSqlText(source: SqlSource): string {
+    const sql = typeof source === "string" ? source : this.#storedSql.get(source);
     if (sql === undefined) {
       throw new SqlError("SQL_NOT_FOUND", `No stored SQL has the id ${source}`);
     }
     return sql;
   }
 
-  #parse({ source }: { readonly source: SqlSource }): Statement {
-    return parseStatement(this.#textOf(source));
+  #parseSource({ source }: { readonly source: SqlSource }): Statement {
+    return parseStatement(this.#resolveSqlText(source));
   }
 
-  *#batch(steps: readonly Step[]): Work {
+  *#runBatch(steps: readonly Step[]): Work {
     const outcomes: Outcome[] = [];
     const results = steps.map(() => "null");
     const errors = [...results];
     for (const [index, step] of steps.entries()) {
       outcomes[index] = "skipped";
-      if (step.condition !== null && !this.#holds(step.condition, outcomes)) continue;
+      if (step.condition !== null && !this.#conditionHolds(step.condition, outcomes)) continue;
       try {
-        let statement = this.#parse(step);
-        const wouldWait = this.#writes === "ask" && BEGIN_DEFERRED.test(statement.head);
-        if (wouldWait && this.#onlyReads(steps, index + 1)) {
+        let statement = this.#parseSource(step);
+        const wouldWait = this.#writePermission === "ask" && BEGIN_DEFERRED.test(statement.head);
+        if (wouldWait && this.#transactionOnlyReads(steps, index + 1)) {
           statement = parseStatement("BEGIN READONLY");
         }
-        results[index] = yield* this.#execute(statement, step);
+        results[index] = yield* this.#executeStatement(statement, step);
         outcomes[index] = "ok";
       } catch (error) {
         errors[index] = this.#encoder.error(error);
@@ -176,28 +181,28 @@ export class Stream {
     return `{"step_results":[${results.join()}],"step_errors":[${errors.join()}]}`;
   }
 
-  #holds(condition: Condition, outcomes: readonly Outcome[]): boolean {
+  #conditionHolds(condition: Condition, outcomes: readonly Outcome[]): boolean {
     switch (condition.type) {
       case "ok":
       case "error":
         return outcomes[condition.step] === condition.type;
       case "not":
-        return !this.#holds(condition.cond, outcomes);
+        return !this.#conditionHolds(condition.cond, outcomes);
       case "and":
-        return condition.conds.every((inner) => this.#holds(inner, outcomes));
+        return condition.conds.every((inner) => this.#conditionHolds(inner, outcomes));
       case "or":
-        return condition.conds.some((inner) => this.#holds(inner, outcomes));
+        return condition.conds.some((inner) => this.#conditionHolds(inner, outcomes));
       case "is_autocommit":
         return this.#state === "idle";
     }
   }
 
   /** Whether the steps from `start` are certain to end the transaction before any write. */
-  #onlyReads(steps: readonly Step[], start: number): boolean {
+  #transactionOnlyReads(steps: readonly Step[], start: number): boolean {
     let lastEnd = -1;
     try {
       for (let index = start; index < steps.length; index += 1) {
-        const { writes, head, kind } = this.#parse(steps[index]!);
+        const { writes, head, kind } = this.#parseSource(steps[index]!);
         if (writes || kind === "begin") return false;
         if (!ENDS_TRANSACTION.test(head)) continue;
         const { condition } = steps[index]!;
@@ -212,13 +217,14 @@ export class Stream {
     return false;
   }
 
-  *#execute(statement: Statement, input: Arguments): Work {
+  *#executeStatement(statement: Statement, input: Arguments): Work {
     const { kind, head, pragma } = statement;
     if (pragma?.name === "query_only") {
       if (pragma.value !== null) this.#isQueryOnly = /^(on|yes|true|[1-9]\d*)$/i.test(pragma.value);
       statement = parseStatement(`SELECT ${Number(this.#isQueryOnly)} AS query_only`);
     }
-    let mayWrite = this.#writes !== "deny" && this.#state !== "reading" && !this.#isQueryOnly;
+    let mayWrite = this.#writePermission !== "deny" && this.#state !== "reading" &&
+      !this.#isQueryOnly;
     // SQLite would take READONLY for the name of the transaction.
     if (
       kind === "begin" && (BEGIN_READ_ONLY.test(head) || (!mayWrite && BEGIN_LOCKING.test(head)))
@@ -228,29 +234,34 @@ export class Stream {
     }
     if (this.#state === "writing") {
       // `query_only` stops neither a COMMIT, nor a query that spills changed pages to the WAL.
-      if (this.#writes === "deny") throw this.#readOnlyError();
+      if (this.#writePermission === "deny") throw this.#readOnlyError();
     } else if (!mayWrite || !(statement.writes || kind === "begin")) {
       try {
-        return this.#run(statement, { input, isWritable: false });
+        return this.#runOnConnection(statement, { input, isWritable: false });
       } catch (error) {
         // A query can write too, for example through `pragma_optimize`.
         if (codeOf(error) !== "SQLITE_READONLY") throw error;
         if (!mayWrite) throw this.#readOnlyError();
       }
     }
-    if (this.#writes === "ask") yield;
-    return this.#run(statement, { input, isWritable: mayWrite });
+    if (this.#writePermission === "ask") yield;
+    return this.#runOnConnection(statement, { input, isWritable: mayWrite });
   }
 
   #readOnlyError(): SqlError {
     let why = this.#isQueryOnly ? "PRAGMA query_only is on" : "the transaction is read-only";
-    if (this.#writes === "deny") why = "this client has only read access";
+    if (this.#writePermission === "deny") why = "this client has only read access";
     return new SqlError("SQLITE_READONLY", `Cannot write, because ${why}`);
   }
 
-  #run(statement: Statement, options: { input: Arguments; isWritable: boolean }): string {
+  #runOnConnection(
+    statement: Statement,
+    options: { input: Arguments; isWritable: boolean },
+  ): string {
     const { input, isWritable } = options;
-    if (this.#connection?.isWritable === !isWritable && !this.#connection.hasState) this.#release();
+    if (this.#connection?.isWritable === !isWritable && !this.#connection.hasState) {
+      this.#releaseConnection();
+    }
     const connection = this.#connection ??= this.#database.acquire(isWritable);
     const encoder = this.#encoder;
     const { freeBytes } = encoder;

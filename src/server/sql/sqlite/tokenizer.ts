@@ -22,16 +22,16 @@ export class Tokenizer {
   /** Returns the next token, or "" at the end of the text. */
   next(): string {
     const sql = this.#sql;
-    do this.start = this.end; while (this.#match(SPACE) || this.#skipBlockComment());
+    do this.start = this.end; while (this.#consumePattern(SPACE) || this.#skipBlockComment());
     const first = sql[this.start];
     if (first === "'" || first === '"' || first === "`") {
       do this.#skipPast(first, this.end + 1); while (sql[this.end] === first);
     } else if (first === "[") this.#skipPast("]", this.end);
-    else if (first !== undefined && !this.#match(WORD)) this.end += 1;
+    else if (first !== undefined && !this.#consumePattern(WORD)) this.end += 1;
     return sql.slice(this.start, this.end);
   }
 
-  #match(pattern: RegExp): boolean {
+  #consumePattern(pattern: RegExp): boolean {
     pattern.lastIndex = this.end;
     if (!pattern.test(this.#sql)) return false;
     this.end = pattern.lastIndex;

@@ -34,14 +34,14 @@ export class Axis {
   }
 
   positionOf(atMs: number): number {
-    return this.#convert(atMs, 0);
+    return this.#interpolate(atMs, 0);
   }
 
   timeAt(position: number): number {
-    return this.#convert(position, 1);
+    return this.#interpolate(position, 1);
   }
 
-  #convert(value: number, from: 0 | 1): number {
+  #interpolate(value: number, from: 0 | 1): number {
     const to = from === 0 ? 1 : 0;
     const count = Math.max(1, countUntil(this.#points, value, (point) => point[from]));
     const [before, next] = [this.#points[count - 1]!, this.#points[count]];

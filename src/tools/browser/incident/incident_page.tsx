@@ -33,7 +33,7 @@ const keys: KeyListProps["keys"] = [
   ["+ -", "Zoom the timeline"],
 ];
 
-function keyEffectsOf({ toggle, step, reverse, zoom, speed, setSpeed }: Player): KeyEffects {
+function playerShortcuts({ toggle, step, reverse, zoom, speed, setSpeed }: Player): KeyEffects {
   const shift = (by: number) => () => setSpeed(speeds[speeds.indexOf(speed) + by] ?? speed);
   const effects = new Map([
     ["P", toggle],
@@ -79,7 +79,7 @@ function Cluster({ player, picture }: { player: Player; picture: Picture }): JSX
 
 export function IncidentPage({ report }: { readonly report: IncidentReport }): JSX.Element {
   const player = usePlayer(report);
-  const [isOn, setOn] = useKeys(keyEffectsOf(player));
+  const [isOn, setOn] = useKeys(playerShortcuts(player));
   const { nowMs, speed, isBackwards, reverse, share } = player;
   const picture = pictureOf(report, { nowMs, shownMs: speed * VISIBLE_MS });
   const [from, until] = [0, report.durationMs].map((atMs) => dayAndTime(report.startsAtMs + atMs));

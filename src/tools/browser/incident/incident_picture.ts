@@ -54,21 +54,21 @@ interface FrameTime {
 
 export function pictureOf(report: IncidentReport, time: FrameTime): Picture {
   const { nowMs } = time;
-  const members = lastUntil(report.members, nowMs) ?? report.members[0];
+  const members = lastAtOrBefore(report.members, nowMs) ?? report.members[0];
   const isMember = (id: number) =>
     members === undefined || members.voters.includes(id) || members.learners.includes(id);
   const shown = report.nodes.filter((node) => isMember(node.id) || isRecorded(node, nowMs));
   const cuts = report.cuts.filter(({ span }) => span[0] <= nowMs && nowMs < span[1]);
   const nodes = shown.map((node) => ({
-    ...nodeOf(node, { report, members, nowMs }),
+    ...drawnNodeAt(node, { report, members, nowMs }),
     reaches: shown.map(({ id }) => id).filter((id) =>
       id !== node.id && !cuts.some(({ from, to }) => from === node.id && to === id)
     ),
   }));
-  return { nowMs, nodes, messages: messagesOf(report, time) };
+  return { nowMs, nodes, messages: drawnMessagesAt(report, time) };
 }
 
-function lastUntil<Thing extends { readonly atMs: number }>(
+function lastAtOrBefore<Thing extends { readonly atMs: number }>(
   items: readonly Thing[],
   nowMs: number,
 ): Thing | undefined {
@@ -79,7 +79,7 @@ function isRecorded({ runs }: ReportNode, nowMs: number): boolean {
   return (runs[countUntil(runs, nowMs, ([fromMs]) => fromMs) - 1]?.[1] ?? -1) >= nowMs;
 }
 
-function nodeOf(
+function drawnNodeAt(
   node: ReportNode,
   { report, members, nowMs }: {
     report: IncidentReport;
@@ -88,7 +88,7 @@ function nodeOf(
   },
 ): Omit<DrawnNode, "reaches"> {
   const { id, states, logs } = node;
-  const { role, term, votedFor, termRuns } = lastUntil(states, nowMs) ?? UNKNOWN;
+  const { role, term, votedFor, termRuns } = lastAtOrBefore(states, nowMs) ?? UNKNOWN;
   const [, baseIndex = 0, lastIndex = 0, commitIndex = 0] =
     logs[countUntil(logs, nowMs, ([atMs]) => atMs) - 1] ?? [];
   const isVoter = members?.voters.includes(id) ?? true;
@@ -125,7 +125,10 @@ function nodeOf(
   };
 }
 
-function messagesOf({ messages }: IncidentReport, { nowMs, shownMs }: FrameTime): DrawnMessage[] {
+function drawnMessagesAt(
+  { messages }: IncidentReport,
+  { nowMs, shownMs }: FrameTime,
+): DrawnMessage[] {
   const count = countUntil(messages, nowMs, ([sentMs]) => sentMs);
   const drawn: DrawnMessage[] = [];
   for (let at = count - 1; at >= Math.max(0, count - SCANNED_MAX); at -= 1) {

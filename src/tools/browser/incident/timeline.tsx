@@ -41,7 +41,10 @@ interface BarProps {
   readonly labels: readonly string[];
 }
 
-function bars(all: readonly BarProps[], { x, width }: { x: Scale; width: number }): JSX.Element[] {
+function renderBars(
+  all: readonly BarProps[],
+  { x, width }: { x: Scale; width: number },
+): JSX.Element[] {
   return all.flatMap(({ span, y, height, look, labels }, key) => {
     const [left, right] = [Math.max(LABEL_PX, x(span[0])), Math.min(width, x(span[1]))];
     if (right < left) return [];
@@ -91,7 +94,7 @@ function barsOfNode({ id, states, runs }: ReportNode, { report }: Player, y: num
 }
 
 /** Renders the part of the timeline that does not change during playback. */
-function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.Element {
+function renderLanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.Element {
   const { report, axis, view } = player;
   const footY = laneY(report, report.nodes.length);
   const outages = report.outages.map((outage) => {
@@ -116,7 +119,7 @@ function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.E
       {report.nodes.map(({ id }, lane) => (
         <text key={id} y={laneY(report, lane) + 13}>Node {id}</text>
       ))}
-      {bars([
+      {renderBars([
         ...report.nodes.flatMap((node, lane) => barsOfNode(node, player, laneY(report, lane))),
         ...gaps,
         ...outages,
@@ -151,7 +154,7 @@ export function Timeline(player: Player): JSX.Element {
   const [frame, width] = useWidth<HTMLDivElement>();
   const pixels = Math.max(1, width - LABEL_PX);
   const x: Scale = (atMs) => LABEL_PX + pixels * (axis.positionOf(atMs) - from) / (until - from);
-  const still = useMemo(() => lanes(player, { x, width }), [report, from, until, width]);
+  const still = useMemo(() => renderLanes(player, { x, width }), [report, from, until, width]);
   const height = laneY(report, report.nodes.length) + FOOT_PX;
   const point = ({ target, clientX, buttons, type }: PointerEvent) => {
     if (buttons !== 1) return;

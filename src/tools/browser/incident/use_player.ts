@@ -45,7 +45,7 @@ function clampView(axis: Axis, [from, until]: Span): Span {
   return [first, first + length];
 }
 
-function viewOf(axis: Axis, { span }: Episode): Span {
+function episodeViewSpan(axis: Axis, { span }: Episode): Span {
   const [from, until] = [axis.positionOf(span[0]), axis.positionOf(span[1])];
   // Show only the first minute of a long episode, such as a fault that never ends.
   const length = Math.min(until - from, 60_000);
@@ -54,7 +54,7 @@ function viewOf(axis: Axis, { span }: Episode): Span {
 }
 
 /** Moves to `atMs`, and recenters the view if that time is outside it. */
-function moved(
+function seekPlayback(
   { report, axis }: Pick<Player, "report" | "axis">,
   at: Playback,
   atMs: number,
@@ -77,16 +77,16 @@ function initialState(report: IncidentReport, axis: Axis): Playback {
   const episode = Number.isFinite(linkedMs)
     ? report.episodes.findLast(({ span }) => span[0] <= linkedMs && linkedMs <= span[1])
     : report.episodes.find(({ isMain }) => isMain);
-  const view = episode === undefined ? [0, axis.length] as const : viewOf(axis, episode);
+  const view = episode === undefined ? [0, axis.length] as const : episodeViewSpan(axis, episode);
   const at = { nowMs: 0, view, isPlaying: false, isBackwards: false, speed: 0.25 };
   const atMs = Number.isFinite(linkedMs) ? linkedMs : episode?.span[0] ?? report.durationMs / 2;
-  return moved({ report, axis }, at, atMs);
+  return seekPlayback({ report, axis }, at, atMs);
 }
 
 export function usePlayer(report: IncidentReport): Player {
   const axis = useMemo(() => new Axis(report.recorded), [report]);
   const [position, set] = useState(() => initialState(report, axis));
-  const move = (at: Playback, atMs: number) => moved({ report, axis }, at, atMs);
+  const move = (at: Playback, atMs: number) => seekPlayback({ report, axis }, at, atMs);
   const endOf = ({ isBackwards }: Playback) => isBackwards ? 0 : report.durationMs;
   useEffect(() => {
     const showLinked = () => {
@@ -142,7 +142,12 @@ export function usePlayer(report: IncidentReport): Player {
       }),
     play: (episode) =>
       set((at) => {
-        const shown = { ...at, view: viewOf(axis, episode), isPlaying: true, isBackwards: false };
+        const shown = {
+          ...at,
+          view: episodeViewSpan(axis, episode),
+          isPlaying: true,
+          isBackwards: false,
+        };
         return move(shown, episode.span[0] - MARGIN_MS * Math.min(1, 2 * at.speed));
       }),
     share() {

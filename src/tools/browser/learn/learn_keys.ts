@@ -10,7 +10,7 @@ import type { OpenSession } from "./use_session.ts";
 
 const actions: readonly UserAction[] = [...nodeActions, healAction, sendAction];
 
-function effectOf(key: string): ((session: LearnSession) => void) | undefined {
+function handlerForKey(key: string): ((session: LearnSession) => void) | undefined {
   const action = actions.find((action) => action.key === key.toUpperCase());
   if (action !== undefined) return (session) => perform(action, session);
   if (/^[1-9]$/.test(key)) {
@@ -29,7 +29,7 @@ function effectOf(key: string): ((session: LearnSession) => void) | undefined {
 
 export function keyEffectsOf({ change }: OpenSession): KeyEffects {
   return (key) => {
-    const effect = effectOf(key);
+    const effect = handlerForKey(key);
     return effect && (() => change(effect));
   };
 }

@@ -34,7 +34,7 @@ export class LearnSession {
     ({ events: this.events, actions: this.actions } = tape.facts());
     tape.seek(nowMs);
     this.facts = tape.facts();
-    this.#refresh();
+    this.#refreshFromTape();
   }
 
   get node(): number {
@@ -56,20 +56,20 @@ export class LearnSession {
 
   seek(atMs: number): void {
     this.tape.seek(atMs);
-    this.#refresh();
+    this.#refreshFromTape();
   }
 
   step(direction: 1 | -1): void {
     this.isPlaying = false;
     this.tape.step(direction);
-    this.#refresh();
+    this.#refreshFromTape();
   }
 
   /** Performs an action at the displayed time, and discards the recording after that time. */
   act(action: Action): void {
     const ends = this.facts.picture.nodes.map(({ lastIndex }) => lastIndex);
     this.tape.act(action);
-    this.#refresh();
+    this.#refreshFromTape();
     if (action.type === "propose") {
       // Keep a rejected command in the input field, so that the user can send it to another node.
       const isTaken = this.facts.picture.nodes.some(({ lastIndex }, at) => lastIndex > ends[at]!);
@@ -81,7 +81,7 @@ export class LearnSession {
     }
   }
 
-  #refresh(): void {
+  #refreshFromTape(): void {
     this.facts = this.tape.facts();
     if (this.facts.nowMs >= this.tape.endMs) {
       this.events = this.facts.events;

@@ -12,7 +12,7 @@ import type { OpenSession } from "./use_session.ts";
 
 const PAPER = "https://raft.github.io/raft.pdf";
 
-function Text({ markup }: { readonly markup: Markup }): JSX.Element {
+function MarkupText({ markup }: { readonly markup: Markup }): JSX.Element {
   return (
     <>{markup.split("*").map((part, at) => at % 2 === 0 ? part : <dfn key={at}>{part}</dfn>)}</>
   );
@@ -25,29 +25,29 @@ function Task({ session }: { readonly session: LearnSession }): JSX.Element | nu
     <section class={session.isSolved ? "task is-solved" : "task"}>
       <h3>{session.isSolved ? "✓ Solved" : "Your task"}</h3>
       <p>
-        <Text markup={goal.task} />
+        <MarkupText markup={goal.task} />
       </p>
       {!session.isSolved && (
         <details>
           <summary>Hint</summary>
           <p>
-            <Text markup={goal.hint} />
+            <MarkupText markup={goal.hint} />
           </p>
         </details>
       )}
       <div role="status">
         {session.isSolved && (
           <p>
-            <span class="unseen">Solved.</span> <Text markup={goal.conclusion} />
+            <span class="unseen">Solved.</span> <MarkupText markup={goal.conclusion} />
           </p>
         )}
       </div>
-      {session.isSolved && <Next lesson={session.lesson} />}
+      {session.isSolved && <NextLessonLink lesson={session.lesson} />}
     </section>
   );
 }
 
-function Next({ lesson }: { readonly lesson: Lesson }): JSX.Element | null {
+function NextLessonLink({ lesson }: { readonly lesson: Lesson }): JSX.Element | null {
   const next = lessons[lessons.indexOf(lesson) + 1];
   if (next === undefined) return null;
   return (
@@ -68,7 +68,7 @@ export function LessonText(open: OpenSession): JSX.Element {
       <div aria-live="polite">
         {lesson.notes.filter((note) => session.notes.has(note)).map(({ text }) => (
           <p key={text}>
-            <Text markup={text} />
+            <MarkupText markup={text} />
           </p>
         ))}
       </div>

@@ -10,11 +10,13 @@ import { figure8, Script, type Setup } from "./world_scenarios.ts";
 
 /** Makes node 1 the leader, so that the lesson text can refer to the leader by id. */
 function ledByNodeOne(setup: Setup): Script {
-  return new Script(setup).elect(1).until(({ picture }) => isSettled(picture, setup.voters));
+  return new Script(setup).elect(1).until(({ picture }) =>
+    haveVotersConverged(picture, setup.voters)
+  );
 }
 
 /** True if there are exactly `voters` voters, all with the same non-empty, committed log. */
-function isSettled({ nodes }: Picture, voters: number): boolean {
+function haveVotersConverged({ nodes }: Picture, voters: number): boolean {
   const members = nodes.filter(({ isVoter }) => isVoter);
   return members.length === voters && haveSameLog(members) && members[0]!.lastIndex > 0;
 }
@@ -62,7 +64,7 @@ const elect: Lesson = {
 };
 
 /** True if the leader has committed a command that at least two unreachable nodes do not have. */
-function isCommittedWithoutTwo({ picture, committed }: WorldFacts): boolean {
+function isCommittedWithoutTwoNodes({ picture, committed }: WorldFacts): boolean {
   const leader = leaderOf(picture);
   return leader?.entries.some(({ index, text }) =>
     index <= leader.commitIndex && committed.includes(text) &&
@@ -99,7 +101,7 @@ const minority: Lesson = {
     hint:
       "Select a node and kill it, then kill a second one. Send the leader a command and press " +
       "Play. If you killed the leader, wait until a new one is elected.",
-    isReached: isCommittedWithoutTwo,
+    isReached: isCommittedWithoutTwoNodes,
     conclusion:
       "Three of five nodes are enough. Kill a third node and send another command: it does not " +
       "commit, and the leader soon steps down. Raft never acknowledges a write that it could " +

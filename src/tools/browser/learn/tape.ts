@@ -29,46 +29,46 @@ export function tapeFromText(text: string): Tape {
 export class Tape {
   readonly scenario: Scenario;
   nowMs: number;
-  readonly #run: WorldRun;
+  readonly #worldRun: WorldRun;
 
   constructor(scenario: Scenario, actions: readonly TimedAction[] = []) {
     this.scenario = scenario;
-    this.#run = new WorldRun(scenario);
-    this.#run.play(actions);
+    this.#worldRun = new WorldRun(scenario);
+    this.#worldRun.play(actions);
     this.nowMs = this.endMs;
   }
 
   /** The latest time that has been simulated. */
   get endMs(): number {
-    return this.#run.nowMs;
+    return this.#worldRun.nowMs;
   }
 
   /** Runs the simulation further if `atMs` is after `endMs`. */
   seek(atMs: number): void {
     const { startMs } = this.scenario;
     const wantedMs = Math.min(Math.max(startMs, Math.round(atMs)), worldSettings.lengthMaxMs);
-    if (wantedMs > this.endMs) this.#run.goTo(wantedMs);
+    if (wantedMs > this.endMs) this.#worldRun.goTo(wantedMs);
     this.nowMs = Math.min(wantedMs, this.endMs);
   }
 
   /** Moves to the next or previous message delivery or timeout. */
   step(direction: 1 | -1): void {
-    if (direction === -1) return this.seek(this.#run.lastBefore(this.nowMs));
-    const nextMs = this.#run.firstAfter(this.nowMs);
+    if (direction === -1) return this.seek(this.#worldRun.lastBefore(this.nowMs));
+    const nextMs = this.#worldRun.firstAfter(this.nowMs);
     if (nextMs !== undefined) return this.seek(nextMs);
-    this.#run.step();
+    this.#worldRun.step();
     this.seek(this.endMs);
   }
 
   /** Performs an action at the current time, and discards the recording after that time. */
   act(action: Action): void {
-    if (this.nowMs < this.endMs) this.#run.rewind(this.nowMs);
-    this.#run.act(action);
+    if (this.nowMs < this.endMs) this.#worldRun.rewind(this.nowMs);
+    this.#worldRun.act(action);
   }
 
   facts(): WorldFacts {
     const actions = this.#userActions.filter(({ atMs }) => atMs <= this.nowMs);
-    return { ...this.#run.factsAt(this.nowMs), actions };
+    return { ...this.#worldRun.factsAt(this.nowMs), actions };
   }
 
   toText(): string {
@@ -78,7 +78,7 @@ export class Tape {
   }
 
   get #userActions(): TimedAction[] {
-    return this.#run.actions.slice(this.scenario.before.length);
+    return this.#worldRun.actions.slice(this.scenario.before.length);
   }
 }
 

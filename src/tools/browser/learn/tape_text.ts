@@ -88,13 +88,13 @@ export function digestOf(text: string): string {
 function writeActions(actions: readonly TimedAction[], startMs: number): string {
   let lastMs = startMs;
   return actions.map(({ atMs, action }) => {
-    const fields = [(atMs - lastMs).toString(36), ...fieldsOf(action)];
+    const fields = [(atMs - lastMs).toString(36), ...encodeActionFields(action)];
     lastMs = atMs;
     return letters[action.type] + fields.join("_");
   }).join(".");
 }
 
-function fieldsOf(action: Action): string[] {
+function encodeActionFields(action: Action): string[] {
   switch (action.type) {
     case "heal":
       return [];
@@ -103,7 +103,7 @@ function fieldsOf(action: Action): string[] {
     case "slow":
       return [action.node.toString(36), action.factor.toString(36)];
     case "propose":
-      return [action.node.toString(36), writeText(action.text)];
+      return [action.node.toString(36), escapeText(action.text)];
     default:
       return [action.node.toString(36)];
   }
@@ -117,16 +117,16 @@ function readActions(text: string, startMs: number, nodeCount: number): TimedAct
     if (type === undefined) throw new LinkError();
     const [delay, ...fields] = word.slice(1).split("_");
     atMs += readNumber(delay, { max: worldSettings.lengthMaxMs - atMs });
-    return { atMs, action: actionOf(type, fields, nodeCount) };
+    return { atMs, action: decodeAction(type, fields, nodeCount) };
   });
 }
 
-function actionOf(type: Action["type"], fields: readonly string[], nodeCount: number): Action {
+function decodeAction(type: Action["type"], fields: readonly string[], nodeCount: number): Action {
   const readNode = (field?: string) => readNumber(field, { min: 1, max: nodeCount });
   if (type === "heal") return { type };
   if (type === "split") return { type, nodes: fields.map(readNode) };
   const node = readNode(fields[0]);
-  if (type === "propose") return { type, node, text: readText(fields[1]) };
+  if (type === "propose") return { type, node, text: unescapeText(fields[1]) };
   if (type !== "slow") return { type, node };
   const factor = readNumber(fields[1], { min: 1, max: worldSettings.slownessMax });
   return { type, node, factor };
@@ -142,14 +142,14 @@ function readNumber(
 }
 
 /** Percent-encodes with `~` instead of `%`, which some applications would encode again. */
-function writeText(text: string): string {
+function escapeText(text: string): string {
   return encodeURIComponent(text).replaceAll(
     /[-._~!*'()]/g,
     (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`,
   ).replaceAll("%", "~");
 }
 
-function readText(text: string | undefined): string {
+function unescapeText(text: string | undefined): string {
   try {
     return decodeURIComponent((text ?? "~").replaceAll("~", "%"));
   } catch (cause) {

@@ -19,7 +19,7 @@ export function secondsOf(atMs: number): string {
   return `${(atMs / 1_000).toFixed(1)} s`;
 }
 
-function Line({ session, change }: OpenSession): JSX.Element {
+function TimeSlider({ session, change }: OpenSession): JSX.Element {
   const { startMs } = session.tape.scenario;
   const { nowMs } = session.facts;
   let lengthMs = LINE_MS_MIN;
@@ -65,7 +65,7 @@ export function TimeControls(props: OpenSession): JSX.Element {
       isAtStart={facts.nowMs <= tape.scenario.startMs}
       time={secondsOf(facts.nowMs - tape.scenario.startMs)}
     >
-      <Line {...props} />
+      <TimeSlider {...props} />
     </TimeBar>
   );
 }

@@ -28,7 +28,9 @@ export interface OpenSession {
  * The URL fragment is a lesson id, optionally followed by `/` and the output of `Tape.toText`. If
  * that recording is invalid, the lesson starts from the beginning with an error.
  */
-function sessionFor(fragment: string): { session: LearnSession; linkError: string | null } {
+function sessionFromFragment(
+  fragment: string,
+): { session: LearnSession; linkError: string | null } {
   const [wanted, world = ""] = fragment.replace(/^#/, "").split("/");
   const lesson = lessons.find(({ id }) => id === wanted) ?? lessons[0]!;
   const fresh = () => new LearnSession(lesson, new Tape(lesson.scenario));
@@ -41,7 +43,7 @@ function sessionFor(fragment: string): { session: LearnSession; linkError: strin
 }
 
 export function useSession(): OpenSession {
-  const [opened, setOpened] = useState(() => sessionFor(location.hash));
+  const [opened, setOpened] = useState(() => sessionFromFragment(location.hash));
   const [speed, setSpeed] = useState(0.5);
   const [, setDrawn] = useState(0);
   const redraw = () => setDrawn((drawn) => drawn + 1);
@@ -53,7 +55,7 @@ export function useSession(): OpenSession {
     saveSolved(solved.current);
   }
   useEffect(() => {
-    const open = () => setOpened(sessionFor(location.hash));
+    const open = () => setOpened(sessionFromFragment(location.hash));
     addEventListener("hashchange", open);
     return () => removeEventListener("hashchange", open);
   }, []);
@@ -73,7 +75,7 @@ export function useSession(): OpenSession {
     },
     restart() {
       history.replaceState(null, "", `#${id}`);
-      setOpened(sessionFor(id));
+      setOpened(sessionFromFragment(id));
     },
     share() {
       history.replaceState(null, "", `#${id}/${session.tape.toText()}`);

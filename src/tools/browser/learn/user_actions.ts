@@ -19,7 +19,7 @@ export interface UserAction {
   readonly actionOf: (session: LearnSession) => Action | null;
 }
 
-function nodeOf({ facts, node }: LearnSession): DrawnNode {
+function selectedNode({ facts, node }: LearnSession): DrawnNode {
   return facts.picture.nodes.find(({ id }) => id === node) ?? facts.picture.nodes[0]!;
 }
 
@@ -64,7 +64,7 @@ export const nodeActions: readonly UserAction[] = [
     summary: "Expire the node's election timer",
     labelOf: () => "Expire timer",
     actionOf: (session) =>
-      nodeOf(session).timer === null || isDead(session)
+      selectedNode(session).timer === null || isDead(session)
         ? null
         : { type: "expire", node: session.node },
   },

@@ -25,7 +25,7 @@ function applyAction(cluster: WorldCluster, action: Action): string {
       return restart(cluster, action.node);
     case "isolate": {
       const others = [...cluster.nodes.keys()].filter((id) => id !== action.node);
-      cutBetween(cluster, [action.node], others);
+      cutLinksBetween(cluster, [action.node], others);
       return `Node ${action.node} is isolated from all other nodes`;
     }
     case "split": {
@@ -36,7 +36,7 @@ function applyAction(cluster: WorldCluster, action: Action): string {
       if (some.length === 0 || others.length === 0) {
         return "No partition: all nodes are on the same side";
       }
-      cutBetween(cluster, some, others);
+      cutLinksBetween(cluster, some, others);
       return `The network is partitioned: ${listOf(some)} cannot reach ${listOf(others)}`;
     }
     case "heal":
@@ -49,7 +49,7 @@ function applyAction(cluster: WorldCluster, action: Action): string {
       return `Messages to and from node ${node} take ${speed}`;
     }
     case "expire":
-      return expire(cluster, action.node);
+      return expireElectionTimer(cluster, action.node);
     case "propose":
       return propose(cluster, action.node, action.text);
     case "add":
@@ -63,23 +63,27 @@ function applyAction(cluster: WorldCluster, action: Action): string {
 function kill(cluster: WorldCluster, node: NodeId): string {
   if (!cluster.node(node).isUp) return `Node ${node} is already down`;
   cluster.crash(node);
-  breakAll(cluster, node);
+  breakNodeConnections(cluster, node);
   return `Node ${node} is killed`;
 }
 
 function restart(cluster: WorldCluster, node: NodeId): string {
   if (cluster.node(node).isUp) return `Node ${node} is already running`;
   cluster.restart(node);
-  breakAll(cluster, node);
+  breakNodeConnections(cluster, node);
   return `Node ${node} restarts with the term, vote and log from its disk`;
 }
 
 /** Breaks all connections of a node, as happens when its process exits or restarts. */
-function breakAll(cluster: WorldCluster, node: NodeId): void {
+function breakNodeConnections(cluster: WorldCluster, node: NodeId): void {
   for (const other of cluster.nodes.keys()) if (other !== node) cluster.disconnect(node, other);
 }
 
-function cutBetween(cluster: WorldCluster, some: readonly NodeId[], others: readonly NodeId[]) {
+function cutLinksBetween(
+  cluster: WorldCluster,
+  some: readonly NodeId[],
+  others: readonly NodeId[],
+) {
   for (const a of some) {
     for (const b of others) {
       if (cluster.cuts.has(`${a}>${b}`)) continue;
@@ -99,7 +103,7 @@ function heal(cluster: WorldCluster): void {
   for (const [a, b] of pairs) if (a! < b!) cluster.disconnect(a!, b!);
 }
 
-function expire(cluster: WorldCluster, node: NodeId): string {
+function expireElectionTimer(cluster: WorldCluster, node: NodeId): string {
   const { isUp } = cluster.node(node);
   if (!isUp || cluster.node(node).core.isLeader) {
     return `Node ${node} ${isUp ? "is the leader" : "is down"}, so it has no election timer`;

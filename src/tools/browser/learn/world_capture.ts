@@ -41,8 +41,8 @@ export function captureNode(
   return {
     drawn: {
       id,
-      role: isMember ? roleOf(role, isVoter) : "unreachable",
-      note: noteOf(cluster, node, isMember),
+      role: isMember ? drawnRole(role, isVoter) : "unreachable",
+      note: nodeStatusNote(cluster, node, isMember),
       // The term and the vote are persisted before any other node can observe them.
       term: storage.currentTerm,
       votedFor: storage.votedFor || null,
@@ -51,7 +51,7 @@ export function captureNode(
       lastIndex: log.length,
       // A node that is down is drawn with its last commit index, which a restart resets.
       commitIndex: core?.commitIndex ?? before!.drawn.commitIndex,
-      entries: entriesOf(log, before?.drawn),
+      entries: drawnEntries(log, before?.drawn),
       reaches: isUp && isMember ? cluster.reachedFrom(id) : [],
     },
     deadline: isUp && isVoter ? cluster.electionDeadline(id) ?? null : null,
@@ -66,20 +66,20 @@ function hasVote({ voters, votersOld }: Configuration, id: NodeId): boolean {
   return [...voters, ...votersOld].some((member) => member.id === id);
 }
 
-function roleOf(role: Role | null, isVoter: boolean): DrawnRole {
+function drawnRole(role: Role | null, isVoter: boolean): DrawnRole {
   if (role === null) return "unreachable";
   if (role === "preCandidate") return "candidate";
   return role === "follower" && !isVoter ? "learner" : role;
 }
 
-function noteOf(cluster: WorldCluster, node: CoreNode, isMember: boolean): string {
+function nodeStatusNote(cluster: WorldCluster, node: CoreNode, isMember: boolean): string {
   if (!node.isUp) return cluster.removed.has(node.id) ? "removed" : "killed";
   if (!isMember) return node.log.length === 0 ? "not a member" : "removed";
   const factor = cluster.delayFactors.get(node.id) ?? 1;
   return factor === 1 ? "" : `${factor} times slower`;
 }
 
-function entriesOf(
+function drawnEntries(
   log: readonly CoreEntry[],
   before: NodeCapture["drawn"] | undefined,
 ): readonly DrawnEntry[] {

@@ -45,12 +45,12 @@ export class WorldCluster extends CoreCluster {
   /** The nodes that stopped after learning that they were removed. */
   readonly removed = new Set<NodeId>();
   /** Lost messages, kept for drawing until the time at which they would have arrived. */
-  #lost: Transit[] = [];
-  readonly #deadlines = new Map<NodeId, Map<Timer, Deadline>>();
+  #lostMessages: Transit[] = [];
+  readonly #timerDeadlines = new Map<NodeId, Map<Timer, Deadline>>();
   readonly #random = new Map<NodeId, Prng>();
-  #sent = 0;
+  #sentCount = 0;
   /** The cached next step. Null if there is none, and undefined if it must be recomputed. */
-  #due: NextStep | null | undefined;
+  #cachedNextStep: NextStep | null | undefined;
 
   constructor({ seed, voters, spares }: Scenario) {
     super({
@@ -59,25 +59,25 @@ export class WorldCluster extends CoreCluster {
       entriesPerMessageMax: worldSettings.entriesPerMessage,
     });
     for (const id of this.nodes.keys()) {
-      this.#deadlines.set(id, new Map());
+      this.#timerDeadlines.set(id, new Map());
       this.#random.set(id, new Prng(`${seed}/${id}`));
     }
     this.armTimers();
   }
 
   electionDeadline(id: NodeId): Deadline | undefined {
-    return this.#deadlines.get(id)!.get("election");
+    return this.#timerDeadlines.get(id)!.get("election");
   }
 
   /** The messages to draw, both in flight and lost. */
   get transits(): Transit[] {
-    return [...this.inFlight as Transit[], ...this.#lost];
+    return [...this.inFlight as Transit[], ...this.#lostMessages];
   }
 
   /** The time of the next step, or Infinity if no step is pending. */
   get nextMs(): number {
-    this.#due ??= this.#next();
-    return Math.max(this.#due?.atMs ?? Infinity, this.nowMs + 1);
+    this.#cachedNextStep ??= this.#findNextStep();
+    return Math.max(this.#cachedNextStep?.atMs ?? Infinity, this.nowMs + 1);
   }
 
   goTo(atMs: number): void {
@@ -87,25 +87,25 @@ export class WorldCluster extends CoreCluster {
 
   advance(): void {
     this.nowMs = this.nextMs;
-    const due = this.#due;
+    const due = this.#cachedNextStep;
     if (!due) return;
     if ("transit" in due) {
       this.take((one) => one === due.transit);
       if (this.#isFromRemoved(due.transit)) this.#stopRemoved(due.transit.from);
       else this.deliverOne(due.transit);
     } else {
-      this.#deadlines.get(due.id)!.delete(due.timer);
+      this.#timerDeadlines.get(due.id)!.delete(due.timer);
       this.node(due.id).fire(due.timer);
     }
-    this.#lost = this.#lost.filter(({ arrivesMs }) => arrivesMs > this.nowMs);
+    this.#lostMessages = this.#lostMessages.filter(({ arrivesMs }) => arrivesMs > this.nowMs);
     this.armTimers();
   }
 
   /** Updates the deadlines after the cores have armed or cancelled timers. */
   armTimers(): void {
-    this.#due = undefined;
+    this.#cachedNextStep = undefined;
     for (const node of this.nodes.values()) {
-      const deadlines = this.#deadlines.get(node.id)!;
+      const deadlines = this.#timerDeadlines.get(node.id)!;
       for (const timer of deadlines.keys()) if (!node.timers.has(timer)) deadlines.delete(timer);
       for (const [timer, arming] of node.timers) {
         const baseMs = timerMs[timer];
@@ -128,7 +128,7 @@ export class WorldCluster extends CoreCluster {
     const from = node.id;
     const factor = Math.max(this.delayFactors.get(from) ?? 1, this.delayFactors.get(to) ?? 1);
     // Messages on one connection arrive in the order in which they were sent.
-    const arrivesMs = this.#onLink(from, to).reduce(
+    const arrivesMs = this.#messagesOnLink(from, to).reduce(
       (laterMs, one) => Math.max(laterMs, one.arrivesMs + worldSettings.spacingMs * factor),
       this.nowMs + worldSettings.latencyMs * factor,
     );
@@ -137,8 +137,8 @@ export class WorldCluster extends CoreCluster {
     super.sent(node, to, message);
     const isCut = this.inFlight.length === before;
     const lostMs = isCut || !this.node(to).isUp ? this.nowMs : Infinity;
-    const transit = { number: this.#sent += 1, from, to, message, sentMs, arrivesMs, lostMs };
-    if (isCut) this.#lost.push(transit);
+    const transit = { number: this.#sentCount += 1, from, to, message, sentMs, arrivesMs, lostMs };
+    if (isCut) this.#lostMessages.push(transit);
     else this.inFlight[before] = transit;
   }
 
@@ -147,7 +147,7 @@ export class WorldCluster extends CoreCluster {
     for (const one of this.inFlight as Transit[]) {
       if (!which(one)) continue;
       one.lostMs = Math.min(one.lostMs, this.nowMs);
-      this.#lost.push(one);
+      this.#lostMessages.push(one);
     }
     super.drop(which);
   }
@@ -179,17 +179,17 @@ export class WorldCluster extends CoreCluster {
     this.crash(id);
   }
 
-  #onLink(from: NodeId, to: NodeId): Transit[] {
+  #messagesOnLink(from: NodeId, to: NodeId): Transit[] {
     return (this.inFlight as Transit[]).filter((one) => one.from === from && one.to === to);
   }
 
-  #next(): NextStep | null {
+  #findNextStep(): NextStep | null {
     let next: NextStep | null = null;
     for (const transit of this.inFlight as Transit[]) {
       const { arrivesMs: atMs } = transit;
       if (next === null || atMs < next.atMs) next = { atMs, transit };
     }
-    for (const [id, deadlines] of this.#deadlines) {
+    for (const [id, deadlines] of this.#timerDeadlines) {
       for (const [timer, { atMs }] of deadlines) {
         if (next === null || atMs < next.atMs) next = { atMs, id, timer };
       }

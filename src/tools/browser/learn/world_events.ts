@@ -38,7 +38,7 @@ export function describeChange(
     const reason = atMs <= nowMs ? `has had no heartbeat for ${silence} s and ` : "";
     return `${name} ${reason}requests pre-votes`;
   }
-  return describeLoss(before.drawn, after.drawn);
+  return describeLostEntries(before.drawn, after.drawn);
 }
 
 export function describeMembers(before: Configuration, after: Configuration): string | null {
@@ -52,7 +52,10 @@ export function describeMembers(before: Configuration, after: Configuration): st
   return `The voters are now ${listOf(idsOf(after.voters))}`;
 }
 
-function describeLoss(before: NodeCapture["drawn"], after: NodeCapture["drawn"]): string | null {
+function describeLostEntries(
+  before: NodeCapture["drawn"],
+  after: NodeCapture["drawn"],
+): string | null {
   if (before.entries === after.entries) return null;
   const first = after.entries[0]?.index ?? 1;
   const lost = before.entries.filter(({ index, term }) =>

@@ -37,7 +37,7 @@ export class WorldRun {
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
     this.#cluster = new WorldCluster(scenario);
-    this.#record();
+    this.#recordFrame();
     this.play(scenario.before);
     this.goTo(scenario.startMs);
   }
@@ -51,10 +51,10 @@ export class WorldRun {
 
   goTo(atMs: number): void {
     while (this.violation === null && this.#cluster.nextMs <= atMs) {
-      this.#guard(() => {
+      this.#catchSafetyViolation(() => {
         this.#cluster.advance();
         this.nowMs = this.#cluster.nowMs;
-        this.#record();
+        this.#recordFrame();
       });
     }
     if (this.violation === null) this.nowMs = Math.max(this.nowMs, atMs);
@@ -77,7 +77,7 @@ export class WorldRun {
       perform(this.#cluster, action);
     }
     this.#cluster.goTo(atMs);
-    this.#frames.length = this.#positionAt(atMs) + 1;
+    this.#frames.length = this.#frameIndexAt(atMs) + 1;
     this.events.length = this.#frames.at(-1)!.events;
     this.violation = null;
     this.nowMs = atMs;
@@ -87,11 +87,11 @@ export class WorldRun {
     if (this.violation !== null) return;
     if ("node" in action) this.#cluster.node(action.node);
     this.actions.push({ atMs: this.nowMs, action });
-    this.#guard(() => {
+    this.#catchSafetyViolation(() => {
       const position = this.events.length;
       this.#cluster.goTo(this.nowMs);
       const text = perform(this.#cluster, action);
-      this.#record(true);
+      this.#recordFrame(true);
       // List the action before the events that it caused.
       this.events.splice(position, 0, { atMs: this.nowMs, text });
       this.#frames.at(-1)!.events = this.events.length;
@@ -100,20 +100,20 @@ export class WorldRun {
 
   /** Returns the time of the last frame before `atMs`, or 0 if there is none. */
   lastBefore(atMs: number): number {
-    return this.#frames[this.#positionAt(atMs - 1)]?.atMs ?? 0;
+    return this.#frames[this.#frameIndexAt(atMs - 1)]?.atMs ?? 0;
   }
 
   /** Returns the time of the first frame after `atMs`, or undefined if none is recorded yet. */
   firstAfter(atMs: number): number | undefined {
-    return this.#frames[this.#positionAt(atMs) + 1]?.atMs;
+    return this.#frames[this.#frameIndexAt(atMs) + 1]?.atMs;
   }
 
   factsAt(atMs: number): Omit<WorldFacts, "actions"> {
-    const frame = this.#frames[this.#positionAt(atMs)]!;
+    const frame = this.#frames[this.#frameIndexAt(atMs)]!;
     const { committed } = this.#cluster.checker;
     return {
       nowMs: atMs,
-      picture: pictureOf(frame, atMs),
+      picture: frameToPicture(frame, atMs),
       committed: committed.slice(0, frame.committed)
         .filter(({ configuration, isNoop }) => configuration === undefined && isNoop !== true)
         .map(({ payload }) => payload),
@@ -124,7 +124,7 @@ export class WorldRun {
   }
 
   /** Runs a step, and records a safety violation if the checker throws. */
-  #guard(step: () => void): void {
+  #catchSafetyViolation(step: () => void): void {
     try {
       step();
     } catch (error) {
@@ -140,7 +140,7 @@ export class WorldRun {
   }
 
   /** A user action can affect any node, so all nodes are captured again after one. */
-  #record(isAction = false): void {
+  #recordFrame(isAction = false): void {
     const cluster = this.#cluster;
     const last = this.#frames.at(-1);
     const captures = [...cluster.nodes.values()].map((node, position) => {
@@ -176,12 +176,12 @@ export class WorldRun {
   }
 
   /** Returns the index of the last frame at or before `atMs`. */
-  #positionAt(atMs: number): number {
+  #frameIndexAt(atMs: number): number {
     return countUntil(this.#frames, atMs, (frame) => frame.atMs) - 1;
   }
 }
 
-function pictureOf({ captures, transits }: Frame, nowMs: number): Picture {
+function frameToPicture({ captures, transits }: Frame, nowMs: number): Picture {
   return {
     nowMs,
     nodes: captures.map((capture) => drawnNode(capture, nowMs)),

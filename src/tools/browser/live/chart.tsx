@@ -39,7 +39,7 @@ export function Chart<Sample extends Timed>(
   const [pointedMs, setPointedMs] = useState<number | null>(null);
   const endMs = samples.at(-1)?.atMs ?? 0;
   const values = samples.flatMap((sample) => lines.map((line) => line.valueOf(sample) ?? 0));
-  const top = scaleEnd(Math.max(scaleMin, ...values));
+  const top = axisMaximum(Math.max(scaleMin, ...values));
   const knownMs = endMs - (samples[0]?.atMs ?? 0);
   const windowMs = Math.max(span.minMs, Math.min(span.maxMs, knownMs));
   const xOf = (atMs: number) => WIDTH * (1 - (endMs - atMs) / windowMs);
@@ -62,7 +62,7 @@ export function Chart<Sample extends Timed>(
             <path
               key={name}
               class={isMarked ? "marked" : ""}
-              d={pathOf(samples, (sample) => {
+              d={samplesToSvgPath(samples, (sample) => {
                 const value = valueOf(sample);
                 return value === null ? null : [xOf(sample.atMs), HEIGHT * (1 - value / top)];
               })}
@@ -93,7 +93,7 @@ function timeAgo(durationMs: number): string {
 }
 
 /** Returns an SVG path through the points, with a gap for each sample that has no value. */
-function pathOf<Sample>(
+function samplesToSvgPath<Sample>(
   samples: readonly Sample[],
   pointOf: (sample: Sample) => readonly [number, number] | null,
 ): string {
@@ -113,7 +113,7 @@ function toHundredths(value: number): number {
 }
 
 /** Rounds the upper bound of the y axis up to 1, 2 or 5 times a power of ten. */
-function scaleEnd(largest: number): number {
+function axisMaximum(largest: number): number {
   const power = 10 ** Math.floor(Math.log10(largest));
   return [1, 2, 5, 10].map((step) => step * power).find((end) => end >= largest)!;
 }

@@ -23,18 +23,26 @@ export interface Figure {
 const UNKNOWN = { value: "Unknown", detail: "No node reports it" };
 
 export function figuresOf(view: LiveView): Figure[] {
-  return [toleranceOf(view), storeOf(view), diskOf(view), backupOf(view)];
+  return [
+    faultToleranceFigure(view),
+    storeSizeFigure(view),
+    freeDiskFigure(view),
+    lastBackupFigure(view),
+  ];
 }
 
-function findingOf({ health }: LiveView, codes: readonly FindingCode[]): HealthFinding | undefined {
+function findHealthFinding(
+  { health }: LiveView,
+  codes: readonly FindingCode[],
+): HealthFinding | undefined {
   return health.findings.find(({ code }) => codes.includes(code));
 }
 
-function toneOf(finding: HealthFinding | undefined): Figure["tone"] {
+function severityTone(finding: HealthFinding | undefined): Figure["tone"] {
   return finding === undefined ? null : finding.severity === "critical" ? "alarm" : "warning";
 }
 
-function toleranceOf(view: LiveView): Figure {
+function faultToleranceFigure(view: LiveView): Figure {
   const { failuresTolerated, status } = view.health;
   const voters = view.members.filter(({ isVoter }) => isVoter);
   const working = voters.filter((voter) => failureOf(voter, view) === null);
@@ -47,9 +55,9 @@ function toleranceOf(view: LiveView): Figure {
   };
 }
 
-function storeOf(view: LiveView): Figure {
+function storeSizeFigure(view: LiveView): Figure {
   const title = "Store size";
-  const tone = toneOf(findingOf(view, ["store_full", "store_nearly_full"]));
+  const tone = severityTone(findHealthFinding(view, ["store_full", "store_nearly_full"]));
   // Prefer the leader, because a follower can be far behind.
   const usages = [leaderOf(view), ...view.members].flatMap((member) =>
     member?.id === view.witness?.id ? [] : member?.activity?.usage ?? []
@@ -69,9 +77,9 @@ function storeOf(view: LiveView): Figure {
   return { title, tone, value, detail, share };
 }
 
-function diskOf(view: LiveView): Figure {
+function freeDiskFigure(view: LiveView): Figure {
   const title = "Free disk space";
-  const tone = toneOf(findingOf(view, ["disk_full", "disk_stalled", "witness_disk"]));
+  const tone = severityTone(findHealthFinding(view, ["disk_full", "disk_stalled", "witness_disk"]));
   const [lowest] = view.members.flatMap(({ id, activity }) => {
     const freeBytes = activity?.usage?.freeBytes ?? null;
     return freeBytes === null ? [] : { id, freeBytes };
@@ -85,15 +93,15 @@ function diskOf(view: LiveView): Figure {
   return { title, tone, value, detail: `Lowest, on node ${id}` };
 }
 
-function backupOf(view: LiveView): Figure {
+function lastBackupFigure(view: LiveView): Figure {
   const title = "Last backup";
-  const tone = toneOf(findingOf(view, ["backup_late", "backup_conflict"]));
+  const tone = severityTone(findHealthFinding(view, ["backup_late", "backup_conflict"]));
   const { backup, members } = view;
   if (members.every(({ status }) => status === null)) return { title, tone, ...UNKNOWN };
   if (backup === undefined) {
     return { title, tone, value: "Not scheduled", detail: "Enable with --backup" };
   }
-  const isLate = findingOf(view, ["backup_late"]) !== undefined;
+  const isLate = findHealthFinding(view, ["backup_late"]) !== undefined;
   return {
     title,
     tone,

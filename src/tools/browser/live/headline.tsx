@@ -19,7 +19,7 @@ export function Headline({ tone, headline, meaning }: Omit<Situation, "problems"
         <path d={icons[tone]} />
       </svg>
       <h1>
-        <SteadyText text={keepTogether(headline)} />
+        <SteadyText text={withNonBreakingNodeIds(headline)} />
       </h1>
       <p>
         <SteadyText text={meaning} />
@@ -29,7 +29,7 @@ export function Headline({ tone, headline, meaning }: Omit<Situation, "problems"
 }
 
 /** Prevents a line break between "node" and the node id. */
-function keepTogether(headline: string): string {
+function withNonBreakingNodeIds(headline: string): string {
   return headline.replace(/(nodes?) (?=\d)/gi, "$1\u00a0");
 }
 

@@ -16,7 +16,7 @@ const POLL_MS = 5_000;
 const SPAN = { minMs: 60_000, maxMs: 3_600_000 };
 
 export function LastHour(): JSX.Element {
-  const load = useLoad();
+  const load = useLoadHistory();
   // The page renders several times per second, but these charts change only with a new sample.
   return useMemo(() => {
     const samples = load?.samples.map((sample) => ({ ...sample, atMs: -sample.ageMs })) ?? [];
@@ -47,7 +47,7 @@ export function LastHour(): JSX.Element {
   }, [load]);
 }
 
-function useLoad(): LiveLoad | null {
+function useLoadHistory(): LiveLoad | null {
   const [load, setLoad] = useState<LiveLoad | null>(null);
   useEffect(() => {
     const end = new AbortController();

@@ -84,12 +84,12 @@ function Cluster({ seen, isUnreachable, ...props }: ClusterProps): JSX.Element {
   return (
     <>
       <Headline {...situation} />
-      <div class={isUnreachable ? "content old" : "content"}>{contentOf(state, props)}</div>
+      <div class={isUnreachable ? "content old" : "content"}>{renderRoute(state, props)}</div>
     </>
   );
 }
 
-function contentOf(state: PageState, props: KeysProps): JSX.Element {
+function renderRoute(state: PageState, props: KeysProps): JSX.Element {
   const { route, token, setToken } = props;
   switch (route.view) {
     case "raft":

@@ -24,22 +24,22 @@ const ENTRIES_MAX = 60;
 type Known = Pick<LiveMember, "status" | "activity">;
 
 export class LivePicture {
-  readonly #known = new Map<number, Known>();
+  readonly #lastKnownByNode = new Map<number, Known>();
   readonly #messageCounts = new Map<number, number>();
-  readonly #drawnMs = new Map<string, number>();
+  readonly #messageDrawnAtMs = new Map<string, number>();
   #messages: readonly DrawnMessage[] = [];
 
   /** Merges a new view, and returns the picture at `nowMs`. */
   take(view: LiveView, nowMs: number, entriesPerBox: number): Picture {
     for (const { id, status, activity } of view.members) {
-      if (status !== null) this.#known.set(id, { status, activity });
+      if (status !== null) this.#lastKnownByNode.set(id, { status, activity });
     }
     this.#messages = [
       ...this.#messages.filter(({ arrivesMs }) => arrivesMs > nowMs),
       ...view.members.flatMap((member) => this.#newMessages(member, view, nowMs)),
     ];
     const nodes = view.members.map((member) => {
-      const known = this.#known.get(member.id) ?? { status: null, activity: null };
+      const known = this.#lastKnownByNode.get(member.id) ?? { status: null, activity: null };
       const node = drawNode(member, known, { entriesPerBox, leader: leaderOf(view) });
       return member.id === view.witness?.id ? asWitness(node, view.witness, known) : node;
     });
@@ -60,8 +60,8 @@ export class LivePicture {
       const delayMs = kind === "answer" ? DELAY_MS + FLIGHT_MS : DELAY_MS;
       const sentMs = nowMs - (ageMs ?? 0) - message.ageMs + delayMs;
       const link = `${id} ${to} ${kind} ${message.kind}`;
-      if (sentMs - (this.#drawnMs.get(link) ?? -Infinity) < GAP_MS) return [];
-      this.#drawnMs.set(link, sentMs);
+      if (sentMs - (this.#messageDrawnAtMs.get(link) ?? -Infinity) < GAP_MS) return [];
+      this.#messageDrawnAtMs.set(link, sentMs);
       const isLost = view.members.find((other) => other.id === to)?.status === null;
       return [{
         key: `${id} ${message.number} ${Math.round(sentMs)}`,

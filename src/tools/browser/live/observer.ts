@@ -31,21 +31,21 @@ export class Observer {
     // Use the monotonic clock, because the charts would freeze if the wall clock were set back.
     const nowMs = performance.now();
     const samples = this.#sampler.take(view, nowMs);
-    const entriesPerBox = this.#fitBox(samples.at(-1)?.entriesPerSecond ?? 0);
+    const entriesPerBox = this.#adjustEntriesPerBox(samples.at(-1)?.entriesPerSecond ?? 0);
     const picture = this.#picture.take(view, nowMs, entriesPerBox);
     return { view, picture, situation: situationOf(view), samples, entriesPerBox };
   }
 
-  #fitBox(entriesPerSecond: number): number {
-    const fitting = boxOf(entriesPerSecond);
+  #adjustEntriesPerBox(entriesPerSecond: number): number {
+    const fitting = entriesPerBoxForRate(entriesPerSecond);
     // Shrink the box only if it would also suit twice the rate. This prevents flicker.
-    const canShrink = boxOf(2 * entriesPerSecond) < this.#entriesPerBox;
+    const canShrink = entriesPerBoxForRate(2 * entriesPerSecond) < this.#entriesPerBox;
     if (fitting > this.#entriesPerBox || canShrink) this.#entriesPerBox = fitting;
     return this.#entriesPerBox;
   }
 }
 
-function boxOf(entriesPerSecond: number): number {
+function entriesPerBoxForRate(entriesPerSecond: number): number {
   const boxes = Math.max(1, entriesPerSecond / BOXES_PER_SECOND_MAX);
   return 10 ** Math.ceil(Math.log10(boxes));
 }

@@ -22,15 +22,15 @@ const SAMPLE_MS = 1_000;
 const ENTRIES_MAX = 1e9;
 
 export class Sampler {
-  #last: { readonly atMs: number; readonly commitIndex: number } | null = null;
+  #lastCommitReading: { readonly atMs: number; readonly commitIndex: number } | null = null;
   #samples: readonly Sample[] = [];
 
   /** Adds at most one sample per second, and returns all samples. */
   take(view: LiveView, nowMs: number): readonly Sample[] {
-    const last = this.#last;
+    const last = this.#lastCommitReading;
     if (last !== null && nowMs - last.atMs < SAMPLE_MS) return this.#samples;
     const commitIndex = Math.max(0, ...view.members.map(({ status }) => status?.commitIndex ?? 0));
-    this.#last = { atMs: nowMs, commitIndex };
+    this.#lastCommitReading = { atMs: nowMs, commitIndex };
     if (last === null) return this.#samples;
     const entries = commitIndex - last.commitIndex;
     const isKnown = entries >= 0 && entries < ENTRIES_MAX && commitIndex > 0;

@@ -47,11 +47,11 @@ const NAMED_MAX = 2;
 const IN_HEADLINE: readonly FindingCode[] = ["no_response", "no_leader", "witness_leading"];
 
 export function situationOf(view: LiveView): Situation {
-  if (isForming(view)) return forming(view);
+  if (isForming(view)) return formingSituation(view);
   const problems = view.health.findings
     .filter(({ code, severity }) => severity !== "info" && !IN_HEADLINE.includes(code))
-    .map((finding) => problemOf(finding, view));
-  return { ...summaryOf(view), problems };
+    .map((finding) => findingToProblem(finding, view));
+  return { ...summarizeHealth(view), problems };
 }
 
 /** Returns the notes and informational findings that are not already listed as problems. */
@@ -97,7 +97,7 @@ function isForming({ members }: LiveView): boolean {
     members.every(({ status }) => status === null || status.term === 0);
 }
 
-function forming({ members }: LiveView): Situation {
+function formingSituation({ members }: LiveView): Situation {
   const peers = members.filter(({ isVoter }) => isVoter)
     .map(({ id, address }) => `${id}=${address}`).join(",");
   const tls = members.some(({ status }) => status?.usesTls) ? flagsText(TLS_PLACEHOLDER) : "";
@@ -133,7 +133,7 @@ export function leaderOf({ members }: Pick<LiveView, "members">): LiveMember | n
     .sort((a, b) => b.status!.term - a.status!.term)[0] ?? null;
 }
 
-function summaryOf(view: LiveView): Summary {
+function summarizeHealth(view: LiveView): Summary {
   const { health, leaderId, members } = view;
   const has = (code: FindingCode): boolean => health.findings.some((one) => one.code === code);
   if (members.length === 0) {
@@ -223,17 +223,17 @@ function problemText({ health: { findings }, witness }: LiveView): string {
     : "the cluster needs attention";
 }
 
-function problemOf(finding: HealthFinding, view: LiveView): Problem {
+function findingToProblem(finding: HealthFinding, view: LiveView): Problem {
   const { code, nodes, message, actions } = finding;
   const named = commandsIn(message).map((command) => ({ text: "", command }));
   const remedies = isDemo(view)
     ? demoRemedies(finding)
-    : [...named, ...actions.map((action) => remedyOf(action, view))];
+    : [...named, ...actions.map((action) => actionToRemedy(action, view))];
   // One node can have several findings with the same code, so the key includes the message.
   return { key: `${code} ${nodes.join()} ${message}`, what: capitalize(message), remedies };
 }
 
-function remedyOf({ code, text, command }: HealthAction, view: LiveView): Remedy {
+function actionToRemedy({ code, text, command }: HealthAction, view: LiveView): Remedy {
   // These two commands work on a data directory, and take no endpoints.
   const isLocal = code === "start_node" || code === "recover_cluster";
   return {

@@ -45,11 +45,11 @@ export async function copyText(text: string): Promise<boolean> {
     return true;
   } catch {
     // The Clipboard API is unavailable over plain HTTP, and may be blocked in an iframe.
-    return copySelected(text);
+    return copyViaTextArea(text);
   }
 }
 
-function copySelected(text: string): boolean {
+function copyViaTextArea(text: string): boolean {
   const focused = document.activeElement;
   const area = document.createElement("textarea");
   area.value = text;

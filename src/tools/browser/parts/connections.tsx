@@ -11,7 +11,9 @@ import { type Point, radiusOf, type RingLayout, type Side } from "./ring_layout.
 export function Sides({ layout }: { readonly layout: RingLayout }): JSX.Element {
   return (
     <g class="sides" aria-hidden="true">
-      {layout.sides.map((side) => <Outline key={side.nodes.join()} side={side} layout={layout} />)}
+      {layout.sides.map((side) => (
+        <PartitionOutline key={side.nodes.join()} side={side} layout={layout} />
+      ))}
     </g>
   );
 }
@@ -19,7 +21,7 @@ export function Sides({ layout }: { readonly layout: RingLayout }): JSX.Element 
 /** With more sides than this, the labels with the voter counts would not fit. */
 const COUNTED_SIDES_MAX = 3;
 
-function Outline(
+function PartitionOutline(
   { side, layout }: { readonly side: Side; readonly layout: RingLayout },
 ): JSX.Element {
   const { width, radius, sides } = layout;
@@ -60,8 +62,8 @@ export function Connections(
     <g class="connections">
       {pairs.map(([one, other]) => {
         const [start, end] = [centers.get(one.id)!, centers.get(other.id)!];
-        const from = towards(start, end, 1.2 * radiusOf(one, layout));
-        const to = towards(end, start, 1.2 * radiusOf(other, layout));
+        const from = pointTowards(start, end, 1.2 * radiusOf(one, layout));
+        const to = pointTowards(end, start, 1.2 * radiusOf(other, layout));
         const isMain = one.role === "leader" || other.role === "leader";
         return (
           <line
@@ -80,7 +82,7 @@ export function Connections(
 }
 
 /** Returns the point at distance `by` from `from`, in the direction of `to`. */
-function towards(from: Point, to: Point, by: number): Point {
+function pointTowards(from: Point, to: Point, by: number): Point {
   const share = by / Math.hypot(to.x - from.x, to.y - from.y);
   return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
 }

@@ -26,7 +26,7 @@ export function MovingLayer({ picture, layout, scale, now }: MovingLayerProps): 
   const marks = useRef<HTMLDivElement>(null);
   // With reduced motion, show one static mark per link and message kind instead of the animation.
   const isStill = useReducedMotion() && now !== undefined;
-  const messages = isStill ? oneOfEach(picture.messages) : picture.messages;
+  const messages = isStill ? onePerLinkAndKind(picture.messages) : picture.messages;
   useFrames(() => {
     const nowMs = isStill ? null : now?.() ?? picture.nowMs;
     placeTimers(timers.current!.children, picture, nowMs);
@@ -66,7 +66,7 @@ export function MovingLayer({ picture, layout, scale, now }: MovingLayerProps): 
   );
 }
 
-function oneOfEach(messages: readonly DrawnMessage[]): readonly DrawnMessage[] {
+function onePerLinkAndKind(messages: readonly DrawnMessage[]): readonly DrawnMessage[] {
   const kept = messages.map((message) => {
     const key = `${message.from}-${message.to}-${message.kind}`;
     return [key, { ...message, key }] as const;

@@ -44,7 +44,7 @@ export function placeMessages(marks: Elements, { messages, layout, scale, nowMs 
   const size = scale * Math.max(0.7, Math.min(1, layout.radius / 50));
   messages.forEach((message, i) => {
     const { style } = marks[i] as SVGElement;
-    const share = nowMs === null ? STILL_SHARE : shareOf(message, nowMs);
+    const share = nowMs === null ? STILL_SHARE : travelledFraction(message, nowMs);
     const from = layout.centers.get(message.from);
     const to = layout.centers.get(message.to);
     const isVisible = share >= 0 && share <= 1 && from !== undefined && to !== undefined;
@@ -64,6 +64,6 @@ export function placeMessages(marks: Elements, { messages, layout, scale, nowMs 
 }
 
 /** Returns the fraction of its path that a message has travelled. */
-function shareOf({ sentMs, arrivesMs }: DrawnMessage, nowMs: number): number {
+function travelledFraction({ sentMs, arrivesMs }: DrawnMessage, nowMs: number): number {
   return (nowMs - sentMs) / Math.max(0.001, arrivesMs - sentMs);
 }

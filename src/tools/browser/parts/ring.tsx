@@ -32,7 +32,7 @@ export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Eleme
   const { nodes } = picture;
   const layout = useMemo(
     () => layOutRing(nodes, Math.max(EXTENT_MIN_PX, Math.min(width, EXTENT_MAX_PX))),
-    [width, JSON.stringify(nodes.map(shapeOf))],
+    [width, JSON.stringify(nodes.map(nodeLayoutKey))],
   );
   const tabStop = nodes.some(({ id }) => id === selected) ? selected : nodes[0]?.id;
   return (
@@ -44,8 +44,8 @@ export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Eleme
               viewBox={`0 0 ${layout.width} ${layout.height}`}
               role="group"
               aria-label="Nodes"
-              onClick={({ target }) => choose(target, onSelect)}
-              onKeyDown={(event) => pressKey(event, onSelect)}
+              onClick={({ target }) => selectTargetNode(target, onSelect)}
+              onKeyDown={(event) => handleNodeKey(event, onSelect)}
             >
               <Sides layout={layout} />
               <Connections nodes={nodes} layout={layout} />
@@ -72,7 +72,7 @@ export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Eleme
 }
 
 /** Returns the properties of a node that affect the layout. */
-function shapeOf({ id, role, isVoter, reaches }: DrawnNode): unknown {
+function nodeLayoutKey({ id, role, isVoter, reaches }: DrawnNode): unknown {
   return [id, isVoter, role === "unreachable" || reaches];
 }
 
@@ -80,7 +80,7 @@ function nodeAt(target: EventTarget | null): SVGGElement | null {
   return (target as Element).closest<SVGGElement>("[data-node]");
 }
 
-function choose(target: EventTarget | null, onSelect: RingProps["onSelect"]): void {
+function selectTargetNode(target: EventTarget | null, onSelect: RingProps["onSelect"]): void {
   const node = nodeAt(target);
   if (node !== null) onSelect(Number(node.dataset.node));
 }
@@ -92,13 +92,13 @@ const steps: Readonly<Record<string, number>> = {
   ArrowUp: -1,
 };
 
-function pressKey(event: KeyboardEvent, onSelect: RingProps["onSelect"]): void {
+function handleNodeKey(event: KeyboardEvent, onSelect: RingProps["onSelect"]): void {
   const [step, node] = [steps[event.key], nodeAt(event.target)];
   if (node === null || event.altKey || event.ctrlKey || event.metaKey) return;
   if (step !== undefined) {
     const stops = [...node.parentElement!.querySelectorAll<SVGGElement>("[data-node]")];
     stops.at((stops.indexOf(node) + step) % stops.length)!.focus();
-  } else if (event.key === "Enter" || event.key === " ") choose(node, onSelect);
+  } else if (event.key === "Enter" || event.key === " ") selectTargetNode(node, onSelect);
   else return;
   event.preventDefault();
 }

@@ -77,7 +77,7 @@ export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayo
   const height = nodes.length < 3 ? Math.min(width / 2, FEW_HEIGHT_PX) : Math.round(0.9 * width);
   const sides = sidesOf({ nodes });
   if (sides.length < 2) {
-    const { radius, centers } = fit(placeAround(nodes), width, height);
+    const { radius, centers } = fitToArea(placeOnCircle(nodes), width, height);
     return { width, height, radius, centers, sides: [] };
   }
   const votesOf = (ids: readonly number[]) =>
@@ -87,8 +87,8 @@ export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayo
   const unreachable = nodes.filter(({ role }) => role === "unreachable").map(({ id }) => [id]);
   const groups = [...sides, ...unreachable].sort(([a], [b]) => a! - b!);
   const fitted = spreads.flatMap((spread) => placeGroups(nodes, groups, spread))
-    .map((points) => fit(points, width, height - VOTES_PX));
-  const apart = fitted.filter((one) => gapOf(one, groups) >= GAP_PX);
+    .map((points) => fitToArea(points, width, height - VOTES_PX));
+  const apart = fitted.filter((one) => smallestGroupGap(one, groups) >= GAP_PX);
   const { radius, centers } = (apart.length > 0 ? apart : fitted.slice(-1))
     .reduce((best, next) => next.nearest > GAIN_MIN * best.nearest ? next : best);
   return {
@@ -100,7 +100,7 @@ export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayo
   };
 }
 
-function placeAround(nodes: readonly DrawnNode[]): Points {
+function placeOnCircle(nodes: readonly DrawnNode[]): Points {
   return new Map(nodes.map(({ id }, i) => [id, pointAt(angleOf(i, nodes.length))]));
 }
 
@@ -156,12 +156,12 @@ function bestRotation(nodes: readonly DrawnNode[], angles: ReadonlyMap<number, n
 }
 
 /** Returns the smallest gap between the outlines of any two groups. */
-function gapOf({ radius, centers }: Fitted, groups: readonly number[][]): number {
+function smallestGroupGap({ radius, centers }: Fitted, groups: readonly number[][]): number {
   const at = (id: number) => centers.get(id)!;
   const distances = groups.flatMap((group) =>
     groups.filter((other) => other !== group).flatMap((other) =>
       group.flatMap((id) =>
-        other.flatMap((from) => other.map((to) => distanceTo(at(id), at(from), at(to))))
+        other.flatMap((from) => other.map((to) => distanceToSegment(at(id), at(from), at(to))))
       )
     )
   );
@@ -169,7 +169,7 @@ function gapOf({ radius, centers }: Fitted, groups: readonly number[][]): number
 }
 
 /** Returns the distance from a point to the line segment between `from` and `to`. */
-function distanceTo(point: Point, from: Point, to: Point): number {
+function distanceToSegment(point: Point, from: Point, to: Point): number {
   const [x, y] = [to.x - from.x, to.y - from.y];
   const along = ((point.x - from.x) * x + (point.y - from.y) * y) / (x * x + y * y || 1);
   const share = Math.max(0, Math.min(1, along));
@@ -182,7 +182,7 @@ interface Fitted extends Pick<RingLayout, "radius" | "centers"> {
 }
 
 /** Scales the points to fill the drawing area, and chooses a node radius that fits between them. */
-function fit(points: Points, width: number, height: number): Fitted {
+function fitToArea(points: Points, width: number, height: number): Fitted {
   const all = [...points.values()];
   const [left, right] = [Math.min(...all.map(({ x }) => x)), Math.max(...all.map(({ x }) => x))];
   const [top, bottom] = [Math.min(...all.map(({ y }) => y)), Math.max(...all.map(({ y }) => y))];

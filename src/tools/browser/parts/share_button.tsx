@@ -39,13 +39,15 @@ export function ShareButton({ share, command }: ShareButtonProps): JSX.Element {
     <>
       <button type="button" onClick={copy}>Copy link to this moment</button>
       <div class="shared" role="status" ref={result}>
-        {shared !== null && <Result {...shared} command={command} />}
+        {shared !== null && <ShareResult {...shared} command={command} />}
       </div>
     </>
   );
 }
 
-function Result({ link, isCopied, command }: Shared & { readonly command: string }): JSX.Element {
+function ShareResult(
+  { link, isCopied, command }: Shared & { readonly command: string },
+): JSX.Element {
   const done = isCopied ? "Copied" : "Copy the link from the browser's address bar";
   if (!isLocalUrl(link)) return <p>{done}. The link opens the page at this moment.</p>;
   const { hash, protocol } = link;

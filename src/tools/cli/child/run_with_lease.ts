@@ -24,20 +24,20 @@ export interface Held {
 export type Program = Pick<GuardedChildOptions, "command" | "environment">;
 
 /** False if the cluster is only unreachable and has not confirmed that the lease is gone. */
-function isGone({ lost }: KeptLease): boolean {
+function isLeaseGone({ lost }: KeptLease): boolean {
   return lost.aborted && lost.reason instanceof LeaseNotFoundError;
 }
 
-function lostFailure({ what, lease }: Held, exit: ExitCode): CommandFailure {
+function leaseLostError({ what, lease }: Held, exit: ExitCode): CommandFailure {
   const reason = lease.lost.reason as Error | undefined;
   return new CommandFailure(`${what} was lost`, {
     exit,
     why: [
-      isGone(lease)
+      isLeaseGone(lease)
         ? "its lease was revoked, or expired while this machine was paused"
         : reason?.message ?? "its lease was not renewed in time",
     ],
-    fix: isGone(lease)
+    fix: isLeaseGone(lease)
       ? []
       : reason instanceof DeniedError
       ? denialAdviceFor(reason)
@@ -76,7 +76,7 @@ export async function runWithLease(
   // If the cluster is only unreachable, the lease is still valid. The supervisor then stops the
   // command gracefully before the lease expires.
   const react = (): void => {
-    if (isGone(lease)) child.kill();
+    if (isLeaseGone(lease)) child.kill();
     else if (isPermanentRefusal(lost.reason)) child.stop();
   };
   lost.addEventListener("abort", react);
@@ -85,7 +85,7 @@ export async function runWithLease(
   release();
   // After a pause of this process, the supervisor can stop the command before `lost` fires.
   const isLate = child.wasStoppedOnExpiry || lease.remainingMs * 3 <= lease.ttlMs;
-  if (lost.aborted || isLate) throw lostFailure(held, ExitCode.lost);
+  if (lost.aborted || isLate) throw leaseLostError(held, ExitCode.lost);
   if (code === null) {
     const message = "the command was stopped because its supervisor process was killed";
     throw new CommandFailure(message, { exit: ExitCode.ownFailure });
@@ -106,5 +106,5 @@ export async function holdLease(context: CommandContext, held: Held): Promise<vo
     lost.addEventListener("abort", () => resolve());
     if (standardInput.isPipe) standardInput.onEnd(resolve);
   });
-  if (lost.aborted) throw lostFailure(held, ExitCode.condition);
+  if (lost.aborted) throw leaseLostError(held, ExitCode.condition);
 }

@@ -40,7 +40,7 @@ const LEFTOVERS_MS = 1_000;
 const SCAN_FIRST_MS = 200;
 const SCAN_MS_MAX = 60_000;
 
-function describe(processes: readonly NamedProcess[]): string {
+function describeProcesses(processes: readonly NamedProcess[]): string {
   const names = processes.map(({ pid, name }) => `${pid} (${printable(toBytes(name))})`);
   return `process ${names.join(", ")}`;
 }
@@ -51,17 +51,17 @@ class Supervisor {
   readonly #clock: Clock;
   #lease: LeaseMessage = { type: "lease", ttlMs: 0, endsAtMs: 0 };
   #child: ProcessGroup | null = null;
-  #what = "";
+  #heldResourceLabel = "";
   #startedAtMs = 0;
   #nextScanMs = Infinity;
   readonly #reportedPids = new Set<number>();
   #isStopping = false;
   /** True if the last check found the lease close to expiry, and a second check must confirm it. */
-  #mustRecheck = false;
+  #mustConfirmExpiry = false;
   /** When the child exited. Its descendants may still be running. */
-  #endedAtMs: number | null = null;
+  #childExitedAtMs: number | null = null;
   #hasReportedDescendants = false;
-  #timer: TimerHandle = null;
+  #checkTimer: TimerHandle = null;
 
   constructor(host: HostProcess, clock: Clock) {
     this.#host = host;
@@ -70,7 +70,10 @@ class Supervisor {
     // A termination signal must not terminate the supervisor. After the child has exited, the
     // signal applies to its remaining descendants.
     for (const name of EXIT_SIGNALS) {
-      host.onSignal(name, () => this.#endedAtMs === null ? undefined : this.#signal(name));
+      host.onSignal(
+        name,
+        () => this.#childExitedAtMs === null ? undefined : this.#signalChild(name),
+      );
     }
     // The supervisor must keep running when the terminal suspends its process group.
     for (const name of ["SIGTSTP", "SIGTTIN", "SIGTTOU"] as const) host.onSignal(name, () => {});
@@ -80,39 +83,39 @@ class Supervisor {
   async run(): Promise<void> {
     sendMessage(this.#pipe, { type: "ready" });
     for await (const message of readMessages(this.#pipe)) {
-      if (message.type === "lease") this.#renewed(message);
-      if (message.type === "start") void this.#start(message);
-      if (message.type === "signal") this.#signal(message.name);
+      if (message.type === "lease") this.#onLeaseRenewed(message);
+      if (message.type === "start") void this.#startChild(message);
+      if (message.type === "signal") this.#signalChild(message.name);
     }
     if (this.#child === null) this.#host.exitNow(0);
-    this.#terminate();
+    this.#terminateChild();
   }
 
-  #renewed(message: LeaseMessage): void {
+  #onLeaseRenewed(message: LeaseMessage): void {
     this.#lease = message;
     // This message may be stale, with a newer renewal queued after it, so confirm again.
-    this.#mustRecheck = false;
-    if (this.#child !== null) this.#check();
+    this.#mustConfirmExpiry = false;
+    if (this.#child !== null) this.#checkLeaseAndChild();
   }
 
-  async #start({ what, command, environment }: StartMessage): Promise<void> {
+  async #startChild({ what, command, environment }: StartMessage): Promise<void> {
     // The child would be stopped immediately.
     if (this.#remainingTtlFraction() <= TERM_SHARE) return this.#host.exitNow(0);
     const child = startChild(this.#host, { command, environment, input: "inherit" });
     this.#child = child;
-    this.#what = what;
+    this.#heldResourceLabel = what;
     this.#startedAtMs = this.#host.nowMs();
     this.#nextScanMs = this.#startedAtMs + SCAN_FIRST_MS;
     sendMessage(this.#pipe, { type: "started", group: child.id });
-    this.#check();
+    this.#checkLeaseAndChild();
     const code = await child.ended;
-    this.#endedAtMs = this.#host.nowMs();
+    this.#childExitedAtMs = this.#host.nowMs();
     sendMessage(this.#pipe, { type: "ended", code });
-    this.#check();
+    this.#checkLeaseAndChild();
   }
 
-  #signal(name: SignalName): void {
-    const killsLeftovers = this.#endedAtMs !== null && EXIT_SIGNALS.includes(name);
+  #signalChild(name: SignalName): void {
+    const killsLeftovers = this.#childExitedAtMs !== null && EXIT_SIGNALS.includes(name);
     this.#child?.signal(killsLeftovers ? "SIGKILL" : name);
   }
 
@@ -123,8 +126,8 @@ class Supervisor {
     if (found.length === 0) return;
     found.forEach(({ pid }) => this.#reportedPids.add(pid));
     const lines = [
-      `error: cannot stop ${describe(found)}, which runs as another user`,
-      `  why:  ${this.#what} was lost, so the process may run at the same time as the next holder`,
+      `error: cannot stop ${describeProcesses(found)}, which runs as another user`,
+      `  why:  ${this.#heldResourceLabel} was lost, so the process may run at the same time as the next holder`,
       `  fix:  if the process is still running, stop it now: sudo kill ${
         found.map(({ pid }) => pid).join(" ")
       }`,
@@ -149,10 +152,10 @@ class Supervisor {
     const found = this.#child!.foreignProcesses();
     if (found.length === 0) return;
     this.#nextScanMs = Infinity;
-    sendMessage(this.#pipe, { type: "outOfReach", who: describe(found) });
+    sendMessage(this.#pipe, { type: "outOfReach", who: describeProcesses(found) });
   }
 
-  #terminate(): void {
+  #terminateChild(): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
     sendMessage(this.#pipe, { type: "cutShort" });
@@ -170,28 +173,28 @@ class Supervisor {
   }
 
   /** Stops the child if the lease is about to expire. Exits after all descendants have exited. */
-  #check(): void {
+  #checkLeaseAndChild(): void {
     const leftShare = this.#remainingTtlFraction();
     let pauseMs = Math.min(CHECK_MS_MAX, this.#lease.ttlMs * CHECK_SHARE);
     // Check twice, because renewal messages may still be unread if this process was paused.
-    const isSure = leftShare > TERM_SHARE || this.#isStopping || this.#mustRecheck;
-    this.#mustRecheck = !isSure;
+    const isSure = leftShare > TERM_SHARE || this.#isStopping || this.#mustConfirmExpiry;
+    this.#mustConfirmExpiry = !isSure;
     if (!isSure) pauseMs = RECHECK_MS;
-    else if (leftShare <= TERM_SHARE) this.#terminate();
+    else if (leftShare <= TERM_SHARE) this.#terminateChild();
     if (isSure && leftShare <= KILL_SHARE) this.#child?.signal("SIGKILL");
     this.#scanProcesses();
 
-    if (this.#endedAtMs !== null) {
+    if (this.#childExitedAtMs !== null) {
       if (this.#child?.isAlive() !== true) return this.#host.exitNow(0);
-      const sinceMs = this.#host.nowMs() - this.#endedAtMs;
+      const sinceMs = this.#host.nowMs() - this.#childExitedAtMs;
       if (sinceMs >= LEFTOVERS_MS && !this.#hasReportedDescendants) {
         this.#hasReportedDescendants = true;
         sendMessage(this.#pipe, { type: "leftovers" });
       }
       pauseMs = Math.min(pauseMs, 1 + sinceMs / 4);
     }
-    if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
-    this.#timer = this.#clock.setTimer(() => this.#check(), pauseMs);
+    if (this.#checkTimer !== null) this.#clock.clearTimer(this.#checkTimer);
+    this.#checkTimer = this.#clock.setTimer(() => this.#checkLeaseAndChild(), pauseMs);
   }
 }
 

@@ -28,7 +28,10 @@ const REDIAL_MS = 1_200;
 
 const POLL_MS = 100;
 
-function refused(message: string, options: Omit<CommandFailureOptions, "exit">): CommandFailure {
+function refusedError(
+  message: string,
+  options: Omit<CommandFailureOptions, "exit">,
+): CommandFailure {
   return new CommandFailure(message, { ...options, exit: ExitCode.refused });
 }
 
@@ -69,7 +72,7 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
   }
   const holder = members.find((other) => other.id !== id && other.address === address);
   if (holder !== undefined) {
-    throw refused(
+    throw refusedError(
       `Cannot use ${address} for node ${id}: node ${holder.id} already has that address`,
       {
         why: [conflictStatus({ ...holder, isUp: holder.reachable })],
@@ -86,7 +89,7 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
   if (isLoopback(address) && remote !== undefined) {
     const what =
       `Cannot use ${address} for node ${id}: other machines cannot reach a loopback address`;
-    throw refused(what, {
+    throw refusedError(what, {
       why: [`node ${remote.id} is at ${remote.address}`],
       fix: ["use the address at which the other nodes reach it"],
     });
@@ -115,7 +118,7 @@ export function checkNewMember(
     // mistyped both.
     const isDown = membership.members.some((other) => other.id === leaving && !other.reachable);
     const verb = isDown ? `replace ${leaving}` : "add";
-    throw refused(
+    throw refusedError(
       `Cannot add node ${id} at ${address}: it is already a member at ${known.address}`,
       {
         why: [conflictStatus({ ...known, isUp: known.reachable })],
@@ -157,7 +160,7 @@ export async function changeMembers(
   }
 }
 
-function responseLost(
+function responseLostError(
   cause: UnknownOutcomeError,
   outcome: string,
   fix: readonly string[],
@@ -175,7 +178,7 @@ function responseLost(
 /** Adds an explanation and suggested fixes to the errors of a membership change. */
 export function explainChange(error: unknown, request: ChangeRequest): unknown {
   if (error instanceof UnknownOutcomeError) {
-    return responseLost(error, "the membership change may have been applied", [
+    return responseLostError(error, "the membership change may have been applied", [
       "check the result: raft member ls",
       "the command is safe to repeat",
     ]);
@@ -183,12 +186,12 @@ export function explainChange(error: unknown, request: ChangeRequest): unknown {
   if (!(error instanceof RefusedError)) return error;
   const { forceCommand, changes } = request;
   if (forceCommand !== undefined && changes.some(({ action }) => action === "setAddress")) {
-    return addressRefused(error, forceCommand);
+    return addressRefusedError(error, forceCommand);
   }
   // A witness joins without a vote, so adding it cannot endanger the quorum.
   const down = changes[0]?.action === "addWitness" ? [] : unavailableVoters(request);
-  if (down.length > 0) return quorumWouldBeLost(error, down, forceCommand);
-  return refused(error.message, {
+  if (down.length > 0) return quorumLossError(error, down, forceCommand);
+  return refusedError(error.message, {
     why: error.why,
     fix: ["list the members: raft member ls"],
     cause: error,
@@ -196,11 +199,11 @@ export function explainChange(error: unknown, request: ChangeRequest): unknown {
 }
 
 /** Either the member is unreachable at the new address, or too few other members are reachable. */
-function addressRefused(
+function addressRefusedError(
   { message, why, cause }: RefusedError,
   forceCommand: string,
 ): CommandFailure {
-  return refused(message, {
+  return refusedError(message, {
     why,
     fix: [
       "check the addresses and reachability of the members: raft status",
@@ -223,7 +226,7 @@ export async function requireQuorumWithout(
   const { clock } = await context.runtime();
   const endMs = clock.nowMs() + Math.min(REDIAL_MS, context.remainingMs() / 2);
   for (let now = membership;; now = await membersOf(context)) {
-    const refusal = quorumWithout(await withWitnessDisk(context, now, id), id);
+    const refusal = quorumErrorWithoutMember(await withWitnessDiskFault(context, now, id), id);
     if (refusal === null) return;
     if (clock.nowMs() >= endMs) throw refusal;
     await sleep(clock, POLL_MS);
@@ -231,7 +234,7 @@ export async function requireQuorumWithout(
 }
 
 /** Adds the witness's disk fault to the membership, because the leader does not know about it. */
-async function withWitnessDisk(
+async function withWitnessDiskFault(
   context: CommandContext,
   membership: Membership,
   id: NodeId,
@@ -243,7 +246,7 @@ async function withWitnessDisk(
   return { ...membership, witness: { ...witness, diskFault } };
 }
 
-function quorumWithout(membership: Membership, id: NodeId): CommandFailure | null {
+function quorumErrorWithoutMember(membership: Membership, id: NodeId): CommandFailure | null {
   const others = membership.members.filter((member) => member.voter && member.id !== id);
   const { witness } = membership;
   const behind = witness?.standsInFor ?? [];
@@ -260,21 +263,21 @@ function quorumWithout(membership: Membership, id: NodeId): CommandFailure | nul
       `${isOrAre(needed)} needed`,
     [],
   );
-  if (!down.some(({ id }) => id === unwritable)) return quorumWouldBeLost(error, down);
-  return refused("the quorum would be lost: nothing was changed", {
+  if (!down.some(({ id }) => id === unwritable)) return quorumLossError(error, down);
+  return refusedError("the quorum would be lost: nothing was changed", {
     why: [error.message, `the disk of witness ${unwritable} does not accept writes`],
     fix: ["repair that disk or replace the witness first; for details: raft health"],
     cause: error,
   });
 }
 
-function quorumWouldBeLost(
+function quorumLossError(
   error: RefusedError,
   down: readonly ClusterMember[],
   forceCommand?: string,
 ): CommandFailure {
   const ids = down.map(({ id }) => id).join(", ");
-  return refused("the quorum would be lost: nothing was changed", {
+  return refusedError("the quorum would be lost: nothing was changed", {
     why: [
       error.message,
       ...down.map(({ id, address, reachable }) =>
@@ -310,19 +313,19 @@ export async function moveLeadership(
 ): Promise<TransferOutcome> {
   const members = membership.members.filter(({ id }) => id !== membership.witness?.id);
   if (target !== undefined && target === membership.witness?.id) {
-    throw refused(
+    throw refusedError(
       `node ${target} cannot become leader: it is the witness, which has no copy of the data`,
       { fix: ["transfer leadership to another server: raft transfer"] },
     );
   }
   if (target !== undefined && !requireMember(membership, target).voter) {
-    throw refused(`node ${target} cannot become leader: it is a learner`, {
+    throw refusedError(`node ${target} cannot become leader: it is a learner`, {
       fix: [`promote it first: raft member promote ${target}`],
     });
   }
   const { leaderId } = membership;
   if (target === undefined && !members.some(({ id, voter }) => voter && id !== leaderId)) {
-    throw refused(
+    throw refusedError(
       `no node can take over leadership from node ${leaderId}: it is the only voter`,
       {
         fix: [
@@ -342,18 +345,18 @@ export async function moveLeadership(
       ...(target === undefined ? {} : { target }),
     });
   } catch (error) {
-    throw explainTransfer(error);
+    throw explainTransferError(error);
   }
 }
 
-function explainTransfer(error: unknown): unknown {
+function explainTransferError(error: unknown): unknown {
   if (error instanceof UnknownOutcomeError) {
-    return responseLost(error, "leadership may have been transferred", [
+    return responseLostError(error, "leadership may have been transferred", [
       "check the current leader: raft leader",
     ]);
   }
   if (!(error instanceof RefusedError)) return error;
-  return refused(error.message, {
+  return refusedError(error.message, {
     why: error.why,
     fix: ["check the lag of the other nodes: raft status"],
     isRetryable: true,

@@ -23,7 +23,7 @@ const ACCESS_ON_NOTE =
 const NO_RULES_NOTE =
   "there are no access rules: each client can do everything that its certificate's role allows";
 
-function resultOf({ rules, revision }: KvAccessResult): CommandResult {
+function accessRulesResult({ rules, revision }: KvAccessResult): CommandResult {
   const rows = rules.map(({ name, may, prefix }) => [name, may, printable(prefix) || '""']);
   const widest = Math.max(0, ...rows.map(([name]) => name!.length));
   const lines = rows.map(([name, may, prefix]) => `${name!.padEnd(widest)}  ${may}  ${prefix}\n`);
@@ -60,7 +60,7 @@ function wildcardWarnings(name: string, prefix: string): string[] {
 }
 
 /** Retries if another client changed the rules between the read and the write. */
-async function change(
+async function updateAccessRules(
   context: CommandContext,
   edit: (rules: readonly KvAccessRule[]) => readonly KvAccessRule[],
 ): Promise<{ readonly before: KvAccessResult; readonly after: KvAccessResult }> {
@@ -92,7 +92,7 @@ export const accessList = declareCommand({
   },
   async run(context) {
     const { keyValue } = await context.cluster();
-    return resultOf(await keyValue.access(readOptions(context)));
+    return accessRulesResult(await keyValue.access(readOptions(context)));
   },
 });
 
@@ -116,12 +116,15 @@ export const accessAllow = declareCommand({
   }),
   async run(context, { arguments: { name, may, prefix: word } }) {
     const prefix = toBytes(word);
-    const { before, after } = await change(context, (rules) => [
+    const { before, after } = await updateAccessRules(context, (rules) => [
       ...rules.filter((rule) => rule.name !== name || !isSameBytes(rule.prefix, prefix)),
       { name, may, prefix },
     ]);
     for (const warning of wildcardWarnings(name, printable(prefix))) context.warn(warning);
-    return { ...resultOf(after), notes: before.rules.length === 0 ? [ACCESS_ON_NOTE] : [] };
+    return {
+      ...accessRulesResult(after),
+      notes: before.rules.length === 0 ? [ACCESS_ON_NOTE] : [],
+    };
   },
 });
 
@@ -146,7 +149,7 @@ export const accessForbid = declareCommand({
   options: settings({ force: toggle({ summary: "Allow removing the last rule" }) }),
   async run(context, { arguments: { name, prefix: word }, options: { force } }) {
     const prefix = word === undefined ? null : toBytes(word);
-    const { after } = await change(context, (rules) => {
+    const { after } = await updateAccessRules(context, (rules) => {
       const left = rules.filter((rule) =>
         rule.name !== name || (prefix !== null && !isSameBytes(rule.prefix, prefix))
       );
@@ -165,6 +168,6 @@ export const accessForbid = declareCommand({
         fix: ["add another rule first, or use --force to turn access control off"],
       });
     });
-    return resultOf(after);
+    return accessRulesResult(after);
   },
 });

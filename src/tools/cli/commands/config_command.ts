@@ -14,7 +14,7 @@ import { readVariable, type ResolvedField, resolveFields } from "../settings/res
 import type { JsonObject } from "../format/json.ts";
 import { readStandardInput } from "../terminal.ts";
 
-function sourceOf({ field, source }: ResolvedField, path: string | undefined): string {
+function describeSettingSource({ field, source }: ResolvedField, path: string | undefined): string {
   switch (source) {
     case "flag":
       return `flag --${field.flag}`;
@@ -29,7 +29,7 @@ function sourceOf({ field, source }: ResolvedField, path: string | undefined): s
   }
 }
 
-function valueOf({ raw, source, field }: ResolvedField): string | null {
+function displayedValue({ raw, source, field }: ResolvedField): string | null {
   if (source === "unset") return field.isSwitch ? "false" : null;
   // A URL with credentials is rejected when it is used, but the credentials are still secret.
   if (field.placeholder?.endsWith("URL")) return String(raw).replace(/:\/\/.*@/s, "://***@");
@@ -64,8 +64,8 @@ export const configShow = declareCommand({
     }
     const rows = [...byName].map(([name, one]) => ({
       name,
-      value: valueOf(one),
-      source: sourceOf(one, path),
+      value: displayedValue(one),
+      source: describeSettingSource(one, path),
       variable: one.field.environment,
     }));
     const width = Math.max(...rows.map(({ name }) => name.length));

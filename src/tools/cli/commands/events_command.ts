@@ -25,9 +25,9 @@ class Reporter {
   readonly #context: CommandContext;
   readonly #cluster: Pick<RaftClient, "events" | "statusOfAll">;
   readonly #clock: Clock;
-  readonly #follower: EventFollower;
+  readonly #eventFollower: EventFollower;
   /** The failed probes, if no member responded and at least one denied access. */
-  #denials: readonly MemberStatus[] | null = null;
+  #deniedProbes: readonly MemberStatus[] | null = null;
 
   constructor(
     context: CommandContext,
@@ -36,7 +36,7 @@ class Reporter {
     this.#context = context;
     this.#cluster = cluster;
     this.#clock = clock;
-    this.#follower = new EventFollower({ client: cluster, clock });
+    this.#eventFollower = new EventFollower({ client: cluster, clock });
   }
 
   async fetchPast(nodes: readonly Address[]): Promise<void> {
@@ -44,18 +44,20 @@ class Reporter {
     const times = { waitMs: 0, timeoutMs: this.#context.remainingMs(), signal };
     await Promise.all(
       nodes.map((endpoint) =>
-        this.#follower.poll(endpoint, times).catch((error) => this.#explain(endpoint, error))
+        this.#eventFollower.poll(endpoint, times).catch((error) =>
+          this.#reportEndpointError(endpoint, error)
+        )
       ),
     );
   }
 
   async printPast(): Promise<void> {
-    await this.#print(Infinity);
+    await this.#printEventsUntil(Infinity);
   }
 
   /** Subscribes to new events. Resolves after the requests have been issued. */
   async listen(nodes: readonly Address[]): Promise<void> {
-    for (const endpoint of nodes) void this.#follower.follow(endpoint, this.#context.signal);
+    for (const endpoint of nodes) void this.#eventFollower.follow(endpoint, this.#context.signal);
     await nextTurn(this.#clock);
   }
 
@@ -68,39 +70,41 @@ class Reporter {
     let probedMs = this.#clock.nowMs();
     let isRead = true;
     const release = this.#context.host.onReaderGone(() => isRead = false);
-    while (isRead && this.#denials === null && !signal.aborted && timeLeftMs(this.#context) > 0) {
+    while (
+      isRead && this.#deniedProbes === null && !signal.aborted && timeLeftMs(this.#context) > 0
+    ) {
       await pause(EVENT_HOLD_MS, { clock: this.#clock, signal });
-      isRead &&= await this.#print(this.#clock.wallMs() - EVENT_HOLD_MS);
+      isRead &&= await this.#printEventsUntil(this.#clock.wallMs() - EVENT_HOLD_MS);
       if (this.#clock.nowMs() < probedMs + PROBE_MS) continue;
       probedMs = this.#clock.nowMs();
-      void this.#probe();
+      void this.#subscribeToMembers();
     }
     release();
     // `viewCluster` throws an error that explains why access was denied.
-    if (this.#denials !== null) viewCluster(this.#denials);
+    if (this.#deniedProbes !== null) viewCluster(this.#deniedProbes);
   }
 
   /** Subscribes to the events of new or restarted members. */
-  async #probe(): Promise<void> {
+  async #subscribeToMembers(): Promise<void> {
     const times = { ...pollTimeouts(this.#context), timeoutMs: PROBE_MS };
     const statuses = await this.#cluster.statusOfAll(times);
     const isDenied = statuses.some(({ error }) => error instanceof DeniedError);
-    if (isDenied && statuses.every(({ status }) => status === null)) this.#denials = statuses;
+    if (isDenied && statuses.every(({ status }) => status === null)) this.#deniedProbes = statuses;
     for (const { address, status } of statuses) {
-      if (status !== null) void this.#follower.follow(address, this.#context.signal);
+      if (status !== null) void this.#eventFollower.follow(address, this.#context.signal);
     }
   }
 
-  #explain(endpoint: Address, error: unknown): void {
+  #reportEndpointError(endpoint: Address, error: unknown): void {
     if (!(error instanceof RaftError)) throw error;
     this.#context.info(`note: cannot get events from ${endpoint}: ${error.message}`);
   }
 
   /** `untilMs` is a wall clock time. Returns false if the output pipe is closed. */
-  async #print(untilMs: number): Promise<boolean> {
+  async #printEventsUntil(untilMs: number): Promise<boolean> {
     const { style } = this.#context;
     const printer = this.#context.items();
-    for (const { timeMs, event, message, fields } of this.#follower.take(untilMs)) {
+    for (const { timeMs, event, message, fields } of this.#eventFollower.take(untilMs)) {
       const time = new Date(timeMs).toISOString();
       printer.add({
         document: () => ({ time, event, ...fields, message }),

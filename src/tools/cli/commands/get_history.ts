@@ -53,9 +53,15 @@ export async function getHistory(
   } else if (oldest.version !== 1) {
     notes.push(`older revisions are compacted: the history is retained from revision ${keptFrom}`);
   }
-  const rows = revisions.map(rowOf);
+  const rows = revisions.map(revisionRow);
   return {
-    document: { ...keyFields(key), revisions: revisions.map(documentOf), more, revision, keptFrom },
+    document: {
+      ...keyFields(key),
+      revisions: revisions.map(revisionToJson),
+      more,
+      revision,
+      keptFrom,
+    },
     text: alignColumns([COLUMNS.map((column) => column.toUpperCase()), ...rows]),
     table: { columns: COLUMNS, rows },
     notes,
@@ -89,11 +95,11 @@ async function readHistory(
   }
 }
 
-function documentOf({ op, value, revision, createRevision, version }: KeyRevision): JsonObject {
+function revisionToJson({ op, value, revision, createRevision, version }: KeyRevision): JsonObject {
   if (op !== "put") return { op: OP_NAMES[op], revision };
   return { op, ...valueFields(value), revision, createRevision, version };
 }
 
-function rowOf({ op, value, revision, version }: KeyRevision): string[] {
+function revisionRow({ op, value, revision, version }: KeyRevision): string[] {
   return [String(revision), OP_NAMES[op], op === "put" ? String(version) : "", printable(value)];
 }

@@ -41,7 +41,7 @@ export const help = declareCommand({
 const FIRST_SIGNAL_CODE = 128;
 const CODE_MAX = 255;
 
-function codeOf(word: string): number {
+function parseExitCode(word: string): number {
   const named = namedExitCodes.find(({ name }) => name === word.toLowerCase());
   if (named !== undefined) return named.code;
   const code = /^\d{1,3}$/.test(word) ? Number(word) : CODE_MAX + 1;
@@ -56,7 +56,7 @@ function codeOf(word: string): number {
   });
 }
 
-function meaningOf(code: number): ExitCodeMeaning {
+function describeExitCode(code: number): ExitCodeMeaning {
   const named = namedExitCodes.find((one) => one.code === code);
   if (named !== undefined) return named;
   if (code > FIRST_SIGNAL_CODE) {
@@ -82,7 +82,7 @@ export const error = declareCommand({
     code: text({ placeholder: "CODE", summary: "The exit code, or its name" }),
   }),
   run({ style }, { arguments: { code: word } }) {
-    const { code, name, meaning, retry, advice } = meaningOf(codeOf(word));
+    const { code, name, meaning, retry, advice } = describeExitCode(parseExitCode(word));
     const lines = [
       `${style.bold(`${code} ${name}`)}: ${meaning}`,
       `  retry: ${retry}`,

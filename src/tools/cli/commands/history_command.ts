@@ -12,7 +12,7 @@ import type { KvHistoryResult } from "../../../core/wire/messages/kv_messages.ts
 import { type CommandResult, declareCommand } from "../command.ts";
 import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";
 
-function resultOf(history: KvHistoryResult): CommandResult {
+function historyRetentionResult(history: KvHistoryResult): CommandResult {
   const { revision, keptFrom, changes, changesMax, bytes, bytesMax } = history;
   const from = keptFrom > revision
     ? "no history is retained yet"
@@ -37,7 +37,7 @@ export const history = declareCommand({
   },
   async run(context) {
     const { keyValue } = await context.cluster();
-    return resultOf(await keyValue.history(readOptions(context)));
+    return historyRetentionResult(await keyValue.history(readOptions(context)));
   },
 });
 
@@ -81,7 +81,9 @@ export const historyKeep = declareCommand({
       changesMax: changes ?? before.changesMax,
       bytesMax: bytes ?? before.bytesMax,
     };
-    return resultOf(await keyValue.keepHistory(bounds, writeOptions(context, requestId)));
+    return historyRetentionResult(
+      await keyValue.keepHistory(bounds, writeOptions(context, requestId)),
+    );
   },
 });
 
@@ -104,6 +106,6 @@ export const historyCompact = declareCommand({
   async run(context, { arguments: { revision }, options }) {
     const { keyValue } = await context.cluster();
     const send = writeOptions(context, options.requestId);
-    return resultOf(await keyValue.compactHistory(revision, send));
+    return historyRetentionResult(await keyValue.compactHistory(revision, send));
   },
 });

@@ -59,11 +59,11 @@ function parseToken(text: string, pattern: string): Token {
   if (text === "?") return () => true;
   if (text === "[") throw invalidPattern(pattern, "a [ has no characters or no closing ]");
   if (text === "\\") throw invalidPattern(pattern, "it ends with a backslash");
-  if (text.startsWith("[")) return parseSet(text.slice(1, -1), pattern);
+  if (text.startsWith("[")) return parseCharacterClass(text.slice(1, -1), pattern);
   return text.replace(/^\\/, "");
 }
 
-function parseSet(text: string, pattern: string): Token {
+function parseCharacterClass(text: string, pattern: string): Token {
   const isNegated = /^[!^]./s.test(text);
   const members = text.slice(Number(isNegated)).matchAll(SET_MEMBER);
   const ranges = Array.from(members, ([, first = "", last = first]) => {

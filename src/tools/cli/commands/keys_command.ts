@@ -155,7 +155,7 @@ const putOptions = settings({
 
 type PutOptions = SettingValues<(typeof putOptions)["shape"]>;
 
-function conditionOf({ ifRevision, ifValue, ifAbsent, ifPresent }: PutOptions): KvCondition {
+function conditionFromFlags({ ifRevision, ifValue, ifAbsent, ifPresent }: PutOptions): KvCondition {
   const conditions: KvCondition[] = [];
   if (ifRevision !== undefined) conditions.push({ type: "revision", revision: ifRevision });
   if (ifValue !== undefined) conditions.push({ type: "value", value: toBytes(ifValue) });
@@ -169,7 +169,7 @@ function conditionOf({ ifRevision, ifValue, ifAbsent, ifPresent }: PutOptions): 
   return conditions[0] ?? NO_CONDITION;
 }
 
-function lifetimeOf({ ttl, lease }: PutOptions): { readonly lifetime?: KvLifetime } {
+function lifetimeFromFlags({ ttl, lease }: PutOptions): { readonly lifetime?: KvLifetime } {
   if (ttl !== undefined && lease !== undefined) {
     throw new UsageError("Cannot use --ttl and --lease together", {
       fix: [
@@ -211,8 +211,8 @@ export const put = declareCommand({
   options: putOptions,
   async run(context, { arguments: { key, value }, options }) {
     const bytes = keyBytes(key);
-    const condition = conditionOf(options);
-    const lifetime = lifetimeOf(options);
+    const condition = conditionFromFlags(options);
+    const lifetime = lifetimeFromFlags(options);
     const valueBytes = checkValue(
       await readValue(context, value, {
         command: "put KEY",
@@ -249,7 +249,7 @@ export const put = declareCommand({
 });
 
 /** The store rejects an increment if the value is not an integer or the sum is too large. */
-function explainIncr(error: unknown, key: Uint8Array): never {
+function throwIncrementError(error: unknown, key: Uint8Array): never {
   if (!(error instanceof InvalidRequestError)) throw error;
   throw new CommandFailure(`Cannot increment "${printable(key)}": ${error.message}`, {
     exit: ExitCode.condition,
@@ -284,7 +284,7 @@ export const incr = declareCommand({
     const { keyValue } = await context.cluster();
     const send = { ...writeOptions(context, options.requestId), amount: by ?? 1 };
     const { value, revision } = await keyValue.increment(bytes, send)
-      .catch((error) => explainIncr(error, bytes));
+      .catch((error) => throwIncrementError(error, bytes));
     return { document: { ...keyFields(bytes), value, revision }, text: String(value) };
   },
 });

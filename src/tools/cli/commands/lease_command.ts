@@ -116,7 +116,7 @@ export const leaseRevoke = declareCommand({
   },
 });
 
-async function read(
+async function readLeaseWithKeys(
   context: CommandContext,
   id: number,
   limit: number | undefined,
@@ -157,7 +157,7 @@ export const leaseShow = declareCommand({
     })),
   }),
   async run(context, { arguments: { id }, options: { limit } }) {
-    const { lease, items, more } = await read(context, id, limit).catch(explainLease);
+    const { lease, items, more } = await readLeaseWithKeys(context, id, limit).catch(explainLease);
     const { ttlMs, remainingMs, keyCount, etcdId } = lease;
     const other = etcdId === undefined ? "" : ` (etcd: ${etcdId})`;
     const head =

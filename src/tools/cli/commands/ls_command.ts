@@ -104,7 +104,7 @@ class Listing {
   /** The highest revision of any page. Writes after `revision` may be missing from the listing. */
   revisionEnd = 0;
   /** The width of the key column so far. */
-  #width = 0;
+  #keyColumnWidth = 0;
 
   constructor(flags: ListFlags) {
     this.#flags = flags;
@@ -120,11 +120,14 @@ class Listing {
   lines(entries: readonly LevelEntry[]): string[] {
     const names = entries.map(({ key }) => printable(key));
     if (!this.#flags.values) return names;
-    this.#width = names.reduce((width, name) => Math.max(width, name.length), this.#width);
+    this.#keyColumnWidth = names.reduce(
+      (width, name) => Math.max(width, name.length),
+      this.#keyColumnWidth,
+    );
     return entries.map((entry, position) =>
       entry.isPrefix
         ? names[position]!
-        : `${names[position]!.padEnd(this.#width)}  ${printable(entry.value)}`
+        : `${names[position]!.padEnd(this.#keyColumnWidth)}  ${printable(entry.value)}`
     );
   }
 
@@ -160,7 +163,7 @@ class Listing {
   }
 }
 
-function itemOf(item: LevelEntry, values: boolean): JsonObject {
+function entryToJson(item: LevelEntry, values: boolean): JsonObject {
   if (item.isPrefix) return keyFields(item.key);
   return {
     ...keyFields(item.key),
@@ -176,7 +179,10 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
   for await (const page of readPages(context, flags)) {
     listing.add(page);
     listing.lines(page.entries).forEach((line, position) =>
-      sink.add({ document: () => itemOf(page.entries[position]!, flags.values), line: () => line })
+      sink.add({
+        document: () => entryToJson(page.entries[position]!, flags.values),
+        line: () => line,
+      })
     );
     await sink.flush();
     if (sink.isAbandoned) return { document: {}, isPrinted: true };
@@ -185,7 +191,7 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
   return { document: {}, isPrinted: true };
 }
 
-async function collect(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
+async function collectListing(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
   const listing = new Listing(flags);
   const entries: LevelEntry[] = [];
   for await (const page of readPages(context, flags)) {
@@ -195,7 +201,9 @@ async function collect(context: CommandContext, flags: ListFlags): Promise<Comma
   const { values } = flags;
   const { more, revision, revisionEnd, last } = listing;
   const documents = (isPrefix: boolean): JsonObject[] =>
-    entries.filter((entry) => entry.isPrefix === isPrefix).map((entry) => itemOf(entry, values));
+    entries.filter((entry) => entry.isPrefix === isPrefix).map((entry) =>
+      entryToJson(entry, values)
+    );
   const isLevel = flags.oneLevel || flags.separator !== undefined;
   return {
     document: {
@@ -268,6 +276,6 @@ export const ls = declareCommand({
     // `raft shell` may need the JSON document even if the output is text.
     const isText = !context.isJson && output === "text" && field === undefined &&
       !context.isInShell;
-    return isText ? printLines(context, flags) : collect(context, flags);
+    return isText ? printLines(context, flags) : collectListing(context, flags);
   },
 });

@@ -26,7 +26,7 @@ function isKeyValueRefusal(response: Uint8Array): boolean {
 }
 
 /** Throws if the cluster runs the key-value store, whose raw result would be unreadable. */
-function checkMachine(response: Uint8Array): void {
+function requireCustomMachine(response: Uint8Array): void {
   if (!isKeyValueRefusal(response)) return;
   throw new UsageError(
     "This cluster runs the key-value store: propose and query require a custom state machine",
@@ -74,7 +74,7 @@ export const propose = declareCommand({
       command,
       writeOptions(context, options.requestId),
     );
-    checkMachine(result);
+    requireCustomMachine(result);
     return { document: { ...resultFields(result), index, term, duplicate }, text: result };
   },
 });
@@ -100,7 +100,7 @@ export const query = declareCommand({
     const cluster = await context.cluster();
     const response = await cluster.query(request, readOptions(context));
     const { result, servedBy, index, ageMs } = response;
-    checkMachine(result);
+    requireCustomMachine(result);
     const isStale = context.globals.consistency.level === "stale";
     const document = {
       ...resultFields(result),

@@ -9,7 +9,7 @@ import type { KvQuotaResult } from "../../../core/wire/messages/kv_messages.ts";
 import { type CommandResult, declareCommand } from "../command.ts";
 import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";
 
-function resultOf({ usedBytes, quotaBytes, isFull, revision }: KvQuotaResult): CommandResult {
+function quotaResult({ usedBytes, quotaBytes, isFull, revision }: KvQuotaResult): CommandResult {
   const quota = quotaBytes === 0 ? null : quotaBytes;
   const share = quota === null ? "" : `, ${Math.round(100 * usedBytes / quota)} %`;
   const limit = quota === null ? "there is no quota" : `the quota is ${formatSize(quota)}`;
@@ -31,7 +31,7 @@ export const quota = declareCommand({
   },
   async run(context) {
     const { keyValue } = await context.cluster();
-    return resultOf(await keyValue.quota(readOptions(context)));
+    return quotaResult(await keyValue.quota(readOptions(context)));
   },
 });
 
@@ -58,6 +58,6 @@ export const quotaSet = declareCommand({
     const { keyValue } = await context.cluster();
     // This read fails on a custom state machine, which must never receive the key-value command.
     await keyValue.quota({ timeoutMs: context.remainingMs() });
-    return resultOf(await keyValue.setQuota(size, writeOptions(context, requestId)));
+    return quotaResult(await keyValue.setQuota(size, writeOptions(context, requestId)));
   },
 });

@@ -42,7 +42,10 @@ import type { NodeId } from "../../../base/types.ts";
 import { isRescueCopy, saveCopySteps } from "../../../client/administration/snapshot_advice.ts";
 import { readTlsFlags } from "../../../core/storage/directory/tls_settings_file.ts";
 
-async function readAll(context: CommandContext, paths: readonly string[]): Promise<Survivor[]> {
+async function readSurvivors(
+  context: CommandContext,
+  paths: readonly string[],
+): Promise<Survivor[]> {
   const runtime = await context.runtime();
   const survivors: Survivor[] = [];
   for (const path of paths) {
@@ -63,7 +66,7 @@ function checkSurvivors(survivors: readonly Survivor[]): void {
     const duplicate = survivors.find((other) =>
       other !== survivor && other.identity.nodeId === identity.nodeId
     );
-    if (identity.clusterId !== first.identity.clusterId) throw mixedClusters(first, survivor);
+    if (identity.clusterId !== first.identity.clusterId) throw mixedClustersError(first, survivor);
     if (duplicate === undefined) continue;
     throw new UsageError(
       `Cannot compare "${path}" with "${duplicate.path}": both belong to node ${identity.nodeId}`,
@@ -72,7 +75,7 @@ function checkSurvivors(survivors: readonly Survivor[]): void {
   }
 }
 
-function mixedClusters(first: Survivor, { path, identity }: Survivor): UsageError {
+function mixedClustersError(first: Survivor, { path, identity }: Survivor): UsageError {
   const { clusterId } = first.identity;
   const isSuccessor = identity.formerClusterIds.includes(clusterId) ||
     first.identity.formerClusterIds.includes(identity.clusterId);
@@ -94,7 +97,7 @@ function mixedClusters(first: Survivor, { path, identity }: Survivor): UsageErro
   );
 }
 
-function faultsOf({ problems, excluded, isInUse, identity }: Survivor): string[] {
+function survivorProblems({ problems, excluded, isInUse, identity }: Survivor): string[] {
   return [
     ...problems,
     ...(excluded === null ? [] : [excluded]),
@@ -110,14 +113,14 @@ function faultsOf({ problems, excluded, isInUse, identity }: Survivor): string[]
   ];
 }
 
-function stateOf(survivor: Survivor, { keep }: RecoveryPlan): string {
+function survivorStateLabel(survivor: Survivor, { keep }: RecoveryPlan): string {
   if (survivor.problems.length > 0) return "damaged";
   if (survivor.excluded !== null) return "no candidate";
   if (survivor.identity.isWitness) return "witness";
   return survivor === keep ? "keep" : "whole";
 }
 
-function rowOf(survivor: Survivor, plan: RecoveryPlan): string[] {
+function survivorRow(survivor: Survivor, plan: RecoveryPlan): string[] {
   const { identity, path, term, votedFor, lastIndex, lastTerm, configuration } = survivor;
   const voters = configuration === null
     ? "none"
@@ -130,7 +133,7 @@ function rowOf(survivor: Survivor, plan: RecoveryPlan): string[] {
     `${lastIndex} of term ${lastTerm}`,
     String(survivor.snapshotIndex),
     voters,
-    stateOf(survivor, plan),
+    survivorStateLabel(survivor, plan),
   ];
 }
 
@@ -139,7 +142,7 @@ const SAME_COMMAND = "use the same start command as before";
 const COLUMNS = ["ID", "DIR", "TERM", "VOTE", "LAST ENTRY", "SNAPSHOT", "VOTERS", "STATE"];
 
 /** Returns the flags of `raft start` that the node in a data directory needs. */
-async function flagsOf(context: CommandContext, path: string): Promise<string[]> {
+async function readStartFlags(context: CommandContext, path: string): Promise<string[]> {
   const machine = await readMachinePath(context, path);
   const tls = await readTlsFlags((await context.runtime()).files, path);
   const identity = await readIdentity(await context.runtime(), path).catch(() => null);
@@ -172,12 +175,12 @@ async function nextCommands(
   );
   return await Promise.all(
     startable.map(async ({ identity, path }) =>
-      startCommand(identity.nodeId, path, await flagsOf(context, path))
+      startCommand(identity.nodeId, path, await readStartFlags(context, path))
     ),
   );
 }
 
-function advice(plan: RecoveryPlan, commands: readonly string[]): string[] {
+function recoveryAdvice(plan: RecoveryPlan, commands: readonly string[]): string[] {
   const { keep, missing } = plan;
   if (keep === null) {
     return [
@@ -217,7 +220,7 @@ function advice(plan: RecoveryPlan, commands: readonly string[]): string[] {
   ];
 }
 
-function documentOf(survivor: Survivor, plan: RecoveryPlan): JsonObject {
+function survivorToJson(survivor: Survivor, plan: RecoveryPlan): JsonObject {
   const { identity, path, term, votedFor, lastIndex, lastTerm } = survivor;
   const { snapshotIndex, configuration, problems, excluded, isInUse } = survivor;
   return {
@@ -230,7 +233,7 @@ function documentOf(survivor: Survivor, plan: RecoveryPlan): JsonObject {
     snapshotIndex,
     voters: configuration === null ? [] : votersOf(configuration.configuration),
     configurationIndex: configuration?.index ?? 0,
-    state: stateOf(survivor, plan),
+    state: survivorStateLabel(survivor, plan),
     problems,
     excluded,
     inUse: isInUse,
@@ -258,11 +261,11 @@ export const recoverPlan = declareCommand({
     }),
   }),
   async run(context, { arguments: { directories } }) {
-    const survivors = await readAll(context, directories);
+    const survivors = await readSurvivors(context, directories);
     checkSurvivors(survivors);
     const plan = planRecovery(survivors);
     const { clusterId, clusterName: cluster } = survivors[0]!.identity;
-    const rows = survivors.map((survivor) => rowOf(survivor, plan));
+    const rows = survivors.map((survivor) => survivorRow(survivor, plan));
     const commands = await nextCommands(context, survivors, plan);
     const addresses = plan.keep?.identity.members.map(({ address }) => address).filter(Boolean);
     // Directories alone cannot show that the quorum is lost: one directory of a healthy cluster
@@ -273,13 +276,13 @@ export const recoverPlan = declareCommand({
       );
     }
     const faults = survivors.flatMap((survivor) =>
-      faultsOf(survivor).map((fault) => `node ${survivor.identity.nodeId}: ${fault}`)
+      survivorProblems(survivor).map((fault) => `node ${survivor.identity.nodeId}: ${fault}`)
     );
     return {
       document: {
         cluster,
         clusterId,
-        survivors: survivors.map((survivor) => documentOf(survivor, plan)),
+        survivors: survivors.map((survivor) => survivorToJson(survivor, plan)),
         keep: plan.keep?.identity.nodeId ?? null,
         hasQuorum: plan.hasQuorum,
         mayLose: plan.mayLose,
@@ -292,7 +295,7 @@ export const recoverPlan = declareCommand({
         alignColumns([COLUMNS, ...rows]),
         "",
         ...faults,
-        ...advice(plan, commands),
+        ...recoveryAdvice(plan, commands),
       ],
       table: { columns: COLUMNS, rows },
       exit: plan.keep === null ? ExitCode.badData : ExitCode.ok,
@@ -300,7 +303,7 @@ export const recoverPlan = declareCommand({
   },
 });
 
-function describe(
+function describeRecovery(
   outcome: RecoverOutcome,
   { id, data, flags }: { id: NodeId; data: string; flags: readonly string[] },
 ): string[] {
@@ -378,12 +381,12 @@ export const recoverApply = declareCommand({
     const { clusterName: cluster, lockedOut, revision, wasDone, ...clusters } = outcome;
     return {
       document: { id, data, cluster, ...clusters, revision, lockedOut, wasDone },
-      text: describe(outcome, { id, data, flags: await flagsOf(context, data) }),
+      text: describeRecovery(outcome, { id, data, flags: await readStartFlags(context, data) }),
     };
   },
 });
 
-function describeKept({ snapshotIndex, lastIndex, damage, reason }: IntactData): string {
+function describeIntactData({ snapshotIndex, lastIndex, damage, reason }: IntactData): string {
   const parts = [
     ...(snapshotIndex > 0 ? [`snapshot at index ${snapshotIndex}`] : []),
     ...(lastIndex > snapshotIndex ? [`log to index ${lastIndex}`] : []),
@@ -396,7 +399,7 @@ function describeKept({ snapshotIndex, lastIndex, damage, reason }: IntactData):
   return `reused from the old files: ${what}${why}${location}`;
 }
 
-function fieldsOf({ snapshotIndex, lastIndex, damage, reason }: IntactData): JsonObject {
+function intactDataFields({ snapshotIndex, lastIndex, damage, reason }: IntactData): JsonObject {
   const { file: damagedSegment = null, offset: damagedOffset = null } = damage ?? {};
   return { snapshotIndex, lastIndex, damagedSegment, damagedOffset, reason };
 }
@@ -466,14 +469,14 @@ export const recoverRejoin = declareCommand({
         instanceId,
         aside: asidePath,
         done: kept !== null,
-        kept: kept === null ? null : fieldsOf(kept),
+        kept: kept === null ? null : intactDataFields(kept),
       },
       text: kept === null
         ? `node ${nodeId} is already prepared to rejoin: nothing was changed`
         : `node ${nodeId} is ready to rejoin, and will get the missing data from the leader; the ` +
-          `old files are in ${asidePath}\n${describeKept(kept)}`,
+          `old files are in ${asidePath}\n${describeIntactData(kept)}`,
       notes: [
-        `next: ${startCommand(nodeId, path, await flagsOf(context, path))}`,
+        `next: ${startCommand(nodeId, path, await readStartFlags(context, path))}`,
         `or, if the node runs with --find: ${SAME_COMMAND}`,
       ],
     };

@@ -121,11 +121,11 @@ interface SeedOutcome extends FleetOutcome {
   readonly operations?: readonly string[];
 }
 
-function conflict(flag: string, mode: string, why: string): UsageError {
+function flagConflictError(flag: string, mode: string, why: string): UsageError {
   return new UsageError(`Cannot use --${flag} with ${mode}: ${why}`, { fix: [`omit --${flag}`] });
 }
 
-function checkDeployments(values: SimulateOptions): void {
+function checkDeploymentFlags(values: SimulateOptions): void {
   if (values.hasty && !values.deployments) {
     throw new UsageError("Cannot use --hasty without --deployments", {
       fix: ["raft simulate --deployments --hasty"],
@@ -140,14 +140,14 @@ function checkDeployments(values: SimulateOptions): void {
   }
   if (!(values.deployments || values.disasters) || !flag) return;
   const mode = values.disasters ? "--disasters" : "--deployments";
-  throw conflict(flag, mode, "in this mode the seed determines the whole scenario");
+  throw flagConflictError(flag, mode, "in this mode the seed determines the whole scenario");
 }
 
-function checkIncident({ incident: _, seeds, durationMs, ...others }: SimulateOptions): void {
+function checkIncidentFlags({ incident: _, seeds, durationMs, ...others }: SimulateOptions): void {
   const given = { ...others, seeds: seeds !== 1, for: durationMs !== DURATION_MS_DEFAULT };
   const [flag] = Object.entries(given).find(([, value]) => (value ?? false) !== false) ?? [];
   if (flag === undefined) return;
-  throw conflict(flag, "--incident", "the recording determines the whole run");
+  throw flagConflictError(flag, "--incident", "the recording determines the whole run");
 }
 
 function faultNumbers(list: string): number[] {
@@ -158,7 +158,7 @@ function faultNumbers(list: string): number[] {
   });
 }
 
-function kindNames(list: string): FaultKind[] {
+function parseFaultKinds(list: string): FaultKind[] {
   return list.split(",").map((name) => {
     const kind = allFaultKinds.find((known) => known === name.trim());
     if (kind !== undefined) return kind;
@@ -176,13 +176,13 @@ function runOptions(values: SimulateOptions, seed: number): SimulationOptions & 
     ...(values.witness && { witness: true }),
     ...(nodes === undefined ? {} : { nodeCount: nodes }),
     ...(clients === undefined ? {} : { clientCount: clients }),
-    ...(kinds === undefined ? {} : { kinds: kindNames(kinds) }),
+    ...(kinds === undefined ? {} : { kinds: parseFaultKinds(kinds) }),
     ...(faults === undefined ? {} : { faults: faultNumbers(faults) }),
   };
 }
 
 /** Returns null if the run was interrupted. */
-async function runOne(
+async function runOneSeed(
   values: SimulateOptions,
   { seed, ...hooks }: SimulationHooks & { readonly seed: number },
 ): Promise<SeedOutcome | null> {
@@ -218,7 +218,7 @@ function failureLines({ result, lines }: SeedOutcome): string[] {
   ];
 }
 
-function resultOf(outcomes: readonly SeedOutcome[], isStopped: boolean): CommandResult {
+function simulationResult(outcomes: readonly SeedOutcome[], isStopped: boolean): CommandResult {
   const summary = summarize(outcomes.map(({ result }) => result));
   const failed = outcomes.filter(({ result }) => !result.isOk);
   const document: JsonObject = {
@@ -282,10 +282,10 @@ async function openTrace(runtime: Runtime, values: SimulateOptions): Promise<Tra
 
 async function run(context: CommandContext, values: SimulateOptions): Promise<CommandResult> {
   if (values.incident !== undefined) {
-    checkIncident(values);
+    checkIncidentFlags(values);
     return await runIncident(context, values.incident);
   }
-  checkDeployments(values);
+  checkDeploymentFlags(values);
   const { host } = context;
   const runtime = await context.runtime();
   const { clock, random } = runtime;
@@ -300,7 +300,7 @@ async function run(context: CommandContext, values: SimulateOptions): Promise<Co
   const outcomes: SeedOutcome[] = [];
   try {
     for (let seed = first; seed < first + values.seeds && !await breathe(); seed += 1) {
-      const outcome = await runOne(values, { seed, breathe, drain, tracer: trace?.tracer });
+      const outcome = await runOneSeed(values, { seed, breathe, drain, tracer: trace?.tracer });
       if (outcome === null) break;
       outcomes.push(outcome);
       if (host.standardError.isTerminal) context.info(seedLine(outcome));
@@ -309,7 +309,7 @@ async function run(context: CommandContext, values: SimulateOptions): Promise<Co
     release();
     await trace?.close();
   }
-  return resultOf(outcomes, isStopped);
+  return simulationResult(outcomes, isStopped);
 }
 
 export const simulate = declareCommand({

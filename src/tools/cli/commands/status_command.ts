@@ -57,28 +57,28 @@ const COLUMNS = [
   "version",
 ];
 
-function machineCells(machine: MemberMachine | undefined): string[] {
+function machineVersionCells(machine: MemberMachine | undefined): string[] {
   if (machine === undefined) return ["-", "-"];
   const { oldest, newest, needed } = machine;
   return [oldest === newest ? `${oldest}` : `${oldest}-${newest}`, `${needed}`];
 }
 
-function tableOf(view: ClusterView): { columns: string[]; rows: string[][] } {
+function memberTable(view: ClusterView): { columns: string[]; rows: string[][] } {
   const { machine, members } = view;
   return {
     columns: [...COLUMNS, ...machine === null ? [] : ["machine", "needs"]],
     rows: members.map((member) => [
-      ...rowOf(member, view),
+      ...memberRow(member, view),
       ...machine === null
         ? []
         : member.id === view.witness?.id
         ? ["-", "-"]
-        : machineCells(machine.members.get(member.id)),
+        : machineVersionCells(machine.members.get(member.id)),
     ]),
   };
 }
 
-function rowOf(member: MemberView, view: ClusterView): string[] {
+function memberRow(member: MemberView, view: ClusterView): string[] {
   const { id, address, role, reachable, matchIndex, lag, snapshotIndex, version } = member;
   const isEmpty = isEmptyNode(view.state.members.find((one) => one.id === id)?.failure);
   return [
@@ -95,7 +95,7 @@ function rowOf(member: MemberView, view: ClusterView): string[] {
 }
 
 /** The fields that are guaranteed to scripts come first. */
-function documentOf(member: MemberView, { machine, witness }: ClusterView) {
+function memberToJson(member: MemberView, { machine, witness }: ClusterView) {
   const { id, address, role, voter, reachable, matchIndex, lag, version } = member;
   const { promotion, snapshotIndex, applyLag, presence } = member;
   const contract = { id, address, role, voter, reachable, matchIndex, lag, version };
@@ -114,7 +114,7 @@ function documentOf(member: MemberView, { machine, witness }: ClusterView) {
 }
 
 /** Uses the node that reports the most recent backup. */
-function backupOf({ state }: ClusterView): BackupStatus | undefined {
+function latestBackupStatus({ state }: ClusterView): BackupStatus | undefined {
   const known = state.statuses.flatMap(({ backup }) => backup ?? []);
   return known.toSorted((a, b) => (a.ageMs ?? Infinity) - (b.ageMs ?? Infinity) || 0)[0];
 }
@@ -125,7 +125,7 @@ function backupText({ ageMs, everyMs }: BackupStatus): string {
 }
 
 /** Returns the advice from nodes that were started with the address of another cluster. */
-function otherClusterSteps({ state }: ClusterView): string[] {
+function otherClusterAdvice({ state }: ClusterView): string[] {
   return state.statuses.flatMap((status) =>
     notesOf(status).filter(({ code }) => code === "other_cluster_fix")
       .map(({ message }) => `node ${status.nodeId}: ${message}`)
@@ -142,7 +142,7 @@ const NOTED: readonly FindingCode[] = [
   ...NOTE_CODES.filter((code) => code !== "one_copy" && code !== "witness_filling"),
 ];
 
-function textOf(view: ClusterView, verdict: HealthVerdict, style: Style): string[] {
+function statusLines(view: ClusterView, verdict: HealthVerdict, style: Style): string[] {
   const { cluster, clusterId, leader, term, commitIndex, machine } = view;
   // Skip findings that are shown elsewhere in the output.
   const findings = verdict.findings.filter(({ code }) =>
@@ -152,7 +152,7 @@ function textOf(view: ClusterView, verdict: HealthVerdict, style: Style): string
   const alarms = verdict.findings.filter(({ code }) => ALARM_CODES.includes(code));
   const notes = new Set([
     ...findings.map(({ message }) => message),
-    ...otherClusterSteps(view),
+    ...otherClusterAdvice(view),
     ...view.warnings,
     ...pendingChanges({ ...view, drained: [] }),
     ...machine === null ? [] : [
@@ -165,15 +165,15 @@ function textOf(view: ClusterView, verdict: HealthVerdict, style: Style): string
     : `leader ${style.green(`${leader.id}`)} at ${leader.address}`;
   const data = view.formatWaits.length === 0 ? "" : `, format ${view.format}`;
   const active = machine === null ? "" : `, state machine version ${machine.version}`;
-  const { columns, rows } = tableOf(view);
-  const backup = backupOf(view);
+  const { columns, rows } = memberTable(view);
+  const backup = latestBackupStatus(view);
   return [
     `cluster ${style.bold(cluster || "(no name)")} ${style.dim(clusterId)}`,
     `${leads}, term ${term}, commit index ${commitIndex}${data}${active}`,
     "",
     alignColumns([columns.map((name) => name.toUpperCase()), ...rows]),
     "",
-    `${colored(verdict.status, style)}; ${capacityText(verdict)}`,
+    `${colorHealthStatus(verdict.status, style)}; ${capacityText(verdict)}`,
     ...backup === undefined ? [] : [backupText(backup)],
     ...alarms.map(({ message }) => style.red(`ALARM: ${message}`)),
     ...[...notes].map((note) => style.yellow(`note: ${note}`)),
@@ -226,7 +226,7 @@ async function fetchStatus(context: CommandContext, times: StatusOfAllOptions) {
   const verdict = state.members.some(({ voter, presence }) => voter && presence === "connected")
     ? await confirmVerdict(context, { view, probes, times })
     : assessCluster(state);
-  const backup = backupOf(view);
+  const backup = latestBackupStatus(view);
   const replacements = state.leader?.replacements;
   return {
     document: {
@@ -235,13 +235,13 @@ async function fetchStatus(context: CommandContext, times: StatusOfAllOptions) {
       leader: view.leader,
       term: view.term,
       commitIndex: view.commitIndex,
-      members: view.members.map((member) => documentOf(member, view)),
+      members: view.members.map((member) => memberToJson(member, view)),
       configurationIndex: view.configurationIndex,
       joint: view.joint,
       transferTarget: view.transferTarget,
       notes: [
         ...verdict.findings.flatMap(({ code, message }) => NOTED.includes(code) ? message : []),
-        ...otherClusterSteps(view),
+        ...otherClusterAdvice(view),
         ...view.warnings,
       ],
       alarms: view.alarms.map(({ node, index, message }) => ({
@@ -261,8 +261,8 @@ async function fetchStatus(context: CommandContext, times: StatusOfAllOptions) {
       ...(replacements && { replacements: replacements.map((pending) => ({ ...pending })) }),
       health: verdict,
     },
-    text: textOf(view, verdict, context.style),
-    table: tableOf(view),
+    text: statusLines(view, verdict, context.style),
+    table: memberTable(view),
   };
 }
 
@@ -270,7 +270,7 @@ function machineFields({ members: _, waits, ...versions }: MachineView): JsonObj
   return { ...versions, waits: waits.map((wait) => ({ ...wait })) };
 }
 
-function colored(status: HealthVerdict["status"], style: Style): string {
+function colorHealthStatus(status: HealthVerdict["status"], style: Style): string {
   if (status === "healthy") return style.green(status);
   return status === "degraded" ? style.yellow(status) : style.red(status);
 }
@@ -310,7 +310,7 @@ export const health = declareCommand({
     return {
       document: { ...fields, reasons, ...(fix.length > 0 && { fix }) },
       text: [
-        colored(status, context.style),
+        colorHealthStatus(status, context.style),
         ...reasons.map((reason) => `  - ${reason}`),
         ...isHealthy || status === "unknown" ? [] : [capacityText(verdict)],
         ...fix.map((step) => `fix: ${step}`),

@@ -38,7 +38,7 @@ function duration(durationMs: number | null): string {
   return durationMs === null ? "-" : formatDuration(Math.round(durationMs));
 }
 
-function rowOf(member: MemberLoad, view: ClusterView): string[] {
+function memberLoadRow(member: MemberLoad, view: ClusterView): string[] {
   const { id, address, reachable, lag, ...load } = member;
   const role = roleOf(view, { ...member, isSpare: member.spare === true });
   return [
@@ -73,7 +73,7 @@ class Sampler {
         role,
         reachable,
         lag,
-        appliedPerSecond: rateOf(this.#samples.get(id), samples.get(id)),
+        appliedPerSecond: applyRate(this.#samples.get(id), samples.get(id)),
         roundTripMs: toTenths(probe?.roundTripMs ?? null),
         leaderContactAgeMs: status?.leaderContactAgeMs ?? null,
         uptimeMs: status?.uptimeMs ?? null,
@@ -84,7 +84,7 @@ class Sampler {
     const { leader, term, commitIndex } = view;
     const time = new Date().toISOString();
     const leads = leader === null ? style.red("no leader") : `leader ${leader.id}, term ${term}`;
-    const rows = members.map((member) => rowOf(member, view));
+    const rows = members.map((member) => memberLoadRow(member, view));
     const table = alignColumns([COLUMNS.map((name) => name.toUpperCase()), ...rows]);
     const alarms = view.alarmMessages.map((message) => style.red(`ALARM: ${message}`));
     const risks = view.witness?.risks.map((risk) => style.yellow(`note: ${risk}`)) ?? [];
@@ -103,7 +103,7 @@ class Sampler {
   }
 }
 
-function rateOf(before: Sample | undefined, now: Sample | undefined): number | null {
+function applyRate(before: Sample | undefined, now: Sample | undefined): number | null {
   if (before === undefined || now === undefined || now.atMs <= before.atMs) return null;
   // The applied index can decrease, because a restarted node replays its log.
   const entries = Math.max(0, now.appliedIndex - before.appliedIndex);

@@ -82,12 +82,12 @@ type Fields = Partial<ErrorReport> & Pick<ErrorReport, "exit">;
 type Mapper = (error: Error, command: FailedCommand) => Fields;
 
 /** With a request id, an earlier attempt may have been applied. */
-function notApplied({ requestId }: FailedCommand): string {
+function notAppliedText({ requestId }: FailedCommand): string {
   return requestId === undefined ? "your write was not applied" : "this attempt was not applied";
 }
 
 function outcomeText(command: FailedCommand): string {
-  return command.isWrite ? notApplied(command) : "the request could not be served";
+  return command.isWrite ? notAppliedText(command) : "the request could not be served";
 }
 
 /** Formats ids as `2`, `2 or 3`, or `2, 3 or 4`. */
@@ -107,7 +107,7 @@ function networkAdvice(report: RequestReport | null): readonly string[] {
 }
 
 /** Learners are omitted, because they do not count towards the quorum. */
-function startMissingAdvice(report: RequestReport | null): string {
+function startVotersAdvice(report: RequestReport | null): string {
   const voters = (report?.observations ?? []).filter(({ voter }) => voter !== false);
   const missing = voters.filter(({ reached, failure }) => !reached && !isEmptyNode(failure));
   const ids = missing.flatMap(({ id }) => id ?? []);
@@ -124,7 +124,7 @@ function startMissingAdvice(report: RequestReport | null): string {
 }
 
 /** True if a leader and all voters responded, so the request only timed out. */
-function isSlow(report: RequestReport | null): boolean {
+function isReachableButSlow(report: RequestReport | null): boolean {
   if (report === null) return false;
   const { observations } = report;
   return observations.every(({ reached, voter }) => reached || voter === false) &&
@@ -132,7 +132,7 @@ function isSlow(report: RequestReport | null): boolean {
 }
 
 /** The leader is running, so the advice is about connectivity. */
-function leaderUnreachable(
+function explainLeaderUnreachable(
   { id, address }: EndpointObservation,
   report: RequestReport,
   command: FailedCommand,
@@ -160,21 +160,21 @@ function notJoinedAdvice(report: RequestReport | null): readonly string[] | null
   const hasMissing = observations.some(({ reached, voter }) => !reached && voter !== false);
   return [
     hasMissing
-      ? startMissingAdvice(report)
+      ? startVotersAdvice(report)
       : "if the cluster is already running, send the request to one of its members: -e HOST:PORT",
     "a node serves no requests until it has joined or formed its cluster: if it keeps waiting, " +
     "check its log and the addresses in its --join or --peers",
   ];
 }
 
-function noQuorum(error: Error, command: FailedCommand): Fields {
+function explainNoQuorum(error: Error, command: FailedCommand): Fields {
   const { isWrite } = command;
   const report = requestReportOf(error);
   const lostLeader = report === null ? null : unreachedLeader(report.observations);
   if (report !== null && lostLeader !== null) {
-    return leaderUnreachable(lostLeader, report, command);
+    return explainLeaderUnreachable(lostLeader, report, command);
   }
-  const isLed = isSlow(report);
+  const isLed = isReachableButSlow(report);
   // Without a report, the error comes from a single node and does not prove that there is no
   // leader.
   const what = isLed
@@ -192,7 +192,7 @@ function noQuorum(error: Error, command: FailedCommand): Fields {
       isOther
         ? "a node that has just started must replay its log first: wait longer with --timeout " +
           "1m, or see: raft status"
-        : startMissingAdvice(report),
+        : startVotersAdvice(report),
       ...(isWrite ? [] : ["to read possibly outdated data from one node, add --consistency stale"]),
     ],
     retryable: true,
@@ -200,13 +200,13 @@ function noQuorum(error: Error, command: FailedCommand): Fields {
 }
 
 /** Lists the nodes only if a missing voter or leader may have caused the backlog. */
-function overloaded(error: Error): Fields {
+function explainOverloaded(error: Error): Fields {
   const report = requestReportOf(error);
   const sharedCode = "a node or this client is overloaded, which is also reported as no_quorum " +
     "(exit code 6)";
   return {
     exit: ExitCode.noQuorum,
-    why: isSlow(report)
+    why: isReachableButSlow(report)
       ? [`the leader is reachable; ${sharedCode}`]
       : [sharedCode, ...report?.why ?? []],
     fix: ["try again later, with fewer concurrent requests"],
@@ -220,7 +220,7 @@ function stuckDetailsOf(error: Error & CodedReason): { reason: string; advice: s
   return reason === undefined || advice === undefined ? null : { reason, advice };
 }
 
-function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Fields {
+function explainUnknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Fields {
   const report = requestReportOf(error);
   const requestId = report?.commandId ? formatRequestId(report.commandId) : undefined;
   const stuck = stuckDetailsOf(error);
@@ -245,7 +245,7 @@ function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Field
 }
 
 /** If the nodes are stuck, the request itself is valid, so the exit code is a retryable one. */
-function refused(error: Error, command: FailedCommand): Fields {
+function explainRefused(error: Error, command: FailedCommand): Fields {
   const stuck = stuckDetailsOf(error);
   const seeStatus = "check the cluster: raft status";
   if (stuck === null) return { exit: ExitCode.refused, fix: [seeStatus] };
@@ -258,14 +258,14 @@ function refused(error: Error, command: FailedCommand): Fields {
   };
 }
 
-function unreachable(error: Error & CodedReason, command: FailedCommand): Fields {
+function explainUnreachable(error: Error & CodedReason, command: FailedCommand): Fields {
   const report = requestReportOf(error);
   const codes = report?.observations.map(({ failure }) => failure?.code);
   const { what, fix } = unanswered(codes ?? [probeFailureCodeOf(error.reasonCode)]);
   return {
     exit: ExitCode.unreachable,
     message: `${what}: ${
-      command.requestId === undefined ? "nothing was applied" : notApplied(command)
+      command.requestId === undefined ? "nothing was applied" : notAppliedText(command)
     }`,
     why: report?.why ?? [error.message],
     fix,
@@ -273,7 +273,7 @@ function unreachable(error: Error & CodedReason, command: FailedCommand): Fields
   };
 }
 
-function resultExpired(error: Error): Fields {
+function explainResultExpired(error: Error): Fields {
   return {
     exit: ExitCode.failed,
     message: "your write was applied, but its result is no longer available",
@@ -290,13 +290,13 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Fie
     return { exit, applied, retryable: isRetryable };
   }],
   [NoSuchFieldError, { exit: ExitCode.notFound, applied: "yes" }],
-  [UnreachableError, unreachable],
-  [NoQuorumError, noQuorum],
-  [NotLeaderError, noQuorum],
-  [UnknownOutcomeError, unknownOutcome],
-  [LeadershipLostError, unknownOutcome],
-  [AnswerForgottenError, resultExpired],
-  [OverloadedError, overloaded],
+  [UnreachableError, explainUnreachable],
+  [NoQuorumError, explainNoQuorum],
+  [NotLeaderError, explainNoQuorum],
+  [UnknownOutcomeError, explainUnknownOutcome],
+  [LeadershipLostError, explainUnknownOutcome],
+  [AnswerForgottenError, explainResultExpired],
+  [OverloadedError, explainOverloaded],
   [ShutdownError, {
     exit: ExitCode.noQuorum,
     fix: ["try again: another node will take over"],
@@ -310,7 +310,7 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Fie
     ],
     retryable: true,
   }],
-  [RefusedError, refused],
+  [RefusedError, explainRefused],
   [ChangeInProgressError, (error) => ({
     exit: ExitCode.condition,
     message: "another membership change is in progress: this change was not made",
@@ -395,7 +395,7 @@ function describeUnexpected(error: Error): string {
 }
 
 /** The error's own advice replaces the generic advice of its class. */
-function complete(
+function buildErrorReport(
   error: Error,
   fields: Fields,
   { returnsProgramCode }: FailedCommand,
@@ -431,13 +431,17 @@ export function reportError(
   const error = thrown instanceof Error ? thrown : new Error(String(thrown));
   for (const [type, map] of mappers) {
     if (!(error instanceof type)) continue;
-    const report = complete(error, typeof map === "function" ? map(error, command) : map, command);
+    const report = buildErrorReport(
+      error,
+      typeof map === "function" ? map(error, command) : map,
+      command,
+    );
     return withRetryAdvice(report, { error, requestId: command.requestId });
   }
   const isDefect = !(error instanceof RaftError) || error instanceof StateMachineError ||
     error instanceof ProtocolError;
   const stack = (error.stack ?? "").split("\n").slice(1, 4).map((line) => line.trim());
-  return complete(error, {
+  return buildErrorReport(error, {
     exit: ExitCode.failed,
     // An unexpected error may have occurred after the write was applied.
     ...(isDefect ? { applied: command.isWrite ? "unknown" as const : "no" as const } : {}),
@@ -459,7 +463,7 @@ const CODE_COLUMN = 66;
 /** The column at which the text after `why:` and `fix:` starts. */
 const TEXT_COLUMN = 8;
 
-function block(label: string, texts: readonly string[], { width }: Style): string {
+function formatLabeledBlock(label: string, texts: readonly string[], { width }: Style): string {
   return texts
     .flatMap((text) => text.split("\n"))
     .map((line, position) => {
@@ -482,5 +486,5 @@ export function formatErrorText(report: ErrorReport, style: Style): string {
     ? `\n${" ".repeat(Math.max(2, column))}`
     : " ".repeat(Math.max(2, column - lastColumns));
   return `${style.red(style.bold(label))}${message}${gap}${style.dim(code)}\n` +
-    block("why:", report.why, style) + block("fix:", report.fix, style);
+    formatLabeledBlock("why:", report.why, style) + formatLabeledBlock("fix:", report.fix, style);
 }

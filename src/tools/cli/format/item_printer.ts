@@ -26,9 +26,9 @@ const ITEMS_TEXT_MAX = 64 * 1024;
 export class ItemPrinter {
   readonly #output: OutputStream;
   readonly #options: ItemOptions;
-  #text = "";
+  #bufferedText = "";
   #hasField = false;
-  #missing: NoSuchFieldError | null = null;
+  #missingFieldError: NoSuchFieldError | null = null;
 
   constructor(output: OutputStream, options: ItemOptions) {
     this.#output = output;
@@ -37,7 +37,7 @@ export class ItemPrinter {
 
   /** True if the caller should call `flush` before it adds the next item. */
   get isFull(): boolean {
-    return this.#text.length >= ITEMS_TEXT_MAX;
+    return this.#bufferedText.length >= ITEMS_TEXT_MAX;
   }
 
   /** True if the reader has closed the output pipe. */
@@ -48,25 +48,25 @@ export class ItemPrinter {
   add(item: Item): void {
     const { field, format } = this.#options;
     if (field !== undefined) this.#addField(item.document(), field);
-    else if (format === "json") this.#text += formatJson(item.document(), false);
-    else this.#text += `${item.line()}\n`;
+    else if (format === "json") this.#bufferedText += formatJson(item.document(), false);
+    else this.#bufferedText += `${item.line()}\n`;
   }
 
   /** Resolves when the stream can accept more output. */
   async flush(): Promise<void> {
-    if (this.#missing !== null && !this.#hasField) throw this.#missing;
-    const text = this.#text;
-    this.#text = "";
+    if (this.#missingFieldError !== null && !this.#hasField) throw this.#missingFieldError;
+    const text = this.#bufferedText;
+    this.#bufferedText = "";
     await this.#output.write(text);
   }
 
   #addField(document: JsonObject, field: string): void {
     try {
-      this.#text += formatField(readField(document, field));
+      this.#bufferedText += formatField(readField(document, field));
       this.#hasField = true;
     } catch (error) {
       if (!(error instanceof NoSuchFieldError)) throw error;
-      this.#missing ??= error;
+      this.#missingFieldError ??= error;
     }
   }
 }

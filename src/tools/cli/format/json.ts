@@ -31,7 +31,7 @@ export class NoSuchFieldError extends Error {
   }
 }
 
-function namesIn(value: Json): string[] {
+function childKeys(value: Json): string[] {
   if (Array.isArray(value)) return value.map((_, position) => String(position));
   return isJsonObject(value) ? Object.keys(value) : [];
 }
@@ -45,7 +45,7 @@ const ENCODINGS: ReadonlyMap<string, string> = new Map([
 
 /** Returns the decoded bytes of the field at `path`, or null if it is not base64-encoded. */
 export function readFieldBytes(document: JsonObject, path: string): Uint8Array | null {
-  const parts = partsOf(path);
+  const parts = splitFieldPath(path);
   const encoding = ENCODINGS.get(parts.pop() ?? "");
   const owner = readField(document, parts.join("."));
   if (encoding === undefined || !isJsonObject(owner) || owner[encoding] !== "base64") return null;
@@ -54,20 +54,20 @@ export function readFieldBytes(document: JsonObject, path: string): Uint8Array |
   return fromBase64(value);
 }
 
-function partsOf(path: string): string[] {
+function splitFieldPath(path: string): string[] {
   return path.replaceAll(/\[(\d+)\]/g, ".$1").split(".").filter((part) => part !== "");
 }
 
 /** Returns the value at a path such as `leader.id`, `members.0.address` or `members[0].address`. */
 export function readField(document: JsonObject, path: string): Json {
   let value: Json = document;
-  for (const part of partsOf(path)) {
+  for (const part of splitFieldPath(path)) {
     const next: Json | undefined = Array.isArray(value)
       ? (value as readonly Json[])[Number(part)]
       : isJsonObject(value) && Object.hasOwn(value, part)
       ? value[part]
       : undefined;
-    if (next === undefined) throw new NoSuchFieldError(path, part, namesIn(value));
+    if (next === undefined) throw new NoSuchFieldError(path, part, childKeys(value));
     value = next;
   }
   return value;

@@ -17,7 +17,7 @@ export interface Style {
   cyan(text: string): string;
 }
 
-function decorate(isColored: boolean, code: number): (text: string) => string {
+function ansiStyler(isColored: boolean, code: number): (text: string) => string {
   if (!isColored) return (text) => text;
   const end = code <= 2 ? 22 : 39;
   return (text) => `\x1b[${code}m${text}\x1b[${end}m`;
@@ -27,12 +27,12 @@ export function createStyle(isColored: boolean, width = Infinity): Style {
   return {
     isColored,
     width,
-    bold: decorate(isColored, 1),
-    dim: decorate(isColored, 2),
-    red: decorate(isColored, 31),
-    green: decorate(isColored, 32),
-    yellow: decorate(isColored, 33),
-    cyan: decorate(isColored, 36),
+    bold: ansiStyler(isColored, 1),
+    dim: ansiStyler(isColored, 2),
+    red: ansiStyler(isColored, 31),
+    green: ansiStyler(isColored, 32),
+    yellow: ansiStyler(isColored, 33),
+    cyan: ansiStyler(isColored, 36),
   };
 }
 

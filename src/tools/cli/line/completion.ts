@@ -33,20 +33,20 @@ function argumentWords(command: Command): (readonly [string, string])[] {
   return choices.map((word) => [word, ""] as const);
 }
 
-function namesPath({ placeholder }: SettingField): boolean {
+function takesPath({ placeholder }: SettingField): boolean {
   return placeholder === "FILE" || placeholder === "DIR";
 }
 
-function filesOf(command: Command): Node["files"] {
+function fileCompletionMode(command: Command): Node["files"] {
   const fields = fieldsOf(command.arguments);
-  if (fields.some(namesPath)) return "named";
+  if (fields.some(takesPath)) return "named";
   if (fields.some(({ isProgram }) => isProgram)) return "program";
   const takesBytes = fields.some(({ placeholder = "" }) => /^(?:VALUE|BYTES)$/.test(placeholder));
   return takesBytes ? "behind_at" : "none";
 }
 
 /** Returns a node for the top level, and for every group, command and `help GROUP`. */
-function nodesOf(commands: readonly Command[]): Node[] {
+function buildCompletionNodes(commands: readonly Command[]): Node[] {
   const globals = shownFields(globalSettings);
   const groups = new Map<string, [string, string][]>();
   const leaves: Node[] = commands.map((command) => {
@@ -57,7 +57,7 @@ function nodesOf(commands: readonly Command[]): Node[] {
     return {
       path: command.name,
       words: argumentWords(command),
-      files: filesOf(command),
+      files: fileCompletionMode(command),
       flags: [...shownFlags(command), ...globals],
     };
   });
@@ -94,11 +94,11 @@ function choiceFlags(nodes: readonly Node[]): SettingField[] {
 
 function pathFlags(nodes: readonly Node[]): string[] {
   const fields = nodes.flatMap(({ flags }) => flags);
-  const paths = fields.filter(namesPath);
+  const paths = fields.filter(takesPath);
   return [...new Set(paths.map(({ flag }) => `--${flag}`))];
 }
 
-function valueCases(nodes: readonly Node[], reply: (words: string) => string): string {
+function flagValueCases(nodes: readonly Node[], reply: (words: string) => string): string {
   return choiceFlags(nodes).map(({ flag, short, choices }) => {
     const names = short === undefined ? `--${flag}` : `--${flag}|-${short}`;
     return `    ${names}) ${reply((choices ?? []).join(" "))}; return ;;`;
@@ -109,7 +109,7 @@ function valueCases(nodes: readonly Node[], reply: (words: string) => string): s
  * Returns shell code that collects the command name typed so far in the variable `named`. The
  * variable cannot be called "path", because zsh ties that name to `$PATH`.
  */
-function pathLoop(nodes: readonly Node[]): string {
+function commandNameLoop(nodes: readonly Node[]): string {
   const names = nodes.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`).join("|");
   return `  local named="" word
   for word in "\${words_before[@]}"; do
@@ -119,13 +119,13 @@ function pathLoop(nodes: readonly Node[]): string {
   done`;
 }
 
-function namesOf(words: Node["words"]): string {
+function joinWordNames(words: Node["words"]): string {
   return words.map(([word]) => word).join(" ");
 }
 
-function nodeCases(nodes: readonly Node[]): string {
+function bashCommandCases(nodes: readonly Node[]): string {
   return nodes.map(({ path, words, flags, files }) => {
-    const names = namesOf(words);
+    const names = joinWordNames(words);
     const long = flags.map(({ flag }) => `--${flag}`).join(" ");
     return `    "${path}") names="${names}"; flags="${long}"; files="${files}" ;;`;
   }).join("\n");
@@ -145,12 +145,12 @@ _raft() {
   elif [[ \${COMP_WORDS[COMP_CWORD]} == "=" ]]; then previous="\${COMP_WORDS[COMP_CWORD - 1]}"
   fi
   case "$previous" in
-${valueCases(nodes, (words) => `COMPREPLY=($(compgen -W "${words}" -- "$current"))`)}
+${flagValueCases(nodes, (words) => `COMPREPLY=($(compgen -W "${words}" -- "$current"))`)}
     ${pathFlags(nodes).join("|")}) _raft_files "$current"; return ;;
   esac
-${pathLoop(nodes)}
+${commandNameLoop(nodes)}
   case "$named" in
-${nodeCases(nodes)}
+${bashCommandCases(nodes)}
   esac
   if [[ "$files \${words_before[*]} " == "program "*" -- "* ]]; then
     _raft_files "$current"
@@ -207,11 +207,11 @@ _raft() {
     compset -P '*='
   fi
   case "$previous" in
-${valueCases(nodes, (words) => `compadd -- ${words}`)}
+${flagValueCases(nodes, (words) => `compadd -- ${words}`)}
     ${pathFlags(nodes).join("|")}) _files; return ;;
   esac
   [[ "$current" == --*=* ]] && return
-${pathLoop(nodes)}
+${commandNameLoop(nodes)}
   case "$named" in
 ${zshCases(nodes)}
   esac
@@ -241,7 +241,7 @@ function fishQuote(text: string): string {
 
 function fishFlag(field: SettingField, condition: string): string {
   const { flag, short, summary, isSwitch, choices } = field;
-  const isPath = namesPath(field);
+  const isPath = takesPath(field);
   return [
     "complete -c raft",
     condition,
@@ -270,7 +270,7 @@ function fishScript(nodes: readonly Node[]): string {
     const seen = [
       ...command,
       // After a subcommand such as `log info`, do not offer the other subcommands of `log`.
-      ...(groups.has(path) ? [`not __fish_seen_subcommand_from ${namesOf(words)}`] : []),
+      ...(groups.has(path) ? [`not __fish_seen_subcommand_from ${joinWordNames(words)}`] : []),
     ].join("; and ");
     const condition = `-n ${fishQuote(path === "" ? "__fish_use_subcommand" : seen)}`;
     if (files === "named") lines.push(`complete -c raft ${condition} -F`);
@@ -290,7 +290,7 @@ function fishScript(nodes: readonly Node[]): string {
 }
 
 export function completionScript(shell: CompletionShell, commands: readonly Command[]): string {
-  const nodes = nodesOf(commands);
+  const nodes = buildCompletionNodes(commands);
   const scripts = { bash: bashScript, zsh: zshScript, fish: fishScript };
   return scripts[shell](nodes);
 }

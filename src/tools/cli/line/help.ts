@@ -51,12 +51,15 @@ export const PRECEDENCE =
 const ALL = "all";
 
 /** Wraps a paragraph. Assumes that the first line already starts at column `indent`. */
-function wrap(paragraph: string, { indent, style }: { indent: number; style: Style }): string {
+function wrapParagraph(
+  paragraph: string,
+  { indent, style }: { indent: number; style: Style },
+): string {
   return wrapText(paragraph, { width: style.width, used: indent, indent });
 }
 
 function wrapAll(text: string, style: Style): string {
-  return text.split("\n").map((line) => wrap(line, { indent: 0, style })).join("\n");
+  return text.split("\n").map((line) => wrapParagraph(line, { indent: 0, style })).join("\n");
 }
 
 /** Wraps a line that ends with a shell command. */
@@ -70,7 +73,7 @@ const EXAMPLE_WIDTH_MAX = 52;
 
 type Rows = readonly (readonly [string, string])[];
 
-function columns(rows: Rows, style: Style, areExamples = false): string {
+function formatTwoColumns(rows: Rows, style: Style, areExamples = false): string {
   const widthMax = areExamples ? EXAMPLE_WIDTH_MAX : LABEL_WIDTH_MAX;
   // Limit the left column so that the right column has enough space on a narrow terminal.
   const cap = Math.min(widthMax, Math.floor(style.width / 2) - 4);
@@ -83,7 +86,7 @@ function columns(rows: Rows, style: Style, areExamples = false): string {
     const gap = left.length > width
       ? `\n${" ".repeat(indent)}`
       : " ".repeat(indent - 2 - left.length);
-    const text = wrap(right, { indent, style });
+    const text = wrapParagraph(right, { indent, style });
     return `  ${style.cyan(label)}${gap}${areExamples ? style.dim(text) : text}\n`;
   }).join("");
 }
@@ -114,7 +117,9 @@ function flagRows(fields: readonly SettingField[]): Rows {
 
 function comparisonSection(name: string, style: Style): string {
   const rows = comparisonFor(name)?.rows.map(([other, text]) => [`raft ${other}`, text] as const);
-  return rows === undefined ? "" : heading(COMPARISON_HEADING, style) + columns(rows, style);
+  return rows === undefined
+    ? ""
+    : heading(COMPARISON_HEADING, style) + formatTwoColumns(rows, style);
 }
 
 function commandHelp(command: Command, style: Style): string {
@@ -122,10 +127,10 @@ function commandHelp(command: Command, style: Style): string {
   const parts = [
     style.bold(`raft ${command.name}`),
     wrapText(`: ${command.summary}\n`, { width: style.width, used, indent: 2 }),
-    `\n${wrap(`usage: ${usageLine(command)}`, { indent: 2, style })}\n`,
+    `\n${wrapParagraph(`usage: ${usageLine(command)}`, { indent: 2, style })}\n`,
   ];
   if (command.name === "start") {
-    parts.push(heading("Common flags", style), columns(commonStartFlags, style));
+    parts.push(heading("Common flags", style), formatTwoColumns(commonStartFlags, style));
   }
   for (const paragraph of command.description.split("\n\n")) {
     parts.push(`\n${wrapAll(paragraph, style)}\n`);
@@ -133,11 +138,16 @@ function commandHelp(command: Command, style: Style): string {
   const positional = fieldsOf(command.arguments).map((field) =>
     [placeholderOf(field), flagText(field)] as const
   );
-  if (positional.length > 0) parts.push(heading("Arguments", style), columns(positional, style));
-  for (const { topic, fields } of flagSections(command)) {
-    parts.push(heading(topic ?? "Flags", style), columns(flagRows(fields), style));
+  if (positional.length > 0) {
+    parts.push(heading("Arguments", style), formatTwoColumns(positional, style));
   }
-  parts.push(heading("Examples", style), columns(Object.entries(command.examples), style, true));
+  for (const { topic, fields } of flagSections(command)) {
+    parts.push(heading(topic ?? "Flags", style), formatTwoColumns(flagRows(fields), style));
+  }
+  parts.push(
+    heading("Examples", style),
+    formatTwoColumns(Object.entries(command.examples), style, true),
+  );
   parts.push(comparisonSection(command.name, style));
   parts.push(
     `\n${
@@ -151,7 +161,7 @@ export function loadCommands(catalogue: Catalogue): Promise<Command[]> {
   return Promise.all(catalogue.map(({ load }) => load()));
 }
 
-async function overview(
+async function overviewPage(
   all: Catalogue,
   { style, showsAll }: { readonly style: Style; readonly showsAll: boolean },
 ): Promise<string> {
@@ -168,9 +178,12 @@ async function overview(
   for (const title of new Set(catalogue.map((entry) => entry.heading))) {
     const commands = await loadCommands(catalogue.filter((entry) => entry.heading === title));
     const rows = commands.map(({ name, summary }) => [name, summary] as const);
-    parts.push(heading(title, style), columns(rows, style));
+    parts.push(heading(title, style), formatTwoColumns(rows, style));
   }
-  parts.push(heading("FIRST STEPS", style), columns(Object.entries(firstSteps), style, true));
+  parts.push(
+    heading("FIRST STEPS", style),
+    formatTwoColumns(Object.entries(firstSteps), style, true),
+  );
   const others = `list all ${all.length} commands, including leases, snapshots and repair`;
   const more = [
     ...(showsAll ? [] : [[`raft help ${ALL}`, others] as const]),
@@ -180,13 +193,13 @@ async function overview(
     ["raft help restart", "rolling restart or upgrade without downtime"],
     ["raft help recover", "disaster recovery after a permanent loss of quorum"],
   ] as const;
-  parts.push(heading("MORE", style), columns(more, style));
+  parts.push(heading("MORE", style), formatTwoColumns(more, style));
   return parts.join("");
 }
 
 function flagsPage(style: Style): string {
   return `${style.bold("Global flags")}\n\n` +
-    columns(flagRows(shownFields(globalSettings)), style) +
+    formatTwoColumns(flagRows(shownFields(globalSettings)), style) +
     wrapAll(
       `\n${PRECEDENCE}\nDurations (500ms, 5s, 2m) and sizes (64KiB, 16MiB) need a unit.\n` +
         "A flag that is followed by another flag instead of its value is an error (exit code 2). " +
@@ -200,7 +213,7 @@ function exitCodesPage(style: Style): string {
   const rows = namedExitCodes.map(({ code, name, meaning, retry }) =>
     [`${String(code).padStart(3)} ${name}`, `${meaning} (retry: ${retry})`] as const
   );
-  return `${style.bold("Exit codes")}\n\n${columns(rows, style)}` +
+  return `${style.bold("Exit codes")}\n\n${formatTwoColumns(rows, style)}` +
     `\n${hintLine("Explain one code and what to do about it: raft error CODE", style)}\n`;
 }
 
@@ -244,7 +257,7 @@ const recoverSteps: Rows = [
 
 function recoverPage(style: Style): string {
   return `${style.bold("Disaster recovery after a permanent loss of quorum")}\n\n` +
-    columns(recoverSteps, style) +
+    formatTwoColumns(recoverSteps, style) +
     wrapAll(
       "\nIf step 5 is interrupted, run the same command again. No node can start in the " +
         "directory until then.\nThe new cluster rejects members of the old cluster, and they " +
@@ -271,7 +284,7 @@ const restartSteps: Rows = [
 
 function restartPage(style: Style): string {
   return `${style.bold("Rolling restart or upgrade: repeat these steps for each node")}\n\n` +
-    columns(restartSteps, style) +
+    formatTwoColumns(restartSteps, style) +
     wrapAll(
       "\nOld and new releases can run in the same cluster. After all nodes are upgraded, the " +
         "cluster upgrades its data format, and the older release can no longer open the data. " +
@@ -313,7 +326,7 @@ export async function helpPage(
   const style = { ...given, width: Math.min(WIDTH_MAX, given.width) };
   const name = topic.join(" ");
   if (name === "" || name === ALL) {
-    return await overview(catalogue, { style, showsAll: name === ALL });
+    return await overviewPage(catalogue, { style, showsAll: name === ALL });
   }
   const entry = catalogue.find((candidate) => candidate.name === name);
   const inGroup = catalogue.filter((candidate) => candidate.name.startsWith(`${name} `));
@@ -321,7 +334,7 @@ export async function helpPage(
     .map((command) => [usageLine(command), command.summary] as const);
   const group = rows.length === 0
     ? ""
-    : `\n${columns(rows, style)}\n${style.dim(`Details: raft help ${name} SUBCOMMAND`)}\n`;
+    : `\n${formatTwoColumns(rows, style)}\n${style.dim(`Details: raft help ${name} SUBCOMMAND`)}\n`;
   if (entry !== undefined) return commandHelp(await entry.load(), style) + group;
   const page = topics.get(name);
   if (page !== undefined) return page(style);

@@ -21,7 +21,7 @@ import { type FlagSection, flagSections } from "./flag_sections.ts";
 import { flagLabel, flagText, loadCommands, PRECEDENCE } from "./help.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
-function troff(text: string): string {
+function escapeTroff(text: string): string {
   return text
     .replaceAll("\\", "\\e")
     .replaceAll("-", "\\-")
@@ -35,34 +35,36 @@ function troff(text: string): string {
 }
 
 function paragraphs(text: string): string {
-  return text.split("\n\n").map((paragraph) => troff(paragraph).replaceAll("\n", "\n.br\n"))
+  return text.split("\n\n").map((paragraph) => escapeTroff(paragraph).replaceAll("\n", "\n.br\n"))
     .join("\n.PP\n");
 }
 
-function item(term: string, text: string): string {
-  return `.TP\n.B ${troff(term)}\n${troff(text)}\n`;
+function taggedParagraph(term: string, text: string): string {
+  return `.TP\n.B ${escapeTroff(term)}\n${escapeTroff(text)}\n`;
 }
 
 function flagItems(fields: readonly SettingField[]): string {
-  return fields.map((field) => item(flagLabel(field), flagText(field))).join("");
+  return fields.map((field) => taggedParagraph(flagLabel(field), flagText(field))).join("");
 }
 
 function flagPart({ topic, fields }: FlagSection): string {
-  return (topic === null ? "" : `.PP\n.I "${troff(topic)}"\n`) + flagItems(fields);
+  return (topic === null ? "" : `.PP\n.I "${escapeTroff(topic)}"\n`) + flagItems(fields);
 }
 
 function comparisonPart({ title, rows }: CommandComparison): string {
-  const items = rows.map(([name, purpose]) => item(`raft ${name}`, `${purpose}.`));
-  return `.SS "${troff(title)}"\n${items.join("")}`;
+  const items = rows.map(([name, purpose]) => taggedParagraph(`raft ${name}`, `${purpose}.`));
+  return `.SS "${escapeTroff(title)}"\n${items.join("")}`;
 }
 
 function commandPart(command: Command): string {
   const examples = Object.entries(command.examples)
-    .map(([line, what]) => `${troff(line)}\n${troff(`    # ${what}`)}\n`);
+    .map(([line, what]) => `${escapeTroff(line)}\n${escapeTroff(`    # ${what}`)}\n`);
   return [
-    `.SS "${troff(usageLine(command)).replaceAll('"', '""')}"\n`,
-    `${troff(`${command.summary}.`)}\n.PP\n${paragraphs(command.description)}\n`,
-    ...fieldsOf(command.arguments).map((field) => item(placeholderOf(field), flagText(field))),
+    `.SS "${escapeTroff(usageLine(command)).replaceAll('"', '""')}"\n`,
+    `${escapeTroff(`${command.summary}.`)}\n.PP\n${paragraphs(command.description)}\n`,
+    ...fieldsOf(command.arguments).map((field) =>
+      taggedParagraph(placeholderOf(field), flagText(field))
+    ),
     ...flagSections(command).map(flagPart),
     `.PP\n.nf\n${examples.join("")}.fi\n`,
   ].join("");
@@ -76,7 +78,7 @@ export async function manPage(catalogue: Catalogue, version: string): Promise<st
     return `.SH "${heading}"\n${commands.map(commandPart).join("")}`;
   }));
   return [
-    `.TH RAFT 1 "" "raft ${troff(version)}" "User Commands"\n`,
+    `.TH RAFT 1 "" "raft ${escapeTroff(version)}" "User Commands"\n`,
     ".SH NAME\nraft \\- a replicated, strongly consistent log and key\\-value store\n",
     ".SH SYNOPSIS\n.B raft\n.I COMMAND\n[\\fIARGUMENT\\fR...] [\\fIFLAG\\fR...]\n",
     ".SH DESCRIPTION\nThe raft program runs a node or acts as a client. It writes results to ",
@@ -85,9 +87,11 @@ export async function manPage(catalogue: Catalogue, version: string): Promise<st
     ...commandComparisons.map(comparisonPart),
     ...parts,
     `.SH "GLOBAL FLAGS"\n${flagItems(shownFields(globalSettings))}`,
-    `.PP\n${troff(PRECEDENCE)}\n`,
+    `.PP\n${escapeTroff(PRECEDENCE)}\n`,
     `.SH "EXIT STATUS"\n${
-      namedExitCodes.map(({ code, name, meaning }) => item(`${code} ${name}`, `${meaning}.`)).join(
+      namedExitCodes.map(({ code, name, meaning }) =>
+        taggedParagraph(`${code} ${name}`, `${meaning}.`)
+      ).join(
         "",
       )
     }`,

@@ -112,7 +112,7 @@ export function readFlags<S extends SettingShape>(
     isVerbatim: true,
   }));
   const { flags, operands, unknown } = splitArgs(words, collecting);
-  if (unknown[0] !== undefined) throw unknownFlag(unknown[0], "", known);
+  if (unknown[0] !== undefined) throw unknownFlagError(unknown[0], "", known);
   for (const { key, flag } of known) {
     const values = flags[key];
     if (!Array.isArray(values)) continue;
@@ -150,7 +150,7 @@ function suggestFlag(flag: string, known: readonly SettingField[]): string | und
 /**
  * Returns the usage line if the unknown flag names a positional argument, as `--key` names `KEY`.
  */
-function lineWithoutFlag(flag: string, command: Command): string | undefined {
+function positionalUsageHint(flag: string, command: Command): string | undefined {
   const names = (word: string) => [word, ...(OTHER_FLAGS.get(word) ?? [])];
   const isArgument = fieldsOf(command.arguments).some(({ placeholder, isProgram }) => {
     if (placeholder === undefined || isProgram) return false;
@@ -159,7 +159,7 @@ function lineWithoutFlag(flag: string, command: Command): string | undefined {
   return isArgument ? usageLine(command) : undefined;
 }
 
-function unknownFlag(
+function unknownFlagError(
   word: string,
   name: string,
   known: readonly SettingField[],
@@ -172,7 +172,7 @@ function unknownFlag(
   const command = OTHER_NAMES.get(`${name} ${flag}`);
   const line = found === undefined || command !== undefined
     ? undefined
-    : lineWithoutFlag(flag, found);
+    : positionalUsageHint(flag, found);
   const near = command === undefined ? suggestFlag(flag, known) : `raft ${command}`;
   const fix = line !== undefined ? [`pass the value as an argument, without the flag: ${line}`] : [
     ...(near === undefined ? [] : [`did you mean ${near}?`]),
@@ -232,7 +232,7 @@ const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
   ["snapshot status", "snapshot inspect"],
 ]);
 
-function unknownCommand(catalogue: Catalogue, prefix: string, word: string): UsageError {
+function unknownCommandError(catalogue: Catalogue, prefix: string, word: string): UsageError {
   const words = subcommands(catalogue, prefix);
   const full = prefix === "" ? "" : `${prefix} `;
   const advice = [...(prefix === "" ? adviceFor(word) : []), ...pasteAdvice(word)];
@@ -289,7 +289,7 @@ async function findCommand(words: readonly string[], catalogue: Catalogue): Prom
     if (unknown !== undefined) {
       const name = unknown.replace(/^-+/, "");
       if (prefix !== "" || !subcommands(catalogue, "").includes(name)) {
-        throw unknownFlag(unknown, prefix, known);
+        throw unknownFlagError(unknown, prefix, known);
       }
       throw new UsageError(`Unknown flag "${unknown}"`, { fix: [`did you mean raft ${name}?`] });
     }
@@ -323,7 +323,7 @@ async function findCommand(words: readonly string[], catalogue: Catalogue): Prom
       return { command: await entry.load(), helpTopic, flags, rest };
     }
     if (!subcommands(catalogue, prefix).includes(word)) {
-      throw unknownCommand(catalogue, prefix, word);
+      throw unknownCommandError(catalogue, prefix, word);
     }
     prefix = name;
   }
@@ -470,7 +470,7 @@ export async function parseCommandLine(
     return { command: null, helpTopic: command.name.split(" "), globalFlags, ...noValues };
   }
   const [unknown] = split.unknown;
-  if (unknown !== undefined) throw unknownFlag(unknown, command.name, known, command);
+  if (unknown !== undefined) throw unknownFlagError(unknown, command.name, known, command);
   const { flags, values } = applyDataFlag(command, {
     flags: optionFlags,
     values: { ...assignOperands(command, split.operands), ...program },

@@ -49,7 +49,7 @@ function formatText(text: string | readonly string[], { width }: Style): string 
 }
 
 /** Builds a table from the document's first list of objects, or else from its fields. */
-function tableOf(document: JsonObject): Table {
+function tableFromDocument(document: JsonObject): Table {
   const lists = Object.values(document).filter((value) => Array.isArray(value)) as Json[][];
   const rows = lists.find((list) => list.length > 0 && list.every(isJsonObject)) as
     | JsonObject[]
@@ -108,7 +108,7 @@ export async function renderResult(
   } else if (options.format === "json") {
     await output.write(formatJson(result.document, output.isTerminal));
   } else if (options.format === "table") {
-    await output.write(await drawTable(result.table ?? tableOf(result.document), style));
+    await output.write(await drawTable(result.table ?? tableFromDocument(result.document), style));
   } else if (result.text instanceof Uint8Array) {
     await writeRaw(output, result.text, needsNewline);
   } else {

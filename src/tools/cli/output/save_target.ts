@@ -32,21 +32,21 @@ export async function openTarget(
   const { what, named, overwrite } = options;
   if (named === "-") {
     if (context.globals.field === undefined) {
-      return { file: named, target: standardOutput(context, what) };
+      return { file: named, target: standardOutputTarget(context, what) };
     }
     throw new UsageError(`Cannot use --field while the ${what} is written to standard output`, {
       fix: ["remove --field, or save to a FILE"],
     });
   }
-  const file = await fileAt(context, options);
+  const file = await resolveTargetPath(context, options);
   const target = await context.host.files.isStream(file)
-    ? await streamAt(context, file)
+    ? await openStreamTarget(context, file)
     : await SavedFile.create(await context.runtime(), { path: file, overwrite });
   return { file, target };
 }
 
 /** A closed pipe is an error here, because the saved data would be incomplete. */
-function standardOutput({ host: { standardOutput } }: CommandContext, what: string): Target {
+function standardOutputTarget({ host: { standardOutput } }: CommandContext, what: string): Target {
   const checkReader = (): void => {
     if (!standardOutput.readerIsGone) return;
     throw new CommandFailure(`the ${what} was not saved: the output pipe was closed`, {
@@ -68,7 +68,7 @@ function standardOutput({ host: { standardOutput } }: CommandContext, what: stri
   };
 }
 
-async function streamAt({ host }: CommandContext, path: string): Promise<Target> {
+async function openStreamTarget({ host }: CommandContext, path: string): Promise<Target> {
   const stream = await host.files.openStream(path);
   return {
     write: (bytes) => stream.write(bytes),
@@ -78,7 +78,7 @@ async function streamAt({ host }: CommandContext, path: string): Promise<Target>
 }
 
 /** Returns the path to write. For a directory, generates a file name from the current time. */
-async function fileAt(
+async function resolveTargetPath(
   context: CommandContext,
   { what, named: path }: SaveOptions,
 ): Promise<string> {

@@ -33,7 +33,7 @@ function describeNodes(observations: readonly EndpointObservation[]): string {
   return [...nodes, ...(more > 0 ? [`and ${more} more`] : [])].join("; ");
 }
 
-function missingOf(observations: readonly EndpointObservation[]): string {
+function describeAwaited(observations: readonly EndpointObservation[]): string {
   const reachable = observations.filter(({ reached }) => reached);
   const hasLeader = reachable.some(({ isLeader }) => isLeader);
   return reachable.length > 0 && !hasLeader ? "a leader" : "a response";
@@ -45,19 +45,19 @@ function missingOf(observations: readonly EndpointObservation[]): string {
 export class WaitingNotice {
   readonly #options: WaitingNoticeOptions;
   #timer: TimerHandle | null = null;
-  #sinceMs: number;
-  #settledCount = 0;
+  #waitingSinceMs: number;
+  #settledRequestCount = 0;
   /** The condition declared with `reportWaiting`, and why it is not met yet. */
-  #awaited: { readonly what: string; readonly why: string | undefined } | null = null;
+  #awaitedCondition: { readonly what: string; readonly why: string | undefined } | null = null;
 
   constructor(options: WaitingNoticeOptions) {
     this.#options = options;
-    this.#sinceMs = options.clock.nowMs();
-    this.#arm();
+    this.#waitingSinceMs = options.clock.nowMs();
+    this.#schedulePoll();
   }
 
   reportWaiting(what: string, why?: string): void {
-    this.#awaited = { what, why };
+    this.#awaitedCondition = { what, why };
   }
 
   end(): void {
@@ -65,21 +65,21 @@ export class WaitingNotice {
     this.#timer = null;
   }
 
-  #arm(): void {
+  #schedulePoll(): void {
     this.#timer = this.#options.clock.setTimer(() => this.#poll(), POLL_MS);
   }
 
   #poll(): void {
     const { clock, cluster, remainingMs, info } = this.#options;
     const { open, settled } = cluster.requestCounts;
-    const isAnswered = open === 0 || settled !== this.#settledCount;
-    this.#settledCount = settled;
-    if (this.#awaited === null && isAnswered) this.#sinceMs = clock.nowMs();
-    if (clock.nowMs() - this.#sinceMs < STALL_MS) return this.#arm();
+    const isAnswered = open === 0 || settled !== this.#settledRequestCount;
+    this.#settledRequestCount = settled;
+    if (this.#awaitedCondition === null && isAnswered) this.#waitingSinceMs = clock.nowMs();
+    if (clock.nowMs() - this.#waitingSinceMs < STALL_MS) return this.#schedulePoll();
     this.#timer = null;
     const { observations } = cluster;
-    const { what, why = describeNodes(observations) } = this.#awaited ??
-      { what: missingOf(observations) };
+    const { what, why = describeNodes(observations) } = this.#awaitedCondition ??
+      { what: describeAwaited(observations) };
     const leftMs = 1_000 * Math.ceil(remainingMs() / 1_000);
     const end = leftMs > 0 ? `, timeout in ${formatDuration(leftMs)} (--timeout)` : "";
     info(`waiting for ${what}${end}: ${why}`);

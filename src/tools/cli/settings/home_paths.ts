@@ -48,7 +48,7 @@ export interface HomeContext {
  * True if the unexpanded path is an existing file or a directory with data. An unreadable path
  * counts too, because it may contain data.
  */
-async function isInUse(
+async function literalPathHasData(
   { path, isDirectory }: TildePath,
   { files }: HomeContext,
 ): Promise<boolean> {
@@ -64,7 +64,10 @@ async function isInUse(
 }
 
 /** If the path must stay literal, prints a warning and returns undefined. */
-async function expand(written: TildePath, context: HomeContext): Promise<string | undefined> {
+async function expandTildePath(
+  written: TildePath,
+  context: HomeContext,
+): Promise<string | undefined> {
   const { path, name } = written;
   const { home, warn } = context;
   const here = `./${path}`;
@@ -72,7 +75,7 @@ async function expand(written: TildePath, context: HomeContext): Promise<string 
     warn(`warning: ${name} resolves to ${here} because HOME is not set: use an absolute path`);
     return undefined;
   }
-  if (await isInUse(written, context)) {
+  if (await literalPathHasData(written, context)) {
     warn(
       `warning: ${name} resolves to ${here}, not to the home directory, because a local ` +
         "directory named ~ already has data: to suppress this warning, write " +
@@ -92,7 +95,10 @@ export async function findHomePaths(
   for (const { field, raw } of fields) {
     if (!isTildePath(field, raw)) continue;
     const isDirectory = field.placeholder === "DIR";
-    const path = await expand({ path: raw, isDirectory, name: `--${field.flag}` }, context);
+    const path = await expandTildePath(
+      { path: raw, isDirectory, name: `--${field.flag}` },
+      context,
+    );
     if (path !== undefined) paths.set(field.key, path);
   }
   return paths;
@@ -101,7 +107,7 @@ export async function findHomePaths(
 /** Expands the path in `@FILE`. Shells do not expand `~` after `@`. */
 export async function expandValueFile(path: string, context: HomeContext): Promise<string> {
   if (!HOME_PREFIX.test(path)) return path;
-  return await expand({ path, isDirectory: false, name: "@FILE" }, context) ?? path;
+  return await expandTildePath({ path, isDirectory: false, name: "@FILE" }, context) ?? path;
 }
 
 /** Expands `~` in positional arguments, because no system shell does so inside `raft shell`. */
@@ -114,7 +120,10 @@ export async function expandArguments(
     const expandOne = async (raw: unknown): Promise<unknown> => {
       if (!isTildePath(field, raw)) return raw;
       const isDirectory = field.placeholder === "DIR";
-      return await expand({ path: raw, isDirectory, name: placeholderOf(field) }, context) ?? raw;
+      return await expandTildePath(
+        { path: raw, isDirectory, name: placeholderOf(field) },
+        context,
+      ) ?? raw;
     };
     const value = values[field.key];
     if (value === undefined) continue;

@@ -84,7 +84,10 @@ export function resolveFields(group: Settings, sources: SettingSources): Resolve
 }
 
 /** Returns the variable, file key or flag that supplied the value, for error messages. */
-function nameIn({ field, source }: ResolvedField, file: ConfigurationFile | null): string {
+function settingNameInSource(
+  { field, source }: ResolvedField,
+  file: ConfigurationFile | null,
+): string {
   if (source === "environment") return field.environment ?? field.flag;
   if (source === "file") return `${file?.path ?? "configuration"}: ${field.fileKey}`;
   return `--${field.flag}`;
@@ -99,7 +102,7 @@ export function resolveSettings<S extends SettingShape>(
   const names = new Map<string, string>();
   for (const one of resolved) {
     if (one.raw !== undefined) raw[one.field.key] = one.raw;
-    names.set(one.field.key, nameIn(one, sources.file));
+    names.set(one.field.key, settingNameInSource(one, sources.file));
   }
   try {
     return checkSettings({ group, raw, nameOf: ({ key, flag }) => names.get(key) ?? `--${flag}` });

@@ -64,7 +64,7 @@ export function withProvenFaults(interval: Interval): Interval {
 export function unobservedVoters(interval: Interval): NodeId[] {
   const { members, recorders, faults } = withProvenFaults(interval);
   const down = faults.filter(isDown);
-  return members.voters.filter((id) => !recorders.includes(id) && !affects(down, id));
+  return members.voters.filter((id) => !recorders.includes(id) && !anyFaultAffects(down, id));
 }
 
 /**
@@ -77,7 +77,7 @@ export function isObserved(interval: Interval): boolean {
 
 /** True if at least one healthy voter could exchange messages with a quorum of healthy voters. */
 export function hasConnectedQuorum({ members, faults, cuts }: Interval): boolean {
-  const healthy = members.voters.filter((id) => !affects(faults, id));
+  const healthy = members.voters.filter((id) => !anyFaultAffects(faults, id));
   const isCut = (a: NodeId, b: NodeId): boolean =>
     cuts.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
   return members.voters.length === 0 ||
@@ -86,7 +86,7 @@ export function hasConnectedQuorum({ members, faults, cuts }: Interval): boolean
 
 export function isQuorumDown({ members, faults }: Interval): boolean {
   const down = faults.filter(isDown);
-  return !isQuorum(members.voters.filter((id) => !affects(down, id)), members);
+  return !isQuorum(members.voters.filter((id) => !anyFaultAffects(down, id)), members);
 }
 
 /** True if the timeline event prevents its node from counting towards a quorum. */
@@ -117,6 +117,6 @@ function isDown({ condition }: Moment): boolean {
   return condition === "down" || condition === "stopped";
 }
 
-function affects(faults: readonly Moment[], id: NodeId): boolean {
+function anyFaultAffects(faults: readonly Moment[], id: NodeId): boolean {
   return faults.some(({ nodes }) => nodes[0] === id);
 }

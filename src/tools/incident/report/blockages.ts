@@ -39,7 +39,7 @@ interface Fault {
 /** Adds the blockages to the timeline. Returns the links to draw as partitioned. */
 export function reportBlockages(blockages: readonly Blockage[], context: Context): Cut[] {
   const faults: Fault[] = [];
-  const unexplained = blockages.filter((one) => !isExplained(one, context));
+  const unexplained = blockages.filter((one) => !isExplainedByPauseOrStart(one, context));
   for (const blockage of unexplained.sort((a, b) => a.fromMs - b.fromMs)) {
     const { fromMs, untilMs } = blockage;
     const last = faults.at(-1);
@@ -51,7 +51,10 @@ export function reportBlockages(blockages: readonly Blockage[], context: Context
   return faults.flatMap((fault) => reportFault(fault, context)).slice(0, TIMELINE_EVENTS_MAX);
 }
 
-function isExplained({ from, to, fromMs, untilMs }: Blockage, context: Context): boolean {
+function isExplainedByPauseOrStart(
+  { from, to, fromMs, untilMs }: Blockage,
+  context: Context,
+): boolean {
   const { heartbeatMs, electionTimeoutMs } = context;
   return [context.node(from), context.node(to)].some(({ pauses, starts }) =>
     // Allow a margin after a pause or a start, because connecting takes time.
@@ -99,8 +102,8 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
   // A one-way partition later blocks the other direction too, because a node closes a connection
   // that gets no responses and cannot open a new one.
   const first = blockages.filter((one) => one.fromMs < fromMs + context.electionTimeoutMs);
-  const atStart = describe(first, wording);
-  const details = atStart.kind === "one_way" ? atStart : describe(links, wording);
+  const atStart = describeBlockedLinks(first, wording);
+  const details = atStart.kind === "one_way" ? atStart : describeBlockedLinks(links, wording);
   const count = lostCount > 0
     ? `The network lost ${counted(lostCount, "message")}.`
     : "The messages arrived afterwards.";
@@ -118,11 +121,11 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
 /** A node that sends as leader this soon after a fault starts counts as the leader at that time. */
 const LEADER_MS = 250;
 
-function describe(
+function describeBlockedLinks(
   links: readonly Blockage[],
   { long, leaderId }: { readonly long: string; readonly leaderId: NodeId | undefined },
 ): Pick<Moment, "kind" | "text"> & Partial<Moment> & { readonly clause: string } {
-  const sides = sidesOf(links);
+  const sides = partitionSides(links);
   if (sides === null) {
     const nodes = new Set(links.flatMap(({ from, to }) => [from, to]));
     const clause = `the network between ${nodesText(nodes)} was partitioned`;
@@ -155,7 +158,7 @@ function describe(
  * Splits the nodes into two groups so that every blocked link runs between them. Returns the
  * smaller group first, or null if no such split exists.
  */
-function sidesOf(links: readonly Blockage[]): [NodeId[], NodeId[]] | null {
+function partitionSides(links: readonly Blockage[]): [NodeId[], NodeId[]] | null {
   const sides = new Map([[links[0]!.from, true]]);
   // Iteration over a Map also visits the entries that are added during the loop.
   for (const [id, side] of sides) {

@@ -57,7 +57,7 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
         if (record.type === "begin") {
           const { heartbeatMs, electionTimeoutMs } = record;
           Object.assign(context, { isInitialState: true, heartbeatMs, electionTimeoutMs });
-        } else if (isMark(record, context)) {
+        } else if (isNotableRecord(record, context)) {
           for (const sampler of [links.messages, context.logs, context.states]) sampler.mark();
         }
         for (const analyzer of analyzers) analyzer.visit(record, node);
@@ -65,7 +65,7 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
       }
     }
   }
-  const recorded = unionOf([...context.nodes.values()].flatMap(({ runs }) => runs));
+  const recorded = mergeSpans([...context.nodes.values()].flatMap(({ runs }) => runs));
   if (recorded.length === 0) throw damaged("it contains no events");
   for (const analyzer of analyzers) analyzer.finish?.();
   const moments = context.moments();
@@ -83,7 +83,7 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
     recoveries: recoveries.found,
     outages: outages.found,
     moments,
-    nodes: nodesOf(context, header),
+    nodes: buildReportNodes(context, header),
     members: context.members,
     cuts: links.cuts,
     messages: links.messages.take().sort((a, b) => a[0] - b[0]),
@@ -96,14 +96,14 @@ const MARKED_INPUTS: ReadonlySet<string> = new Set([
   ...["storageStalled", "storageRoom", "transferLeadership", "connectionLost", "leaderSilent"],
 ]);
 
-function isMark(record: IncidentRecord, { isInitialState }: Context): boolean {
+function isNotableRecord(record: IncidentRecord, { isInitialState }: Context): boolean {
   if (record.type === "input") return MARKED_INPUTS.has(record.input.type);
   if (record.type === "role" || record.type === "members") return !isInitialState;
   const { type } = record;
   return type === "end" || type === "clock" || type === "truncated" || type === "installed";
 }
 
-function unionOf(spans: readonly Span[]): Span[] {
+function mergeSpans(spans: readonly Span[]): Span[] {
   const union: [number, number][] = [];
   for (const [fromMs, untilMs] of spans.toSorted((a, b) => a[0] - b[0])) {
     const last = union.at(-1);
@@ -113,7 +113,7 @@ function unionOf(spans: readonly Span[]): Span[] {
   return union;
 }
 
-function nodesOf(context: Context, { names }: IncidentHeader): ReportNode[] {
+function buildReportNodes(context: Context, { names }: IncidentHeader): ReportNode[] {
   const [states, logs] = [context.states.take(), context.logs.take()];
   const own = <Thing>(all: readonly (readonly [NodeId, Thing])[], id: NodeId): Thing[] =>
     all.filter(([of]) => of === id).map(([, item]) => item);

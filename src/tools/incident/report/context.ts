@@ -119,8 +119,8 @@ export class Context {
   readonly states = new Downsampler<readonly [NodeId, NodeState]>(TIMELINE_STATES_MAX / 4);
   readonly logs = new Downsampler<readonly [NodeId, LogState]>(TIMELINE_STATES_MAX);
   droppedCount = 0;
-  #moments: Moment[] = [];
-  readonly #repeated = new Map<string, Repeated>();
+  #timelineEvents: Moment[] = [];
+  readonly #repeatedEvents = new Map<string, Repeated>();
 
   node(id: NodeId): NodeView {
     let node = this.nodes.get(id);
@@ -138,7 +138,7 @@ export class Context {
 
   /** Adds an event to the timeline. Events may be added in any order. */
   report(moment: Moment): void {
-    if (this.#moments.push(moment) >= 2 * TIMELINE_EVENTS_MAX) this.#dropLeastSevere();
+    if (this.#timelineEvents.push(moment) >= 2 * TIMELINE_EVENTS_MAX) this.#dropLeastSevere();
   }
 
   /** Reports an event that concerns one node. The default time is now. */
@@ -151,7 +151,7 @@ export class Context {
    * occurrence supplies the text.
    */
   reportOnce(key: string, moment: Moment): void {
-    const before = this.#repeated.get(key);
+    const before = this.#repeatedEvents.get(key);
     const untilMs = moment.untilMs ?? moment.atMs;
     if (before !== undefined && moment.atMs - before.untilMs < REPEAT_MS) {
       const { first } = before;
@@ -163,7 +163,12 @@ export class Context {
       return;
     }
     if (before !== undefined) this.#reportRepeated(before);
-    this.#repeated.set(key, { first: moment, lengthMs: untilMs - moment.atMs, untilMs, count: 1 });
+    this.#repeatedEvents.set(key, {
+      first: moment,
+      lengthMs: untilMs - moment.atMs,
+      untilMs,
+      count: 1,
+    });
   }
 
   /**
@@ -171,10 +176,10 @@ export class Context {
    * first, because it is treated as the cause.
    */
   moments(): Moment[] {
-    for (const repeated of this.#repeated.values()) this.#reportRepeated(repeated);
-    this.#repeated.clear();
+    for (const repeated of this.#repeatedEvents.values()) this.#reportRepeated(repeated);
+    this.#repeatedEvents.clear();
     this.#dropLeastSevere();
-    return this.#moments.toSorted((a, b) => a.atMs - b.atMs || b.weight - a.weight);
+    return this.#timelineEvents.toSorted((a, b) => a.atMs - b.atMs || b.weight - a.weight);
   }
 
   /** Saves the node's current state, which the report page shows from `atMs` on. */
@@ -208,15 +213,17 @@ export class Context {
         const isSame = JSON.stringify(termRuns) === JSON.stringify(node.termRuns);
         Object.assign(node, { termRuns, baseIndex: record.baseIndex });
         if (!isSame) this.saveState(node);
-        return this.#saveLog(node, record);
+        return this.#recordLogIndexes(node, record);
       }
       case "effects":
         if (node.inputs.length > 0) node.inputs = [];
-        return this.#saveLog(node, record);
+        return this.#recordLogIndexes(node, record);
       case "input": {
         const { input } = record;
         if (input.type === "storageRoom") node.isFull = input.isFull === true;
-        if (input.type === "message") this.#infer(this.node(input.from), input.message, node);
+        if (input.type === "message") {
+          this.#inferSenderState(this.node(input.from), input.message, node);
+        }
         const isFlow = input.type === "message" && input.message.term === node.term &&
           input.message.type.startsWith("appendEntries");
         if (!isFlow && node.inputs.length < INPUTS_MAX) node.inputs.push(input);
@@ -225,14 +232,14 @@ export class Context {
   }
 
   /** Infers the state of a node that is not recording from a message that it sent to `receiver`. */
-  #infer(node: NodeView, message: Message, receiver: NodeView): void {
+  #inferSenderState(node: NodeView, message: Message, receiver: NodeView): void {
     if (node.isRecording || (node.runs.at(-1)?.[1] ?? -Infinity) > this.nowMs - 1) return;
     let { role, term, termRuns } = node;
     if (message.type === "appendEntriesRequest") {
       [role, term] = ["leader", message.term];
       if (receiver.termRuns.at(-1)?.term === term) termRuns = receiver.termRuns;
       const lastIndex = Math.max(message.prevLogIndex, message.leaderCommit, node.lastIndex);
-      this.#saveLog(node, { lastIndex, commitIndex: message.leaderCommit });
+      this.#recordLogIndexes(node, { lastIndex, commitIndex: message.leaderCommit });
     } else if (message.type === "appendEntriesResponse") {
       [role, term] = ["follower", message.term];
       // The follower accepted, so its log has the same terms as the leader's log up to that entry
@@ -240,7 +247,7 @@ export class Context {
       if (message.accepted) termRuns = receiver.termRuns;
       const lastIndex = message.accepted ? message.matchIndex : node.lastIndex;
       const known = Math.max(...[...this.nodes.values()].map(({ commitIndex }) => commitIndex));
-      this.#saveLog(node, { lastIndex, commitIndex: Math.min(lastIndex, known) });
+      this.#recordLogIndexes(node, { lastIndex, commitIndex: Math.min(lastIndex, known) });
     } else if (message.type === "requestVoteRequest") {
       [role, term] = message.preVote
         ? ["preCandidate", message.term - 1]
@@ -255,7 +262,7 @@ export class Context {
     this.saveState(node);
   }
 
-  #saveLog(node: NodeView, now: Pick<NodeView, "lastIndex" | "commitIndex">): void {
+  #recordLogIndexes(node: NodeView, now: Pick<NodeView, "lastIndex" | "commitIndex">): void {
     const { lastIndex, commitIndex } = now;
     if (lastIndex === node.lastIndex && commitIndex === node.commitIndex) return;
     node.lastIndex = lastIndex;
@@ -273,8 +280,11 @@ export class Context {
   }
 
   #dropLeastSevere(): void {
-    if (this.#moments.length <= TIMELINE_EVENTS_MAX) return;
-    this.droppedCount += this.#moments.length - TIMELINE_EVENTS_MAX;
-    this.#moments = this.#moments.sort((a, b) => b.weight - a.weight).slice(0, TIMELINE_EVENTS_MAX);
+    if (this.#timelineEvents.length <= TIMELINE_EVENTS_MAX) return;
+    this.droppedCount += this.#timelineEvents.length - TIMELINE_EVENTS_MAX;
+    this.#timelineEvents = this.#timelineEvents.sort((a, b) => b.weight - a.weight).slice(
+      0,
+      TIMELINE_EVENTS_MAX,
+    );
   }
 }

@@ -23,8 +23,8 @@ export class Downsampler<Thing> {
   /** The total number of items added, including dropped items. */
   count = 0;
   readonly #countMax: number;
-  readonly #lastMs = new Map<number | string, number>();
-  #kept: Kept<Thing>[] = [];
+  readonly #lastMsByKey = new Map<number | string, number>();
+  #keptItems: Kept<Thing>[] = [];
   #sinceMarkCount = Infinity;
 
   /** `take` returns at most `countMax` items. About twice as many are buffered. */
@@ -38,21 +38,21 @@ export class Downsampler<Thing> {
     let priority = 2 * MARK_PRIORITY;
     if (category !== null) {
       // The item is the first of its category in an interval of about 2^level ms.
-      const level = 32 - Math.clz32(atMs ^ (this.#lastMs.get(category) ?? -1));
-      this.#lastMs.set(category, atMs);
-      priority = Math.max(level, nearness(this.#sinceMarkCount));
+      const level = 32 - Math.clz32(atMs ^ (this.#lastMsByKey.get(category) ?? -1));
+      this.#lastMsByKey.set(category, atMs);
+      priority = Math.max(level, priorityNearMark(this.#sinceMarkCount));
     }
     this.#sinceMarkCount += 1;
-    this.#kept.push({ item, priority });
-    if (this.#kept.length >= 2 * this.#countMax + NEAR_COUNT) this.#downsample(NEAR_COUNT);
+    this.#keptItems.push({ item, priority });
+    if (this.#keptItems.length >= 2 * this.#countMax + NEAR_COUNT) this.#downsample(NEAR_COUNT);
   }
 
   /** Raises the priority of the items just before and after the current position. */
   mark(): void {
-    const count = Math.min(NEAR_COUNT, this.#sinceMarkCount, this.#kept.length);
+    const count = Math.min(NEAR_COUNT, this.#sinceMarkCount, this.#keptItems.length);
     for (let back = 0; back < count; back += 1) {
-      const kept = this.#kept.at(-1 - back)!;
-      kept.priority = Math.max(kept.priority, nearness(back));
+      const kept = this.#keptItems.at(-1 - back)!;
+      kept.priority = Math.max(kept.priority, priorityNearMark(back));
     }
     this.#sinceMarkCount = 0;
   }
@@ -60,7 +60,7 @@ export class Downsampler<Thing> {
   /** Returns the retained items, in the order in which they were added. */
   take(): Thing[] {
     this.#downsample(0);
-    return this.#kept.map(({ item }) => item);
+    return this.#keptItems.map(({ item }) => item);
   }
 
   /**
@@ -68,8 +68,10 @@ export class Downsampler<Thing> {
    * later mark may still raise their priority.
    */
   #downsample(sparedCount: number): void {
-    const spared = this.#kept.splice(this.#kept.length - sparedCount);
-    const ranks = Float64Array.from(this.#kept, ({ priority }) => priority).sort((a, b) => a - b);
+    const spared = this.#keptItems.splice(this.#keptItems.length - sparedCount);
+    const ranks = Float64Array.from(this.#keptItems, ({ priority }) => priority).sort((a, b) =>
+      a - b
+    );
     const least = ranks.at(-this.#countMax) ?? -1;
     // Fill the remaining capacity with evenly spaced items whose priority is exactly at the cutoff.
     const [first, last] = [ranks.indexOf(least), ranks.lastIndexOf(least)];
@@ -77,10 +79,10 @@ export class Downsampler<Thing> {
     let owed = 0;
     const isKept = ({ priority }: Kept<Thing>): boolean =>
       priority === least ? Math.floor(owed) < Math.floor(owed += share) : priority > least;
-    this.#kept = this.#kept.filter(isKept).concat(spared);
+    this.#keptItems = this.#keptItems.filter(isKept).concat(spared);
   }
 }
 
-function nearness(distance: number): number {
+function priorityNearMark(distance: number): number {
   return distance < NEAR_COUNT ? MARK_PRIORITY - (32 - Math.clz32(distance)) : 0;
 }

@@ -64,7 +64,7 @@ export class Elections implements Analyzer {
   readonly #elections = new Map<Term, Election>();
   /** The highest term that has been reported, and the lowest term that had a leader. */
   #reportedTerm: Term = -1;
-  #firstLedTerm: Term = Infinity;
+  #firstTermWithLeader: Term = Infinity;
 
   constructor(context: Context) {
     this.#context = context;
@@ -79,13 +79,13 @@ export class Elections implements Analyzer {
         view = { leader: null, transferRequestedMs: -Infinity, preVote: null },
       );
     }
-    if (record.type === "role") this.#role(node, view, record);
+    if (record.type === "role") this.#onRoleRecord(node, view, record);
     else if (record.type === "send") {
       const { send } = record;
-      if (send.type === "message") this.#send(node, view, send.to, send.message);
+      if (send.type === "message") this.#onMessageSent(node, view, send.to, send.message);
     } else if (record.type === "input") {
       const { input } = record;
-      if (input.type === "message") this.#arrive(node, view, input.from, input.message);
+      if (input.type === "message") this.#onMessageReceived(node, view, input.from, input.message);
       else if (input.type === "transferLeadership") view.transferRequestedMs = nowMs;
       else if (input.type === "peerGone" && view.leader?.id === input.peer) {
         view.leader.isGone = true;
@@ -102,27 +102,35 @@ export class Elections implements Analyzer {
   }
 
   finish(): void {
-    for (const term of [...this.#elections.keys()].sort((a, b) => a - b)) this.#report(term);
+    for (const term of [...this.#elections.keys()].sort((a, b) => a - b)) {
+      this.#reportElection(term);
+    }
   }
 
-  #election(term: Term): Election {
+  #electionForTerm(term: Term): Election {
     let election = this.#elections.get(term);
     if (election !== undefined) return election;
     election = { candidates: new Map(), won: null, handover: null };
     if (term <= this.#reportedTerm) return election;
-    if (this.#elections.size === OPEN_TERMS_MAX) this.#report(Math.min(...this.#elections.keys()));
+    if (this.#elections.size === OPEN_TERMS_MAX) {
+      this.#reportElection(Math.min(...this.#elections.keys()));
+    }
     this.#elections.set(term, election);
     return election;
   }
 
-  #role(node: NodeView, view: ElectionView, now: RoleRecord): void {
+  #onRoleRecord(node: NodeView, view: ElectionView, now: RoleRecord): void {
     const { nowMs, isInitialState } = this.#context;
     if (!isInitialState) {
-      if (node.role === "leader" && now.role !== "leader") this.#stepDown(node, now);
+      if (node.role === "leader" && now.role !== "leader") this.#reportStepDown(node, now);
       if (now.term > node.term && (now.role === "candidate" || now.role === "leader")) {
         const reason = this.#transferReason(node) ?? view.preVote?.reason ??
-          this.#reasonOf(node, view);
-        this.#election(now.term).candidates.set(node.id, { atMs: nowMs, reason, votes: new Map() });
+          this.#campaignReason(node, view);
+        this.#electionForTerm(now.term).candidates.set(node.id, {
+          atMs: nowMs,
+          reason,
+          votes: new Map(),
+        });
         // A single successful pre-vote round is a normal part of the election, so do not report it.
         if (view.preVote?.count === 1) view.preVote = null;
         this.#endPreVote(node, view, "A majority then granted its pre-vote.");
@@ -130,8 +138,8 @@ export class Elections implements Analyzer {
     }
     if (now.leaderId === null) return;
     this.#endPreVote(node, view);
-    this.#election(now.term).won ??= { by: now.leaderId, atMs: nowMs };
-    this.#firstLedTerm = Math.min(this.#firstLedTerm, now.term);
+    this.#electionForTerm(now.term).won ??= { by: now.leaderId, atMs: nowMs };
+    this.#firstTermWithLeader = Math.min(this.#firstTermWithLeader, now.term);
     if (view.leader?.id === now.leaderId) return;
     view.leader = { id: now.leaderId, contactMs: nowMs, isGone: false };
   }
@@ -145,10 +153,10 @@ export class Elections implements Analyzer {
     return { text, weight: WEIGHTS.notable };
   }
 
-  #reasonOf(node: NodeView, { leader }: ElectionView): Reason {
+  #campaignReason(node: NodeView, { leader }: ElectionView): Reason {
     const { nowMs, bootstrapMs } = this.#context;
     const weight = WEIGHTS.trouble;
-    const isFirst = bootstrapMs !== null && this.#firstLedTerm === Infinity;
+    const isFirst = bootstrapMs !== null && this.#firstTermWithLeader === Infinity;
     if (isFirst) return { text: "the cluster was new and had no leader", weight: WEIGHTS.detail };
     const before = this.#elections.get(node.term);
     if (before !== undefined && before.won === null && before.candidates.size > 0) {
@@ -170,16 +178,16 @@ export class Elections implements Analyzer {
     return { text: `it had no message from its leader, node ${leader.id}, for ${silence}`, weight };
   }
 
-  #send(node: NodeView, view: ElectionView, to: NodeId, message: Message): void {
+  #onMessageSent(node: NodeView, view: ElectionView, to: NodeId, message: Message): void {
     const { nowMs, electionTimeoutMs, members } = this.#context;
-    if (message.type === "requestVoteResponse") this.#vote(message, { by: node.id, to });
+    if (message.type === "requestVoteResponse") this.#recordVote(message, { by: node.id, to });
     else if (message.type === "requestVoteRequest" && message.preVote) {
-      const reason = view.preVote?.reason ?? this.#reasonOf(node, view);
+      const reason = view.preVote?.reason ?? this.#campaignReason(node, view);
       view.preVote ??= { atMs: nowMs, reason, votes: new Map(), count: 0, lastMs: -1 };
       if (view.preVote.lastMs !== nowMs) view.preVote.count += 1;
       view.preVote.lastMs = nowMs;
     } else if (message.type === "timeoutNow") {
-      const fault = faultOf(node) ?? (node.isFull ? "its disk was full" : null);
+      const fault = stepDownFault(node) ?? (node.isFull ? "its disk was full" : null);
       const isRequested = fault === null &&
         nowMs - view.transferRequestedMs <= 2 * electionTimeoutMs;
       const { witness, voters } = members.at(-1) ?? {};
@@ -191,7 +199,7 @@ export class Elections implements Analyzer {
           : voters?.includes(node.id) === false
           ? "it was no longer a voter"
           : "");
-      this.#election(message.term).handover ??= {
+      this.#electionForTerm(message.term).handover ??= {
         atMs: nowMs,
         from: node.id,
         to,
@@ -201,7 +209,7 @@ export class Elections implements Analyzer {
     }
   }
 
-  #arrive(node: NodeView, view: ElectionView, from: NodeId, message: Message): void {
+  #onMessageReceived(node: NodeView, view: ElectionView, from: NodeId, message: Message): void {
     const { nowMs } = this.#context;
     if (message.type === "appendEntriesRequest" || message.type === "installSnapshotRequest") {
       if (view.leader?.id !== from || message.term !== node.term) return;
@@ -209,11 +217,11 @@ export class Elections implements Analyzer {
       view.leader.isGone = false;
     } else if (message.type === "requestVoteResponse") {
       if (message.preVote) view.preVote?.votes.set(from, message.voteGranted === true);
-      else this.#vote(message, { by: from, to: node.id });
+      else this.#recordVote(message, { by: from, to: node.id });
     } else if (message.type === "requestVoteRequest" && !message.preVote) {
-      const { candidates } = this.#election(message.term);
+      const { candidates } = this.#electionForTerm(message.term);
       if (candidates.has(from)) return;
-      const isFirst = this.#context.bootstrapMs !== null && this.#firstLedTerm === Infinity;
+      const isFirst = this.#context.bootstrapMs !== null && this.#firstTermWithLeader === Infinity;
       const reason = message.leadershipTransfer
         ? { text: "its leader had transferred leadership to it", weight: WEIGHTS.notable }
         : { text: "", weight: isFirst ? WEIGHTS.detail : WEIGHTS.trouble };
@@ -221,7 +229,7 @@ export class Elections implements Analyzer {
     }
   }
 
-  #vote(response: RequestVoteResponse, { by, to }: { by: NodeId; to: NodeId }): void {
+  #recordVote(response: RequestVoteResponse, { by, to }: { by: NodeId; to: NodeId }): void {
     if (response.preVote) return;
     // A rejection carries the voter's term, which can differ from the term of the election.
     const term = response.voteGranted ? response.term : this.#context.node(to).term;
@@ -232,20 +240,22 @@ export class Elections implements Analyzer {
     if (votes?.get(by) !== true) votes?.set(by, response.voteGranted === true);
   }
 
-  #stepDown(node: NodeView, now: RoleRecord): void {
+  #reportStepDown(node: NodeView, now: RoleRecord): void {
     const context = this.#context;
     const source = node.inputs.find((one) =>
       one.type === "message" && one.message.term > node.term
     );
     const from = source?.type === "message" ? ` from node ${source.from}` : "";
     const hasNoQuorum = now.term === node.term && node.hasInput("quorum");
-    const why = now.term > node.term ? `it learned of term ${now.term}${from}` : faultOf(node) ??
-      (hasNoQuorum
-        ? `no majority had responded for ${durationText(context.electionTimeoutMs)}`
-        : "the members had changed");
+    const why = now.term > node.term
+      ? `it learned of term ${now.term}${from}`
+      : stepDownFault(node) ??
+        (hasNoQuorum
+          ? `no majority had responded for ${durationText(context.electionTimeoutMs)}`
+          : "the members had changed");
     // The step-down is only a detail if a leadership transfer explains it. A leader with a disk or
     // state problem transfers leadership too, but that record may come later in this turn.
-    const isExplained = faultOf(node) !== null || this.#elections.get(node.term)?.handover;
+    const isExplained = stepDownFault(node) !== null || this.#elections.get(node.term)?.handover;
     const weight = isExplained ? WEIGHTS.detail : hasNoQuorum ? WEIGHTS.trouble : WEIGHTS.notable;
     const text = `Node ${node.id} stepped down because ${why}.`;
     context.reportNode(node.id, { kind: "stepped_down", weight, text });
@@ -256,7 +266,7 @@ export class Elections implements Analyzer {
     const { atMs, lastMs, count, reason, votes } = view.preVote;
     view.preVote = null;
     const often = count === 1 ? "" : ` ${counted(count, "time")} in ${durationText(lastMs - atMs)}`;
-    const refusers = votersOf(votes, false);
+    const refusers = nodesThatVoted(votes, false);
     const answer = refusers.length > 0
       ? ` ${capitalize(nodesText(refusers))} refused.`
       : votes.size === 0
@@ -273,14 +283,14 @@ export class Elections implements Analyzer {
     });
   }
 
-  #report(term: Term): void {
+  #reportElection(term: Term): void {
     const context = this.#context;
     const { candidates, won, handover } = this.#elections.get(term)!;
     this.#elections.delete(term);
     this.#reportedTerm = Math.max(this.#reportedTerm, term);
     for (const [id, { atMs, reason, votes }] of candidates) {
       const why = reason.text === "" ? " for an unrecorded reason" : ` because ${reason.text}`;
-      const [granters, refusers] = [votersOf(votes, true), votersOf(votes, false)];
+      const [granters, refusers] = [nodesThatVoted(votes, true), nodesThatVoted(votes, false)];
       const got = granters.length === 0
         ? "no vote but its own"
         : `the ${granters.length === 1 ? "vote" : "votes"} of ${nodesText(granters)}`;
@@ -293,7 +303,7 @@ export class Elections implements Analyzer {
     }
     if (won !== null) {
       const isSeen = candidates.has(won.by);
-      const weight = !isSeen && term > this.#firstLedTerm ? WEIGHTS.notable : WEIGHTS.detail;
+      const weight = !isSeen && term > this.#firstTermWithLeader ? WEIGHTS.notable : WEIGHTS.detail;
       const caveat = isSeen ? "" : "; its election is not recorded";
       const text = `Node ${won.by} was the leader in term ${term}${caveat}.`;
       context.reportNode(won.by, { kind: "elected", atMs: won.atMs, weight, text });
@@ -308,13 +318,13 @@ export class Elections implements Analyzer {
 }
 
 /** Returns the disk or state problem that makes the leader step down in this turn, if any. */
-function faultOf(node: NodeView): string | null {
+function stepDownFault(node: NodeView): string | null {
   if (node.hasInput("storageStalled")) {
     return node.isFull ? "its disk was full" : "it could not sync its log to disk";
   }
   return node.hasInput("stateDeviates") ? "its state differed from that of the others" : null;
 }
 
-function votersOf(votes: ReadonlyMap<NodeId, boolean>, isGranted: boolean): NodeId[] {
+function nodesThatVoted(votes: ReadonlyMap<NodeId, boolean>, isGranted: boolean): NodeId[] {
   return [...votes].filter(([, vote]) => vote === isGranted).map(([id]) => id);
 }

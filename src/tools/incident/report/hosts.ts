@@ -66,7 +66,7 @@ export class Hosts implements Analyzer {
   readonly #header: IncidentHeader;
   readonly #hosts = new Map<NodeId, Host>();
   /** The last known offset of each node's wall clock from the incident's clock. */
-  readonly #aheadMs = new Map<NodeId, number>();
+  readonly #wallClockOffsetsMs = new Map<NodeId, number>();
 
   constructor(context: Context, header: IncidentHeader) {
     this.#context = context;
@@ -80,10 +80,10 @@ export class Hosts implements Analyzer {
     switch (record.type) {
       case "input": {
         const { input } = record;
-        this.#checkTimers(node, host);
+        this.#detectPause(node, host);
         if (input.type === "timer") host.dueMs.delete(input.timer);
         else if (input.type === "durable") this.#endSync(node, host, true);
-        else if (input.type === "storageRoom") this.#setFull(node, host, input.isFull);
+        else if (input.type === "storageRoom") this.#setDiskFull(node, host, input.isFull);
         else if (input.type === "storageStalled") {
           host.sync ??= { atMs: nowMs, nodeLabel: labelOf(node) };
           host.isStalled = true;
@@ -95,7 +95,7 @@ export class Hosts implements Analyzer {
           (record.term !== node.term || record.votedFor !== node.votedFor);
         return;
       case "effects":
-        return this.#effects(node, host, record);
+        return this.#onEffects(node, host, record);
       case "members":
         host.isWitness = record.configuration.witness === node.id;
         return;
@@ -103,16 +103,16 @@ export class Hosts implements Analyzer {
         host.timing = record;
         // The disk may already have been full before the recording began.
         node.isFull = record.checkpoint?.fields?.storageFull === true;
-        if (node.isFull) this.#setFull(node, host, true);
+        if (node.isFull) this.#setDiskFull(node, host, true);
         return this.#checkClock(node, record.wallMs);
       case "event":
         if (record.event === "directory_gone") host.isDirectoryGone = true;
         return;
       case "clock":
-        return this.#jump(node, record.jumpMs);
+        return this.#reportClockJump(node, record.jumpMs);
       case "end":
         this.#endSync(node, host, false);
-        this.#endFull(node, host, false);
+        this.#endDiskFull(node, host, false);
         this.#hosts.delete(node.id);
     }
   }
@@ -121,7 +121,7 @@ export class Hosts implements Analyzer {
     return Math.max(LONG_MS, 2 * this.#context.heartbeatMs);
   }
 
-  #effects(node: NodeView, host: Host, effects: Output & { readonly type: "effects" }): void {
+  #onEffects(node: NodeView, host: Host, effects: Output & { readonly type: "effects" }): void {
     const { nowMs } = this.#context;
     const { heartbeatMs, electionTimeoutMs } = host.timing;
     // A witness waits one election timeout longer than a server (driver/timers.ts).
@@ -141,7 +141,7 @@ export class Hosts implements Analyzer {
   }
 
   /** Reports a pause if a timer is long overdue and the node recorded no turn meanwhile. */
-  #checkTimers(node: NodeView, host: Host): void {
+  #detectPause(node: NodeView, host: Host): void {
     const context = this.#context;
     const { nowMs } = context;
     const { turnMs: atMs, dueMs } = host;
@@ -193,7 +193,7 @@ export class Hosts implements Analyzer {
       const text = `${disk} ${what}: ${took}.${cost}`;
       const kind = "disk_stalled";
       context.report({ ...about, kind, condition: kind, weight: WEIGHTS.fault, text });
-      if (isDone) this.#recovered(node, `The disk of node ${node.id} responded again.`);
+      if (isDone) this.#reportRecovered(node, `The disk of node ${node.id} responded again.`);
       return;
     }
     const weight = tookMs >= context.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable;
@@ -202,13 +202,13 @@ export class Hosts implements Analyzer {
     context.reportOnce(`sync ${node.id}`, moment);
   }
 
-  #setFull(node: NodeView, host: Host, isFull: boolean): void {
+  #setDiskFull(node: NodeView, host: Host, isFull: boolean): void {
     const failedSync = host.isStalled ? host.sync : null;
     if (isFull) host.full ??= failedSync ?? { atMs: this.#context.nowMs, nodeLabel: labelOf(node) };
-    else this.#endFull(node, host, true);
+    else this.#endDiskFull(node, host, true);
   }
 
-  #endFull(node: NodeView, host: Host, hasSpace: boolean): void {
+  #endDiskFull(node: NodeView, host: Host, hasSpace: boolean): void {
     const { full } = host;
     if (full === null) return;
     host.full = null;
@@ -237,15 +237,15 @@ export class Hosts implements Analyzer {
       weight: WEIGHTS.fault,
       text: `${what}. ${end}.`,
     });
-    if (hasSpace) this.#recovered(node, `Node ${node.id} could store entries again.`);
+    if (hasSpace) this.#reportRecovered(node, `Node ${node.id} could store entries again.`);
   }
 
-  #recovered({ id }: NodeView, text: string): void {
+  #reportRecovered({ id }: NodeView, text: string): void {
     this.#context.reportNode(id, { kind: "recovered", weight: WEIGHTS.detail, text });
   }
 
-  #jump({ id }: NodeView, jumpMs: number): void {
-    this.#aheadMs.set(id, (this.#aheadMs.get(id) ?? 0) + jumpMs);
+  #reportClockJump({ id }: NodeView, jumpMs: number): void {
+    this.#wallClockOffsetsMs.set(id, (this.#wallClockOffsetsMs.get(id) ?? 0) + jumpMs);
     const by = `${jumpMs > 0 ? "forward" : "back"} by ${durationText(Math.abs(jumpMs))}`;
     const why = jumpMs > 0
       ? "its time was changed, or the machine was suspended"
@@ -263,9 +263,9 @@ export class Hosts implements Analyzer {
     const { startsAtMs, tracks } = this.#header;
     const atMs = this.#context.nowMs;
     const aheadMs = wallMs - startsAtMs - atMs;
-    const isChanged = Math.abs(aheadMs - (this.#aheadMs.get(id) ?? 0)) >= OFF_MS;
+    const isChanged = Math.abs(aheadMs - (this.#wallClockOffsetsMs.get(id) ?? 0)) >= OFF_MS;
     if (!isChanged) return;
-    this.#aheadMs.set(id, aheadMs);
+    this.#wallClockOffsetsMs.set(id, aheadMs);
     if (Math.abs(aheadMs) < OFF_MS || tracks.every((other) => other === id)) return;
     const off = `${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
     const text = `The clock of node ${id} was ${off} the times in this report. The timestamps in ` +

@@ -60,56 +60,69 @@ export class Journal implements Analyzer {
   visit(record: IncidentRecord, node: NodeView): void {
     switch (record.type) {
       case "members":
-        return this.#members(record);
+        return this.#onMembersRecord(record);
       case "truncated": {
         const entries = counted(Math.max(1, node.lastIndex - record.lastIndexKept), "entry");
         const text = `replaced ${entries} after index ${record.lastIndexKept} with the ` +
           "leader's entries. The replaced entries were never committed";
-        return this.#report("replaced", node, [notable, text]);
+        return this.#reportNotice("replaced", node, [notable, text]);
       }
       case "installed": {
         const text = `replaced its log with a snapshot up to index ${record.index}`;
         const isUsual = node.lastIndex <= 1 || this.#context.members.at(-1)?.witness === node.id;
-        return this.#report("snapshot", node, [isUsual ? detail : notable, text]);
+        return this.#reportNotice("snapshot", node, [isUsual ? detail : notable, text]);
       }
       case "broke":
-        return this.#report("broke", node, [
+        return this.#reportNotice("broke", node, [
           fault,
           "violated an invariant, which is a bug in raft",
         ]);
       case "outcome": {
         const key = `${record.of === "transfer" ? "transfer" : "proposal"} ${record.result}`;
         const notice = OUTCOMES.get(key);
-        if (notice !== undefined) this.#report("refused", node, notice, key);
+        if (notice !== undefined) this.#reportNotice("refused", node, notice, key);
         return;
       }
       case "event":
-        return this.#event(node, record);
+        return this.#onNodeEvent(node, record);
     }
   }
 
-  #report(kind: MomentKind, { id }: NodeView, [weight, what]: Notice, key: string = kind): void {
+  #reportNotice(
+    kind: MomentKind,
+    { id }: NodeView,
+    [weight, what]: Notice,
+    key: string = kind,
+  ): void {
     const rejectsWrites = key === "proposal no_room" || key === "proposal overloaded";
     const moment = { kind, atMs: this.#context.nowMs, nodes: [id], weight, rejectsWrites };
     this.#context.reportOnce(`${key} ${id}`, { ...moment, text: `Node ${id} ${what}.` });
   }
 
-  #event(node: NodeView, { event, peer, node: about = node.id, index }: BoxEvent): void {
+  #onNodeEvent(node: NodeView, { event, peer, node: about = node.id, index }: BoxEvent): void {
     const notice = EVENTS.get(event);
-    if (notice !== undefined) this.#report("event", node, notice, event);
+    if (notice !== undefined) this.#reportNotice("event", node, notice, event);
     else if (event === "alarm") {
       const text = `raised an alarm${index === undefined ? "" : ` at entry ${index}`}: its state ` +
         "differs from that of the others, or it cannot apply the entry. See the node's log for " +
         "details";
-      this.#report("alarm", this.#context.node(about), [fault, text]);
+      this.#reportNotice("alarm", this.#context.node(about), [fault, text]);
     } else if (event === "disk_full" && this.#context.members.at(-1)?.witness === node.id) {
-      this.#report("disk_full", node, [fault, "had a full disk and could not act as the witness"]);
+      this.#reportNotice("disk_full", node, [
+        fault,
+        "had a full disk and could not act as the witness",
+      ]);
     } else if (event === "disconnected" && peer !== undefined) {
-      this.#report("event", node, [detail, `lost its connection to node ${peer}`], `cut ${peer}`);
+      this.#reportNotice(
+        "event",
+        node,
+        [detail, `lost its connection to node ${peer}`],
+        `cut ${peer}`,
+      );
     }
   }
 
-  #members({ index, configuration }: StateRecord & { readonly type: "members" }): void {
+  #onMembersRecord({ index, configuration }: StateRecord & { readonly type: "members" }): void {
     const context = this.#context;
     const idsOf = (
       members: readonly Member[],

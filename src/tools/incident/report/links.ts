@@ -45,12 +45,12 @@ export class Links implements Analyzer {
   readonly #context: Context;
   readonly #links = new Map<NodeId, Map<NodeId, Link>>();
   /**
-   * Indexed by sequence number minus `#firstNumber`. Sequence numbers have no gaps. `#first` is the
+   * Indexed by sequence number minus `#firstSequenceNumber`. Sequence numbers have no gaps. `#nextToClassify` is the
    * index of the next message to classify.
    */
-  #sends: (SentMessage | null)[] = [];
-  #first = 0;
-  #firstNumber = 1;
+  #pendingSends: (SentMessage | null)[] = [];
+  #nextToClassify = 0;
+  #firstSequenceNumber = 1;
   #blockages: Blockage[] = [];
 
   constructor(context: Context) {
@@ -58,20 +58,23 @@ export class Links implements Analyzer {
   }
 
   visit(record: IncidentRecord, node: NodeView): void {
-    if (record.type === "send") return this.#send(node, record.send);
+    if (record.type === "send") return this.#onMessageSent(node, record.send);
     if (record.type !== "input" || record.input.type !== "message") return;
     const { nowMs } = this.#context;
     const { from, message } = record.input;
     const link = this.#link(from, node.id);
     if (record.cause === 0) {
       // The send is not recorded, so estimate its time from the link's last latency.
-      const sentMs = Math.max(0, rounded(nowMs - link.latencyMs));
-      return this.#keep([sentMs, from, node.id, kindOf(message), link.latencyMs], message);
+      const sentMs = Math.max(0, roundToHundredths(nowMs - link.latencyMs));
+      return this.#keepForReport(
+        [sentMs, from, node.id, messageKind(message), link.latencyMs],
+        message,
+      );
     }
-    const sent = this.#sends[record.cause - this.#firstNumber];
+    const sent = this.#pendingSends[record.cause - this.#firstSequenceNumber];
     if (sent?.link !== link) return;
-    const latencyMs = sent.message[4] = rounded(nowMs - sent.message[0]);
-    if (latencyMs > this.#lateMs) return;
+    const latencyMs = sent.message[4] = roundToHundredths(nowMs - sent.message[0]);
+    if (latencyMs > this.#lateThresholdMs) return;
     link.lastTimelySendMs = sent.message[0];
     link.latencyMs = latencyMs;
   }
@@ -79,12 +82,12 @@ export class Links implements Analyzer {
   finish(): void {
     this.#classifyUntil(Infinity);
     for (const links of this.#links.values()) {
-      for (const link of links.values()) this.#unblock(link);
+      for (const link of links.values()) this.#endBlockage(link);
     }
     this.cuts = reportBlockages(this.#blockages, this.#context);
   }
 
-  get #lateMs(): number {
+  get #lateThresholdMs(): number {
     return Math.max(LATE_MS, this.#context.electionTimeoutMs / 2);
   }
 
@@ -97,23 +100,27 @@ export class Links implements Analyzer {
     return link;
   }
 
-  #send(node: NodeView, send: Send): void {
+  #onMessageSent(node: NodeView, send: Send): void {
     const { nowMs } = this.#context;
     const body = send.type === "snapshot" || send.type === "base" ? null : send.message;
-    const kind = body === null ? "snapshot" : send.type === "entries" ? "entries" : kindOf(body);
+    const kind = body === null
+      ? "snapshot"
+      : send.type === "entries"
+      ? "entries"
+      : messageKind(body);
     const message: SentMessage["message"] = [nowMs, node.id, send.to, kind, "unknown"];
     // The arrival of a snapshot chunk does not refer to a send record, so chunks are added when
     // they arrive.
     const isPaired = body !== null && !body.type.startsWith("installSnapshot");
-    if (isPaired) this.#keep(message, body);
+    if (isPaired) this.#keepForReport(message, body);
     const link = this.#link(node.id, send.to);
     const reverseTimelySendMs = this.#link(send.to, node.id).lastTimelySendMs;
     const isFromLeader = node.role === "leader";
-    this.#sends.push(isPaired ? { link, message, reverseTimelySendMs, isFromLeader } : null);
+    this.#pendingSends.push(isPaired ? { link, message, reverseTimelySendMs, isFromLeader } : null);
     this.#classifyUntil(nowMs - ARRIVAL_MS_MAX);
   }
 
-  #keep(message: ReportMessage, { type }: Message): void {
+  #keepForReport(message: ReportMessage, { type }: Message): void {
     const [sentMs, from, to, kind] = message;
     const isOfElection = type.startsWith("requestVote") || type === "timeoutNow";
     this.messages.add(message, sentMs, isOfElection ? null : `${from} ${to} ${kind}`);
@@ -124,38 +131,38 @@ export class Links implements Analyzer {
    * that was sent after `sentMs` and has not arrived, unless too many messages are pending.
    */
   #classifyUntil(sentMs: number): void {
-    const sends = this.#sends;
-    for (; this.#first < sends.length; this.#first += 1) {
-      const sent = sends[this.#first];
+    const sends = this.#pendingSends;
+    for (; this.#nextToClassify < sends.length; this.#nextToClassify += 1) {
+      const sent = sends[this.#nextToClassify];
       if (!sent) continue;
-      const mayWait = sends.length - this.#first < TIMELINE_INFLIGHT_MAX;
+      const mayWait = sends.length - this.#nextToClassify < TIMELINE_INFLIGHT_MAX;
       if (mayWait && sent.message[4] === "unknown" && sent.message[0] > sentMs) break;
-      this.#classify(sent);
+      this.#classifyDelivery(sent);
     }
-    if (this.#first < TIMELINE_INFLIGHT_MAX) return;
-    this.#sends = sends.slice(this.#first);
-    this.#firstNumber += this.#first;
-    this.#first = 0;
+    if (this.#nextToClassify < TIMELINE_INFLIGHT_MAX) return;
+    this.#pendingSends = sends.slice(this.#nextToClassify);
+    this.#firstSequenceNumber += this.#nextToClassify;
+    this.#nextToClassify = 0;
   }
 
-  #classify({ link, message, reverseTimelySendMs, isFromLeader }: SentMessage): void {
+  #classifyDelivery({ link, message, reverseTimelySendMs, isFromLeader }: SentMessage): void {
     const context = this.#context;
     const [sentMs, from, to] = message;
     if (message[4] === "unknown") {
-      if (!context.node(to).hasRecorded(sentMs, sentMs + this.#lateMs)) return;
+      if (!context.node(to).hasRecorded(sentMs, sentMs + this.#lateThresholdMs)) return;
       message[4] = "lost";
     }
     const fate = message[4];
     // End a blockage after a long time without messages. A link between two followers can be unused
     // for hours.
     if (sentMs - (link.blockage?.untilMs ?? sentMs) > 3 * context.electionTimeoutMs) {
-      this.#unblock(link);
+      this.#endBlockage(link);
     }
-    if (fate !== "lost" && fate <= this.#lateMs) {
+    if (fate !== "lost" && fate <= this.#lateThresholdMs) {
       if (link.blockage === null) return;
       link.blockage.untilMs = Math.max(link.blockage.untilMs, sentMs);
       link.blockage.isOver = true;
-      return this.#unblock(link);
+      return this.#endBlockage(link);
     }
     const blockage = link.blockage ??= {
       from,
@@ -176,7 +183,7 @@ export class Links implements Analyzer {
     blockage.isReverseWorking ||= reverseTimelySendMs > blockage.fromMs + context.heartbeatMs;
   }
 
-  #unblock(link: Link): void {
+  #endBlockage(link: Link): void {
     if (link.blockage !== null) this.#blockages.push(link.blockage);
     link.blockage = null;
     if (this.#blockages.length < TIMELINE_INFLIGHT_MAX) return;
@@ -185,13 +192,13 @@ export class Links implements Analyzer {
   }
 }
 
-function kindOf(message: Message): MessageKind {
+function messageKind(message: Message): MessageKind {
   if (message.type === "appendEntriesRequest") return message.entries ? "entries" : "heartbeat";
   if (message.type === "requestVoteRequest") return "vote";
   if (message.type === "installSnapshotRequest") return "snapshot";
   return message.type.endsWith("Response") ? "answer" : "other";
 }
 
-function rounded(ms: number): number {
+function roundToHundredths(ms: number): number {
   return Math.round(ms * 100) / 100;
 }

@@ -58,7 +58,7 @@ const STARTUP_MS = 5_000;
 export class Liveness implements Analyzer {
   readonly #context: Context;
   readonly #absences = new Map<NodeId, Absence>();
-  readonly #stops = new Map<NodeId, Moment>();
+  readonly #stopEvents = new Map<NodeId, Moment>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -66,17 +66,19 @@ export class Liveness implements Analyzer {
 
   visit(record: IncidentRecord, node: NodeView): void {
     const { nowMs } = this.#context;
-    if (record.type === "begin") this.#begin(node, record);
+    if (record.type === "begin") this.#onBeginRecord(node, record);
     else if (record.type === "end") {
       this.#absences.set(node.id, {
-        ...absence(nowMs, node),
-        stop: this.#stops.get(node.id) ?? null,
+        ...createAbsence(nowMs, node),
+        stop: this.#stopEvents.get(node.id) ?? null,
       });
-      this.#stops.delete(node.id);
+      this.#stopEvents.delete(node.id);
     } else if (record.type === "event") {
-      if (record.event === "stopped") this.#stops.set(node.id, stopOf(node, record, nowMs));
+      if (record.event === "stopped") {
+        this.#stopEvents.set(node.id, describeStop(node, record, nowMs));
+      }
       if (record.event !== "disconnected") return;
-      const lost = this.#afterHandshake(record.peer ?? node.id);
+      const lost = this.#absenceAfterHandshake(record.peer ?? node.id);
       if (lost !== null) lost.firstClose ??= { atMs: nowMs, by: node };
     } else if (record.type === "send") {
       const { send } = record;
@@ -86,9 +88,9 @@ export class Liveness implements Analyzer {
     } else if (record.type === "input") {
       const { input, cause } = record;
       if (input.type === "message" && cause === 0) this.#onMessage(input.from, node);
-      const reached = input.type === "peerReached" ? this.#absenceOf(input.peer) : null;
+      const reached = input.type === "peerReached" ? this.#currentAbsence(input.peer) : null;
       if (reached !== null && !isJustStopped(reached, nowMs)) reached.reachedMs ??= nowMs;
-      const gone = input.type === "peerGone" ? this.#afterHandshake(input.peer) : null;
+      const gone = input.type === "peerGone" ? this.#absenceAfterHandshake(input.peer) : null;
       if (gone === null) return;
       gone.firstRefusal ??= { atMs: nowMs, by: node };
       if (!gone.refusedNodeIds.includes(node.id)) gone.refusedNodeIds.push(node.id);
@@ -97,33 +99,33 @@ export class Liveness implements Analyzer {
 
   finish(): void {
     for (const id of this.#absences.keys()) {
-      this.#afterHandshake(id);
-      this.#evaluate(this.#context.node(id), "none");
+      this.#absenceAfterHandshake(id);
+      this.#reportAbsence(this.#context.node(id), "none");
     }
   }
 
   /** Returns or creates the absence of a node. Returns null if the node is recording. */
-  #absenceOf(id: NodeId): Absence | null {
+  #currentAbsence(id: NodeId): Absence | null {
     if (this.#context.node(id).isRecording) return null;
-    if (!this.#absences.has(id)) this.#absences.set(id, absence(null, null));
+    if (!this.#absences.has(id)) this.#absences.set(id, createAbsence(null, null));
     const absent = this.#absences.get(id)!;
     const isExpired = this.#context.nowMs - (absent.reachedMs ?? Infinity) > STARTUP_MS;
-    return isExpired ? this.#afterHandshake(id) : absent;
+    return isExpired ? this.#absenceAfterHandshake(id) : absent;
   }
 
-  /** Like `#absenceOf`, but first ends the current absence if the node has completed a handshake. */
-  #afterHandshake(id: NodeId): Absence | null {
+  /** Like `#currentAbsence`, but first ends the current absence if the node has completed a handshake. */
+  #absenceAfterHandshake(id: NodeId): Absence | null {
     const reachedMs = this.#absences.get(id)?.reachedMs ?? null;
     if (reachedMs !== null) {
-      this.#evaluate(this.#context.node(id), "sign");
-      this.#absences.set(id, absence(reachedMs, null));
+      this.#reportAbsence(this.#context.node(id), "sign");
+      this.#absences.set(id, createAbsence(reachedMs, null));
     }
-    return this.#absenceOf(id);
+    return this.#currentAbsence(id);
   }
 
   #onRequest(id: NodeId, sender: NodeView): void {
     const { nowMs, electionTimeoutMs } = this.#context;
-    const absent = this.#absenceOf(id);
+    const absent = this.#currentAbsence(id);
     if (absent === null || absent.reachedMs !== null) return;
     // Start a new period after a long pause, because the senders' recordings can also have gaps.
     const continues = absent.requestSpan !== null &&
@@ -141,17 +143,17 @@ export class Liveness implements Analyzer {
 
   #onMessage(id: NodeId, listener: NodeView): void {
     const { nowMs } = this.#context;
-    const absent = this.#absenceOf(id);
+    const absent = this.#currentAbsence(id);
     if (absent === null || isJustStopped(absent, nowMs)) return;
-    this.#evaluate(this.#context.node(id), "sign");
-    this.#absences.set(id, absence(nowMs, listener));
+    this.#reportAbsence(this.#context.node(id), "sign");
+    this.#absences.set(id, createAbsence(nowMs, listener));
   }
 
-  #begin(node: NodeView, { options }: BeginRecord): void {
+  #onBeginRecord(node: NodeView, { options }: BeginRecord): void {
     const context = this.#context;
     // Called for its side effect: it expires a handshake that is too old to belong to this start.
-    this.#absenceOf(node.id);
-    const isMissed = this.#evaluate(node, options ? "start" : "sign");
+    this.#currentAbsence(node.id);
+    const isMissed = this.#reportAbsence(node, options ? "start" : "sign");
     this.#absences.delete(node.id);
     if (!options) return;
     // An initial member starts with one log entry, the configuration. A joining node starts with an
@@ -169,7 +171,7 @@ export class Liveness implements Analyzer {
   }
 
   /** Reports the absence and returns true if it was a shutdown or a failure. */
-  #evaluate(node: NodeView, how: AbsenceEnd): boolean {
+  #reportAbsence(node: NodeView, how: AbsenceEnd): boolean {
     const context = this.#context;
     const absent = this.#absences.get(node.id);
     const moment = absent === undefined
@@ -232,7 +234,7 @@ export class Liveness implements Analyzer {
     const isPrompt = first !== null && isDown &&
       (!isUnreachable || first.atMs - requestSpan![0] < electionTimeoutMs) &&
       (first === firstClose || first.by.hasRecorded(aliveMs, first.atMs)) &&
-      this.#wasRunning(first, aliveMs);
+      this.#wasObserverRunning(first, aliveMs);
     if (isPrompt && firstRefusal !== null) {
       const text = node.runs.length === 0
         ? `The process of n${who.slice(1)} ended: ${refused}. The recording does not show ` +
@@ -262,7 +264,7 @@ export class Liveness implements Analyzer {
    * An observer that was down or paused notices a failure late, so its observation does not give
    * the time of the failure.
    */
-  #wasRunning({ atMs, by }: Observation, sinceMs: number): boolean {
+  #wasObserverRunning({ atMs, by }: Observation, sinceMs: number): boolean {
     const { electionTimeoutMs } = this.#context;
     return !by.starts.some((startMs) => sinceMs < startMs && startMs <= atMs) &&
       !by.pauses.some(([fromMs, untilMs]) =>
@@ -273,7 +275,7 @@ export class Liveness implements Analyzer {
 }
 
 /** `source` is the node whose recording shows the activity at `aliveMs`. */
-function absence(aliveMs: number | null, source: NodeView | null): Absence {
+function createAbsence(aliveMs: number | null, source: NodeView | null): Absence {
   return {
     aliveMs,
     isAliveCurrent: aliveMs !== null && source !== null && !source.mayBeIdle(aliveMs),
@@ -296,7 +298,7 @@ export function labelOf({ id, role }: NodeView): string {
   return role === "leader" ? `Node ${id}, the leader,` : `Node ${id}`;
 }
 
-function stopOf(node: NodeView, { code, systemCode }: BoxEvent, atMs: number): Moment {
+function describeStop(node: NodeView, { code, systemCode }: BoxEvent, atMs: number): Moment {
   const about = { atMs, nodes: [node.id] };
   if (code === undefined) {
     const text = `Node ${node.id} shut down cleanly, on request.`;

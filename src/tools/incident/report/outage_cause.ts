@@ -49,7 +49,7 @@ export function causeOf(
   // A brief overlap of two faults does not explain a long outage.
   if (withoutQuorum.length > 0 && lostMs >= Math.min(electionTimeoutMs, lengthOf([span]) / 10)) {
     const longest = withoutQuorum.reduce((a, b) => lengthOf([b.span]) > lengthOf([a.span]) ? b : a);
-    return lostQuorum(longest, moments);
+    return lostQuorumCause(longest, moments);
   }
   const beginning: Span = [span[0], Math.min(span[1], span[0] + electionTimeoutMs)];
   const early = moments.filter((one) => overlaps(spanOf(one), beginning));
@@ -66,7 +66,7 @@ export function causeOf(
   };
 }
 
-function lostQuorum(interval: Interval, moments: readonly Moment[]): Cause {
+function lostQuorumCause(interval: Interval, moments: readonly Moment[]): Cause {
   const { span, members: { witness }, faults, cuts } = interval;
   // Conditions with the same phrase share one clause.
   const conditions = new Map(

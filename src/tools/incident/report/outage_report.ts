@@ -51,11 +51,11 @@ interface Part {
 }
 
 export function outagesOf(period: UnprovenPeriod, evidence: Evidence): Outage[] {
-  return partsOf(period, evidence).filter((part) => isOutage(part, evidence))
-    .map((part) => describe(part, evidence));
+  return splitUnprovenPeriod(period, evidence).filter((part) => isOutage(part, evidence))
+    .map((part) => describeOutage(part, evidence));
 }
 
-function partsOf(period: UnprovenPeriod, evidence: Evidence): Part[] {
+function splitUnprovenPeriod(period: UnprovenPeriod, evidence: Evidence): Part[] {
   const groups: { gap: Interval[]; intervals: Interval[] }[] = [{ gap: [], intervals: [] }];
   for (const interval of intervalsOf(period.span, evidence)) {
     const last = groups.at(-1)!;
@@ -84,7 +84,7 @@ function isOutage({ period, span, gap, intervals }: Part, evidence: Evidence): b
  * In an idle cluster, the last proof can be several heartbeats older than the fault. So if a
  * notable event closely follows the proof, the outage starts at that event.
  */
-function startOf({ period, span, gap }: Part, { context, moments }: Evidence): number {
+function outageStartMs({ period, span, gap }: Part, { context, moments }: Evidence): number {
   if (!period.isStartProven || gap.length > 0) return span[0];
   const latestMs = Math.min(span[1], span[0] + context.electionTimeoutMs / 2);
   return moments.find(({ weight, atMs }) =>
@@ -92,10 +92,10 @@ function startOf({ period, span, gap }: Part, { context, moments }: Evidence): n
   )?.atMs ?? span[0];
 }
 
-function describe(part: Part, evidence: Evidence): Outage {
+function describeOutage(part: Part, evidence: Evidence): Outage {
   const { period, gap } = part;
   const { electionTimeoutMs, nodes } = evidence.context;
-  const span: Span = [startOf(part, evidence), part.span[1]];
+  const span: Span = [outageStartMs(part, evidence), part.span[1]];
   const intervals = intervalsOf(span, evidence);
   const isLast = span[1] === period.span[1];
   const isOngoing = isLast && !period.isEndProven;
@@ -122,7 +122,7 @@ function describe(part: Part, evidence: Evidence): Outage {
     : "exact";
   const durationMs = isConfirmed || certainty === "unconfirmed" ? totalMs : totalMs - unobservedMs;
 
-  const provenSpan = durationMs === totalMs ? span : observedSpan(intervals);
+  const provenSpan = durationMs === totalMs ? span : longestObservedSpan(intervals);
 
   const isUndated = !isStartKnown &&
     [...nodes.values()].some(({ starts }) => starts.includes(span[0]));
@@ -163,7 +163,7 @@ function describe(part: Part, evidence: Evidence): Outage {
     cause: cause.code,
     nodes: cause.nodes,
     newLeaderId: isLast && isConfirmed ? period.newLeaderId : null,
-    headline: impactOf(measure, { isBrief, recorders }) + causeClause(cause, certainty),
+    headline: impactText(measure, { isBrief, recorders }) + causeClause(cause, certainty),
     caveats: caveats.filter((sentence) => sentence !== false),
   };
 }
@@ -171,7 +171,7 @@ function describe(part: Part, evidence: Evidence): Outage {
 /**
  * Returns the longest span of observed intervals. Writes may have succeeded during unobserved ones.
  */
-function observedSpan(intervals: readonly Interval[]): Span {
+function longestObservedSpan(intervals: readonly Interval[]): Span {
   let longest: Span = [0, 0];
   let startMs: number | null = null;
   for (const interval of intervals) {
@@ -182,7 +182,7 @@ function observedSpan(intervals: readonly Interval[]): Span {
   return longest;
 }
 
-function impactOf(
+function impactText(
   outage: Pick<Outage, "certainty" | "durationMs" | "isOngoing">,
   { isBrief, recorders }: { readonly isBrief: boolean; readonly recorders: ReadonlySet<NodeId> },
 ): string {

@@ -30,12 +30,12 @@ export class Outages implements Analyzer {
   wasWritable = false;
   readonly #context: Context;
   readonly #network: { readonly cuts: readonly Cut[] };
-  readonly #periods: UnprovenPeriod[] = [];
+  readonly #unprovenPeriods: UnprovenPeriod[] = [];
   /** The time at which each node last acknowledged the leader of the latest term. */
-  readonly #ackedMs = new Map<NodeId, number>();
-  #last: Proof | null = null;
+  readonly #lastAckMsByNode = new Map<NodeId, number>();
+  #lastQuorumProof: Proof | null = null;
   /** True if there was a time after the last proof at which no node was recording. */
-  #hasGap = false;
+  #hasRecordingGap = false;
   #commitIndex: Index = 0;
 
   constructor(context: Context, network: { readonly cuts: readonly Cut[] }) {
@@ -50,25 +50,25 @@ export class Outages implements Analyzer {
       this.#commitIndex = Math.max(this.#commitIndex, record.commitIndex);
       // The first election of a new cluster is not an outage.
       if (node.isNew && node.starts.at(-1) === nowMs) return;
-      this.#last ??= { atMs: nowMs, term: null, leaderId: null };
+      this.#lastQuorumProof ??= { atMs: nowMs, term: null, leaderId: null };
     } else if (record.type === "effects") {
       const { leaderId } = node;
       if (leaderId !== null && leaderId !== node.id && context.node(leaderId).isRecording) return;
       const doneIndex = Math.min(record.commitIndex, record.durableIndex);
       if (doneIndex > this.#commitIndex) {
         this.#commitIndex = doneIndex;
-        this.#prove(nowMs, node);
+        this.#recordQuorumProof(nowMs, node);
       } else if (node.role === "leader" && !node.isFull && doneIndex === record.lastIndex) {
         const times = context.voters.map((id) =>
-          id === node.id ? nowMs : this.#ackedMs.get(id) ?? -Infinity
+          id === node.id ? nowMs : this.#lastAckMsByNode.get(id) ?? -Infinity
         );
-        this.#prove(times.sort((a, b) => b - a)[times.length >> 1] ?? 0, node);
+        this.#recordQuorumProof(times.sort((a, b) => b - a)[times.length >> 1] ?? 0, node);
       }
     } else if (record.type === "input" && record.input.type === "message") {
       const { from, message } = record.input;
-      if (message.term !== node.term || message.term < this.#termMin) return;
+      if (message.term !== node.term || message.term < this.#proofTermMin) return;
       if (message.type === "appendEntriesResponse" && !message.storageFull) {
-        this.#ackedMs.set(from, nowMs);
+        this.#lastAckMsByNode.set(from, nowMs);
       }
       // If the leader has no recording, treat its heartbeat to a caught-up follower as proof that a
       // write could commit. An idle witness stores no entries, so it is never caught up.
@@ -76,18 +76,20 @@ export class Outages implements Analyzer {
       const isWitness = context.members.at(-1)?.witness === node.id && !node.isFull;
       const isCaughtUp = message.leaderCommit >= node.lastIndex &&
         node.termRuns.at(-1)?.term === node.term;
-      if (isWitness || isCaughtUp) this.#prove(nowMs, node);
+      if (isWitness || isCaughtUp) this.#recordQuorumProof(nowMs, node);
     } else if (record.type === "end") {
-      this.#hasGap ||= [...context.nodes.values()].every((one) => one === node || !one.isRecording);
+      this.#hasRecordingGap ||= [...context.nodes.values()].every((one) =>
+        one === node || !one.isRecording
+      );
     }
   }
 
   /** Must run after all other analyzers have finished, because their events explain the outages. */
   finish(): void {
     const context = this.#context;
-    if (this.#last !== null) this.#add(this.#last, null);
+    if (this.#lastQuorumProof !== null) this.#addUnprovenPeriod(this.#lastQuorumProof, null);
     const evidence = { context, moments: context.moments(), cuts: this.#network.cuts };
-    this.found = this.#periods.flatMap((period) => outagesOf(period, evidence));
+    this.found = this.#unprovenPeriods.flatMap((period) => outagesOf(period, evidence));
     for (const { span, isUndated, durationMs, cause, headline } of this.found) {
       const isSerious = durationMs >= context.electionTimeoutMs || cause === "quorum_lost";
       context.report({
@@ -105,35 +107,37 @@ export class Outages implements Analyzer {
    * The lowest term that can still prove that a write could commit. After a gap in the recordings
    * any term counts, because a recovered cluster may have a lower term.
    */
-  get #termMin(): Term {
-    return this.#hasGap ? 0 : this.#last?.term ?? 0;
+  get #proofTermMin(): Term {
+    return this.#hasRecordingGap ? 0 : this.#lastQuorumProof?.term ?? 0;
   }
 
-  #prove(atMs: number, { term, leaderId }: NodeView): void {
+  #recordQuorumProof(atMs: number, { term, leaderId }: NodeView): void {
     const { nowMs, electionTimeoutMs } = this.#context;
     // Ignore acknowledgements older than an election timeout. They may date from before a gap in
     // the recordings.
     if (atMs < nowMs - electionTimeoutMs) return;
-    const last = this.#last;
-    if (atMs < (last?.atMs ?? 0) || term < this.#termMin) return;
+    const last = this.#lastQuorumProof;
+    if (atMs < (last?.atMs ?? 0) || term < this.#proofTermMin) return;
     const proof = { atMs, term, leaderId };
     if (last !== null) {
       const isLate = atMs - last.atMs > electionTimeoutMs;
-      if (isLate || this.#hasGap || term !== last.term) this.#add(last, proof);
+      if (isLate || this.#hasRecordingGap || term !== last.term) {
+        this.#addUnprovenPeriod(last, proof);
+      }
     }
-    this.#last = proof;
-    this.#hasGap = false;
+    this.#lastQuorumProof = proof;
+    this.#hasRecordingGap = false;
     this.wasWritable = true;
   }
 
   /** `next` is null if the recording ends without another proof. */
-  #add(last: Proof, next: Proof | null): void {
-    if (next !== null && this.#periods.length === TIMELINE_EVENTS_MAX) {
+  #addUnprovenPeriod(last: Proof, next: Proof | null): void {
+    if (next !== null && this.#unprovenPeriods.length === TIMELINE_EVENTS_MAX) {
       this.#context.droppedCount += 1;
       return;
     }
     const isNewTerm = next !== null && last.term !== null && next.term! > last.term;
-    this.#periods.push({
+    this.#unprovenPeriods.push({
       span: [last.atMs, next?.atMs ?? this.#context.nowMs],
       isStartProven: last.term !== null,
       isEndProven: next !== null,

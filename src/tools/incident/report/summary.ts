@@ -57,7 +57,8 @@ export function summarize(
   const { context, recorded } = facts;
   // Among equal episodes the latest comes first, because it probably prompted the user to save the
   // file.
-  const ranked = groupsOf(moments, context).map((group) => episodeOf(group, facts)).reverse()
+  const ranked = groupNearbyEvents(moments, context).map((group) => buildEpisode(group, facts))
+    .reverse()
     .sort((a, b) => compareOutages(a.outage, b.outage) || b.episode.weight - a.episode.weight);
   const main = ranked[0];
   // Rank the other episodes by severity, so that brief outages do not push faults out of the list.
@@ -67,20 +68,20 @@ export function summarize(
   const recoveries = facts.recoveries.toReversed();
   const [headline = "", ...rest] = new Set([
     ...recoveries.filter(({ atMs }) => atMs >= -RECENT_MS).map(({ text }) => text),
-    ...impactOf(moments, facts),
+    ...impactSentences(moments, facts),
     main !== undefined && main.outage === undefined && main.episode.weight >= WEIGHTS.trouble
       ? main.mostSevereText
       : "",
     moments.find(({ kind }) => kind === "alarm" || kind === "broke")?.text ?? "",
     ...recoveries.map(({ text }) => text),
     context.bootstrapMs === null ? "" : "The recording begins with the cluster's first start.",
-    leadership(context),
+    describeLastLeader(context),
     ranked.length > episodes.length
       ? `The ${episodes.length} most serious of ${ranked.length} episodes follow.`
       : "",
   ].filter((sentence) => sentence !== ""));
   const verdict = [headline, ...rest].join(" ");
-  return { headline, verdict, episodes, limits: limitsOf(context, recorded) };
+  return { headline, verdict, episodes, limits: recordingCaveats(context, recorded) };
 }
 
 function importanceOf({ episode, outage }: Ranked): number {
@@ -98,7 +99,7 @@ function compareOutages(a: Outage | undefined, b: Outage | undefined): number {
   return Number(isUrgent(b)) - Number(isUrgent(a)) || (b?.durationMs ?? -1) - (a?.durationMs ?? -1);
 }
 
-function impactOf(moments: readonly Moment[], facts: Facts): string[] {
+function impactSentences(moments: readonly Moment[], facts: Facts): string[] {
   const { context, recorded, outages, wasWritable } = facts;
   const rejection = moments.find(({ rejectsWrites }) => rejectsWrites)?.text ?? "";
   if (outages.length > 0) return [...outageSentences(outages), rejection];
@@ -136,7 +137,7 @@ function isOutage({ kind }: Moment): boolean {
   return kind === "no_commit" || kind === "undated_outage";
 }
 
-function groupsOf(moments: readonly Moment[], context: Context): Moment[][] {
+function groupNearbyEvents(moments: readonly Moment[], context: Context): Moment[][] {
   const reachMs = REACH_TIMEOUTS * context.electionTimeoutMs;
   const groups: Moment[][] = [];
   for (const moment of moments) {
@@ -162,7 +163,7 @@ function groupsOf(moments: readonly Moment[], context: Context): Moment[][] {
   return groups;
 }
 
-function episodeOf(group: readonly Moment[], facts: Facts): Ranked {
+function buildEpisode(group: readonly Moment[], facts: Facts): Ranked {
   const starts = new Set(group.filter(isOutage).map(({ atMs }) => atMs));
   const outages = facts.outages.filter(({ span }) => starts.has(span[0]));
   const [outage] = outages.toReversed().sort(compareOutages);
@@ -192,7 +193,7 @@ function episodeOf(group: readonly Moment[], facts: Facts): Ranked {
   return { episode: { span, weight, sentences, gist }, outage, mostSevereText };
 }
 
-function leadership({ nodes }: Context): string {
+function describeLastLeader({ nodes }: Context): string {
   const all = [...nodes.values()];
   const term = Math.max(...all.map((node) => node.term));
   const leader = all.find((node) => node.role === "leader" && node.term === term);
@@ -201,7 +202,7 @@ function leadership({ nodes }: Context): string {
     : `Node ${leader.id} was the leader, in term ${term}, when the recording ended.`;
 }
 
-function limitsOf(context: Context, recorded: readonly Span[]): string[] {
+function recordingCaveats(context: Context, recorded: readonly Span[]): string[] {
   const nodes = [...context.nodes.values()].sort((a, b) => a.id - b.id);
   const absent = nodes.filter(({ runs }) => runs.length === 0).map(({ id }) => id);
   const recordedMs = lengthOf(recorded);

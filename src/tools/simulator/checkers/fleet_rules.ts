@@ -22,9 +22,9 @@ export class FleetRules {
   committed: ConfigurationAt | null = null;
   #clusterId: ClusterId | "" = "";
   /** The instances that have used each node id: the original data directory and its repairs. */
-  readonly #holders = new Map<NodeId, Set<InstanceId>>();
+  readonly #instancesByNodeId = new Map<NodeId, Set<InstanceId>>();
   /** The time at which each node last responded to a leader. */
-  readonly #respondedMs = new Map<NodeId, number>();
+  readonly #lastResponseMs = new Map<NodeId, number>();
 
   onStart({ clusterId, nodeId, instanceId, replaces }: Identity): void {
     this.#clusterId ||= clusterId;
@@ -35,16 +35,16 @@ export class FleetRules {
           "exists",
       );
     }
-    const holders = this.#holders.get(nodeId);
+    const holders = this.#instancesByNodeId.get(nodeId);
     if (replaces.some((replaced) => holders?.has(replaced))) holders!.add(instanceId);
-    this.#hold(nodeId, instanceId);
+    this.#claimNodeId(nodeId, instanceId);
   }
 
   onCommitted(next: ConfigurationAt): void {
     if (next.index <= (this.committed?.index ?? 0)) return;
     this.committed = next;
     for (const { id, instanceId } of allMembers(next.configuration)) {
-      if (instanceId !== "") this.#hold(id, instanceId);
+      if (instanceId !== "") this.#claimNodeId(id, instanceId);
     }
   }
 
@@ -62,7 +62,7 @@ export class FleetRules {
   }
 
   onResponse(id: NodeId, nowMs: number): void {
-    this.#respondedMs.set(id, nowMs);
+    this.#lastResponseMs.set(id, nowMs);
   }
 
   /**
@@ -77,7 +77,7 @@ export class FleetRules {
   ): void {
     const leaving = votersOld.find(({ id }) => !voters.some((voter) => voter.id === id));
     if (leaving === undefined || voters.length !== votersOld.length) return;
-    const isUp = (id: NodeId) => id === leaderId || (this.#respondedMs.get(id) ?? 0) >= sinceMs;
+    const isUp = (id: NodeId) => id === leaderId || (this.#lastResponseMs.get(id) ?? 0) >= sinceMs;
     const hasQuorum = 2 * votersOld.filter(({ id }) => isUp(id)).length > votersOld.length;
     // The new voter must be up. Other voters may be down only while the old voters have a quorum.
     const down = voters.find(({ id }) =>
@@ -106,9 +106,9 @@ export class FleetRules {
       allMembers(this.committed.configuration).some((member) => member.id === id);
   }
 
-  #hold(id: NodeId, instanceId: InstanceId): void {
-    const holders = this.#holders.get(id) ?? new Set([instanceId]);
-    this.#holders.set(id, holders);
+  #claimNodeId(id: NodeId, instanceId: InstanceId): void {
+    const holders = this.#instancesByNodeId.get(id) ?? new Set([instanceId]);
+    this.#instancesByNodeId.set(id, holders);
     if (holders.has(instanceId)) return;
     throw new PropertyViolation(
       "One id",

@@ -73,7 +73,7 @@ type Call = { input: KeyValueInput; output: KeyValueOutput | null };
 /** The sequential model of one key of the key-value store. Pass it to `checkLinearizability`. */
 export const keyValueModel: SequentialModel<KeyValueState, KeyValueInput, KeyValueOutput> = {
   initial: { value: null, revision: null, revisionFloor: 0 },
-  step,
+  step: applyCall,
   fingerprint: ({ value, revision, revisionFloor }) =>
     `${revision ?? "?"} ${revisionFloor} ${value === null ? "" : `=${value}`}`,
   isReadOnly: ({ input, output }) => input.kind === "get" || output?.kind === "refused",
@@ -84,34 +84,36 @@ export const keyValueModel: SequentialModel<KeyValueState, KeyValueInput, KeyVal
   },
 };
 
-function step(state: KeyValueState, call: Call): KeyValueState | null {
+function applyCall(state: KeyValueState, call: Call): KeyValueState | null {
   const { input, output } = call;
   assert(
     state.revision === null || state.revision <= state.revisionFloor,
     "the revision is above revisionFloor",
   );
   assert(state.value !== null || state.revision === null, "an absent key has a revision");
-  if (input.kind === "get") return output === null ? null : observe(state, output);
-  if (output?.kind === "refused") return refuse(state, { input, current: output.current });
+  if (input.kind === "get") return output === null ? null : applyGet(state, output);
+  if (output?.kind === "refused") {
+    return applyRefusedWrite(state, { input, current: output.current });
+  }
   if (output?.kind === "written") {
     if ((output.created ?? state.value === null) !== (state.value === null)) return null;
   }
-  const before = output?.kind === "written" ? withSeen(state, output.previous) : state;
-  const pinned = before === null ? null : pin(before, input);
+  const before = output?.kind === "written" ? refineWithResponse(state, output.previous) : state;
+  const pinned = before === null ? null : assumeConditionHolds(before, input);
   if (pinned === null) return null;
   switch (input.kind) {
     case "put":
       if (output !== null && output.kind !== "written") return null;
-      return written(pinned, { value: input.value, revision: output?.revision });
+      return stateAfterWrite(pinned, { value: input.value, revision: output?.revision });
     case "delete":
       if (output?.kind === "absent") return pinned.value === null ? pinned : null;
       if (pinned.value === null || (output !== null && output.kind !== "deleted")) return null;
-      return written(pinned, { value: null, revision: output?.revision });
+      return stateAfterWrite(pinned, { value: null, revision: output?.revision });
     case "increment": {
-      const sum = incremented(pinned, input.by);
+      const sum = incrementedValue(pinned, input.by);
       if (sum === null || (output !== null && output.kind !== "incremented")) return null;
       if (output !== null && output.value !== sum) return null;
-      return written(pinned, { value: String(sum), revision: output?.revision });
+      return stateAfterWrite(pinned, { value: String(sum), revision: output?.revision });
     }
     default:
       return unreachable(input);
@@ -119,29 +121,32 @@ function step(state: KeyValueState, call: Call): KeyValueState | null {
 }
 
 /** Returns the next state, or null if the write could not have been refused in this state. */
-function refuse(
+function applyRefusedWrite(
   state: KeyValueState,
   refusal: { input: KeyValueInput; current: KeyValueSeen | undefined },
 ): KeyValueState | null {
   const { input, current } = refusal;
   assert(input.kind !== "get", "a get was refused");
-  const seen = withSeen(state, current);
+  const seen = refineWithResponse(state, current);
   if (seen === null) return null;
   const refused = input.kind === "increment"
-    ? incremented(seen, input.by) === null
+    ? incrementedValue(seen, input.by) === null
     : conditionHolds(seen, input.condition) !== true;
   return refused ? seen : null;
 }
 
 /** Refines the state with what a response showed. Returns null on a contradiction. */
-function withSeen(state: KeyValueState, seen: KeyValueSeen | undefined): KeyValueState | null {
+function refineWithResponse(
+  state: KeyValueState,
+  seen: KeyValueSeen | undefined,
+): KeyValueState | null {
   if (seen === undefined) return state;
   if (seen === null) return state.value === null ? state : null;
   return seen.value === state.value ? withRevision(state, seen.revision) : null;
 }
 
 /** Returns the state after a get with this response, or null if the response is impossible. */
-function observe(state: KeyValueState, output: KeyValueOutput): KeyValueState | null {
+function applyGet(state: KeyValueState, output: KeyValueOutput): KeyValueState | null {
   if (output.kind === "absent") return state.value === null ? state : null;
   if (output.kind !== "found" || output.value !== state.value) return null;
   return output.revision === undefined ? state : withRevision(state, output.revision);
@@ -179,7 +184,7 @@ function conditionHolds(
 /**
  * Refines the state by assuming that the write's condition holds. Returns null if it cannot hold.
  */
-function pin(state: KeyValueState, input: KeyValueInput): KeyValueState | null {
+function assumeConditionHolds(state: KeyValueState, input: KeyValueInput): KeyValueState | null {
   const condition = input.kind === "put" || input.kind === "delete" ? input.condition : undefined;
   const holds = conditionHolds(state, condition);
   if (holds === false) return null;
@@ -189,7 +194,7 @@ function pin(state: KeyValueState, input: KeyValueInput): KeyValueState | null {
     : state;
 }
 
-function written(
+function stateAfterWrite(
   state: KeyValueState,
   write: { value: string | null; revision: number | undefined },
 ): KeyValueState | null {
@@ -201,7 +206,7 @@ function written(
 }
 
 /** Returns null if the value is not an integer or the sum is not a safe integer. */
-function incremented(state: KeyValueState, by: number): number | null {
+function incrementedValue(state: KeyValueState, by: number): number | null {
   const number = state.value === null ? 0 : Number(state.value);
   const isNumber = state.value === null || DECIMAL_INTEGER.test(state.value);
   return isNumber && Number.isSafeInteger(number + by) ? number + by : null;

@@ -82,12 +82,12 @@ export function checkLinearizability<State, Input, Output>(
 class KeyCheck<State, Input, Output> {
   readonly #options: Required<LinearizabilityOptions<State, Input, Output>>;
   /** The `returnOrder` of each completed operation, in ascending order. */
-  readonly #returns: readonly number[];
+  readonly #returnOrders: readonly number[];
   steps = 0;
 
   constructor(options: Required<LinearizabilityOptions<State, Input, Output>>) {
     this.#options = options;
-    this.#returns = options.operations
+    this.#returnOrders = options.operations
       .filter((operation) => operation.output !== null)
       .map((operation) => operation.returnOrder)
       .sort((one, other) => one - other);
@@ -100,11 +100,11 @@ class KeyCheck<State, Input, Output> {
   findViolation(): string | "undecided" | null {
     let good = 0;
     for (let count = RETURNS_FIRST;; count *= 2) {
-      const tried = Math.min(count, this.#returns.length);
-      const { linearizable } = this.#search(this.#prefix(tried));
+      const tried = Math.min(count, this.#returnOrders.length);
+      const { linearizable } = this.#search(this.#historyPrefix(tried));
       if (linearizable === null) return "undecided";
-      if (!linearizable) return this.#describe(good, tried);
-      if (tried === this.#returns.length) return null;
+      if (!linearizable) return this.#describeFailingPrefix(good, tried);
+      if (tried === this.#returnOrders.length) return null;
       good = tried;
     }
   }
@@ -119,8 +119,8 @@ class KeyCheck<State, Input, Output> {
    * Returns the prefix of the history that ends with return number `returnCount`. Operations that
    * return later have an unknown outcome in the prefix.
    */
-  #prefix(returnCount: number): Operation<Input, Output>[] {
-    const end = returnCount === 0 ? -1 : this.#returns[returnCount - 1] as number;
+  #historyPrefix(returnCount: number): Operation<Input, Output>[] {
+    const end = returnCount === 0 ? -1 : this.#returnOrders[returnCount - 1] as number;
     const operations: Operation<Input, Output>[] = [];
     for (const operation of this.#options.operations) {
       if (operation.callOrder > end) continue;
@@ -138,15 +138,15 @@ class KeyCheck<State, Input, Output> {
    * Describes the shortest failing prefix, omitting unnecessary reads. The prefix with `good`
    * returns is linearizable, and the one with `bad` returns is not.
    */
-  #describe(good: number, bad: number): string {
+  #describeFailingPrefix(good: number, bad: number): string {
     let low = good;
     let high = bad;
     while (high - low > 1) {
       const middle = Math.floor((low + high) / 2);
-      if (this.#search(this.#prefix(middle)).linearizable === false) high = middle;
+      if (this.#search(this.#historyPrefix(middle)).linearizable === false) high = middle;
       else low = middle;
     }
-    let operations = this.#prefix(high);
+    let operations = this.#historyPrefix(high);
     // Removing reads only makes the report easier to read, so stop after another `stepsMax` steps.
     const enough = this.steps + this.#options.stepsMax;
     for (const candidate of [...operations]) {
@@ -230,7 +230,7 @@ export interface PendingOperation<Output> {
 export class History<Input, Output> {
   readonly #nowMs: () => number;
   readonly #operations = new Map<number, Operation<Input, Output>>();
-  #order = 0;
+  #eventOrder = 0;
 
   /** Creates an empty history. `nowMs` supplies the timestamp of each call and return. */
   constructor(nowMs: () => number) {
@@ -244,7 +244,7 @@ export class History<Input, Output> {
 
   /** Records the start of an operation. Use the returned object to record its outcome. */
   call(call: { client: string; key: string; input: Input }): PendingOperation<Output> {
-    const callOrder = this.#order++;
+    const callOrder = this.#eventOrder++;
     const callMs = this.#nowMs();
     const pending: Operation<Input, Output> = {
       ...call,
@@ -264,7 +264,7 @@ export class History<Input, Output> {
       returned: (output) => {
         settle();
         assert(output !== null, "the output of an operation is null");
-        const returnOrder = this.#order++;
+        const returnOrder = this.#eventOrder++;
         const returnMs = this.#nowMs();
         this.#operations.set(callOrder, { ...pending, output, returnOrder, returnMs });
       },
@@ -293,7 +293,7 @@ class EventList {
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
 
-  /** `events` contains values from `callOf` and `returnOf`, in chronological order. */
+  /** `events` contains values from `callEventId` and `returnEventId`, in chronological order. */
   constructor(events: readonly number[], operationCount: number) {
     this.#next = new Int32Array(2 * operationCount + 1).fill(NONE);
     this.#previous = new Int32Array(2 * operationCount + 1).fill(NONE);
@@ -325,28 +325,33 @@ class EventList {
   }
 }
 
-const callOf = (operation: number): number => 2 * operation + 1;
-const returnOf = (operation: number): number => 2 * operation + 2;
-const operationOf = (event: number): number => (event - 1) >> 1;
+const callEventId = (operation: number): number => 2 * operation + 1;
+const returnEventId = (operation: number): number => 2 * operation + 2;
+const operationOfEvent = (event: number): number => (event - 1) >> 1;
 const isReturn = (event: number): boolean => event === NONE || event % 2 === 0;
 
 /** Caches the visited combinations of operation set and state, so that the search skips them. */
 class TriedSets {
-  readonly #codes: Uint32Array;
-  readonly #bits: Uint32Array;
+  readonly #operationHashes: Uint32Array;
+  readonly #currentSetBits: Uint32Array;
   /** A bit mask of the operations with a known outcome. */
-  readonly #known: Uint32Array;
-  readonly #tried = new Map<string, Uint32Array[]>();
+  readonly #knownOutcomeMask: Uint32Array;
+  readonly #triedSets = new Map<string, Uint32Array[]>();
   /** The hash of the operations in the current set that have a known outcome. */
   #hash = 0;
 
   constructor(isKnown: readonly boolean[]) {
     const prng = new Prng("linearizability");
-    this.#codes = new Uint32Array(isKnown.length).map((_, at) => isKnown[at] ? prng.uint32() : 0);
-    this.#bits = new Uint32Array((isKnown.length + 31) >> 5);
-    this.#known = this.#bits.slice();
+    this.#operationHashes = new Uint32Array(isKnown.length).map((_, at) =>
+      isKnown[at] ? prng.uint32() : 0
+    );
+    this.#currentSetBits = new Uint32Array((isKnown.length + 31) >> 5);
+    this.#knownOutcomeMask = this.#currentSetBits.slice();
     isKnown.forEach((known, at) => {
-      if (known) this.#known[at >> 5] = (this.#known[at >> 5] as number) | (1 << (at & 31));
+      if (known) {
+        this.#knownOutcomeMask[at >> 5] = (this.#knownOutcomeMask[at >> 5] as number) |
+          (1 << (at & 31));
+      }
     });
   }
 
@@ -357,20 +362,20 @@ class TriedSets {
   add(operation: number, fingerprint: string): boolean {
     this.toggle(operation);
     const key = `${this.#hash} ${fingerprint}`;
-    const tried = this.#tried.get(key) ?? [];
+    const tried = this.#triedSets.get(key) ?? [];
     if (tried.some((bits) => this.#isCoveredBy(bits))) {
       this.toggle(operation);
       return false;
     }
-    tried.push(this.#bits.slice());
-    this.#tried.set(key, tried);
+    tried.push(this.#currentSetBits.slice());
+    this.#triedSets.set(key, tried);
     return true;
   }
 
   toggle(operation: number): void {
     const word = operation >> 5;
-    this.#bits[word] = (this.#bits[word] as number) ^ (1 << (operation & 31));
-    this.#hash = (this.#hash ^ (this.#codes[operation] as number)) >>> 0;
+    this.#currentSetBits[word] = (this.#currentSetBits[word] as number) ^ (1 << (operation & 31));
+    this.#hash = (this.#hash ^ (this.#operationHashes[operation] as number)) >>> 0;
   }
 
   /**
@@ -379,9 +384,9 @@ class TriedSets {
    */
   #isCoveredBy(bits: Uint32Array): boolean {
     for (let word = 0; word < bits.length; word++) {
-      const different = (bits[word] as number) ^ (this.#bits[word] as number);
+      const different = (bits[word] as number) ^ (this.#currentSetBits[word] as number);
       if (different === 0) continue;
-      if ((different & (this.#known[word] as number)) !== 0) return false;
+      if ((different & (this.#knownOutcomeMask[word] as number)) !== 0) return false;
       if ((different & (bits[word] as number)) !== 0) return false;
     }
     return true;
@@ -394,8 +399,8 @@ function sortedEvents<Input, Output>(operations: readonly Operation<Input, Outpu
   operations.forEach((operation, index) => {
     if (operation.output === null) return;
     assert(operation.returnOrder > operation.callOrder, "an operation returned before its call");
-    events.push({ order: operation.callOrder, event: callOf(index) });
-    events.push({ order: operation.returnOrder, event: returnOf(index) });
+    events.push({ order: operation.callOrder, event: callEventId(index) });
+    events.push({ order: operation.returnOrder, event: returnEventId(index) });
   });
   // On a tie, sort a call before a return, so that the two operations count as concurrent.
   events.sort((one, other) =>
@@ -408,7 +413,7 @@ interface Frame<State> {
   readonly operation: number;
   /** The model's state before the operation. */
   readonly state: State;
-  /** Backtracking restores `#unknownAt` and `#orderMax` from these fields. */
+  /** Backtracking restores `#nextUnknownIndex` and `#earliestReturnOrder` from these fields. */
   readonly unknownAt: number;
   readonly orderMax: number;
   /** True if this operation does not change the state, so no alternative needs to be tried. */
@@ -419,31 +424,31 @@ class Search<State, Input, Output> {
   readonly #model: SequentialModel<State, Input, Output>;
   readonly #operations: readonly Operation<Input, Output>[];
   readonly #stepsMax: number;
-  readonly #isKnown: readonly boolean[];
-  readonly #list: EventList;
-  readonly #tried: TriedSets;
+  readonly #hasKnownOutcome: readonly boolean[];
+  readonly #remainingEvents: EventList;
+  readonly #triedSets: TriedSets;
   /** The operations with an unknown outcome, in call order. */
-  readonly #unknown: readonly number[];
-  readonly #isTaken: boolean[];
+  readonly #unknownOutcomeOperations: readonly number[];
+  readonly #isLinearized: boolean[];
   readonly #stack: Frame<State>[] = [];
   #state: State;
   /** The number of operations with a known outcome that are not in the order yet. */
-  #left: number;
+  #remainingKnownCount: number;
   /**
-   * The last call in `#list` that was tried at the current position. Operations with a known
+   * The last call in `#remainingEvents` that was tried at the current position. Operations with a known
    * outcome are tried first.
    */
-  #at = HEAD;
-  /** The next index in `#unknown` to try, or -1 while operations with a known outcome are tried. */
-  #unknownAt = -1;
+  #lastTriedCall = HEAD;
+  /** The next index in `#unknownOutcomeOperations` to try, or -1 while operations with a known outcome are tried. */
+  #nextUnknownIndex = -1;
   /**
    * The `returnOrder` of the earliest remaining return. An operation that was called after that
    * return cannot be next.
    */
-  #orderMax = 0;
-  #longest: number[] = [];
-  /** The length of the common prefix of `#longest` and the current order. */
-  #common = 0;
+  #earliestReturnOrder = 0;
+  #longestOrder: number[] = [];
+  /** The length of the common prefix of `#longestOrder` and the current order. */
+  #commonPrefixLength = 0;
   #longestState: State;
 
   constructor(options: Required<LinearizabilityOptions<State, Input, Output>>) {
@@ -451,15 +456,15 @@ class Search<State, Input, Output> {
     this.#model = model;
     this.#operations = operations;
     this.#stepsMax = stepsMax;
-    this.#isKnown = operations.map((operation) => operation.output !== null);
-    this.#list = new EventList(sortedEvents(operations), operations.length);
-    this.#tried = new TriedSets(this.#isKnown);
-    const callOrder = (index: number) => this.#call(index).callOrder;
-    this.#unknown = operations
+    this.#hasKnownOutcome = operations.map((operation) => operation.output !== null);
+    this.#remainingEvents = new EventList(sortedEvents(operations), operations.length);
+    this.#triedSets = new TriedSets(this.#hasKnownOutcome);
+    const callOrder = (index: number) => this.#operationAt(index).callOrder;
+    this.#unknownOutcomeOperations = operations
       .flatMap((operation, index) => operation.output === null ? [index] : [])
       .sort((one, other) => callOrder(one) - callOrder(other));
-    this.#isTaken = operations.map(() => false);
-    this.#left = operations.length - this.#unknown.length;
+    this.#isLinearized = operations.map(() => false);
+    this.#remainingKnownCount = operations.length - this.#unknownOutcomeOperations.length;
     this.#state = model.initial;
     this.#longestState = model.initial;
   }
@@ -468,47 +473,48 @@ class Search<State, Input, Output> {
     const result = (linearizable: boolean | null, steps: number) => ({
       linearizable,
       steps,
-      longest: this.#longest,
+      longest: this.#longestOrder,
       longestState: this.#longestState,
     });
     for (let steps = 0;; steps++) {
-      if (this.#left === 0) return result(true, steps);
+      if (this.#remainingKnownCount === 0) return result(true, steps);
       if (steps >= this.#stepsMax) return result(null, steps);
       const operation = this.#nextCandidate();
       if (operation === null) {
         if (!this.#backtrack()) return result(false, steps);
         continue;
       }
-      const next = this.#model.step(this.#state, this.#call(operation));
+      const next = this.#model.step(this.#state, this.#operationAt(operation));
       if (next === null || this.#isRedundant(operation, next)) continue;
       const fingerprint = this.#model.fingerprint(next);
-      const isForced = this.#model.isReadOnly(this.#call(operation)) &&
+      const isForced = this.#model.isReadOnly(this.#operationAt(operation)) &&
         fingerprint === this.#model.fingerprint(this.#state);
-      if (this.#tried.add(operation, fingerprint)) this.#take(operation, next, isForced);
-      else if (isForced && !this.#backtrack()) return result(false, steps);
+      if (this.#triedSets.add(operation, fingerprint)) {
+        this.#linearizeOperation(operation, next, isForced);
+      } else if (isForced && !this.#backtrack()) return result(false, steps);
     }
   }
 
-  #call(operation: number): Operation<Input, Output> {
+  #operationAt(operation: number): Operation<Input, Output> {
     return this.#operations[operation] as Operation<Input, Output>;
   }
 
   #nextCandidate(): number | null {
-    if (this.#unknownAt < 0) {
-      const event = this.#list.next(this.#at);
+    if (this.#nextUnknownIndex < 0) {
+      const event = this.#remainingEvents.next(this.#lastTriedCall);
       if (!isReturn(event)) {
-        this.#at = event;
-        return operationOf(event);
+        this.#lastTriedCall = event;
+        return operationOfEvent(event);
       }
       assert(event !== NONE, "a remaining operation has no return event");
-      this.#unknownAt = 0;
-      this.#orderMax = this.#call(operationOf(event)).returnOrder;
+      this.#nextUnknownIndex = 0;
+      this.#earliestReturnOrder = this.#operationAt(operationOfEvent(event)).returnOrder;
     }
-    while (this.#unknownAt < this.#unknown.length) {
-      const operation = this.#unknown[this.#unknownAt] as number;
-      if (this.#call(operation).callOrder > this.#orderMax) return null;
-      this.#unknownAt++;
-      if (this.#isTaken[operation] === false) return operation;
+    while (this.#nextUnknownIndex < this.#unknownOutcomeOperations.length) {
+      const operation = this.#unknownOutcomeOperations[this.#nextUnknownIndex] as number;
+      if (this.#operationAt(operation).callOrder > this.#earliestReturnOrder) return null;
+      this.#nextUnknownIndex++;
+      if (this.#isLinearized[operation] === false) return operation;
     }
     return null;
   }
@@ -519,38 +525,38 @@ class Search<State, Input, Output> {
    */
   #isRedundant(operation: number, next: State): boolean {
     const last = this.#stack[this.#stack.length - 1];
-    if (last === undefined || this.#isKnown[last.operation] === true) return false;
-    const without = this.#model.step(last.state, this.#call(operation));
+    if (last === undefined || this.#hasKnownOutcome[last.operation] === true) return false;
+    const without = this.#model.step(last.state, this.#operationAt(operation));
     if (without === null) return false;
     return this.#model.fingerprint(without) === this.#model.fingerprint(next);
   }
 
-  #take(operation: number, next: State, isForced: boolean): void {
-    assert(this.#isTaken[operation] === false, () => `operation ${operation} was taken twice`);
+  #linearizeOperation(operation: number, next: State, isForced: boolean): void {
+    assert(this.#isLinearized[operation] === false, () => `operation ${operation} was taken twice`);
     this.#stack.push({
       operation,
       state: this.#state,
-      unknownAt: this.#unknownAt,
-      orderMax: this.#orderMax,
+      unknownAt: this.#nextUnknownIndex,
+      orderMax: this.#earliestReturnOrder,
       isForced,
     });
-    this.#isTaken[operation] = true;
-    if (this.#isKnown[operation] === true) {
-      this.#list.remove(callOf(operation));
-      this.#list.remove(returnOf(operation));
-      this.#left--;
+    this.#isLinearized[operation] = true;
+    if (this.#hasKnownOutcome[operation] === true) {
+      this.#remainingEvents.remove(callEventId(operation));
+      this.#remainingEvents.remove(returnEventId(operation));
+      this.#remainingKnownCount--;
     }
     this.#state = next;
-    this.#at = HEAD;
-    this.#unknownAt = -1;
-    if (this.#stack.length <= this.#longest.length) return;
+    this.#lastTriedCall = HEAD;
+    this.#nextUnknownIndex = -1;
+    if (this.#stack.length <= this.#longestOrder.length) return;
     // Replace only the suffix that differs. Copying the whole order for each operation would make
     // the search quadratic.
-    this.#longest.length = this.#common;
-    for (let at = this.#common; at < this.#stack.length; at++) {
-      this.#longest.push((this.#stack[at] as Frame<State>).operation);
+    this.#longestOrder.length = this.#commonPrefixLength;
+    for (let at = this.#commonPrefixLength; at < this.#stack.length; at++) {
+      this.#longestOrder.push((this.#stack[at] as Frame<State>).operation);
     }
-    this.#common = this.#stack.length;
+    this.#commonPrefixLength = this.#stack.length;
     this.#longestState = next;
   }
 
@@ -569,18 +575,18 @@ class Search<State, Input, Output> {
 
   #undo(frame: Frame<State>): void {
     const { operation } = frame;
-    this.#common = Math.min(this.#common, this.#stack.length);
-    assert(this.#isTaken[operation] === true, () => `operation ${operation} was not taken`);
-    this.#isTaken[operation] = false;
-    this.#tried.toggle(operation);
+    this.#commonPrefixLength = Math.min(this.#commonPrefixLength, this.#stack.length);
+    assert(this.#isLinearized[operation] === true, () => `operation ${operation} was not taken`);
+    this.#isLinearized[operation] = false;
+    this.#triedSets.toggle(operation);
     this.#state = frame.state;
-    this.#unknownAt = frame.unknownAt;
-    this.#orderMax = frame.orderMax;
-    if (this.#isKnown[operation] !== true) return;
-    this.#list.restore(returnOf(operation));
-    this.#list.restore(callOf(operation));
-    this.#at = callOf(operation);
-    this.#left++;
+    this.#nextUnknownIndex = frame.unknownAt;
+    this.#earliestReturnOrder = frame.orderMax;
+    if (this.#hasKnownOutcome[operation] !== true) return;
+    this.#remainingEvents.restore(returnEventId(operation));
+    this.#remainingEvents.restore(callEventId(operation));
+    this.#lastTriedCall = callEventId(operation);
+    this.#remainingKnownCount++;
   }
 }
 

@@ -12,17 +12,17 @@ import { PropertyViolation } from "./raft_properties.ts";
 
 export class LogTimeRule {
   /** Keyed by index and term. */
-  readonly #timesMs = new Map<string, LogTimeMs>();
+  readonly #entryLogTimesMs = new Map<string, LogTimeMs>();
 
   onAppended(
     { index, term, timestampMs }: Pick<EntryHeader, "index" | "term" | "timestampMs">,
   ): void {
-    this.#timesMs.set(`${index}/${term}`, timestampMs);
+    this.#entryLogTimesMs.set(`${index}/${term}`, timestampMs);
   }
 
   onBase(base: Pick<SnapshotMeta, "lastIncludedIndex" | "lastIncludedTerm" | "logTimeMs">): void {
     const { lastIncludedIndex: index, lastIncludedTerm: term, logTimeMs } = base;
-    const entryMs = this.#timesMs.get(`${index}/${term}`) ?? 0;
+    const entryMs = this.#entryLogTimesMs.get(`${index}/${term}`) ?? 0;
     if (logTimeMs >= entryMs) return;
     throw new PropertyViolation(
       "Log time",

@@ -163,28 +163,30 @@ export class LogMatching {
     if (observation.previousTerm > term) {
       throw new PropertyViolation(
         LOG_MATCHING,
-        `node ${nodeId} wrote ${describe(observation)} after an entry of term ` +
+        `node ${nodeId} wrote ${describeEntry(observation)} after an entry of term ` +
           `${observation.previousTerm}`,
       );
     }
-    const known = this.#firstOf(observation);
+    const known = this.#firstObservation(observation);
     if (known === observation) return;
     if (known.payloadHash !== observation.payloadHash) {
       throw new PropertyViolation(
         LOG_MATCHING,
-        `node ${nodeId} wrote ${describe(observation)}, node ${known.nodeId} ${describe(known)}`,
+        `node ${nodeId} wrote ${describeEntry(observation)}, node ${known.nodeId} ${
+          describeEntry(known)
+        }`,
       );
     }
     if (known.previousTerm !== observation.previousTerm) {
       throw new PropertyViolation(
         LOG_MATCHING,
-        `before ${describe(observation)} node ${nodeId} has an entry of term ` +
+        `before ${describeEntry(observation)} node ${nodeId} has an entry of term ` +
           `${observation.previousTerm}, node ${known.nodeId} one of term ${known.previousTerm}`,
       );
     }
   }
 
-  #firstOf(observation: AppendObservation): AppendObservation {
+  #firstObservation(observation: AppendObservation): AppendObservation {
     const terms = this.#entries.get(observation.index) ?? [];
     for (const known of terms) if (known.term === observation.term) return known;
     terms.push(observation);
@@ -197,12 +199,12 @@ export class LogMatching {
     const list = [...logs];
     for (const [nodeId, log] of list) assertContiguous(nodeId, log);
     list.forEach((one, position) => {
-      for (const other of list.slice(position + 1)) checkPair(one, other);
+      for (const other of list.slice(position + 1)) checkLogsMatch(one, other);
     });
   }
 }
 
-function checkPair(
+function checkLogsMatch(
   [nodeId, log]: [NodeId, ObservedLog],
   [otherId, other]: [NodeId, ObservedLog],
 ): void {
@@ -216,7 +218,7 @@ function checkPair(
     if (!matched || (one.term === two.term && one.payloadHash === two.payloadHash)) continue;
     throw new PropertyViolation(
       LOG_MATCHING,
-      `node ${nodeId} has ${describe(one)}, node ${otherId} ${describe(two)}, ` +
+      `node ${nodeId} has ${describeEntry(one)}, node ${otherId} ${describeEntry(two)}, ` +
         `and they agree at or above that index`,
     );
   }
@@ -238,7 +240,7 @@ function assertContiguous(nodeId: NodeId, log: ObservedLog): void {
   });
 }
 
-function describe(entry: ObservedEntry): string {
+function describeEntry(entry: ObservedEntry): string {
   return `entry ${entry.index} of term ${entry.term} (${entry.payloadHash})`;
 }
 
@@ -270,8 +272,8 @@ interface Committed {
  * against the known leaders.
  */
 export class LeaderCompleteness {
-  readonly #committed = new Map<Index, Committed>();
-  #committedMax: Index = 0;
+  readonly #committedEntries = new Map<Index, Committed>();
+  #highestCommittedIndex: Index = 0;
   readonly #leaders: ElectedLog[] = [];
 
   /**
@@ -279,12 +281,12 @@ export class LeaderCompleteness {
    * earlier term.
    */
   onLeader(observation: LeaderObservation): void {
-    const leader = elected(observation);
+    const leader = summarizeLeaderLog(observation);
     this.#leaders.push(leader);
     assert(leader.lastIndex >= leader.lastIncludedIndex, "the log ends before its snapshot");
-    for (let index = leader.lastIncludedIndex + 1; index <= this.#committedMax; index++) {
-      const entry = this.#committed.get(index);
-      if (entry !== undefined) check(leader, index, entry);
+    for (let index = leader.lastIncludedIndex + 1; index <= this.#highestCommittedIndex; index++) {
+      const entry = this.#committedEntries.get(index);
+      if (entry !== undefined) checkLeaderHasEntry(leader, index, entry);
     }
   }
 
@@ -295,23 +297,23 @@ export class LeaderCompleteness {
   onCommitted(observation: CommitObservation): void {
     const { index, term, commitTerm } = observation;
     assert(commitTerm >= term, () => `commitTerm ${commitTerm} is below the entry's term ${term}`);
-    const entry = this.#committed.get(index) ?? { term, commitTerm };
+    const entry = this.#committedEntries.get(index) ?? { term, commitTerm };
     if (entry.term !== term) {
       throw new PropertyViolation(
         "Leader Completeness",
         `entries of terms ${entry.term} and ${term} were both committed at index ${index}`,
       );
     }
-    const isNew = !this.#committed.has(index) || commitTerm < entry.commitTerm;
+    const isNew = !this.#committedEntries.has(index) || commitTerm < entry.commitTerm;
     entry.commitTerm = Math.min(entry.commitTerm, commitTerm);
-    this.#committed.set(index, entry);
-    this.#committedMax = Math.max(this.#committedMax, index);
+    this.#committedEntries.set(index, entry);
+    this.#highestCommittedIndex = Math.max(this.#highestCommittedIndex, index);
     if (!isNew) return;
-    for (const leader of this.#leaders) check(leader, index, entry);
+    for (const leader of this.#leaders) checkLeaderHasEntry(leader, index, entry);
   }
 }
 
-function elected(observation: LeaderObservation): ElectedLog {
+function summarizeLeaderLog(observation: LeaderObservation): ElectedLog {
   const { nodeId, term, log } = observation;
   const runs = log.entries
     .filter(({ term }, at) => log.entries[at - 1]?.term !== term)
@@ -324,7 +326,7 @@ function lastIndexOf(log: ObservedLog): Index {
   return log.lastIncludedIndex + log.entries.length;
 }
 
-function check(leader: ElectedLog, index: Index, entry: Committed): void {
+function checkLeaderHasEntry(leader: ElectedLog, index: Index, entry: Committed): void {
   // A snapshot contains only committed entries, and State Machine Safety checks its content.
   if (entry.commitTerm >= leader.term || index <= leader.lastIncludedIndex) return;
   let held: Term | null = null;
@@ -350,12 +352,12 @@ const STATE_MACHINE_SAFETY = "State Machine Safety";
  * Also checks that each server applies every index once and "in log order" (§5.3).
  */
 export class StateMachineSafety {
-  readonly #applied = new Map<Index, ApplyObservation>();
+  readonly #appliedEntries = new Map<Index, ApplyObservation>();
   readonly #lastApplied = new Map<NodeId, Index>();
 
   /** Returns the first observation of an entry applied at `index`, or null. */
   appliedAt(index: Index): ApplyObservation | null {
-    return this.#applied.get(index) ?? null;
+    return this.#appliedEntries.get(index) ?? null;
   }
 
   /** Returns the last index that a node applied, or 0 if nothing was reported for the node. */
@@ -384,7 +386,7 @@ export class StateMachineSafety {
         `node ${nodeId} applied index ${index} instead of index ${expected}`,
       );
     }
-    const known = this.#applied.get(index) ?? observation;
+    const known = this.#appliedEntries.get(index) ?? observation;
     if (known.term !== term || known.payloadHash !== payloadHash) {
       throw new PropertyViolation(
         STATE_MACHINE_SAFETY,
@@ -392,7 +394,7 @@ export class StateMachineSafety {
           `(${known.payloadHash}), node ${nodeId} applied term ${term} (${payloadHash})`,
       );
     }
-    this.#applied.set(index, known);
+    this.#appliedEntries.set(index, known);
     this.#lastApplied.set(nodeId, index);
   }
 }
@@ -404,14 +406,14 @@ const DURABILITY = "Acknowledged-write durability";
  * acknowledged index.
  */
 export class AcknowledgedDurability {
-  readonly #acknowledged = new Map<Index, AcknowledgeObservation>();
-  #acknowledgedMax: Index = 0;
-  readonly #payloads = new Map<Index, string>();
+  readonly #acknowledgedWrites = new Map<Index, AcknowledgeObservation>();
+  #highestAcknowledgedIndex: Index = 0;
+  readonly #payloadHashes = new Map<Index, string>();
   readonly #lastApplied = new Map<NodeId, Index>();
 
   /** The number of acknowledged commands. */
   get acknowledgedCount(): number {
-    return this.#acknowledged.size;
+    return this.#acknowledgedWrites.size;
   }
 
   /**
@@ -421,25 +423,25 @@ export class AcknowledgedDurability {
   onAcknowledged(observation: AcknowledgeObservation): void {
     const { index, label } = observation;
     assert(index > 0, () => `index ${index} is not positive`);
-    this.#acknowledged.set(index, observation);
-    this.#acknowledgedMax = Math.max(this.#acknowledgedMax, index);
-    const applied = this.#payloads.get(index);
+    this.#acknowledgedWrites.set(index, observation);
+    this.#highestAcknowledgedIndex = Math.max(this.#highestAcknowledgedIndex, index);
+    const applied = this.#payloadHashes.get(index);
     if (applied === undefined) {
       throw new PropertyViolation(
         DURABILITY,
         `"${label}" was acknowledged at index ${index}, which no node has applied`,
       );
     }
-    this.#compare(observation, applied);
+    this.#checkAcknowledgedPayload(observation, applied);
   }
 
   /** Records an applied entry. Throws if a different command was acknowledged at its index. */
   onApplied(observation: ApplyObservation): void {
     const { nodeId, index, payloadHash } = observation;
     this.#lastApplied.set(nodeId, index);
-    if (!this.#payloads.has(index)) this.#payloads.set(index, payloadHash);
-    const acknowledged = this.#acknowledged.get(index);
-    if (acknowledged !== undefined) this.#compare(acknowledged, payloadHash);
+    if (!this.#payloadHashes.has(index)) this.#payloadHashes.set(index, payloadHash);
+    const acknowledged = this.#acknowledgedWrites.get(index);
+    if (acknowledged !== undefined) this.#checkAcknowledgedPayload(acknowledged, payloadHash);
   }
 
   /** Resets a node's last applied index after the node starts or installs a snapshot. */
@@ -454,16 +456,16 @@ export class AcknowledgedDurability {
   checkCaughtUp(nodeIds: readonly NodeId[]): void {
     for (const nodeId of nodeIds) {
       const lastApplied = this.#lastApplied.get(nodeId) ?? 0;
-      if (lastApplied >= this.#acknowledgedMax) continue;
+      if (lastApplied >= this.#highestAcknowledgedIndex) continue;
       throw new PropertyViolation(
         DURABILITY,
-        `index ${this.#acknowledgedMax} was acknowledged, but node ${nodeId} stays at ` +
+        `index ${this.#highestAcknowledgedIndex} was acknowledged, but node ${nodeId} stays at ` +
           `${lastApplied}`,
       );
     }
   }
 
-  #compare(acknowledged: AcknowledgeObservation, payloadHash: string): void {
+  #checkAcknowledgedPayload(acknowledged: AcknowledgeObservation, payloadHash: string): void {
     if (acknowledged.payloadHash === payloadHash) return;
     throw new PropertyViolation(
       DURABILITY,

@@ -28,17 +28,17 @@ export interface LogEnd {
  */
 export class VoteRule {
   /** Keyed by term and candidate id. */
-  readonly #candidates = new Map<string, LogEnd>();
+  readonly #candidateLogEnds = new Map<string, LogEnd>();
 
   onCandidate(nodeId: NodeId, term: Term, log: ObservedLog): void {
-    this.#candidates.set(`${term}/${nodeId}`, endOf(log));
+    this.#candidateLogEnds.set(`${term}/${nodeId}`, lastIndexAndTerm(log));
   }
 
   /** `log` is the voter's log at the time of its decision. */
   onVote(voterId: NodeId, candidateId: NodeId, term: Term, log: ObservedLog): void {
-    const candidate = this.#candidates.get(`${term}/${candidateId}`);
+    const candidate = this.#candidateLogEnds.get(`${term}/${candidateId}`);
     if (candidate === undefined) return;
-    const own = endOf(log);
+    const own = lastIndexAndTerm(log);
     const isUpToDate = candidate.term > own.term ||
       (candidate.term === own.term && candidate.index >= own.index);
     if (isUpToDate) return;
@@ -51,7 +51,7 @@ export class VoteRule {
   }
 }
 
-function endOf({ lastIncludedIndex, lastIncludedTerm, entries }: ObservedLog): LogEnd {
+function lastIndexAndTerm({ lastIncludedIndex, lastIncludedTerm, entries }: ObservedLog): LogEnd {
   return entries.at(-1) ?? { index: lastIncludedIndex, term: lastIncludedTerm };
 }
 
@@ -68,7 +68,7 @@ export class Persistence {
   /** The vote sent in `#term`, or 0. */
   #votedFor: NodeId = 0;
   /** The last entry that the node acknowledged and has not truncated since. */
-  #acknowledged: { readonly index: Index; readonly term: Term } = { index: 0, term: 0 };
+  #lastAcknowledgedEntry: { readonly index: Index; readonly term: Term } = { index: 0, term: 0 };
 
   constructor(nodeId: NodeId) {
     this.#nodeId = nodeId;
@@ -84,22 +84,24 @@ export class Persistence {
       this.#votedFor = 0;
     }
     if (message.term < this.#term) return;
-    if (message.type === "requestVoteRequest") this.#vote(this.#nodeId);
-    if (message.type === "requestVoteResponse" && message.voteGranted) this.#vote(to);
+    if (message.type === "requestVoteRequest") this.#recordVote(this.#nodeId);
+    if (message.type === "requestVoteResponse" && message.voteGranted) this.#recordVote(to);
     if (message.type === "appendEntriesResponse" && message.accepted) {
-      this.#acknowledge(message.matchIndex, log);
+      this.#recordAcknowledgement(message.matchIndex, log);
     }
     if (message.type === "installSnapshotResponse" && message.status === "installed") {
-      this.#acknowledge(message.lastIncludedIndex, log);
+      this.#recordAcknowledgement(message.lastIncludedIndex, log);
     }
   }
 
   onInstalled(): void {
-    this.#acknowledged = { index: 0, term: 0 };
+    this.#lastAcknowledgedEntry = { index: 0, term: 0 };
   }
 
   onTruncated(lastIndexKept: Index): void {
-    if (this.#acknowledged.index > lastIndexKept) this.#acknowledged = { index: 0, term: 0 };
+    if (this.#lastAcknowledgedEntry.index > lastIndexKept) {
+      this.#lastAcknowledgedEntry = { index: 0, term: 0 };
+    }
   }
 
   /** Checks the hard state and the log that the node loaded after a restart. */
@@ -114,7 +116,7 @@ export class Persistence {
           `${this.#votedFor}, but restarts in term ${currentTerm} with a vote for ${votedFor}`,
       );
     }
-    const { index, term } = this.#acknowledged;
+    const { index, term } = this.#lastAcknowledgedEntry;
     if (index <= log.lastIncludedIndex) return;
     const entry = log.entries[index - log.lastIncludedIndex - 1];
     if (entry?.term === term) return;
@@ -125,16 +127,16 @@ export class Persistence {
     );
   }
 
-  #acknowledge(index: Index, log: ObservedLog): void {
+  #recordAcknowledgement(index: Index, log: ObservedLog): void {
     const { lastIncludedIndex, lastIncludedTerm, entries } = log;
     const isBase = index === lastIncludedIndex;
     const term = isBase ? lastIncludedTerm : entries[index - lastIncludedIndex - 1]?.term;
-    if (term !== undefined && index > this.#acknowledged.index) {
-      this.#acknowledged = { index, term };
+    if (term !== undefined && index > this.#lastAcknowledgedEntry.index) {
+      this.#lastAcknowledgedEntry = { index, term };
     }
   }
 
-  #vote(candidate: NodeId): void {
+  #recordVote(candidate: NodeId): void {
     if (this.#votedFor !== 0 && this.#votedFor !== candidate) {
       throw new PropertyViolation(
         PERSISTENCE,
@@ -170,43 +172,43 @@ export class PromiseRule {
    * The time at which each heartbeat round was first sent, keyed by term and sequence number. The
    * lease starts at that time.
    */
-  readonly #rounds = new Map<string, number>();
+  readonly #roundSentMs = new Map<string, number>();
   readonly #promisedUntilMs = new Map<InstanceId, number>();
   /** Elections started by a leadership transfer, keyed by term and candidate id. */
-  readonly #transfers = new Set<string>();
+  readonly #transferElections = new Set<string>();
 
   /** Throws if the message is a vote that breaks a promise. */
   onSaid(sent: SentMessage): void {
     const { message, nodeId, to, nowMs } = sent;
     switch (message.type) {
       case "appendEntriesRequest":
-        return this.#round(message.term, message.readSequence, nowMs);
+        return this.#recordHeartbeatRound(message.term, message.readSequence, nowMs);
       case "appendEntriesResponse":
-        if (message.promiseMs > 0) this.#promise(sent.instanceId, message);
+        if (message.promiseMs > 0) this.#recordLeasePromise(sent.instanceId, message);
         return;
       case "requestVoteRequest":
         if (message.preVote) return;
-        if (message.leadershipTransfer) this.#transfers.add(`${message.term}/${nodeId}`);
+        if (message.leadershipTransfer) this.#transferElections.add(`${message.term}/${nodeId}`);
         return this.#check(sent, nodeId);
       case "requestVoteResponse":
         if (message.voteGranted && !message.preVote) this.#check(sent, to);
     }
   }
 
-  #round(term: Term, readSequence: number, nowMs: number): void {
+  #recordHeartbeatRound(term: Term, readSequence: number, nowMs: number): void {
     const name = `${term}/${readSequence}`;
-    if (readSequence === 0 || this.#rounds.has(name)) return;
-    this.#rounds.set(name, nowMs);
-    if (this.#rounds.size <= ROUNDS_MAX) return;
-    const [oldest] = this.#rounds.keys();
-    this.#rounds.delete(oldest!);
+    if (readSequence === 0 || this.#roundSentMs.has(name)) return;
+    this.#roundSentMs.set(name, nowMs);
+    if (this.#roundSentMs.size <= ROUNDS_MAX) return;
+    const [oldest] = this.#roundSentMs.keys();
+    this.#roundSentMs.delete(oldest!);
   }
 
-  #promise(
+  #recordLeasePromise(
     instanceId: InstanceId,
     message: { readonly term: Term; readonly readSequence: number; readonly promiseMs: number },
   ): void {
-    const sentMs = this.#rounds.get(`${message.term}/${message.readSequence}`);
+    const sentMs = this.#roundSentMs.get(`${message.term}/${message.readSequence}`);
     if (sentMs === undefined) return;
     // Enforce the promise for as long as a leader relies on it, minus an allowance for clock drift.
     const lastsMs = message.promiseMs * (1 - 2 * LEASE_DRIFT_SHARE) - LEASE_DRIFT_MS;
@@ -216,7 +218,7 @@ export class PromiseRule {
 
   #check({ nodeId, instanceId, message, nowMs }: SentMessage, candidateId: NodeId): void {
     const untilMs = this.#promisedUntilMs.get(instanceId) ?? -Infinity;
-    if (nowMs >= untilMs || this.#transfers.has(`${message.term}/${candidateId}`)) return;
+    if (nowMs >= untilMs || this.#transferElections.has(`${message.term}/${candidateId}`)) return;
     throw new PropertyViolation(
       "Promise rule",
       `node ${nodeId} votes for ${candidateId} in term ${message.term}, but has promised a ` +
@@ -283,45 +285,47 @@ export class DurableCopy {
   base: LogEnd | null = null;
   /** True if injected corruption may have silently removed durable entries. */
   mayHaveLost = false;
-  #ends: Ends = new Map();
+  #durableTermEnds: Ends = new Map();
   /** The entries covered by each fsync in progress, oldest first. */
-  #pending: Ends[] = [];
-  #coveredIndex: Index = 0;
-  /** The last index recorded in `#ends` or `#pending`. */
-  #notedIndex: Index = 0;
+  #syncingTermEnds: Ends[] = [];
+  #snapshotIndex: Index = 0;
+  /** The last index recorded in `#durableTermEnds` or `#syncingTermEnds`. */
+  #lastRecordedIndex: Index = 0;
 
   /** Resets the state to what the node loaded at startup. */
   found(baseIndex: Index, coveredIndex: Index, entries: readonly ObservedEntry[]): void {
-    this.#pending = [];
-    this.#notedIndex = baseIndex;
-    this.#coveredIndex = coveredIndex;
-    this.#ends = new Map();
-    this.#note(this.#ends, entries);
+    this.#syncingTermEnds = [];
+    this.#lastRecordedIndex = baseIndex;
+    this.#snapshotIndex = coveredIndex;
+    this.#durableTermEnds = new Map();
+    this.#recordTermEnds(this.#durableTermEnds, entries);
   }
 
   /** `entries` is the current log after `baseIndex`. */
   syncBegins(baseIndex: Index, entries: readonly ObservedEntry[]): void {
     const ends: Ends = new Map();
-    this.#note(ends, entries.slice(Math.max(0, this.#notedIndex - baseIndex)));
-    this.#pending.push(ends);
+    this.#recordTermEnds(ends, entries.slice(Math.max(0, this.#lastRecordedIndex - baseIndex)));
+    this.#syncingTermEnds.push(ends);
   }
 
   syncCompletes(): void {
-    for (const [term, index] of this.#pending.shift() ?? []) this.#ends.set(term, index);
+    for (const [term, index] of this.#syncingTermEnds.shift() ?? []) {
+      this.#durableTermEnds.set(term, index);
+    }
   }
 
   truncated(lastIndexKept: Index): void {
-    this.#notedIndex = Math.min(this.#notedIndex, lastIndexKept);
-    for (const ends of [this.#ends, ...this.#pending]) {
+    this.#lastRecordedIndex = Math.min(this.#lastRecordedIndex, lastIndexKept);
+    for (const ends of [this.#durableTermEnds, ...this.#syncingTermEnds]) {
       for (const [term, index] of ends) ends.set(term, Math.min(index, lastIndexKept));
     }
   }
 
   installed(lastIncludedIndex: Index): void {
-    this.#coveredIndex = lastIncludedIndex;
-    this.#notedIndex = lastIncludedIndex;
-    this.#ends = new Map();
-    for (const ends of this.#pending) ends.clear();
+    this.#snapshotIndex = lastIncludedIndex;
+    this.#lastRecordedIndex = lastIncludedIndex;
+    this.#durableTermEnds = new Map();
+    for (const ends of this.#syncingTermEnds) ends.clear();
   }
 
   /**
@@ -329,14 +333,14 @@ export class DurableCopy {
    * leader of `term`.
    */
   holds(index: Index, term: Term): boolean {
-    if (index <= this.#coveredIndex) return this.base === null;
-    return index <= (this.#ends.get(term) ?? 0);
+    if (index <= this.#snapshotIndex) return this.base === null;
+    return index <= (this.#durableTermEnds.get(term) ?? 0);
   }
 
-  #note(ends: Ends, entries: readonly ObservedEntry[]): void {
+  #recordTermEnds(ends: Ends, entries: readonly ObservedEntry[]): void {
     for (const { index, term } of entries) {
       ends.set(term, index);
-      this.#notedIndex = index;
+      this.#lastRecordedIndex = index;
     }
   }
 }
@@ -392,18 +396,18 @@ export function checkChange(before: ConfigurationAt, after: ConfigurationAt): vo
     );
   }
   const overlaps = voterSets(before.configuration).some((one) =>
-    voterSets(after.configuration).some((other) => overlap(one, other))
+    voterSets(after.configuration).some((other) => majoritiesOverlap(one, other))
   );
   if (overlaps) return;
   throw new PropertyViolation(
     "Configuration rule",
-    `a majority of nodes ${describe(after)} (index ${after.index}) may not overlap with a ` +
-      `majority of ${describe(before)} (index ${before.index})`,
+    `a majority of nodes ${describeVoters(after)} (index ${after.index}) may not overlap with a ` +
+      `majority of ${describeVoters(before)} (index ${before.index})`,
   );
 }
 
 /** Returns true if every majority of `one` overlaps every majority of `other`. */
-function overlap(one: ReadonlySet<string>, other: ReadonlySet<string>): boolean {
+function majoritiesOverlap(one: ReadonlySet<string>, other: ReadonlySet<string>): boolean {
   const all = new Set([...one, ...other]);
   return majority(one.size) + majority(other.size) > all.size;
 }
@@ -414,14 +418,14 @@ function majority(count: number): number {
 
 /** Returns the voter sets that each need a majority. */
 function voterSets({ voters, votersOld }: Configuration): ReadonlySet<string>[] {
-  return [voters, votersOld].filter(({ length }) => length > 0).map(directoriesOf);
+  return [voters, votersOld].filter(({ length }) => length > 0).map(voterInstanceKeys);
 }
 
-function directoriesOf(voters: readonly Member[]): ReadonlySet<string> {
+function voterInstanceKeys(voters: readonly Member[]): ReadonlySet<string> {
   return new Set(voters.map(({ id, instanceId }) => `${id} ${instanceId}`));
 }
 
-function describe({ configuration: { voters, votersOld } }: ConfigurationAt): string {
+function describeVoters({ configuration: { voters, votersOld } }: ConfigurationAt): string {
   const lists = votersOld.length > 0 ? [votersOld, voters] : [voters];
   return lists.map((list) => list.map(({ id }) => id).join(", ")).join(" and ");
 }
@@ -456,14 +460,14 @@ const QUORUM_RULE = "Quorum rule";
  * of the code under test.
  */
 export class QuorumRule {
-  readonly #copies = new Map<InstanceId, DurableCopy>();
+  readonly #durableCopies = new Map<InstanceId, DurableCopy>();
   /** Used for members that have no instance id in their configuration. */
   readonly #instances = new Map<NodeId, InstanceId>();
   /** The instances that granted a vote, keyed by term and candidate id. */
   readonly #votes = new Map<string, Set<InstanceId>>();
   #committedIndex: Index = 0;
   /** The last committed entry, and the latest configuration at or before it. */
-  #committed: (LogEnd & { readonly configuration: Configuration }) | null = null;
+  #lastCommittedEntry: (LogEnd & { readonly configuration: Configuration }) | null = null;
 
   get committedIndex(): Index {
     return this.#committedIndex;
@@ -472,8 +476,8 @@ export class QuorumRule {
   /** Also records that `nodeId` now runs on that directory. */
   copyOf(nodeId: NodeId, instanceId: InstanceId): DurableCopy {
     this.#instances.set(nodeId, instanceId);
-    let copy = this.#copies.get(instanceId);
-    if (copy === undefined) this.#copies.set(instanceId, copy = new DurableCopy());
+    let copy = this.#durableCopies.get(instanceId);
+    if (copy === undefined) this.#durableCopies.set(instanceId, copy = new DurableCopy());
     return copy;
   }
 
@@ -484,7 +488,10 @@ export class QuorumRule {
 
   onLeader(nodeId: NodeId, term: Term, { configuration }: ConfigurationAt): void {
     const voters = this.#votes.get(`${term}/${nodeId}`) ?? new Set();
-    const lacking = lackingSet(configuration, (member) => voters.has(this.#instanceOf(member)));
+    const lacking = voterSetWithoutMajority(
+      configuration,
+      (member) => voters.has(this.#instanceOf(member)),
+    );
     if (lacking === null) return;
     throw new PropertyViolation(
       QUORUM_RULE,
@@ -506,7 +513,7 @@ export class QuorumRule {
     this.#check(commit, [before, ...later]);
     this.#committedIndex = index;
     const configuration = all.findLast((one) => one.index <= index)?.configuration;
-    this.#committed = configuration ? { index, term: commit.term, configuration } : null;
+    this.#lastCommittedEntry = configuration ? { index, term: commit.term, configuration } : null;
     this.checkNothingLost();
   }
 
@@ -516,17 +523,17 @@ export class QuorumRule {
    * the witness has the rest.
    */
   checkNothingLost(): void {
-    if (this.#committed?.configuration.witness === undefined) return;
-    const { configuration, ...last } = this.#committed;
+    if (this.#lastCommittedEntry?.configuration.witness === undefined) return;
+    const { configuration, ...last } = this.#lastCommittedEntry;
     const voters = [...configuration.voters, ...configuration.votersOld];
     const witness = voters.find(({ id }) => id === configuration.witness);
-    const base = witness && this.#copies.get(this.#instanceOf(witness))?.base;
+    const base = witness && this.#durableCopies.get(this.#instanceOf(witness))?.base;
     for (const { index, term } of base && base.index > 0 ? [last, base] : [last]) {
       const lacks = (member: Member): boolean => {
-        const copy = this.#copies.get(this.#instanceOf(member));
+        const copy = this.#durableCopies.get(this.#instanceOf(member));
         return copy === undefined || !(copy.mayHaveLost || copy.holds(index, term));
       };
-      if (lackingSet(configuration, lacks) !== null) continue;
+      if (voterSetWithoutMajority(configuration, lacks) !== null) continue;
       const ids = [...new Set(voters.filter(lacks).map(({ id }) => id))].join(", ");
       throw new PropertyViolation(
         "Nothing lost",
@@ -548,8 +555,8 @@ export class QuorumRule {
   #check({ nodeId, index, term }: LeaderCommit, configurations: readonly ConfigurationAt[]): void {
     let lacking: string | null = null;
     for (const { configuration } of configurations) {
-      lacking = lackingSet(configuration, (member) => {
-        return this.#copies.get(this.#instanceOf(member))?.holds(index, term) === true;
+      lacking = voterSetWithoutMajority(configuration, (member) => {
+        return this.#durableCopies.get(this.#instanceOf(member))?.holds(index, term) === true;
       });
       if (lacking === null) return;
     }
@@ -569,7 +576,7 @@ export class QuorumRule {
  * Returns the ids of a voter set in which no majority passes `test`, or null if there is no such
  * set.
  */
-function lackingSet(
+function voterSetWithoutMajority(
   { voters, votersOld }: Configuration,
   test: (member: Member) => boolean,
 ): string | null {

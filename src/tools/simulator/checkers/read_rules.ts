@@ -87,13 +87,13 @@ export interface SeenRevision {
  * key.
  */
 export class RevisionAgreement {
-  readonly #seen = new Map<string, string | null>();
+  readonly #valuesByRevision = new Map<string, string | null>();
 
   onSeen({ key, revision, value }: SeenRevision): void {
     if (revision === 0) return;
     const name = `${key}@${revision}`;
-    const known = this.#seen.get(name);
-    if (known === undefined) this.#seen.set(name, value);
+    const known = this.#valuesByRevision.get(name);
+    if (known === undefined) this.#valuesByRevision.set(name, value);
     else if (known !== value) {
       throw new PropertyViolation(
         "Revision agreement",

@@ -56,10 +56,10 @@ export class ReferenceStore {
   historyFrom: Index | null = null;
   /** A violation message, set if a node read its state while an entry was only partly applied. */
   tornRead: string | null = null;
-  readonly #keys = new Map<string, KvChange[]>();
+  readonly #changesByKey = new Map<string, KvChange[]>();
   readonly #leases = new Map<Index, Lease>();
   /** The expiry times of the keys that have their own TTL instead of a lease. */
-  readonly #deadlines = new Map<string, LogTimeMs>();
+  readonly #keyDeadlines = new Map<string, LogTimeMs>();
   readonly #results = new Map<Index, KvResult>();
   #nowMs: LogTimeMs = 0;
   #changesMax = HISTORY_CHANGES_DEFAULT;
@@ -96,41 +96,41 @@ export class ReferenceStore {
     if (index <= this.lastIndex) return;
     this.lastIndex = index;
     this.#nowMs = Math.max(this.#nowMs, logTimeMs);
-    this.#expire();
+    this.#expireLeasesAndKeys();
     if (bytes !== null) this.#execute(decodeKvCommand(bytes.slice()));
   }
 
   changesOf(key: Uint8Array): readonly KvChange[] {
-    return this.#keys.get(toByteString(key)) ?? [];
+    return this.#changesByKey.get(toByteString(key)) ?? [];
   }
 
   entryAt(key: Uint8Array, revision: Index): KvEntry | null {
-    return entryAmong(this.changesOf(key), revision);
+    return entryAtRevision(this.changesOf(key), revision);
   }
 
   /** Returns the entries of a key range at a revision, sorted by key. */
   rangeAt(keys: KvKeys, revision: Index): KvEntry[] {
     const entries: KvEntry[] = [];
-    for (const changes of this.#keys.values()) {
+    for (const changes of this.#changesByKey.values()) {
       const { key } = changes[0]!;
-      const entry = holds(keys, key) ? entryAmong(changes, revision) : null;
+      const entry = holds(keys, key) ? entryAtRevision(changes, revision) : null;
       if (entry !== null) entries.push(entry);
     }
     return entries.sort((a, b) => (comesBefore(a.key, b.key) ? -1 : 1));
   }
 
-  #current(key: Uint8Array): KvEntry | null {
+  #currentEntry(key: Uint8Array): KvEntry | null {
     return this.entryAt(key, Infinity);
   }
 
   /** Expires leases in id order, and then keys with a TTL in deadline order. */
-  #expire(): void {
+  #expireLeasesAndKeys(): void {
     for (const [id, { deadlineMs }] of this.#leases) {
       if (deadlineMs <= this.#nowMs) this.#endLease(id, "expire");
     }
-    const due = [...this.#deadlines].filter(([, deadlineMs]) => deadlineMs <= this.#nowMs);
+    const due = [...this.#keyDeadlines].filter(([, deadlineMs]) => deadlineMs <= this.#nowMs);
     due.sort(([key, atMs], [other, otherMs]) => atMs - otherMs || (key < other ? -1 : 1));
-    for (const [key] of due) this.#remove(this.#keys.get(key)!.at(-1)!.key, "expire");
+    for (const [key] of due) this.#remove(this.#changesByKey.get(key)!.at(-1)!.key, "expire");
   }
 
   #endLease(id: Index, op: "delete" | "expire"): void {
@@ -143,24 +143,26 @@ export class ReferenceStore {
   #execute(command: KvCommand): void {
     switch (command.type) {
       case "put":
-        if (!this.#isRefused(command)) this.#put(command.key, command.value, command.lifetime);
+        if (!this.#isPutRefused(command)) this.#put(command.key, command.value, command.lifetime);
         return;
       case "delete":
-        if (fits(this.#current(command.key), command.condition)) this.#remove(command.key);
+        if (meetsCondition(this.#currentEntry(command.key), command.condition)) {
+          this.#remove(command.key);
+        }
         return;
       case "increment":
         return this.#increment(command);
       case "leaseGrant":
-        return this.#grant({ ...command, etcdId: 0n });
+        return this.#grantLease({ ...command, etcdId: 0n });
       case "leaseGrantAs":
-        return this.#grant(command);
+        return this.#grantLease(command);
       case "leaseKeepAlive":
-        return this.#renew(command.leaseId);
+        return this.#renewLease(command.leaseId);
       case "leaseRevoke":
         return this.#endLease(command.leaseId, "delete");
       case "transaction": {
-        const taken = this.#choose(command);
-        if (this.#isImpossible(command, taken)) return;
+        const taken = this.#chooseBranches(command);
+        if (this.#keepsValueOfMissingKey(command, taken)) return;
         const result = this.#transact(command, taken);
         const revision = this.lastRevisionAt(this.lastIndex);
         // Encode and decode the result, because the wire format gives every operation the revision
@@ -181,7 +183,7 @@ export class ReferenceStore {
   }
 
   /** Grants a lease, unless its id or its etcd id already identifies another lease. */
-  #grant({ ttlMs, etcdId, remainingSeconds }: Omit<KvLeaseGrantAs, "type">): void {
+  #grantLease({ ttlMs, etcdId, remainingSeconds }: Omit<KvLeaseGrantAs, "type">): void {
     const numbers = [BigInt(this.lastIndex), etcdId];
     const isTaken = [...this.#leases].some(([id, lease]) =>
       numbers.includes(BigInt(id)) || (lease.etcdId !== 0n && numbers.includes(lease.etcdId))
@@ -191,36 +193,36 @@ export class ReferenceStore {
     this.#leases.set(this.lastIndex, { ttlMs, deadlineMs: this.#nowMs + remainingMs, etcdId });
   }
 
-  #renew(id: Index): void {
+  #renewLease(id: Index): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     this.#leases.set(id, { ...lease, deadlineMs: this.#nowMs + lease.ttlMs });
   }
 
-  #isRefused({ key, condition, lifetime }: KvPut): boolean {
+  #isPutRefused({ key, condition, lifetime }: KvPut): boolean {
     if (lifetime?.type === "lease" && !this.#leases.has(lifetime.leaseId)) return true;
-    return !fits(this.#current(key), condition);
+    return !meetsCondition(this.#currentEntry(key), condition);
   }
 
   #increment({ key, amount }: KvIncrement): void {
-    const before = this.#current(key);
+    const before = this.#currentEntry(key);
     const text = before === null ? "0" : toByteString(before.value);
     const sum = Number(text) + amount;
     if (!INTEGER.test(text) || !Number.isSafeInteger(sum)) return;
     // An increment preserves the key's lease or expiry time.
-    const deadlineMs = this.#deadlines.get(toByteString(key));
+    const deadlineMs = this.#keyDeadlines.get(toByteString(key));
     const leaseId = before?.leaseId ?? 0;
     const lifetime = leaseId > 0 ? { type: "lease", leaseId } as const : undefined;
     this.#put(key, encoder.encode(String(sum)), lifetime);
-    if (deadlineMs !== undefined) this.#deadlines.set(toByteString(key), deadlineMs);
+    if (deadlineMs !== undefined) this.#keyDeadlines.set(toByteString(key), deadlineMs);
   }
 
   #put(key: Uint8Array, value: Uint8Array, lifetime?: KvLifetime): void {
     const name = toByteString(key);
-    const before = this.#current(key);
-    this.#deadlines.delete(name);
-    if (lifetime?.type === "ttl") this.#deadlines.set(name, this.#nowMs + lifetime.ttlMs);
-    this.#add({
+    const before = this.#currentEntry(key);
+    this.#keyDeadlines.delete(name);
+    if (lifetime?.type === "ttl") this.#keyDeadlines.set(name, this.#nowMs + lifetime.ttlMs);
+    this.#recordChange({
       op: "put",
       key: new Uint8Array(key),
       value: new Uint8Array(value),
@@ -233,20 +235,20 @@ export class ReferenceStore {
   }
 
   #remove(key: Uint8Array, op: "delete" | "expire" = "delete"): void {
-    const previous = this.#current(key);
-    this.#deadlines.delete(toByteString(key));
+    const previous = this.#currentEntry(key);
+    this.#keyDeadlines.delete(toByteString(key));
     if (previous === null) return;
-    this.#add({ op, ...ABSENT, key: previous.key, revision: this.lastIndex, previous });
+    this.#recordChange({ op, ...ABSENT, key: previous.key, revision: this.lastIndex, previous });
   }
 
   /**
    * Records a change. A key has at most one change per revision, so if the same log entry has
    * already expired the key, this change replaces the expiry.
    */
-  #add(change: KvChange): void {
+  #recordChange(change: KvChange): void {
     const name = toByteString(change.key);
-    const changes = this.#keys.get(name) ?? [];
-    this.#keys.set(name, changes);
+    const changes = this.#changesByKey.get(name) ?? [];
+    this.#changesByKey.set(name, changes);
     const last = changes.at(-1);
     if (last?.revision !== change.revision) {
       changes.push(change);
@@ -262,12 +264,12 @@ export class ReferenceStore {
    * Evaluates the conditions of a transaction and of its nested transactions, all against the state
    * before the outermost transaction. True selects the `then` branch.
    */
-  #choose(transaction: KvTransaction): Map<KvTransaction, boolean> {
-    const isTrue = transaction.compares.every((compare) => this.#isTrue(compare));
+  #chooseBranches(transaction: KvTransaction): Map<KvTransaction, boolean> {
+    const isTrue = transaction.compares.every((compare) => this.#evaluateCompare(compare));
     const chosen = new Map([[transaction, isTrue]]);
     for (const step of isTrue ? transaction.then : transaction.else) {
       if (step.type !== "transaction") continue;
-      for (const [inner, branch] of this.#choose(step)) chosen.set(inner, branch);
+      for (const [inner, branch] of this.#chooseBranches(step)) chosen.set(inner, branch);
     }
     return chosen;
   }
@@ -276,23 +278,23 @@ export class ReferenceStore {
    * Returns true if a selected branch has a put with `keepValue` for a key that does not exist. The
    * whole transaction then has no effect.
    */
-  #isImpossible(transaction: KvTransaction, taken: Map<KvTransaction, boolean>): boolean {
+  #keepsValueOfMissingKey(transaction: KvTransaction, taken: Map<KvTransaction, boolean>): boolean {
     const steps = taken.get(transaction)! ? transaction.then : transaction.else;
     return steps.some((step) => {
-      if (step.type === "transaction") return this.#isImpossible(step, taken);
-      return step.type === "put" && step.keepValue && this.#current(step.key) === null;
+      if (step.type === "transaction") return this.#keepsValueOfMissingKey(step, taken);
+      return step.type === "put" && step.keepValue && this.#currentEntry(step.key) === null;
     });
   }
 
   #transact(transaction: KvTransaction, taken: Map<KvTransaction, boolean>): KvTransactionResult {
     const succeeded = taken.get(transaction)!;
     const results = (succeeded ? transaction.then : transaction.else).map((step) =>
-      this.#step(step, taken)
+      this.#executeOperation(step, taken)
     );
     return { type: "transaction", revision: this.lastIndex, succeeded, results };
   }
 
-  #step(step: KvOperation, taken: Map<KvTransaction, boolean>): KvOperationResult {
+  #executeOperation(step: KvOperation, taken: Map<KvTransaction, boolean>): KvOperationResult {
     const revision = this.lastIndex;
     switch (step.type) {
       case "transaction":
@@ -303,7 +305,7 @@ export class ReferenceStore {
         return { type: "range", revision, entries, count: 0, more: false };
       }
       case "put": {
-        const before = this.#current(step.key);
+        const before = this.#currentEntry(step.key);
         this.#put(step.key, step.keepValue ? before!.value : step.value, step.lifetime);
         const previous = step.returnPrevious ? before : null;
         return { type: "put", revision, created: before === null, previous };
@@ -319,7 +321,7 @@ export class ReferenceStore {
     }
   }
 
-  #isTrue({ keys, target, relation, operand }: KvCompare): boolean {
+  #evaluateCompare({ keys, target, relation, operand }: KvCompare): boolean {
     const found = this.rangeAt(keys, Infinity);
     if (found.length === 0 && target === "value") return false;
     return (found.length === 0 ? [ABSENT_ENTRY] : found).every((entry) => {
@@ -344,16 +346,18 @@ export function holds({ key: first, end }: KvKeys, key: Uint8Array): boolean {
   return !comesBefore(key, first) && (isOpen || comesBefore(key, end));
 }
 
-function entryAmong(changes: readonly KvChange[], revision: Index): KvEntry | null {
+function entryAtRevision(changes: readonly KvChange[], revision: Index): KvEntry | null {
   const change = changes.findLast((one) => one.revision <= revision);
-  return change?.op === "put" ? entryOf(change) : null;
+  return change?.op === "put" ? entryFromChange(change) : null;
 }
 
-function entryOf({ key, value, revision, createRevision, version, leaseId }: KvChange): KvEntry {
+function entryFromChange(
+  { key, value, revision, createRevision, version, leaseId }: KvChange,
+): KvEntry {
   return { key, value, revision, createRevision, version, leaseId };
 }
 
-function fits(entry: KvEntry | null, condition: KvCondition): boolean {
+function meetsCondition(entry: KvEntry | null, condition: KvCondition): boolean {
   switch (condition.type) {
     case "none":
       return true;

@@ -17,23 +17,23 @@ export interface RejectedRetry {
 }
 
 export class RetryRule {
-  readonly #applied = new Set<string>();
+  readonly #appliedPayloadHashes = new Set<string>();
   /** The labels of rejected retries, by payload hash. */
-  readonly #rejected = new Map<string, string>();
+  readonly #rejectedRetries = new Map<string, string>();
 
   onApplied({ payloadHash }: Pick<ApplyObservation, "payloadHash">): void {
-    this.#applied.add(payloadHash);
-    this.#check(payloadHash);
+    this.#appliedPayloadHashes.add(payloadHash);
+    this.#checkRejectedNotApplied(payloadHash);
   }
 
   onRejected({ payloadHash, label }: RejectedRetry): void {
-    this.#rejected.set(payloadHash, label);
-    this.#check(payloadHash);
+    this.#rejectedRetries.set(payloadHash, label);
+    this.#checkRejectedNotApplied(payloadHash);
   }
 
-  #check(payloadHash: string): void {
-    const label = this.#rejected.get(payloadHash);
-    if (label === undefined || !this.#applied.has(payloadHash)) return;
+  #checkRejectedNotApplied(payloadHash: string): void {
+    const label = this.#rejectedRetries.get(payloadHash);
+    if (label === undefined || !this.#appliedPayloadHashes.has(payloadHash)) return;
     throw new PropertyViolation(
       "Retry rule",
       `a retry of "${label}" was reported as not applied, but a node has applied the command`,

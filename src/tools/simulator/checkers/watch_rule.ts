@@ -29,42 +29,44 @@ export class WatchRule {
   readonly #referenceStore: ReferenceStore;
   readonly #range: WatchedRange;
   /** The existing keys that the watch must deliver first. */
-  readonly #initial: readonly KvEntry[];
-  #initialSeen = 0;
+  readonly #initialEntries: readonly KvEntry[];
+  #initialSeenCount = 0;
   /** The index in `ReferenceStore.changes` of the next change to consider. */
-  #position: number;
+  #nextChangeIndex: number;
 
   constructor(referenceStore: ReferenceStore, range: WatchedRange) {
     const { keys, from, initial } = range;
     this.#referenceStore = referenceStore;
     this.#range = range;
-    this.#initial = initial ? referenceStore.rangeAt(keys, from - 1) : [];
+    this.#initialEntries = initial ? referenceStore.rangeAt(keys, from - 1) : [];
     const position = referenceStore.changes.findIndex(({ revision }) => revision >= from);
-    this.#position = position < 0 ? referenceStore.changes.length : position;
+    this.#nextChangeIndex = position < 0 ? referenceStore.changes.length : position;
   }
 
   /** The next change that the watch must deliver, or null if the watch is caught up. */
   get next(): KvChange | null {
-    const entry = this.#initial[this.#initialSeen];
+    const entry = this.#initialEntries[this.#initialSeenCount];
     if (entry !== undefined) return { op: "put", ...entry, previous: null };
     const { changes } = this.#referenceStore;
     const { keys, withPrevious } = this.#range;
-    while (this.#position < changes.length && !holds(keys, changes[this.#position]!.key)) {
-      this.#position += 1;
+    while (
+      this.#nextChangeIndex < changes.length && !holds(keys, changes[this.#nextChangeIndex]!.key)
+    ) {
+      this.#nextChangeIndex += 1;
     }
-    const change = changes[this.#position];
+    const change = changes[this.#nextChangeIndex];
     return change === undefined ? null : withPrevious ? change : { ...change, previous: null };
   }
 
   /** Checks that a delivered change is the expected one, and advances to the next change. */
   received(change: KvChange): void {
     const { next } = this;
-    if (next === null || !isSameMessage(next, change)) this.#fail(change, next);
-    if (this.#initialSeen < this.#initial.length) this.#initialSeen += 1;
-    else this.#position += 1;
+    if (next === null || !isSameMessage(next, change)) this.#failUnexpectedChange(change, next);
+    if (this.#initialSeenCount < this.#initialEntries.length) this.#initialSeenCount += 1;
+    else this.#nextChangeIndex += 1;
   }
 
-  #fail(received: KvChange, next: KvChange | null): never {
+  #failUnexpectedChange(received: KvChange, next: KvChange | null): never {
     const { name, from } = this.#range;
     const wanted = next === null ? "no event was pending" : `"${describeChange(next)}" was next`;
     throw new PropertyViolation(

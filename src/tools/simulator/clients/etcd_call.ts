@@ -40,12 +40,12 @@ export interface EtcdCallOptions<Request, Response> {
 export class EtcdCall<Request, Response> implements ByteStreamHandler {
   readonly #stream: ByteStream;
   readonly #options: EtcdCallOptions<Request, Response>;
-  readonly #frames = new FrameReader();
-  readonly #headers = new HeaderReader();
-  readonly #messages = new MessageReader();
+  readonly #frameReader = new FrameReader();
+  readonly #headerReader = new HeaderReader();
+  readonly #messageReader = new MessageReader();
   #unreadBytes = 0;
   #isReading = true;
-  #isOver = false;
+  #hasEnded = false;
 
   /** `stream` must be a new connection that is used only for this call. */
   constructor(stream: ByteStream, options: EtcdCallOptions<Request, Response>) {
@@ -54,7 +54,11 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     stream.start(this);
     stream.write(PREFACE.slice());
     const { path, windowBytes } = options;
-    this.#send(FrameType.settings, 0, windowBytes === undefined ? NO_BYTES : window(windowBytes));
+    this.#sendFrame(
+      FrameType.settings,
+      0,
+      windowBytes === undefined ? NO_BYTES : encodeWindowSetting(windowBytes),
+    );
     const headers = {
       ":method": "POST",
       ":scheme": "http",
@@ -67,7 +71,7 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     const block = Object.entries(headers).map(([name, value]) =>
       `\0${String.fromCharCode(name.length)}${name}${String.fromCharCode(value.length)}${value}`
     );
-    this.#send(FrameType.headers, STREAM, fromByteString(block.join("")), Flag.endHeaders);
+    this.#sendFrame(FrameType.headers, STREAM, fromByteString(block.join("")), Flag.endHeaders);
   }
 
   /** Sends a request message, which must fit into one frame. */
@@ -76,7 +80,7 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     const bytes = new Uint8Array(MESSAGE_HEADER_BYTES + message.length);
     putUint32BigEndian(bytes, 1, message.length);
     bytes.set(message, MESSAGE_HEADER_BYTES);
-    this.#send(FrameType.data, STREAM, bytes, isLast ? Flag.endStream : 0);
+    this.#sendFrame(FrameType.data, STREAM, bytes, isLast ? Flag.endStream : 0);
   }
 
   /** While this is false, the client sends no flow control window updates. */
@@ -91,22 +95,22 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
   }
 
   data(chunk: Uint8Array): void {
-    this.#frames.push(chunk);
-    for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {
+    this.#frameReader.push(chunk);
+    for (let frame = this.#frameReader.next(); frame !== null; frame = this.#frameReader.next()) {
       const { type, flags, streamId, bytes, start, end } = frame;
       const isEnd = streamId === STREAM && (flags & Flag.endStream) !== 0;
-      if (type === FrameType.data) this.#read(bytes, start, end);
+      if (type === FrameType.data) this.#readMessages(bytes, start, end);
       else if (type === FrameType.headers) {
-        const { fields } = this.#headers.read(bytes, start, end);
+        const { fields } = this.#headerReader.read(bytes, start, end);
         const status = fields.find(({ name }) => name === "grpc-status");
         if (isEnd) return this.#end(Number(status?.value));
       } else if (type === FrameType.resetStream) return this.#end(null);
       else if (type === FrameType.ping && (flags & Flag.ack) === 0) {
-        this.#send(FrameType.ping, 0, bytes.slice(start, end), Flag.ack);
+        this.#sendFrame(FrameType.ping, 0, bytes.slice(start, end), Flag.ack);
       } else if (type === FrameType.settings && (flags & Flag.ack) === 0) {
-        this.#send(FrameType.settings, 0, NO_BYTES, Flag.ack);
+        this.#sendFrame(FrameType.settings, 0, NO_BYTES, Flag.ack);
       }
-      if (this.#isOver) return;
+      if (this.#hasEnded) return;
     }
   }
 
@@ -114,25 +118,25 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     this.#end(null);
   }
 
-  #read(bytes: Uint8Array, start: number, end: number): void {
+  #readMessages(bytes: Uint8Array, start: number, end: number): void {
     this.#unreadBytes += end - start;
-    this.#messages.push(bytes, start, end);
-    for (let next = this.#messages.next(); next !== null; next = this.#messages.next()) {
+    this.#messageReader.push(bytes, start, end);
+    for (let next = this.#messageReader.next(); next !== null; next = this.#messageReader.next()) {
       this.#options.received(decodeMessage(this.#options.response, next));
-      if (this.#isOver) return;
+      if (this.#hasEnded) return;
     }
     if (this.#isReading) this.#updateWindow();
   }
 
   #updateWindow(): void {
-    if (this.#unreadBytes === 0 || this.#isOver) return;
+    if (this.#unreadBytes === 0 || this.#hasEnded) return;
     const count = new Uint8Array(4);
     putUint32BigEndian(count, 0, this.#unreadBytes);
     this.#unreadBytes = 0;
-    for (const streamId of [0, STREAM]) this.#send(FrameType.windowUpdate, streamId, count);
+    for (const streamId of [0, STREAM]) this.#sendFrame(FrameType.windowUpdate, streamId, count);
   }
 
-  #send(type: number, streamId: number, payload: Uint8Array, flags = 0): void {
+  #sendFrame(type: number, streamId: number, payload: Uint8Array, flags = 0): void {
     const frame = new Uint8Array(FRAME_HEADER_BYTES + payload.length);
     putUint32BigEndian(frame, 0, payload.length * 256 + type);
     frame[4] = flags;
@@ -142,15 +146,15 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
   }
 
   #end(status: number | null): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.#stream.close();
     this.#options.ended(status);
   }
 }
 
 /** Encodes the HTTP/2 setting SETTINGS_INITIAL_WINDOW_SIZE. */
-function window(bytes: number): Uint8Array {
+function encodeWindowSetting(bytes: number): Uint8Array {
   const setting = new Uint8Array(6);
   setting[1] = 4;
   putUint32BigEndian(setting, 2, bytes);

@@ -74,17 +74,17 @@ class ObservedStore extends KeyValueStore {
     bytes: Uint8Array,
     context: QueryContext,
   ): ReturnType<KeyValueStore["beginQuery"]> {
-    this.#checkRead("a query");
+    this.#detectTornRead("a query");
     return super.beginQuery(bytes, context);
   }
 
   override stateHash(): StateHash {
-    this.#checkRead("a hash");
+    this.#detectTornRead("a hash");
     return super.stateHash();
   }
 
   override takeSnapshotInParts(memory?: SnapshotFrameMemory): SnapshotParts | null {
-    this.#checkRead("a snapshot");
+    this.#detectTornRead("a snapshot");
     return super.takeSnapshotInParts(memory);
   }
 
@@ -94,7 +94,7 @@ class ObservedStore extends KeyValueStore {
   }
 
   /** A read while an entry is partly applied could return a state that never existed. */
-  #checkRead(what: string): void {
+  #detectTornRead(what: string): void {
     if (!this.#isApplying) return;
     this.#referenceStore.tornRead ??=
       `${what} was requested while entry ${this.#lastIndex} was applied`;
@@ -114,10 +114,11 @@ class ObservedStore extends KeyValueStore {
 class MixedClients implements Workload {
   readonly #referenceStore: ReferenceStore;
   readonly #watchers: readonly (SimulatedWatcher | SimulatedEtcdWatcher)[];
-  /** These clients and `#others` stop at the end of a run, while the watchers keep running. */
+  /** These clients and `#otherClients` stop at the end of a run, while the watchers keep running. */
   readonly #clients: SimulatedClients;
-  readonly #others: readonly (SimulatedTransactions | SimulatedHolder | SimulatedGatewayWriter)[];
-  readonly #writers: readonly SimulatedGatewayWriter[];
+  readonly #otherClients:
+    readonly (SimulatedTransactions | SimulatedHolder | SimulatedGatewayWriter)[];
+  readonly #gatewayWriters: readonly SimulatedGatewayWriter[];
 
   constructor(
     workload: WorkloadOptions,
@@ -136,11 +137,11 @@ class MixedClients implements Workload {
         new SimulatedEtcdWatcher(name, options)
       ),
     ];
-    this.#writers = names("gateway-writer", plan.gatewayWriterCount ?? 0).map((name) =>
+    this.#gatewayWriters = names("gateway-writer", plan.gatewayWriterCount ?? 0).map((name) =>
       new SimulatedGatewayWriter(name, options)
     );
-    this.#others = [
-      ...this.#writers,
+    this.#otherClients = [
+      ...this.#gatewayWriters,
       ...names("transactions", plan.transactionCount).map((name) =>
         new SimulatedTransactions(name, options)
       ),
@@ -151,11 +152,11 @@ class MixedClients implements Workload {
   }
 
   get calledCount(): number {
-    return this.#sum(({ calledCount }) => calledCount);
+    return this.#sumOverClients(({ calledCount }) => calledCount);
   }
 
   get answeredCount(): number {
-    return this.#sum(({ answeredCount }) => answeredCount);
+    return this.#sumOverClients(({ answeredCount }) => answeredCount);
   }
 
   get stopping(): boolean {
@@ -163,12 +164,12 @@ class MixedClients implements Workload {
   }
 
   set stopping(stopping: boolean) {
-    for (const client of [this.#clients, ...this.#others]) client.stopping = stopping;
+    for (const client of [this.#clients, ...this.#otherClients]) client.stopping = stopping;
   }
 
   /** True if all writing clients have stopped and all watchers have received every change. */
   get idle(): boolean {
-    return [this.#clients, ...this.#others, ...this.#watchers].every(({ idle }) => idle);
+    return [this.#clients, ...this.#otherClients, ...this.#watchers].every(({ idle }) => idle);
   }
 
   get unfinished(): string {
@@ -183,7 +184,7 @@ class MixedClients implements Workload {
     const { tornRead } = this.#referenceStore;
     if (tornRead !== null) throw new PropertyViolation("Whole entries", tornRead);
     for (const lock of LOCKS) checkFencing(this.#referenceStore, lock, GUARDED + lock);
-    for (const writer of this.#writers) writer.check();
+    for (const writer of this.#gatewayWriters) writer.check();
     return this.#clients.check();
   }
 
@@ -192,8 +193,10 @@ class MixedClients implements Workload {
     return this.#referenceStore.changes.slice(-CHANGES_SHOWN).map(describeChange);
   }
 
-  #sum(countOf: (client: Pick<Workload, "calledCount" | "answeredCount">) => number): number {
-    const all = [this.#clients, ...this.#others, ...this.#watchers];
+  #sumOverClients(
+    countOf: (client: Pick<Workload, "calledCount" | "answeredCount">) => number,
+  ): number {
+    const all = [this.#clients, ...this.#otherClients, ...this.#watchers];
     return all.reduce((sum, client) => sum + countOf(client), 0);
   }
 }

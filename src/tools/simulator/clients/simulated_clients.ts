@@ -74,26 +74,26 @@ export class SimulatedClients implements Workload {
   stopping = false;
   readonly #options: WorkloadOptions;
   readonly #features: ReadonlySet<WorkloadFeature>;
-  readonly #revisions = new RevisionAgreement();
-  readonly #transfers: SimulatedTransfers;
-  #working = 0;
+  readonly #revisionAgreement = new RevisionAgreement();
+  readonly #accountTransfers: SimulatedTransfers;
+  #activeWorkerCount = 0;
   #probeCount = 0;
 
   constructor(options: WorkloadOptions) {
     const { world } = options;
     this.#options = options;
     this.#features = new Set(options.features);
-    this.#transfers = new SimulatedTransfers(options);
+    this.#accountTransfers = new SimulatedTransfers(options);
     this.history = new History(() => world.scheduler.nowMs);
     for (let i = 1; i <= options.clientCount; i += 1) {
       const worker = this.#addWorker(`client-${i}`);
-      this.#working += 1;
-      this.#work(worker).catch(options.found);
+      this.#activeWorkerCount += 1;
+      this.#runWorker(worker).catch(options.found);
     }
   }
 
   get idle(): boolean {
-    return this.#working === 0;
+    return this.#activeWorkerCount === 0;
   }
 
   probe(served: () => void): void {
@@ -104,7 +104,7 @@ export class SimulatedClients implements Workload {
     const write = async (): Promise<void> => {
       // Use a delete, because the store accepts it even if the quota is exceeded.
       const input: KeyValueInput = { kind: "delete" };
-      while (!await this.#write(worker, this.#call(worker, "probe", input)));
+      while (!await this.#write(worker, this.#beginCall(worker, "probe", input)));
       served();
       worker.client.close();
     };
@@ -120,12 +120,12 @@ export class SimulatedClients implements Workload {
     const keys = new Set(this.history.operations.map(({ key }) => key));
     const read = async (): Promise<void> => {
       for (const key of keys) {
-        while (!await this.#read(worker, this.#call(worker, key, { kind: "get" })));
+        while (!await this.#read(worker, this.#beginCall(worker, key, { kind: "get" })));
       }
       worker.client.close();
-      this.#working -= 1;
+      this.#activeWorkerCount -= 1;
     };
-    this.#working += 1;
+    this.#activeWorkerCount += 1;
     read().catch(this.#options.found);
   }
 
@@ -152,35 +152,35 @@ export class SimulatedClients implements Workload {
     return { ...spawn(name, this.#options), lastSeen: new Map() };
   }
 
-  async #work(worker: KeyValueWorker): Promise<void> {
+  async #runWorker(worker: KeyValueWorker): Promise<void> {
     const { prng } = worker;
     while (!this.stopping) {
       const isBurst = this.#features.has("bursts") && prng.chance(BURST_CHANCE);
       const count = isBurst ? prng.range(2, BURST_MAX) : 1;
-      await Promise.all(Array.from({ length: count }, () => this.#operate(worker)));
+      await Promise.all(Array.from({ length: count }, () => this.#runRandomOperation(worker)));
       await pause(worker, this.#options.pauseMs);
     }
     worker.client.close();
-    this.#working -= 1;
+    this.#activeWorkerCount -= 1;
   }
 
-  async #operate(worker: KeyValueWorker): Promise<void> {
+  async #runRandomOperation(worker: KeyValueWorker): Promise<void> {
     const { prng, lastSeen } = worker;
     if (this.#features.has("transfers") && prng.chance(TRANSFER_CHANCE)) {
-      return await this.#transfer(worker);
+      return await this.#runAccountTransfer(worker);
     }
     const key = this.#drawKey(prng);
     const input = drawInput(prng, this.#features, lastSeen.get(key));
-    if (input.kind !== "get") await this.#write(worker, this.#call(worker, key, input));
+    if (input.kind !== "get") await this.#write(worker, this.#beginCall(worker, key, input));
     else if (this.#features.has("stale_reads") && prng.chance(0.2)) {
       await this.#readStale(worker, key);
-    } else await this.#read(worker, this.#call(worker, key, input));
+    } else await this.#read(worker, this.#beginCall(worker, key, input));
   }
 
-  async #transfer(worker: KeyValueWorker): Promise<void> {
+  async #runAccountTransfer(worker: KeyValueWorker): Promise<void> {
     this.calledCount += 1;
     try {
-      await this.#transfers.transfer(worker);
+      await this.#accountTransfers.transfer(worker);
       this.answeredCount += 1;
     } catch (error) {
       if (!isExpected(error)) throw error;
@@ -194,7 +194,7 @@ export class SimulatedClients implements Workload {
     return `key-${Math.floor(world.scheduler.nowMs / ROTATION_MS)}-${number}`;
   }
 
-  #call(worker: KeyValueWorker, key: string, input: KeyValueInput): Call {
+  #beginCall(worker: KeyValueWorker, key: string, input: KeyValueInput): Call {
     this.calledCount += 1;
     return { key, input, pending: this.history.call({ client: worker.name, key, input }) };
   }
@@ -215,7 +215,7 @@ export class SimulatedClients implements Workload {
       });
       const label = `${isLease ? "lease read" : "read"} of ${key}`;
       this.#options.observations.onRead({ committedIndex, index, servedBy, label });
-      this.#complete(worker, { key, input, pending }, outputOf(decodeKvResult(result)));
+      this.#completeCall(worker, { key, input, pending }, toModelOutput(decodeKvResult(result)));
       return true;
     } catch (error) {
       if (!isExpected(error)) throw error;
@@ -241,9 +241,9 @@ export class SimulatedClients implements Workload {
       const name = machineName(servedBy);
       const rate = world.machines.find((machine) => machine.name === name)!.clock.slowestRate;
       observations.staleAge.onStaleRead({ askedAtMs, ageMs, rate, index, servedBy });
-      const output = outputOf(decodeKvResult(result));
-      const seen = seenIn({ kind: "get" }, output);
-      if (seen !== undefined) this.#revisions.onSeen({ key, ...seen });
+      const output = toModelOutput(decodeKvResult(result));
+      const seen = observedKeyState({ kind: "get" }, output);
+      if (seen !== undefined) this.#revisionAgreement.onSeen({ key, ...seen });
       this.answeredCount += 1;
     } catch (error) {
       if (!isExpected(error)) throw error;
@@ -252,7 +252,7 @@ export class SimulatedClients implements Workload {
 
   /** Returns true if the client received the result. */
   async #write(worker: KeyValueWorker, call: Call): Promise<boolean> {
-    const command = encodeKvCommand(commandOf(call.key, call.input));
+    const command = encodeKvCommand(toKvCommand(call.key, call.input));
     const retries = this.#features.has("retries") ? worker.prng.range(0, RETRIES_MAX) : 0;
     const { observations } = this.#options;
     const label = `${call.input.kind} ${call.key}`;
@@ -260,17 +260,17 @@ export class SimulatedClients implements Workload {
     if (outcome === "notApplied") call.pending.notApplied();
     // An operation with an unknown outcome stays pending, because it may still take effect.
     if (typeof outcome === "string") return false;
-    this.#complete(worker, call, outputOf(decodeKvResult(outcome.result)));
+    this.#completeCall(worker, call, toModelOutput(decodeKvResult(outcome.result)));
     return true;
   }
 
-  #complete(worker: KeyValueWorker, call: Call, output: KeyValueOutput): void {
+  #completeCall(worker: KeyValueWorker, call: Call, output: KeyValueOutput): void {
     call.pending.returned(output);
     this.answeredCount += 1;
-    const seen = seenIn(call.input, output);
+    const seen = observedKeyState(call.input, output);
     if (seen === undefined) return;
     worker.lastSeen.set(call.key, seen);
-    this.#revisions.onSeen({ key: call.key, ...seen });
+    this.#revisionAgreement.onSeen({ key: call.key, ...seen });
   }
 }
 
@@ -319,19 +319,19 @@ function drawCondition(prng: Prng, lastSeen: LastSeen | undefined): KeyValueCond
   return { kind, revision: lastSeen?.revision ?? 0 };
 }
 
-function commandOf(key: string, input: KeyValueInput): KvCommand {
+function toKvCommand(key: string, input: KeyValueInput): KvCommand {
   const bytes = encoder.encode(key);
   switch (input.kind) {
     case "increment":
       return { type: "increment", key: bytes, amount: input.by };
     case "delete":
-      return { type: "delete", key: bytes, condition: conditionOf(input.condition) };
+      return { type: "delete", key: bytes, condition: toKvCondition(input.condition) };
     case "put":
       return {
         type: "put",
         key: bytes,
         value: valueBytes(input.value),
-        condition: conditionOf(input.condition),
+        condition: toKvCondition(input.condition),
         returnPrevious: false,
       };
     case "get":
@@ -339,7 +339,7 @@ function commandOf(key: string, input: KeyValueInput): KvCommand {
   }
 }
 
-function conditionOf(condition: KeyValueCondition | undefined): KvCondition {
+function toKvCondition(condition: KeyValueCondition | undefined): KvCondition {
   switch (condition?.kind) {
     case undefined:
       return NO_CONDITION;
@@ -352,7 +352,7 @@ function conditionOf(condition: KeyValueCondition | undefined): KvCondition {
   }
 }
 
-function outputOf(result: KvResult): KeyValueOutput {
+function toModelOutput(result: KvResult): KeyValueOutput {
   switch (result.type) {
     case "put":
       return { kind: "written", revision: result.revision, created: result.created };
@@ -373,7 +373,7 @@ function outputOf(result: KvResult): KeyValueOutput {
 }
 
 /** Returns the key's value and revision after the operation, if the response shows them. */
-function seenIn(input: KeyValueInput, output: KeyValueOutput): LastSeen | undefined {
+function observedKeyState(input: KeyValueInput, output: KeyValueOutput): LastSeen | undefined {
   if (output.kind === "absent") return { revision: 0, value: null };
   if (output.kind === "refused" || output.revision === undefined) return undefined;
   const { revision } = output;

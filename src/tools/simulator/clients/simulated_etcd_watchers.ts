@@ -48,36 +48,41 @@ interface Watched {
  * `calledCount` is the number of streams opened. `answeredCount` is the number of events received.
  */
 export class SimulatedEtcdWatcher extends MixedClient {
-  readonly #watched: readonly Watched[];
-  readonly #isSlow: boolean;
-  #call: EtcdCall<WatchRequest, WatchResponse> | null = null;
-  #byId = new Map<bigint, Watched>();
+  readonly #watchedRanges: readonly Watched[];
+  readonly #isSlowReader: boolean;
+  #watchCall: EtcdCall<WatchRequest, WatchResponse> | null = null;
+  #watchesById = new Map<bigint, Watched>();
   /** The highest revision received on the current stream. */
   #seenRevision: Index = 0;
 
   constructor(name: string, options: MixedOptions) {
     super(name, options);
     const { prng } = this.worker;
-    this.#watched = RANGES.map((keys) => ({ keys, prevKv: prng.chance(0.5), rule: null, next: 0 }));
-    this.#isSlow = prng.chance(0.3);
-    this.#work().catch(options.found);
+    this.#watchedRanges = RANGES.map((keys) => ({
+      keys,
+      prevKv: prng.chance(0.5),
+      rule: null,
+      next: 0,
+    }));
+    this.#isSlowReader = prng.chance(0.3);
+    this.#runWatchLoop().catch(options.found);
   }
 
   /** True if every watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
     if (this.options.referenceStore.historyFrom === null) return true;
-    return this.#watched.every(({ rule }) => rule !== null && rule.next === null);
+    return this.#watchedRanges.every(({ rule }) => rule !== null && rule.next === null);
   }
 
   get unfinished(): string {
     if (this.idle) return "";
-    const missing = this.#watched.map(({ rule }) => rule?.next ?? null);
+    const missing = this.#watchedRanges.map(({ rule }) => rule?.next ?? null);
     const next = missing.find((change) => change !== null) ?? null;
     const what = next === null ? "confirmation of its watches" : `"${describeChange(next)}"`;
     return `${this.worker.name} is waiting for ${what}; `;
   }
 
-  async #work(): Promise<void> {
+  async #runWatchLoop(): Promise<void> {
     const { prng, runtime } = this.worker;
     for (;;) {
       const host = hostOf(prng.pick(this.options.endpoints));
@@ -94,29 +99,29 @@ export class SimulatedEtcdWatcher extends MixedClient {
   async #watchOn(stream: ByteStream): Promise<void> {
     const { prng, runtime: { clock } } = this.worker;
     this.calledCount += 1;
-    this.#byId = new Map();
+    this.#watchesById = new Map();
     this.#seenRevision = 0;
     await new Promise<void>((resolve) => {
       const call = new EtcdCall(stream, {
         path: "etcdserverpb.Watch/Watch",
         request: WatchRequest,
         response: WatchResponse,
-        ...(this.#isSlow ? { windowBytes: SLOW_WINDOW_BYTES } : {}),
+        ...(this.#isSlowReader ? { windowBytes: SLOW_WINDOW_BYTES } : {}),
         received: (response) => this.#onResponse(response),
         ended: () => resolve(),
       });
-      this.#call = call;
-      this.#createNext();
+      this.#watchCall = call;
+      this.#createNextWatch();
       clock.setTimer(() => call.abort(), prng.range(1, STREAM_MS_MAX));
     });
   }
 
-  #createNext(): void {
-    const watched = this.#watched[this.#byId.size];
+  #createNextWatch(): void {
+    const watched = this.#watchedRanges[this.#watchesById.size];
     if (watched === undefined) return;
     const { keys: { key, end: rangeEnd }, prevKv, next: startRevision } = watched;
     const createRequest = { key, rangeEnd, prevKv, startRevision, progressNotify: true };
-    this.#call!.send({ createRequest });
+    this.#watchCall!.send({ createRequest });
   }
 
   #onResponse(response: WatchResponse): void {
@@ -124,23 +129,23 @@ export class SimulatedEtcdWatcher extends MixedClient {
     const { revision } = header!;
     if (created) this.#onCreated(watchId, revision);
     else if (watchId === -1n) this.#onProgress(revision);
-    else if (canceled) this.#cancelled(watchId, response);
+    else if (canceled) this.#onCancelled(watchId, response);
     else {
-      const watched = this.#byId.get(watchId)!;
+      const watched = this.#watchesById.get(watchId)!;
       if (events.length === 0) this.#checkProgress(revision);
-      for (const event of events) watched.rule!.received(changeOf(event, watched.rule!.next));
+      for (const event of events) watched.rule!.received(toKvChange(event, watched.rule!.next));
       this.answeredCount += events.length;
       this.#checkCaughtUp(watched, revision);
       watched.next = revision + 1;
-      this.#actRandomly();
+      this.#maybeRequestProgressOrPause();
     }
     this.#seenRevision = Math.max(this.#seenRevision, revision);
   }
 
   #onCreated(watchId: bigint, revision: Index): void {
     const { referenceStore } = this.options;
-    const watched = this.#watched[this.#byId.size]!;
-    this.#byId.set(watchId, watched);
+    const watched = this.#watchedRanges[this.#watchesById.size]!;
+    this.#watchesById.set(watchId, watched);
     const { keys, prevKv: withPrevious, next } = watched;
     const from = revision + 1;
     // Check against the cluster's last index, because a watch on a node without a leader may start
@@ -152,7 +157,7 @@ export class SimulatedEtcdWatcher extends MixedClient {
     const { name } = this.worker;
     const range = { name, keys, from: watched.next, initial: false, withPrevious };
     watched.rule ??= new WatchRule(referenceStore, range);
-    this.#createNext();
+    this.#createNextWatch();
   }
 
   /**
@@ -161,7 +166,7 @@ export class SimulatedEtcdWatcher extends MixedClient {
    */
   #onProgress(revision: Index): void {
     this.#checkProgress(revision);
-    for (const watched of this.#byId.values()) {
+    for (const watched of this.#watchesById.values()) {
       this.#checkCaughtUp(watched, revision);
       watched.next = revision + 1;
     }
@@ -186,21 +191,21 @@ export class SimulatedEtcdWatcher extends MixedClient {
   }
 
   /** A node may cancel a watch only because its next revision was compacted. */
-  #cancelled(watchId: bigint, { compactRevision, cancelReason }: WatchResponse): void {
-    const watched = this.#byId.get(watchId)!;
+  #onCancelled(watchId: bigint, { compactRevision, cancelReason }: WatchResponse): void {
+    const watched = this.#watchesById.get(watchId)!;
     if (compactRevision <= watched.next) {
       this.#fail(`lost its watch from ${watched.next} on: ${compactRevision} ${cancelReason}`);
     }
     watched.rule = null;
     watched.next = 0;
-    this.#call!.abort();
+    this.#watchCall!.abort();
   }
 
-  #actRandomly(): void {
+  #maybeRequestProgressOrPause(): void {
     const { prng, runtime: { clock } } = this.worker;
-    const call = this.#call!;
+    const call = this.#watchCall!;
     if (prng.chance(0.2)) call.send({ progressRequest: {} });
-    if (!this.#isSlow || !prng.chance(0.3)) return;
+    if (!this.#isSlowReader || !prng.chance(0.3)) return;
     call.isReading = false;
     clock.setTimer(() => call.isReading = true, prng.range(1, SLOW_PAUSE_MS_MAX));
   }
@@ -214,13 +219,13 @@ export class SimulatedEtcdWatcher extends MixedClient {
  * Converts an etcd event to the reference model's format. The etcd API does not distinguish an
  * expiry from a delete, so the expected change decides between them.
  */
-function changeOf({ type, kv, prevKv }: Event, wanted: KvChange | null): KvChange {
+function toKvChange({ type, kv, prevKv }: Event, wanted: KvChange | null): KvChange {
   const gone = wanted?.op === "expire" ? "expire" : "delete";
-  const previous = prevKv === undefined ? null : entryOf(prevKv);
-  return { op: type === "PUT" ? "put" : gone, ...entryOf(kv!), previous };
+  const previous = prevKv === undefined ? null : toKvEntry(prevKv);
+  return { op: type === "PUT" ? "put" : gone, ...toKvEntry(kv!), previous };
 }
 
-function entryOf({ key, value, modRevision: revision, lease, ...counts }: KeyValue): KvEntry {
+function toKvEntry({ key, value, modRevision: revision, lease, ...counts }: KeyValue): KvEntry {
   const bytes = { key: new Uint8Array(key), value: new Uint8Array(value) };
   return { ...bytes, ...counts, revision, leaseId: Number(lease) };
 }

@@ -29,18 +29,18 @@ export class SimulatedGatewayWriter extends MixedClient {
   stopping = false;
   idle = false;
   /** The reported outcome of each write, by value. */
-  readonly #outcomes = new Map<string, Applied>();
+  readonly #writeOutcomes = new Map<string, Applied>();
 
   constructor(name: string, options: MixedOptions) {
     super(name, options);
-    this.#work().catch(options.found);
+    this.#runWriteLoop().catch(options.found);
   }
 
   /** @throws {PropertyViolation} If a write was applied twice, or its outcome was wrong. */
   check(): void {
     const applied = this.options.referenceStore.changesOf(fromByteString(this.worker.name))
       .map(({ value }) => toByteString(value));
-    for (const [value, outcome] of this.#outcomes) {
+    for (const [value, outcome] of this.#writeOutcomes) {
       const count = applied.filter((one) => one === value).length;
       if (COUNTS_ALLOWED[outcome].includes(count)) continue;
       throw new PropertyViolation(
@@ -51,13 +51,13 @@ export class SimulatedGatewayWriter extends MixedClient {
     }
   }
 
-  async #work(): Promise<void> {
+  async #runWriteLoop(): Promise<void> {
     const { worker } = this;
     while (!this.stopping) {
       const isEtcd = worker.prng.chance(0.5);
       const value = `${isEtcd ? "etcd" : "http"} ${this.calledCount += 1}`;
       const outcome = await (isEtcd ? this.#putEtcd(value) : this.#putHttp(value));
-      this.#outcomes.set(value, outcome);
+      this.#writeOutcomes.set(value, outcome);
       if (outcome === "yes") this.answeredCount += 1;
       await pause(worker, this.options.pauseMs);
     }
@@ -71,7 +71,7 @@ export class SimulatedGatewayWriter extends MixedClient {
     let key: string | undefined;
     for (let left = RETRIES_MAX;; left -= 1) {
       const head = key === undefined ? line : `${line}\r\nIdempotency-Key: ${key}`;
-      const response = await this.#send(API_PORT, { head, body: value });
+      const response = await this.#sendHttpRequest(API_PORT, { head, body: value });
       if (response?.isOk) return "yes";
       const applied = (response?.json.applied ?? "unknown") as Applied;
       key ??= response?.json.idempotencyKey;
@@ -81,7 +81,10 @@ export class SimulatedGatewayWriter extends MixedClient {
 
   async #putEtcd(value: string): Promise<Applied> {
     const body = JSON.stringify({ key: btoa(this.worker.name), value: btoa(value) });
-    const response = await this.#send(ETCD_PORT, { head: "POST /v3/kv/put HTTP/1.1", body });
+    const response = await this.#sendHttpRequest(ETCD_PORT, {
+      head: "POST /v3/kv/put HTTP/1.1",
+      body,
+    });
     if (response === null || response.json.message === "etcdserver: request timed out") {
       return "unknown";
     }
@@ -89,7 +92,10 @@ export class SimulatedGatewayWriter extends MixedClient {
   }
 
   /** Returns null if no complete response arrived. */
-  async #send(port: number, request: { head: string; body: string }): Promise<Response | null> {
+  async #sendHttpRequest(
+    port: number,
+    request: { head: string; body: string },
+  ): Promise<Response | null> {
     const { prng, runtime: { clock, network } } = this.worker;
     const host = hostOf(prng.pick(this.options.endpoints));
     let text = "";

@@ -36,21 +36,21 @@ export class SimulatedHolder extends MixedClient {
   stopping = false;
   readonly #store: KeyValueClient;
   /** The handle of the presumed holder of each lock, by lock name. Shared by all clients. */
-  readonly #holders: Map<string, HeldLock>;
+  readonly #heldLocks: Map<string, HeldLock>;
 
   constructor(name: string, options: MixedOptions, holders: Map<string, HeldLock>) {
     super(name, options);
-    this.#holders = holders;
+    this.#heldLocks = holders;
     this.#store = new KeyValueClient(this.worker.client);
-    this.#work().catch(options.found);
+    this.#runLockLoop().catch(options.found);
   }
 
-  async #work(): Promise<void> {
+  async #runLockLoop(): Promise<void> {
     const { prng, client } = this.worker;
     while (!this.stopping) {
       try {
-        const lock = await this.#acquire(prng.pick(LOCKS));
-        if (lock !== null) await this.#hold(lock);
+        const lock = await this.#acquireLock(prng.pick(LOCKS));
+        if (lock !== null) await this.#holdLock(lock);
       } catch (error) {
         if (!isExpected(error)) throw error;
       }
@@ -60,7 +60,7 @@ export class SimulatedHolder extends MixedClient {
     this.idle = true;
   }
 
-  async #acquire(name: string): Promise<HeldLock | null> {
+  async #acquireLock(name: string): Promise<HeldLock | null> {
     const { prng, runtime } = this.worker;
     this.calledCount += 1;
     const timeout = new AbortController();
@@ -73,9 +73,9 @@ export class SimulatedHolder extends MixedClient {
     }
   }
 
-  async #hold(lock: HeldLock): Promise<void> {
+  async #holdLock(lock: HeldLock): Promise<void> {
     const { prng } = this.worker;
-    const before = this.#holders.get(lock.name);
+    const before = this.#heldLocks.get(lock.name);
     if (before?.lost.aborted === false && this.options.clocksAgree) {
       throw new PropertyViolation(
         "Lock",
@@ -83,19 +83,19 @@ export class SimulatedHolder extends MixedClient {
           `token ${before.token} was not notified that it lost the lock`,
       );
     }
-    this.#holders.set(lock.name, lock);
-    if (prng.chance(CUT_CHANCE)) this.#cutOff(2 * lock.lease.ttlMs);
+    this.#heldLocks.set(lock.name, lock);
+    if (prng.chance(CUT_CHANCE)) this.#isolateClient(2 * lock.lease.ttlMs);
     for (let left = prng.range(1, WRITES_MAX); left > 0 && !this.stopping; left -= 1) {
       // Sometimes keep writing after the lock is lost, to check that fencing rejects those writes.
       if (lock.lost.aborted && prng.chance(0.5)) break;
-      await this.#write(lock);
+      await this.#writeUnderLock(lock);
       await pause(this.worker, WORK_MS_MAX);
     }
-    if (this.#holders.get(lock.name) === lock) this.#holders.delete(lock.name);
+    if (this.#heldLocks.get(lock.name) === lock) this.#heldLocks.delete(lock.name);
     await lock.release();
   }
 
-  async #write(lock: HeldLock): Promise<void> {
+  async #writeUnderLock(lock: HeldLock): Promise<void> {
     try {
       const { succeeded } = await this.#store.transaction({
         compare: [lock.isHeld],
@@ -107,7 +107,7 @@ export class SimulatedHolder extends MixedClient {
     }
   }
 
-  #cutOff(lastsMs: number): void {
+  #isolateClient(lastsMs: number): void {
     const { world } = this.options;
     const { name } = this.worker;
     const to = world.machines.filter((machine) => machine.name !== name).map(({ name }) => name);

@@ -47,10 +47,10 @@ export class SimulatedTransactions extends MixedClient {
 
   constructor(name: string, options: MixedOptions) {
     super(name, options);
-    this.#work().catch(options.found);
+    this.#runRequestLoop().catch(options.found);
   }
 
-  async #work(): Promise<void> {
+  async #runRequestLoop(): Promise<void> {
     const { worker } = this;
     const { historyMax, quotaBytes, pauseMs } = this.options;
     let isBounded = historyMax === null;
@@ -60,8 +60,8 @@ export class SimulatedTransactions extends MixedClient {
         await this.#propose({ type: "setQuota", quotaBytes: worker.prng.pick([0, quotaBytes]) });
       }
       if (worker.prng.chance(LEASE_CHANCE)) await this.#grantLease();
-      if (worker.prng.chance(READ_CHANCE)) await this.#read();
-      else if (isBounded) await this.#transact();
+      if (worker.prng.chance(READ_CHANCE)) await this.#readRandomRange();
+      else if (isBounded) await this.#runRandomTransaction();
       else {
         const bounds = { changesMax: historyMax!, bytesMax: Number.MAX_SAFE_INTEGER };
         isBounded = await this.#propose({ type: "keepHistory", ...bounds }) !== null;
@@ -72,7 +72,7 @@ export class SimulatedTransactions extends MixedClient {
     this.idle = true;
   }
 
-  async #transact(): Promise<void> {
+  async #runRandomTransaction(): Promise<void> {
     const answer = await this.#propose(drawTransaction(this.worker.prng, [...KEYS], 0));
     if (answer === null) return;
     const wanted = this.options.referenceStore.resultAt(answer.index);
@@ -105,7 +105,7 @@ export class SimulatedTransactions extends MixedClient {
     return { index: outcome.index, result: decodeKvResult(outcome.result) };
   }
 
-  async #read(): Promise<void> {
+  async #readRandomRange(): Promise<void> {
     const { prng, client } = this.worker;
     const { observations, endpoints } = this.options;
     const { committedIndex } = observations.quorumRule;

@@ -37,7 +37,7 @@ const ALL: KvRange = { ...PLAIN_RANGE, keys: prefixRange(encoder.encode("account
 export class SimulatedTransfers {
   readonly #observations: WorkloadOptions["observations"];
   /** The balances of all accounts as text, by store revision. */
-  readonly #contents = new Map<Index, string>();
+  readonly #balancesByRevision = new Map<Index, string>();
 
   constructor({ observations }: Pick<WorkloadOptions, "observations">) {
     this.#observations = observations;
@@ -49,9 +49,9 @@ export class SimulatedTransfers {
    */
   async transfer(worker: Worker): Promise<void> {
     const { prng } = worker;
-    const past = prng.chance(0.3) ? prng.pick([0, ...this.#contents.keys()]) : 0;
+    const past = prng.chance(0.3) ? prng.pick([0, ...this.#balancesByRevision.keys()]) : 0;
     const { result } = await worker.client.query(encodeKvQuery({ ...ALL, revision: past }));
-    const found = this.#check(decodeKvResult(result), past);
+    const found = this.#checkAccounts(decodeKvResult(result), past);
     if (found === null || past !== 0) return;
     const steps = found.length === 0 ? openAccounts() : moveAmount(worker, found);
     const command = encodeKvCommand({ type: "transaction", ...steps });
@@ -61,14 +61,14 @@ export class SimulatedTransfers {
     const answer = decodeKvResult(outcome.result);
     if (answer.type !== "transaction") return;
     const last = answer.results.at(-1);
-    if (last?.type === "range") this.#check(last, 0);
+    if (last?.type === "range") this.#checkAccounts(last, 0);
   }
 
   /**
    * Checks and returns the accounts in a response. `past` is the requested revision, or 0 for the
    * current state.
    */
-  #check(result: KvResult, past: Index): readonly KvEntry[] | null {
+  #checkAccounts(result: KvResult, past: Index): readonly KvEntry[] | null {
     if (result.type === "futureRevision") {
       throw new PropertyViolation(
         "Past revisions",
@@ -79,23 +79,25 @@ export class SimulatedTransfers {
     if (result.type !== "range") return null;
     const { entries } = result;
     const revision = past === 0 ? result.revision : past;
-    const content = entries.map(({ key, value }) => `${decoder.decode(key)}: ${amountOf(value)}`)
+    const content = entries.map(({ key, value }) =>
+      `${decoder.decode(key)}: ${decodeBalance(value)}`
+    )
       .join(", ");
-    const sum = entries.reduce((total, { value }) => total + amountOf(value), 0);
+    const sum = entries.reduce((total, { value }) => total + decodeBalance(value), 0);
     if (entries.length > 0 && sum !== SUM) {
       throw new PropertyViolation(
         "Transactions",
         `the accounts hold ${sum}, expected ${SUM}: ${content}`,
       );
     }
-    const known = this.#contents.get(revision);
+    const known = this.#balancesByRevision.get(revision);
     if (known !== undefined && known !== content) {
       throw new PropertyViolation(
         "Past revisions",
         `at revision ${revision} the accounts held ${known}, but another client read ${content}`,
       );
     }
-    this.#contents.set(revision, content);
+    this.#balancesByRevision.set(revision, content);
     return entries;
   }
 }
@@ -108,7 +110,7 @@ interface Steps {
 
 function openAccounts(): Steps {
   const names = Array.from({ length: ACCOUNTS }, (_, i) => encoder.encode(`account-${i}`));
-  const puts = names.map((name) => put(name, SUM / ACCOUNTS));
+  const puts = names.map((name) => putBalance(name, SUM / ACCOUNTS));
   const compare = { keys: ALL.keys, target: "createRevision", relation: "=", operand: 0 } as const;
   return { compares: [compare], then: [...puts, ALL], else: [ALL] };
 }
@@ -122,15 +124,15 @@ function moveAmount({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
     return { keys: keyRange(key), target: "revision", relation: "=", operand: revision } as const;
   });
   const [first, second] = [
-    put(from.key, amountOf(from.value) - amount),
-    put(to.key, amountOf(to.value) + amount),
+    putBalance(from.key, decodeBalance(from.value) - amount),
+    putBalance(to.key, decodeBalance(to.value) + amount),
   ];
   // The nested condition must still hold, because it is evaluated against the state before the
   // first put.
   const inner = { type: "transaction", compares: compares.slice(0, 1), then: [second], else: [] };
   const isImpossible = prng.chance(0.1);
   const missing = {
-    ...put(encoder.encode("account"), 0),
+    ...putBalance(encoder.encode("account"), 0),
     value: new Uint8Array(),
     keepValue: true,
   };
@@ -138,12 +140,12 @@ function moveAmount({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
   return { compares, then, else: [ALL] };
 }
 
-function put(key: Uint8Array, amount: number) {
+function putBalance(key: Uint8Array, amount: number) {
   const value = encoder.encode(String(amount));
   const flags = { returnPrevious: false, keepValue: false, keepLease: false };
   return { type: "put", key, value, ...flags } as const;
 }
 
-function amountOf(value: Uint8Array): number {
+function decodeBalance(value: Uint8Array): number {
   return Number(decoder.decode(value));
 }

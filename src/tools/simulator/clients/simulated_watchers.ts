@@ -38,38 +38,44 @@ const START_MODES: readonly StartMode[] = ["now", "initial", "past", "onward", "
  */
 export class SimulatedWatcher extends MixedClient {
   readonly #store: KeyValueClient;
-  readonly #isSlow: boolean;
-  #rule: WatchRule | null = null;
+  readonly #isSlowReader: boolean;
+  #watchRule: WatchRule | null = null;
   /** The previous watch's prefix (null for the single key) and last complete revision. */
-  #last: { readonly prefix: string | null; readonly revision: Index } | null = null;
+  #previousWatch: { readonly prefix: string | null; readonly revision: Index } | null = null;
 
   constructor(name: string, options: MixedOptions) {
     super(name, options);
     this.#store = new KeyValueClient(this.worker.client);
-    this.#isSlow = this.worker.prng.chance(0.3);
-    this.#work().catch(options.found);
+    this.#isSlowReader = this.worker.prng.chance(0.3);
+    this.#runWatchLoop().catch(options.found);
   }
 
   /** True if the watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
     if (this.options.referenceStore.historyFrom === null) return true;
-    return this.#rule !== null && this.#rule.next === null;
+    return this.#watchRule !== null && this.#watchRule.next === null;
   }
 
   get unfinished(): string {
     if (this.idle) return "";
-    const next = this.#rule?.next;
+    const next = this.#watchRule?.next;
     const what = next ? `"${describeChange(next)}"` : "confirmation of its watch";
     return `${this.worker.name} is waiting for ${what}; `;
   }
 
-  async #work(): Promise<void> {
+  async #runWatchLoop(): Promise<void> {
     for (;;) {
       const { prng } = this.worker;
       const mode = prng.pick(START_MODES);
-      const isOnward = mode === "onward" && this.#last !== null;
-      const prefix = isOnward ? this.#last!.prefix : prng.chance(0.2) ? null : prng.pick(PREFIXES);
-      const from = isOnward ? this.#last!.revision + 1 : this.#drawFrom(mode, prng);
+      const isOnward = mode === "onward" && this.#previousWatch !== null;
+      const prefix = isOnward
+        ? this.#previousWatch!.prefix
+        : prng.chance(0.2)
+        ? null
+        : prng.pick(PREFIXES);
+      const from = isOnward
+        ? this.#previousWatch!.revision + 1
+        : this.#drawStartRevision(mode, prng);
       const options = {
         ...(mode === "initial" ? { initial: true } : from === null ? {} : { from }),
         withPrevious: prng.chance(0.5),
@@ -79,25 +85,25 @@ export class SimulatedWatcher extends MixedClient {
         ? this.#store.watch(KEY, options)
         : this.#store.watchPrefix(prefix, options);
       try {
-        await this.#follow(watch, prefix, options);
+        await this.#consumeWatch(watch, prefix, options);
       } catch (error) {
         if (!isExpected(error)) throw error;
-        if (error instanceof RevisionCompactedError) this.#last = null;
+        if (error instanceof RevisionCompactedError) this.#previousWatch = null;
       }
       watch.close();
-      this.#rule = null;
+      this.#watchRule = null;
       await pause(this.worker, RETRY_PAUSE_MS_MAX);
     }
   }
 
-  #drawFrom(mode: StartMode, prng: Prng): Index | null {
+  #drawStartRevision(mode: StartMode, prng: Prng): Index | null {
     const { lastIndex, historyFrom } = this.options.referenceStore;
     if (mode !== "past" || historyFrom === null) return null;
     return Math.max(historyFrom, lastIndex - prng.range(0, PAST_MAX));
   }
 
   /** Checks a random number of changes, and then closes the watch. */
-  async #follow(
+  async #consumeWatch(
     watch: KeyValueWatch,
     prefix: string | null,
     options: WatchOptions,
@@ -112,28 +118,28 @@ export class SimulatedWatcher extends MixedClient {
     await watch.ready();
     // The timer ensures that a watch on rarely written keys also ends.
     runtime.clock.setTimer(() => watch.close(), prng.range(1, WATCH_MS_MAX));
-    const present = initial ? await takeInitial(watch) : [];
+    const present = initial ? await readInitialKeys(watch) : [];
     if (present === null) return;
     const from = options.from ?? watch.revision + 1;
-    if (options.from === undefined) this.#checkStart(from, committedIndex);
-    this.#rule = new WatchRule(referenceStore, { name, keys, from, initial, withPrevious });
-    for (const change of present) this.#rule.received(change);
+    if (options.from === undefined) this.#checkStartRevision(from, committedIndex);
+    this.#watchRule = new WatchRule(referenceStore, { name, keys, from, initial, withPrevious });
+    for (const change of present) this.#watchRule.received(change);
     for (let left = prng.range(1, CHANGES_MAX); left > 0; left -= 1) {
       const { value: change } = await watch.next();
       if (change === undefined) break;
-      this.#rule.received(change);
+      this.#watchRule.received(change);
       this.answeredCount += 1;
-      if (this.#isSlow && prng.chance(0.3)) await pause(this.worker, SLOW_PAUSE_MS_MAX);
+      if (this.#isSlowReader && prng.chance(0.3)) await pause(this.worker, SLOW_PAUSE_MS_MAX);
     }
     watch.close();
-    this.#last = { prefix, revision: watch.revision };
+    this.#previousWatch = { prefix, revision: watch.revision };
   }
 
   /**
    * A watch without `from` must start after every change committed before the request, and must not
    * skip any future change.
    */
-  #checkStart(from: Index, committedIndex: Index): void {
+  #checkStartRevision(from: Index, committedIndex: Index): void {
     const { changes, lastIndex } = this.options.referenceStore;
     const early = changes.findLast(({ revision }) => revision <= committedIndex);
     if (from <= lastIndex + 1 && from > (early?.revision ?? 0)) return;
@@ -146,7 +152,7 @@ export class SimulatedWatcher extends MixedClient {
 }
 
 /** Collects the existing keys that a watch delivers first. Returns null if it is closed early. */
-async function takeInitial(watch: KeyValueWatch): Promise<KvChange[] | null> {
+async function readInitialKeys(watch: KeyValueWatch): Promise<KvChange[] | null> {
   const present: KvChange[] = [];
   while (watch.revision === 0) {
     const { value: change } = await watch.next();

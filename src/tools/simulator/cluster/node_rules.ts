@@ -34,22 +34,22 @@ export interface NodeRulesOptions {
 export class NodeRules {
   readonly #options: NodeRulesOptions;
   readonly #commitRule: CommitRule;
-  #persistence: Persistence;
+  #persistenceRule: Persistence;
   #instanceId: InstanceId = "";
-  #copy: DurableCopy | null = null;
+  #durableCopy: DurableCopy | null = null;
   /** 0 if the node is not the leader. */
   #leadingTerm: Term = 0;
   /** The latest term in which the node lost leadership. */
-  #endedTerm: Term = 0;
+  #lastDeposedTerm: Term = 0;
   /** The `eventCount` at the last change of the log. */
   #lastChangeEvent = -1;
   /** The configuration index that `#compareConfigurations` last checked. */
-  #comparedIndex: Index = -1;
+  #checkedConfigurationIndex: Index = -1;
 
   constructor(options: NodeRulesOptions) {
     this.#options = options;
     this.#commitRule = new CommitRule(options.nodeId);
-    this.#persistence = new Persistence(options.nodeId);
+    this.#persistenceRule = new Persistence(options.nodeId);
   }
 
   /** Empty before the first start. */
@@ -60,23 +60,23 @@ export class NodeRules {
   /** Discards the node's votes and acknowledgements before it starts with an empty directory. */
   startAnew(): void {
     this.#instanceId = "";
-    this.#persistence = new Persistence(this.#options.nodeId);
+    this.#persistenceRule = new Persistence(this.#options.nodeId);
   }
 
   ended(): void {
-    this.#setLeading(0);
+    this.#setLeadingTerm(0);
   }
 
   /** The last argument is false if the simulator has corrupted the data directory. */
   opened(hardState: HardState, instanceId: InstanceId, isWhole: boolean): void {
     const { nodeId, checkers, watch } = this.#options;
     this.#instanceId = instanceId;
-    this.#comparedIndex = -1;
-    this.#copy = checkers.quorumRule.copyOf(nodeId, instanceId);
-    this.#copy.found(watch.log.lastIncludedIndex, watch.coveredIndex, watch.log.entries);
-    if (isWhole) this.#persistence.onRestored(hardState, watch.log);
-    else this.#copy.mayHaveLost = true;
-    this.#noteBase();
+    this.#checkedConfigurationIndex = -1;
+    this.#durableCopy = checkers.quorumRule.copyOf(nodeId, instanceId);
+    this.#durableCopy.found(watch.log.lastIncludedIndex, watch.coveredIndex, watch.log.entries);
+    if (isWhole) this.#persistenceRule.onRestored(hardState, watch.log);
+    else this.#durableCopy.mayHaveLost = true;
+    this.#recordDurableBase();
   }
 
   appended(): void {
@@ -84,8 +84,8 @@ export class NodeRules {
   }
 
   truncated(lastIndexKept: Index): void {
-    this.#copy?.truncated(lastIndexKept);
-    this.#persistence.onTruncated(lastIndexKept);
+    this.#durableCopy?.truncated(lastIndexKept);
+    this.#persistenceRule.onTruncated(lastIndexKept);
   }
 
   /**
@@ -106,29 +106,29 @@ export class NodeRules {
 
   installed(lastIncludedIndex: Index): void {
     this.#lastChangeEvent = this.#options.eventCount();
-    this.#copy?.installed(lastIncludedIndex);
-    this.#persistence.onInstalled();
-    this.#noteBase();
+    this.#durableCopy?.installed(lastIncludedIndex);
+    this.#persistenceRule.onInstalled();
+    this.#recordDurableBase();
   }
 
   syncBegins(): void {
     const { lastIncludedIndex, entries } = this.#options.watch.log;
-    this.#copy?.syncBegins(lastIncludedIndex, entries);
+    this.#durableCopy?.syncBegins(lastIncludedIndex, entries);
   }
 
   syncCompletes(): void {
-    this.#copy?.syncCompletes();
+    this.#durableCopy?.syncCompletes();
   }
 
   committed(index: Index): void {
     if (this.#leadingTerm === 0) this.#quorumRule.onFollowerCommit(this.#options.nodeId, index);
-    else this.#leaderCommits(index);
+    else this.#onLeaderCommit(index);
   }
 
   said(message: Message, to: NodeId): void {
     const { nodeId, watch, checkers, nowMs } = this.#options;
     const { log } = watch;
-    this.#persistence.onSaid(message, log, to);
+    this.#persistenceRule.onSaid(message, log, to);
     this.#commitRule.onSaid(message, log);
     checkers.promiseRule.onSaid({
       nodeId,
@@ -138,18 +138,18 @@ export class NodeRules {
       nowMs: nowMs(),
     });
     if (message.type === "appendEntriesResponse" && message.accepted) {
-      this.#acknowledges(message.matchIndex, message.term, to);
+      this.#onAcknowledgementSent(message.matchIndex, message.term, to);
     } else if (message.type === "installSnapshotResponse" && message.status === "installed") {
-      this.#acknowledges(message.lastIncludedIndex, message.term, to);
-    } else if (message.type === "appendEntriesRequest") this.#leaderCommits(message.leaderCommit);
+      this.#onAcknowledgementSent(message.lastIncludedIndex, message.term, to);
+    } else if (message.type === "appendEntriesRequest") this.#onLeaderCommit(message.leaderCommit);
     else if (message.type === "installSnapshotRequest") {
       // A snapshot covers only committed entries, and may be the first evidence of their commit.
-      this.#leaderCommits(message.lastIncludedIndex);
+      this.#onLeaderCommit(message.lastIncludedIndex);
     } else if (message.type === "requestVoteRequest" && !message.preVote) {
       checkers.voteRule.onCandidate(nodeId, message.term, log);
       this.#quorumRule.onVote(this.#instanceId, { term: message.term, candidateId: nodeId });
     } else if (message.type === "requestVoteResponse" && !message.preVote) {
-      if (message.voteGranted) this.#votes(to, message.term);
+      if (message.voteGranted) this.#onVoteGranted(to, message.term);
     }
     this.#compareConfigurations();
   }
@@ -160,7 +160,7 @@ export class NodeRules {
    */
   sentEntries({ term, prevLogIndex }: AppendEntriesRequest): void {
     // A new leader sends entries before it reports its role, so `#leadingTerm` cannot be used.
-    if (term > this.#endedTerm) return;
+    if (term > this.#lastDeposedTerm) return;
     throw new PropertyViolation(
       "Sender rule",
       `node ${this.#options.nodeId} sends entries after ${prevLogIndex} as leader of term ` +
@@ -172,8 +172,8 @@ export class NodeRules {
     const { nodeId, watch } = this.#options;
     const wasLeading = this.#leadingTerm;
     // A leader that has committed its own removal sends no message with that commit index.
-    if (role !== "leader") this.#leaderCommits(this.#options.commitIndex() ?? 0);
-    this.#setLeading(role === "leader" ? term : 0);
+    if (role !== "leader") this.#onLeaderCommit(this.#options.commitIndex() ?? 0);
+    this.#setLeadingTerm(role === "leader" ? term : 0);
     if (role === "leader" && wasLeading !== term) {
       this.#quorumRule.onVote(this.#instanceId, { term, candidateId: nodeId });
       const { before } = watch.configurationsIn(this.#options.eventCount());
@@ -182,21 +182,23 @@ export class NodeRules {
     this.#compareConfigurations();
   }
 
-  #noteBase(): void {
+  #recordDurableBase(): void {
     const { base } = this.#options.watch;
-    if (base === null || this.#copy === null) return;
-    this.#copy.base = base;
+    if (base === null || this.#durableCopy === null) return;
+    this.#durableCopy.base = base;
     this.#quorumRule.checkNothingLost();
   }
 
-  #setLeading(term: Term): void {
-    if (this.#leadingTerm !== term) this.#endedTerm = Math.max(this.#endedTerm, this.#leadingTerm);
+  #setLeadingTerm(term: Term): void {
+    if (this.#leadingTerm !== term) {
+      this.#lastDeposedTerm = Math.max(this.#lastDeposedTerm, this.#leadingTerm);
+    }
     this.#leadingTerm = term;
     const { nodeId, checkers, watch } = this.#options;
     checkers.acknowledgementRule.onRole(nodeId, term, watch);
   }
 
-  #acknowledges(index: Index, term: Term, leaderId: NodeId): void {
+  #onAcknowledgementSent(index: Index, term: Term, leaderId: NodeId): void {
     const { nodeId, checkers, watch } = this.#options;
     const entryTerm = watch.termAt(index);
     checkers.acknowledgementRule.onAcknowledged({ nodeId, leaderId, term, index, entryTerm });
@@ -206,7 +208,7 @@ export class NodeRules {
     return this.#options.checkers.quorumRule;
   }
 
-  #votes(candidateId: NodeId, term: Term): void {
+  #onVoteGranted(candidateId: NodeId, term: Term): void {
     const { nodeId, watch, checkers, eventCount } = this.#options;
     this.#quorumRule.onVote(this.#instanceId, { term, candidateId });
     // If the log changed in this event, the change may have come after the decision to vote.
@@ -214,7 +216,7 @@ export class NodeRules {
     checkers.voteRule.onVote(nodeId, candidateId, term, watch.log);
   }
 
-  #leaderCommits(index: Index): void {
+  #onLeaderCommit(index: Index): void {
     const { nodeId, watch, eventCount, checkers, nowMs } = this.#options;
     if (index <= this.#quorumRule.committedIndex || this.#leadingTerm === 0) return;
     // `CommitRule` checks that the leader does not commit entries of older terms itself.
@@ -229,10 +231,10 @@ export class NodeRules {
   #compareConfigurations(): void {
     const { nodeId, watch, configurationIndex } = this.#options;
     const index = watch.configurationIndex;
-    if (index === this.#comparedIndex) return;
+    if (index === this.#checkedConfigurationIndex) return;
     const own = configurationIndex();
     if (own === null) return;
-    this.#comparedIndex = index;
+    this.#checkedConfigurationIndex = index;
     if (own === index) return;
     throw new PropertyViolation(
       "Configuration in effect",

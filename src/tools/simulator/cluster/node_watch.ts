@@ -66,7 +66,7 @@ export class NodeWatch implements RaftObserver {
   /** Log time of the last entry, or 0 if unknown. */
   #logTimeMs: LogTimeMs = 0;
   #lastApplied: Index = 0;
-  #coveredIndex: Index = 0;
+  #snapshotIndex: Index = 0;
   /**
    * The snapshot's configuration, followed by the later configurations in the log, in index order.
    */
@@ -75,7 +75,9 @@ export class NodeWatch implements RaftObserver {
    * The scheduler event in which `#configurations` last changed, and the configuration before that
    * event.
    */
-  #before: { readonly event: number; readonly latest: ConfigurationAt | null } | null = null;
+  #configurationBeforeEvent:
+    | { readonly event: number; readonly latest: ConfigurationAt | null }
+    | null = null;
   readonly #eventCount: () => number;
   /** The number of snapshots installed, counted across restarts. */
   installations = 0;
@@ -113,7 +115,7 @@ export class NodeWatch implements RaftObserver {
 
   /** Last index of the snapshot that the node loaded at startup or most recently installed. */
   get coveredIndex(): Index {
-    return this.#coveredIndex;
+    return this.#snapshotIndex;
   }
 
   /** 0 if there is no configuration. */
@@ -133,7 +135,9 @@ export class NodeWatch implements RaftObserver {
   /** Returns the log's configurations, and the one in effect before the scheduler event `event`. */
   configurationsIn(event: number): LeaderConfigurations {
     const latest = this.#configurations.at(-1) ?? null;
-    const before = this.#before?.event === event ? this.#before.latest : latest;
+    const before = this.#configurationBeforeEvent?.event === event
+      ? this.#configurationBeforeEvent.latest
+      : latest;
     return { all: this.#configurations, before };
   }
 
@@ -153,7 +157,7 @@ export class NodeWatch implements RaftObserver {
     const baseIndex = log.firstIndex - 1;
     const isBase = snapshot?.lastIncludedIndex === baseIndex;
     this.#baseTerm = isBase ? snapshot.lastIncludedTerm : this.termAt(baseIndex);
-    this.#startAt(baseIndex, snapshot);
+    this.#resetLogAt(baseIndex, snapshot);
     let index = log.firstIndex;
     while (index <= log.lastIndex) {
       const range = { firstIndex: index, lastIndex: log.lastIndex, bytesMax: READ_BYTES_MAX };
@@ -183,7 +187,7 @@ export class NodeWatch implements RaftObserver {
         term,
         payloadHash: payloadHash(kind, recordPayload(batch.bytes, offset)),
       };
-      if (kind === EntryKind.configuration) this.#configured(index, batch.bytes, offset);
+      if (kind === EntryKind.configuration) this.#onConfigurationEntry(index, batch.bytes, offset);
       const previousTerm = this.termAt(index - 1);
       this.#log.push(entry);
       // The previous term can be unknown for the first entry of a compacted log. The checkers saw
@@ -202,14 +206,14 @@ export class NodeWatch implements RaftObserver {
     const { lastIncludedIndex, lastIncludedTerm } = meta;
     this.installations += 1;
     this.#baseTerm = lastIncludedTerm;
-    this.#startAt(lastIncludedIndex, meta);
+    this.#resetLogAt(lastIncludedIndex, meta);
   }
 
   truncated(lastIndexKept: Index): void {
     this.#log.length = Math.min(this.#log.length, Math.max(0, lastIndexKept - this.#baseIndex));
     this.#logTimeMs = 0;
     if (this.configurationIndex <= lastIndexKept) return;
-    this.#configurationsChange();
+    this.#savePreviousConfiguration();
     this.#configurations = this.#configurations.filter(({ index }) => index <= lastIndexKept);
   }
 
@@ -253,15 +257,15 @@ export class NodeWatch implements RaftObserver {
     this.#observations.onLeader({ nodeId: this.#nodeId, term: state.term, log });
   }
 
-  #startAt(baseIndex: Index, snapshot: SnapshotMeta | null): void {
+  #resetLogAt(baseIndex: Index, snapshot: SnapshotMeta | null): void {
     const lastApplied = snapshot?.lastIncludedIndex ?? 0;
     this.#baseIndex = baseIndex;
     this.#log = [];
-    this.#coveredIndex = lastApplied;
+    this.#snapshotIndex = lastApplied;
     // At startup the log can begin before the snapshot's index. The snapshot's log time is then no
     // lower bound for the first entries.
     this.#logTimeMs = baseIndex === lastApplied ? snapshot?.logTimeMs ?? 0 : 0;
-    this.#configurationsChange();
+    this.#savePreviousConfiguration();
     this.#configurations = snapshot === null
       ? []
       : [{ index: snapshot.configurationIndex, configuration: snapshot.configuration }];
@@ -276,9 +280,9 @@ export class NodeWatch implements RaftObserver {
     if (snapshot !== null) this.witnessFacts!.logTimeRule.onBase(snapshot);
   }
 
-  #configured(index: Index, bytes: Uint8Array, offset: number): void {
+  #onConfigurationEntry(index: Index, bytes: Uint8Array, offset: number): void {
     if (index <= this.configurationIndex) return;
-    this.#configurationsChange();
+    this.#savePreviousConfiguration();
     const configuration = decodeConfiguration(recordPayload(bytes, offset));
     const before = this.#configurations.at(-1);
     if (before !== undefined) checkChange(before, { index, configuration });
@@ -299,9 +303,9 @@ export class NodeWatch implements RaftObserver {
     );
   }
 
-  #configurationsChange(): void {
+  #savePreviousConfiguration(): void {
     const event = this.#eventCount();
-    if (this.#before?.event === event) return;
-    this.#before = { event, latest: this.#configurations.at(-1) ?? null };
+    if (this.#configurationBeforeEvent?.event === event) return;
+    this.#configurationBeforeEvent = { event, latest: this.#configurations.at(-1) ?? null };
   }
 }

@@ -280,7 +280,7 @@ export class SimulatedCluster {
    */
   readonly taps: Set<ClusterTap> = new Set();
   readonly #options: SimulatedClusterOptions;
-  #directories = 0;
+  #directoryCount = 0;
   readonly #prng: Prng;
 
   /** Creates one simulated host per node. Does not start the nodes. */
@@ -391,8 +391,8 @@ export class SimulatedCluster {
     // Any corruption stays behind in the old directory.
     node.rot = null;
     node.rules.startAnew();
-    node.dataPath = `${DATA_PATH}-${this.#directories += 1}`;
-    this.#note(`node ${id} rejoins`);
+    node.dataPath = `${DATA_PATH}-${this.#directoryCount += 1}`;
+    this.#addToTimeline(`node ${id} rejoins`);
     this.start(node);
   }
 
@@ -424,7 +424,7 @@ export class SimulatedCluster {
     node.rot = null;
     node.rules.startAnew();
     this.members.lose(node.id);
-    this.#note(`node ${node.id} rejoins`);
+    this.#addToTimeline(`node ${node.id} rejoins`);
     this.start(node);
   }
 
@@ -462,13 +462,13 @@ export class SimulatedCluster {
       this.#prng.chance(this.#options.olderChance ?? 0);
     const formatMax = isOlder ? this.#prng.range(FORMAT_MIN, FORMAT_MAX - 1) : FORMAT_MAX;
     if (isOlder) this.#upgradeLater(node, runtime, formatMax);
-    this.#note(`node ${node.id} starts${isOlder ? " with an older binary" : ""}`);
+    this.#addToTimeline(`node ${node.id} starts${isOlder ? " with an older binary" : ""}`);
     startNode(runtime, {
       nodeId: node.id,
       dataPath: node.dataPath,
       listen: { host: machineName(node.id), port: PORT },
-      formation: this.#formation(node),
-      observer: this.#observer(node, runtime),
+      formation: this.#clusterFormationFor(node),
+      observer: this.#createObserver(node, runtime),
       // Failures are intentional here, and the timeline records them.
       logger: silentLogger,
       ...(tracer === undefined ? {} : { tracer }),
@@ -491,10 +491,10 @@ export class SimulatedCluster {
       void running.stopped.then(({ error }) => {
         if (node.machine.runtime !== runtime) return;
         this.#checkDiskFull(node, running, error);
-        this.#stopped(node, error);
+        this.#onNodeStopped(node, error);
       });
     }, (error) => {
-      if (node.machine.runtime === runtime) this.#stopped(node, error);
+      if (node.machine.runtime === runtime) this.#onNodeStopped(node, error);
     });
   }
 
@@ -569,7 +569,7 @@ export class SimulatedCluster {
     };
   }
 
-  #formation(node: SimulatedNode): ClusterFormation {
+  #clusterFormationFor(node: SimulatedNode): ClusterFormation {
     if (node.dataPath === DATA_PATH && node !== this.witness) {
       const peers = this.servers.map(({ id }) => ({ id, address: this.addressOf(id) }));
       return { kind: "peers", peers };
@@ -579,23 +579,23 @@ export class SimulatedCluster {
     return { kind: "join", endpoints, learner: false };
   }
 
-  #observer(node: SimulatedNode, runtime: SimulatedRuntime): TappedObserver {
+  #createObserver(node: SimulatedNode, runtime: SimulatedRuntime): TappedObserver {
     return new TappedObserver(node, {
       alive: () => runtime.process.alive,
       onError: (error) => this.defects.push(error),
       isIntact: () => node.rot?.mayHide !== true,
       installed: (lastIncludedIndex) => {
         const what = node === this.witness ? "base" : "snapshot";
-        this.#note(`node ${node.id} installs a ${what} of index ${lastIncludedIndex}`);
+        this.#addToTimeline(`node ${node.id} installs a ${what} of index ${lastIncludedIndex}`);
         node.rules.installed(lastIncludedIndex);
       },
       appended: () => {
         node.rules.appended();
         for (const tap of [...this.taps]) tap.appended?.(node);
       },
-      alarmed: (alarm, kind) => this.#alarmed(node, alarm, kind),
+      alarmed: (alarm, kind) => this.#onAlarm(node, alarm, kind),
       roleChanged: (state) => {
-        this.#note(`node ${node.id} is ${describeRole(state)}`);
+        this.#addToTimeline(`node ${node.id} is ${describeRole(state)}`);
         for (const tap of [...this.taps]) tap.roleChanged?.(node, state);
         node.rules.roleChanged(state);
       },
@@ -603,8 +603,8 @@ export class SimulatedCluster {
   }
 
   /** An alarm is a defect unless the test's own state machine is allowed to cause it. */
-  #alarmed(node: SimulatedNode, alarm: WireAlarm, kind: AlarmKind): void {
-    this.#note(`node ${node.id} raises an alarm: ${alarm.message}`);
+  #onAlarm(node: SimulatedNode, alarm: WireAlarm, kind: AlarmKind): void {
+    this.#addToTimeline(`node ${node.id} raises an alarm: ${alarm.message}`);
     this.alarms.push(alarmOf(alarm));
     const { createMachine, mustAgree, explains } = this.#options;
     if (createMachine !== undefined && mustAgree !== true) return;
@@ -631,8 +631,8 @@ export class SimulatedCluster {
     }, UPGRADE_PAUSE_MS);
   }
 
-  #stopped(node: SimulatedNode, why: Error | null): void {
-    this.#note(`node ${node.id} stops: ${why?.message ?? "on request"}`);
+  #onNodeStopped(node: SimulatedNode, why: Error | null): void {
+    this.#addToTimeline(`node ${node.id} stops: ${why?.message ?? "on request"}`);
     const error = why !== null && this.#options.explains?.(node.id, why) === true ? null : why;
     if (isDefect(error)) this.defects.push(error);
     const isTooOld = !node.isUpgraded && hasReasonCode(error, "format_unsupported");
@@ -655,7 +655,7 @@ export class SimulatedCluster {
     this.defects.push(new PropertyViolation("Room", message));
   }
 
-  #note(text: string): void {
+  #addToTimeline(text: string): void {
     this.#options.timeline?.add(text);
   }
 }

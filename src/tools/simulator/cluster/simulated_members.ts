@@ -42,9 +42,9 @@ export class SimulatedMembers {
   readonly #prng: Prng;
   readonly #host: MembersHost;
   /** Nodes that must not be restored as voters yet, because their fault is still active. */
-  readonly #excluded = new Set<NodeId>();
+  readonly #excludedVoterIds = new Set<NodeId>();
   /** Nodes that may have lost their vote, and are not yet confirmed to be voters again. */
-  readonly #missing = new Set<NodeId>();
+  readonly #missingVoterIds = new Set<NodeId>();
   #isPolling = false;
 
   constructor(world: SimulatedWorld, host: MembersHost) {
@@ -54,23 +54,23 @@ export class SimulatedMembers {
   }
 
   get missingCount(): number {
-    return this.#missing.size;
+    return this.#missingVoterIds.size;
   }
 
   /** Requests a single change that removes or demotes the nodes. The change may fail. */
   takeOut(ids: readonly NodeId[], action: "remove" | "demote"): void {
     for (const id of ids) {
-      this.#excluded.add(id);
-      this.#missing.add(id);
+      this.#excludedVoterIds.add(id);
+      this.#missingVoterIds.add(id);
     }
-    this.#change(ids, action);
-    this.#watch();
+    this.#changeMembership(ids, action);
+    this.#startPolling();
   }
 
   /** Counts a node that returns as a new instance as missing until it is a voter again. */
   lose(id: NodeId): void {
-    this.#missing.add(id);
-    this.#watch();
+    this.#missingVoterIds.add(id);
+    this.#startPolling();
   }
 
   /**
@@ -79,26 +79,26 @@ export class SimulatedMembers {
    */
   replace(id: NodeId): boolean {
     const status = this.#host.leader?.running?.status();
-    if (status === undefined || !hasSettled(status)) return false;
+    if (status === undefined || !isMembershipStable(status)) return false;
     this.lose(id);
     const isOut = !status.members.some((member) => member.id === id);
     if (isOut) this.#host.startAnew(id);
-    else this.#change([id], "remove");
+    else this.#changeMembership([id], "remove");
     return isOut;
   }
 
   /** Allows the periodic check to make the nodes voters again. */
   takeBack(ids: readonly NodeId[]): void {
-    for (const id of ids) this.#excluded.delete(id);
+    for (const id of ids) this.#excludedVoterIds.delete(id);
   }
 
-  #watch(): void {
+  #startPolling(): void {
     if (this.#isPolling) return;
     this.#isPolling = true;
-    this.#poll();
+    this.#pollMembership();
   }
 
-  #poll(): void {
+  #pollMembership(): void {
     const status = this.#host.leader?.running?.status();
     for (const node of this.#host.nodes) {
       const { id, removed } = node;
@@ -106,25 +106,25 @@ export class SimulatedMembers {
       const isOut = status !== undefined && member === undefined;
       const isWitness = node === this.#host.witness;
       if (isOut && this.#prng.chance(RESERVATION_CHANCE)) {
-        this.#change([id], isWitness ? "addWitness" : "add");
+        this.#changeMembership([id], isWitness ? "addWitness" : "add");
       }
-      if (this.#excluded.has(id)) continue;
+      if (this.#excludedVoterIds.has(id)) continue;
       if (removed) this.#host.startAnew(id);
       // A witness only needs to be a member, because the leader decides whether it votes.
       if (member?.voter === true || (isWitness && member !== undefined)) {
-        if (hasSettled(status!) && this.#host.isSeated(id)) {
-          this.#missing.delete(id);
+        if (isMembershipStable(status!) && this.#host.isSeated(id)) {
+          this.#missingVoterIds.delete(id);
           node.lost = false;
         }
-      } else if (status !== undefined) this.#missing.add(id);
+      } else if (status !== undefined) this.#missingVoterIds.add(id);
       if (member?.voter === false && !isWitness && !status!.promotions.includes(id)) {
-        this.#change([id], "promote");
+        this.#changeMembership([id], "promote");
       }
     }
-    this.#world.scheduler.schedule(() => this.#poll(), POLL_MS);
+    this.#world.scheduler.schedule(() => this.#pollMembership(), POLL_MS);
   }
 
-  #change(ids: readonly NodeId[], action: MemberAction): void {
+  #changeMembership(ids: readonly NodeId[], action: MemberAction): void {
     const changes = ids.map((id): MemberChange => {
       const address = action.startsWith("add") ? this.#host.addressOf(id) : "";
       return { action, id, address, instanceId: "" };
@@ -136,6 +136,6 @@ export class SimulatedMembers {
 }
 
 /** During a membership change, the quorum may still need the previous voters. */
-function hasSettled({ joint, configurationIndex, commitIndex }: RaftStatus): boolean {
+function isMembershipStable({ joint, configurationIndex, commitIndex }: RaftStatus): boolean {
   return !joint && configurationIndex <= commitIndex;
 }

@@ -39,12 +39,12 @@ export interface ObserverTaps {
 
 /** Forwards the events of one node process, from its start until it ends. */
 export class TappedObserver implements RaftObserver {
-  readonly #watch: RaftObserver;
+  readonly #nodeWatch: RaftObserver;
   readonly #rules: NodeRules;
   readonly #taps: ObserverTaps;
 
   constructor({ watch, rules }: { watch: RaftObserver; rules: NodeRules }, taps: ObserverTaps) {
-    this.#watch = watch;
+    this.#nodeWatch = watch;
     this.#rules = rules;
     this.#taps = taps;
   }
@@ -52,76 +52,78 @@ export class TappedObserver implements RaftObserver {
   /** A read error propagates to the node and is not recorded as a defect. */
   async opened(start: NodeStart): Promise<void> {
     if (!this.#taps.alive()) return;
-    await this.#watch.opened(start);
-    this.#guard(() => this.#rules.opened(start.hardState, start.instanceId, this.#taps.isIntact()));
+    await this.#nodeWatch.opened(start);
+    this.#reportIfAlive(() =>
+      this.#rules.opened(start.hardState, start.instanceId, this.#taps.isIntact())
+    );
   }
 
   /** Replaces `opened` if the observer is attached after the node has started with an empty log. */
   openedEmpty(start: NodeStart): void {
     const log = { firstIndex: 1, lastIndex: 0 } as NodeStart["log"];
-    this.#guard(() => void this.#watch.opened({ ...start, log }));
-    this.#guard(() => this.#rules.opened(start.hardState, start.instanceId, true));
+    this.#reportIfAlive(() => void this.#nodeWatch.opened({ ...start, log }));
+    this.#reportIfAlive(() => this.#rules.opened(start.hardState, start.instanceId, true));
   }
 
   appended(batch: RecordBatch): void {
-    this.#guard(() => this.#watch.appended(batch));
+    this.#reportIfAlive(() => this.#nodeWatch.appended(batch));
     if (this.#taps.alive()) this.#taps.appended();
   }
 
   truncated(lastIndexKept: Index): void {
-    this.#guard(() => this.#watch.truncated(lastIndexKept));
-    this.#guard(() => this.#rules.truncated(lastIndexKept));
+    this.#reportIfAlive(() => this.#nodeWatch.truncated(lastIndexKept));
+    this.#reportIfAlive(() => this.#rules.truncated(lastIndexKept));
   }
 
   receiving(request: InstallSnapshotRequest): void {
-    this.#guard(() => this.#rules.receiving(request));
+    this.#reportIfAlive(() => this.#rules.receiving(request));
   }
 
   installed(meta: SnapshotMeta): void {
-    this.#guard(() => this.#watch.installed(meta));
-    this.#guard(() => this.#taps.installed(meta.lastIncludedIndex));
+    this.#reportIfAlive(() => this.#nodeWatch.installed(meta));
+    this.#reportIfAlive(() => this.#taps.installed(meta.lastIncludedIndex));
   }
 
   syncing(): () => void {
-    this.#guard(() => this.#rules.syncBegins());
-    return () => this.#guard(() => this.#rules.syncCompletes());
+    this.#reportIfAlive(() => this.#rules.syncBegins());
+    return () => this.#reportIfAlive(() => this.#rules.syncCompletes());
   }
 
   committed(index: Index, term: Term): void {
-    this.#guard(() => this.#watch.committed(index, term));
-    this.#guard(() => this.#rules.committed(index));
-    this.#guard(() => this.#taps.committed?.(index));
+    this.#reportIfAlive(() => this.#nodeWatch.committed(index, term));
+    this.#reportIfAlive(() => this.#rules.committed(index));
+    this.#reportIfAlive(() => this.#taps.committed?.(index));
   }
 
   applying(header: EntryHeader, payload: Uint8Array): void {
-    this.#guard(() => this.#watch.applying(header, payload));
+    this.#reportIfAlive(() => this.#nodeWatch.applying(header, payload));
   }
 
   rebuilt(index: Index): void {
-    this.#guard(() => this.#watch.rebuilt?.(index));
+    this.#reportIfAlive(() => this.#nodeWatch.rebuilt?.(index));
   }
 
   roleChanged(state: SoftState): void {
-    this.#guard(() => this.#watch.roleChanged(state));
-    this.#guard(() => this.#taps.roleChanged(state));
+    this.#reportIfAlive(() => this.#nodeWatch.roleChanged(state));
+    this.#reportIfAlive(() => this.#taps.roleChanged(state));
   }
 
   alarmed(alarm: WireAlarm, kind: AlarmKind): void {
-    this.#guard(() => this.#taps.alarmed(alarm, kind));
+    this.#reportIfAlive(() => this.#taps.alarmed(alarm, kind));
   }
 
   said(message: Message, to: NodeId): void {
-    this.#guard(() => {
+    this.#reportIfAlive(() => {
       this.#rules.said(message, to);
       this.#taps.said?.(message);
     });
   }
 
   sentEntries(message: AppendEntriesRequest): void {
-    this.#guard(() => this.#rules.sentEntries(message));
+    this.#reportIfAlive(() => this.#rules.sentEntries(message));
   }
 
-  #guard(report: () => void): void {
+  #reportIfAlive(report: () => void): void {
     if (!this.#taps.alive()) return;
     try {
       report();

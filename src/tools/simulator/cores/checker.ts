@@ -32,19 +32,19 @@ export class CoreChecker implements CoreObserver {
   readonly #commitTerms: Term[] = [];
   installations = 0;
   readonly #nodes: ReadonlyMap<NodeId, CoreNode>;
-  readonly #witness: WitnessChecker;
+  readonly #witnessChecker: WitnessChecker;
   readonly #leaders = new Map<Term, NodeId>();
   /** The terms that were already checked for Leader Completeness. */
-  readonly #completeTerms = new Set<Term>();
+  readonly #completenessCheckedTerms = new Set<Term>();
   /** Keyed by "index@term". */
   readonly #entries = new Map<string, { payload: string; termBefore: Term }>();
   readonly #votes = new Map<string, NodeId>();
   readonly #commitIndexes = new Map<NodeId, Index>();
   readonly #terms = new Map<NodeId, Term>();
-  readonly #before = new Map<NodeId, StateBefore>();
+  readonly #previousStates = new Map<NodeId, StateBefore>();
   #configuration: Configuration | null;
   /** The cluster's commit index at the start of each pending read, keyed by "nodeId/readId". */
-  readonly #reads = new Map<string, Index>();
+  readonly #pendingReadIndexes = new Map<string, Index>();
 
   /** `configuration` is in effect before the first log entry. */
   constructor(
@@ -53,7 +53,10 @@ export class CoreChecker implements CoreObserver {
   ) {
     this.#nodes = nodes;
     this.#configuration = configuration;
-    this.#witness = new WitnessChecker(nodes, { committed: this.committed, first: configuration });
+    this.#witnessChecker = new WitnessChecker(nodes, {
+      committed: this.committed,
+      first: configuration,
+    });
   }
 
   get configuration(): Configuration | null {
@@ -61,19 +64,19 @@ export class CoreChecker implements CoreObserver {
   }
 
   get readsWaiting(): number {
-    return this.#reads.size;
+    return this.#pendingReadIndexes.size;
   }
 
   get readNames(): string[] {
-    return [...this.#reads.keys()];
+    return [...this.#pendingReadIndexes.keys()];
   }
 
   /** Discards the node's volatile state. */
   crashed(node: CoreNode): void {
     this.#commitIndexes.delete(node.id);
-    this.#before.delete(node.id);
-    for (const name of [...this.#reads.keys()]) {
-      if (name.startsWith(`${node.id}/`)) this.#reads.delete(name);
+    this.#previousStates.delete(node.id);
+    for (const name of [...this.#pendingReadIndexes.keys()]) {
+      if (name.startsWith(`${node.id}/`)) this.#pendingReadIndexes.delete(name);
     }
   }
 
@@ -112,7 +115,7 @@ export class CoreChecker implements CoreObserver {
   }
 
   readIssued(node: CoreNode, readId: number): void {
-    this.#reads.set(`${node.id}/${readId}`, this.committed.length);
+    this.#pendingReadIndexes.set(`${node.id}/${readId}`, this.committed.length);
   }
 
   /** Checks that an outgoing message is consistent with the sender's durable state. */
@@ -120,7 +123,7 @@ export class CoreChecker implements CoreObserver {
     // A leader can commit an entry and send the witness a base at that entry in the same batch of
     // effects.
     if (message.type === "installSnapshotRequest") this.#checkCommit(node);
-    this.#witness.sent(node, to, message);
+    this.#witnessChecker.sent(node, to, message);
     // The term and the vote must be on stable storage "before responding to RPCs" (Raft paper,
     // Figure 2).
     const { storage } = node;
@@ -159,7 +162,7 @@ export class CoreChecker implements CoreObserver {
     const known = this.#entries.get(name);
     if (known === undefined) {
       this.#entries.set(name, { payload: entry.payload, termBefore });
-      this.#witness.created(node, index);
+      this.#witnessChecker.created(node, index);
       return;
     }
     assert(
@@ -175,7 +178,7 @@ export class CoreChecker implements CoreObserver {
     node.log.forEach((entry, position) => {
       const known = this.committed[position];
       assert(
-        known !== undefined && same(known, entry),
+        known !== undefined && isSameEntry(known, entry),
         () => `node ${node.id} installs a snapshot that differs from the committed log`,
       );
     });
@@ -189,12 +192,12 @@ export class CoreChecker implements CoreObserver {
       `node ${node.id} applies entry ${index}, which ` +
       "is not committed");
     assert(
-      same(entry, this.committed[index - 1]!),
+      isSameEntry(entry, this.committed[index - 1]!),
       () => `state machine safety: node ${node.id} applies a different entry at index ${index}`,
     );
     const durable = node.durableEntry(index);
     assert(
-      durable !== undefined && same(durable, entry),
+      durable !== undefined && isSameEntry(durable, entry),
       () => `node ${node.id} applies ${index} before it is durable there`,
     );
   }
@@ -202,11 +205,11 @@ export class CoreChecker implements CoreObserver {
   /** Checks that a read sees every entry that was committed before the read was issued. */
   readEnded(node: CoreNode, outcome: ReadOutcome): void {
     const name = `${node.id}/${outcome.readId}`;
-    const committed = this.#reads.get(name);
+    const committed = this.#pendingReadIndexes.get(name);
     assert(committed !== undefined, () => `read ${name} ended twice, or was never requested`);
-    this.#reads.delete(name);
+    this.#pendingReadIndexes.delete(name);
     if (outcome.readIndex === null) return;
-    this.#witness.served(node);
+    this.#witnessChecker.served(node);
     assert(
       outcome.readIndex >= committed,
       () =>
@@ -220,9 +223,9 @@ export class CoreChecker implements CoreObserver {
     const termBefore = this.#terms.get(node.id) ?? 0;
     assert(core.term >= termBefore, () => `term of node ${node.id} falls to ${core.term}`);
     this.#terms.set(node.id, core.term);
-    const before = this.#before.get(node.id);
+    const before = this.#previousStates.get(node.id);
     const { isLeader, term, configuration, commitIndex } = core;
-    this.#before.set(node.id, { isLeader, term, configuration, commitIndex });
+    this.#previousStates.set(node.id, { isLeader, term, configuration, commitIndex });
     // A leader that is being removed can commit and step down in the same step.
     const hasCounted = before?.isLeader === true && before.term === term;
     if (hasCounted && commitIndex > before.commitIndex) {
@@ -232,17 +235,17 @@ export class CoreChecker implements CoreObserver {
     if (hasCounted && configuration !== before.configuration) {
       // A deposed leader cannot know of commits in later terms, and its change will never commit.
       const index = this.#commitTerms.findLastIndex((commitTerm) => commitTerm <= term) + 1;
-      this.#witness.begun(configuration, index);
+      this.#witnessChecker.begun(configuration, index);
     }
     // "Election Safety: at most one leader can be elected in a given term."
     const known = this.#leaders.get(core.term) ?? node.id;
     assert(known === node.id, () => `term ${core.term} has the leaders ${known} and ${node.id}`);
     this.#leaders.set(core.term, node.id);
-    if (input.type === "message") this.#checkMatches(node);
+    if (input.type === "message") this.#checkMatchIndexes(node);
   }
 
   /** Checks that the entry at each follower's match index is durable on that follower. */
-  #checkMatches({ id: leaderId, core, log }: CoreNode): void {
+  #checkMatchIndexes({ id: leaderId, core, log }: CoreNode): void {
     for (const { id, matchIndex } of core.status().followers) {
       const follower = this.#nodes.get(id);
       const instanceId = memberOf(core.configuration, id)?.instanceId;
@@ -251,7 +254,7 @@ export class CoreChecker implements CoreObserver {
       const held = follower!.durableEntry(matchIndex);
       const own = log[matchIndex - 1];
       assert(
-        held !== undefined && own !== undefined && same(held, own),
+        held !== undefined && own !== undefined && isSameEntry(held, own),
         () =>
           `match rule: leader ${leaderId} assumes that node ${id} holds ` +
           `${matchIndex}@${own?.term}, but that entry has term ${held?.term}`,
@@ -261,16 +264,16 @@ export class CoreChecker implements CoreObserver {
 
   /** Runs the checks that need the node's log to match its core. */
   performed(node: CoreNode): void {
-    if (node.core.isLeader) this.#checkCompleteness(node);
+    if (node.core.isLeader) this.#checkLeaderCompleteness(node);
     this.#checkCommit(node);
-    this.#witness.performed(node, this.#configuration);
+    this.#witnessChecker.performed(node, this.#configuration);
     checkTimers(node);
   }
 
-  #checkCompleteness(node: CoreNode): void {
+  #checkLeaderCompleteness(node: CoreNode): void {
     const { core } = node;
-    if (this.#completeTerms.has(core.term)) return;
-    this.#completeTerms.add(core.term);
+    if (this.#completenessCheckedTerms.has(core.term)) return;
+    this.#completenessCheckedTerms.add(core.term);
     // "Leader Completeness: … present in the logs of the leaders for all higher-numbered terms."
     //
     // Delayed votes can elect a leader after a leader of a higher term has committed entries. The
@@ -279,7 +282,7 @@ export class CoreChecker implements CoreObserver {
       if (this.#commitTerms[position]! >= core.term) return;
       const held = node.log[position];
       assert(
-        held !== undefined && same(held, entry),
+        held !== undefined && isSameEntry(held, entry),
         () =>
           `leader completeness: ${node.id} lacks ${
             position + 1
@@ -317,14 +320,14 @@ export class CoreChecker implements CoreObserver {
     const durable = node.durableEntry(index);
     const held = node.log[index - 1];
     assert(
-      durable !== undefined && held !== undefined && same(durable, held),
+      durable !== undefined && held !== undefined && isSameEntry(durable, held),
       () => `acknowledgement rule: node ${node.id} acknowledges ${index} before it is durable`,
     );
     const leader = this.#nodes.get(to);
     if (!leader?.isUp || !leader.core.isLeader || leader.core.term !== message.term) return;
     const sent = leader.log[index - 1];
     assert(
-      sent !== undefined && same(sent, held),
+      sent !== undefined && isSameEntry(sent, held),
       () =>
         `acknowledgement rule: node ${node.id} acknowledges ${index}@${held.term}, leader ${to} ` +
         `has ${sent?.term}`,
@@ -344,16 +347,19 @@ export class CoreChecker implements CoreObserver {
         `node ${node.id} commits index ${index}, which is past ` +
         "the end of its log");
       const known = this.committed[index - 1];
-      if (known === undefined) this.#commit(entry, core.term);
-      else assert(same(known, entry), () => `node ${node.id} commits another entry at ${index}`);
+      if (known === undefined) this.#recordCommit(entry, core.term);
+      else {assert(isSameEntry(known, entry), () =>
+          `node ${node.id} commits another entry at ${index}`);}
     }
   }
 
-  #commit(entry: CoreEntry, term: Term): void {
+  #recordCommit(entry: CoreEntry, term: Term): void {
     this.committed.push(entry);
     this.#commitTerms.push(term);
     if (entry.configuration === undefined) return;
-    if (this.#configuration !== null) checkSuccession(this.#configuration, entry.configuration);
+    if (this.#configuration !== null) {
+      checkConfigurationChange(this.#configuration, entry.configuration);
+    }
     this.#configuration = entry.configuration;
   }
 
@@ -365,7 +371,7 @@ export class CoreChecker implements CoreObserver {
       "end of its log");
     const durable = hasQuorum(configuration, (id) => {
       const held = this.#nodes.get(id)?.durableEntry(index);
-      return held !== undefined && same(held, entry);
+      return held !== undefined && isSameEntry(held, entry);
     });
     assert(
       durable,
@@ -375,20 +381,20 @@ export class CoreChecker implements CoreObserver {
 }
 
 /** Checks that the voters change only through joint consensus (Raft paper, §6). */
-function checkSuccession(before: Configuration, after: Configuration): void {
-  const from = namesOf(before.voters);
+function checkConfigurationChange(before: Configuration, after: Configuration): void {
+  const from = formatMemberIds(before.voters);
   const isJoint = after.votersOld.length > 0;
   assert(
     before.votersOld.length === 0 || !isJoint,
-    () => `a joint configuration of ${namesOf(after.voters)} follows another one`,
+    () => `a joint configuration of ${formatMemberIds(after.voters)} follows another one`,
   );
-  const follows = isJoint ? namesOf(after.votersOld) : namesOf(after.voters);
+  const follows = isJoint ? formatMemberIds(after.votersOld) : formatMemberIds(after.voters);
   assert(follows === from, () =>
     `the voters ${follows} replace ${from} without a joint ` +
     "configuration");
 }
 
-function namesOf(members: readonly { readonly id: NodeId }[]): string {
+function formatMemberIds(members: readonly { readonly id: NodeId }[]): string {
   return members.map(({ id }) => id).join(" ");
 }
 
@@ -408,6 +414,6 @@ function checkTimers(node: CoreNode): void {
   );
 }
 
-function same(a: CoreEntry, b: CoreEntry): boolean {
+function isSameEntry(a: CoreEntry, b: CoreEntry): boolean {
   return a.term === b.term && a.payload === b.payload;
 }

@@ -57,8 +57,8 @@ export class CoreCluster implements CoreObserver {
   readonly cuts = new Set<string>();
   #trace: (() => string)[] = [];
   #readId = 0;
-  #proposals = 0;
-  #directories = 0;
+  #proposalCount = 0;
+  #directoryCount = 0;
 
   constructor(options: CoreClusterOptions) {
     const ids = Array.from({ length: options.nodes }, (_, position) => position + 1);
@@ -117,8 +117,8 @@ export class CoreCluster implements CoreObserver {
 
   /** Proposes one command with a unique payload, without performing the resulting effects. */
   stepProposal(id: NodeId): void {
-    this.#proposals += 1;
-    this.node(id).step(proposalOf([`command ${this.#proposals}`]));
+    this.#proposalCount += 1;
+    this.node(id).step(proposalOf([`command ${this.#proposalCount}`]));
   }
 
   /** Returns the outcome of the membership change, or undefined if it is still in progress. */
@@ -212,7 +212,7 @@ export class CoreCluster implements CoreObserver {
   stabilize(): void {
     let delivered = 0;
     for (;;) {
-      for (const node of this.nodesUp) settle(node);
+      for (const node of this.nodesUp) completePendingIo(node);
       if (this.inFlight.length === 0) break;
       delivered += this.inFlight.length;
       assert(
@@ -263,8 +263,8 @@ export class CoreCluster implements CoreObserver {
   }
 
   newDirectory(): InstanceId {
-    this.#directories += 1;
-    return `${this.#directories}`.padStart(32, "d");
+    this.#directoryCount += 1;
+    return `${this.#directoryCount}`.padStart(32, "d");
   }
 
   /** Restarts a node with an empty data directory. */
@@ -287,7 +287,7 @@ export class CoreCluster implements CoreObserver {
 
   sent(node: CoreNode, to: NodeId, message: Message): void {
     const from = node.id;
-    this.note(() => `${from} sends to ${to}: ${describe(message)}`);
+    this.note(() => `${from} sends to ${to}: ${describeMessage(message)}`);
     this.checker.sent(node, to, message);
     if (!this.cuts.has(`${from}>${to}`)) this.inFlight.push({ from, to, message });
   }
@@ -339,7 +339,7 @@ export function proposalOf(payloads: readonly string[]): Input {
 }
 
 /** Completes all of a node's pending disk reads, snapshot transfers and fsyncs. */
-function settle(node: CoreNode): void {
+function completePendingIo(node: CoreNode): void {
   for (;;) {
     if (node.fetches.length > 0) node.stepFetch();
     else if (node.snapshotSends.length > 0) node.stepSnapshotSend();
@@ -353,10 +353,10 @@ function settle(node: CoreNode): void {
 function describeInput(input: Input): string {
   if (input.type === "snapshotReceived") return `snapshot ${input.snapshot.lastIncludedIndex}`;
   if (input.type !== "message") return JSON.stringify(input);
-  return `from ${input.from}: ${describe(input.message)}`;
+  return `from ${input.from}: ${describeMessage(input.message)}`;
 }
 
-function describe(message: Message): string {
+function describeMessage(message: Message): string {
   const { type, ...fields } = message;
   const parts = Object.entries(fields).map(([name, value]) => {
     if (name === "snapshot") return "";

@@ -150,14 +150,14 @@ export class CoreNode {
   /** Sent messages, oldest first. Filled only if the node has no observer. */
   outgoing: { to: NodeId; message: Message }[] = [];
   appliedIndex: Index = 0;
-  #configuration: Configuration;
+  #initialConfiguration: Configuration;
   readonly #observer: CoreObserver | null;
   #core: Consensus | null;
-  #unsynced: UnsyncedRecord[] = [];
+  #unsyncedRecords: UnsyncedRecord[] = [];
   readonly #timing: { readonly promiseMs: number; readonly heartbeatsPerAnswer: number };
   readonly #formatMax: Format;
-  #mayHavePromised = false;
-  #armings = 0;
+  #mayHavePromisedLease = false;
+  #timerArmCount = 0;
   #steppedWhilePerforming = false;
 
   constructor(options: CoreNodeOptions) {
@@ -168,7 +168,7 @@ export class CoreNode {
     this.syncsAtOnce = options.syncsAtOnce ?? true;
     this.fetchesAtOnce = options.fetchesAtOnce ?? true;
     this.entriesPerMessageMax = options.entriesPerMessageMax ?? Infinity;
-    this.#configuration = options.configuration;
+    this.#initialConfiguration = options.configuration;
     this.#observer = options.observer ?? null;
     const { promiseMs = 0, heartbeatsPerAnswer = 1 } = options;
     this.#timing = { promiseMs, heartbeatsPerAnswer };
@@ -189,12 +189,12 @@ export class CoreNode {
 
   /** Number of effect batches whose log changes are waiting for an fsync. */
   get unsyncedCount(): number {
-    return this.#unsynced.length;
+    return this.#unsyncedRecords.length;
   }
 
   /** A crash can preserve any prefix of these log changes. */
   get unsyncedChangeCount(): number {
-    return this.#unsynced.reduce((sum, record) => sum + record.changes.length, 0);
+    return this.#unsyncedRecords.reduce((sum, record) => sum + record.changes.length, 0);
   }
 
   get terms(): Term[] {
@@ -228,23 +228,23 @@ export class CoreNode {
   perform(): void {
     do {
       this.#steppedWhilePerforming = false;
-      this.#performBatch(this.core.takeEffects());
+      this.#performEffects(this.core.takeEffects());
     } while (this.#steppedWhilePerforming);
     this.#observer?.performed(this);
   }
 
   /** Like `sync`, but does not perform the resulting effects. */
-  stepSync(count = this.#unsynced.length): void {
-    const records = this.#unsynced.splice(0, count);
+  stepSync(count = this.#unsyncedRecords.length): void {
+    const records = this.#unsyncedRecords.splice(0, count);
     for (const record of records) store(this.storage, record.changes);
     // `hasJoined` must stay true even if the entry that added the node is later truncated.
-    if (this.#unsynced.length === 0) this.storage.hasJoined ||= this.hasJoined;
+    if (this.#unsyncedRecords.length === 0) this.storage.hasJoined ||= this.hasJoined;
     const last = records[records.length - 1];
     if (last !== undefined) this.step({ type: "durable", sequence: last.sequence });
   }
 
   /** Completes the oldest `count` pending fsyncs. */
-  sync(count = this.#unsynced.length): void {
+  sync(count = this.#unsyncedRecords.length): void {
     this.stepSync(count);
     this.perform();
   }
@@ -253,7 +253,7 @@ export class CoreNode {
   stepFetch(isUnreachable = false): void {
     const send = this.fetches.shift();
     assert(send !== undefined, () => `node ${this.id} has nothing to fetch`);
-    this.#fetch(send, isUnreachable);
+    this.#fetchAndSendEntries(send, isUnreachable);
   }
 
   /**
@@ -288,7 +288,7 @@ export class CoreNode {
     const index = this.appliedIndex;
     assert(index > coveredIndex(this.storage), () => `a snapshot already covers index ${index}`);
     const entries = this.log.slice(0, index);
-    const configuration = this.#configurations(entries).pop()!;
+    const configuration = this.#configurationHistory(entries).pop()!;
     this.storage.snapshot = {
       snapshotId: `${this.id}/${index}`,
       lastIncludedIndex: index,
@@ -328,12 +328,12 @@ export class CoreNode {
     if (options.point !== undefined) {
       const effects = this.core.takeEffects();
       this.#saveHardState(effects);
-      if (options.point === "logChanges") this.#changeLog(effects);
+      if (options.point === "logChanges") this.#applyLogChanges(effects);
     }
-    const changes = this.#unsynced.flatMap((record) => record.changes);
+    const changes = this.#unsyncedRecords.flatMap((record) => record.changes);
     store(this.storage, changes.slice(0, options.changesKept ?? 0));
     this.#core = null;
-    this.#unsynced = [];
+    this.#unsyncedRecords = [];
     this.timers.clear();
     this.fetches = [];
     this.snapshotSends = [];
@@ -344,7 +344,7 @@ export class CoreNode {
   restart(): void {
     assert(this.#core === null, () => `node ${this.id} is already running`);
     assert(!this.isDestroyed, () => `node ${this.id} has lost its disk`);
-    this.#mayHavePromised = this.#timing.promiseMs > 0;
+    this.#mayHavePromisedLease = this.#timing.promiseMs > 0;
     this.#core = this.#startCore();
     this.perform();
   }
@@ -355,8 +355,8 @@ export class CoreNode {
     this.instanceId = instanceId;
     this.isDestroyed = false;
     this.storage = emptyStorage();
-    this.#configuration = configurationOf([]);
-    this.#mayHavePromised = false;
+    this.#initialConfiguration = configurationOf([]);
+    this.#mayHavePromisedLease = false;
     this.#core = this.#startCore();
     this.perform();
   }
@@ -367,11 +367,11 @@ export class CoreNode {
     // A witness may start its log at the base (a snapshot without data) that it has stored.
     if (this.isWitness) storage.baseIndex = coveredIndex(storage);
     const { currentTerm, votedFor, entries, baseIndex } = storage;
-    this.hasJoined = storage.hasJoined || this.#isIn(entries);
+    this.hasJoined = storage.hasJoined || this.#isMemberIn(entries);
     this.log = [...entries];
     this.baseIndex = baseIndex;
     this.appliedIndex = coveredIndex(storage);
-    const configurations = this.#configurations(entries);
+    const configurations = this.#configurationHistory(entries);
     while (configurations.length > 1 && configurations[1]!.index <= baseIndex) {
       configurations.shift();
     }
@@ -389,26 +389,26 @@ export class CoreNode {
       termRuns: termRunsOf(entries.slice(baseIndex), baseIndex + 1),
       configurations,
       commitIndex: this.appliedIndex,
-      mayHavePromised: this.#mayHavePromised,
+      mayHavePromised: this.#mayHavePromisedLease,
       ...this.#timing,
     });
   }
 
-  #isIn(entries: readonly CoreEntry[]): boolean {
-    return this.#configurations(entries).some(({ configuration }) =>
+  #isMemberIn(entries: readonly CoreEntry[]): boolean {
+    return this.#configurationHistory(entries).some(({ configuration }) =>
       memberOf(configuration, this.id)?.instanceId === this.instanceId
     );
   }
 
-  #configurations(entries: readonly CoreEntry[]): IndexedConfiguration[] {
-    return [{ index: 0, configuration: this.#configuration }, ...configurationsOf(entries)];
+  #configurationHistory(entries: readonly CoreEntry[]): IndexedConfiguration[] {
+    return [{ index: 0, configuration: this.#initialConfiguration }, ...configurationsOf(entries)];
   }
 
-  #performBatch(effects: Effects): void {
+  #performEffects(effects: Effects): void {
     // Freeze the lists to detect a core that modifies a batch after the driver has taken it.
     for (const list of Object.values(effects)) if (Array.isArray(list)) Object.freeze(list);
     this.#saveHardState(effects);
-    const changed = this.#changeLog(effects);
+    const changed = this.#applyLogChanges(effects);
     if (effects.roundStarted !== null) this.roundsStarted.push(effects.roundStarted);
     for (const send of effects.messagesNow) {
       if (send.type === "message") this.#send(send.to, send.message);
@@ -434,7 +434,7 @@ export class CoreNode {
     this.transfers.push(...effects.transfers);
     if (effects.roundPromised !== null) this.roundPromised = effects.roundPromised;
     for (const { timer, armed } of effects.timers) {
-      if (armed) this.timers.set(timer, this.#armings += 1);
+      if (armed) this.timers.set(timer, this.#timerArmCount += 1);
       else this.timers.delete(timer);
     }
     if (effects.softState !== null) this.role = effects.softState.role;
@@ -448,7 +448,7 @@ export class CoreNode {
     this.storage.votedFor = votedFor;
   }
 
-  #changeLog(effects: Effects): boolean {
+  #applyLogChanges(effects: Effects): boolean {
     const changes: StoredChange[] = [];
     for (const change of effects.logChanges) {
       if (change.type === "truncateSuffix") {
@@ -477,8 +477,8 @@ export class CoreNode {
         "the log ends at " +
         `${this.log.length}, not at the last appended index`);
     }
-    this.hasJoined ||= changes.length > 0 && this.#isIn(this.log);
-    if (changes.length > 0) this.#unsynced.push({ sequence: effects.sequence, changes });
+    this.hasJoined ||= changes.length > 0 && this.#isMemberIn(this.log);
+    if (changes.length > 0) this.#unsyncedRecords.push({ sequence: effects.sequence, changes });
     return changes.length > 0;
   }
 
@@ -486,7 +486,7 @@ export class CoreNode {
    * Sends nothing if the term has changed, because a newer leader's entries must not be sent with
    * the old term.
    */
-  #fetch(send: SendEntries, isUnreachable: boolean): void {
+  #fetchAndSendEntries(send: SendEntries, isUnreachable: boolean): void {
     const { message, to } = send;
     const { term, prevLogIndex } = message;
     const isCompacted = prevLogIndex < this.baseIndex;

@@ -73,7 +73,7 @@ export class WitnessChecker {
     if (configuration?.witness === undefined) return;
     const earlier = node.log.findLast((entry, at) => at < index - 1 && "configuration" in entry);
     const before = earlier?.configuration ?? this.#history.first;
-    if (before !== null) this.#checkVote(before, configuration);
+    if (before !== null) this.#checkWitnessVoterRole(before, configuration);
   }
 
   /**
@@ -86,8 +86,8 @@ export class WitnessChecker {
     const target = { ...rest, voters, votersOld: [] };
     // Accept a replaced data directory, because a deposed leader may still count the old one.
     const has = (id: NodeId): boolean => {
-      const node = this.#nodeOf(target, id);
-      return node === undefined || this.#holds(node, index);
+      const node = this.#nodeForMember(target, id);
+      return node === undefined || this.#isDurableUpTo(node, index);
     };
     assert(
       hasQuorumOfServers(target, has),
@@ -115,12 +115,12 @@ export class WitnessChecker {
   #checkNothingLost(configuration: Configuration, witness: NodeId): void {
     const lastIndex = this.#history.committed.length;
     const lacks = (id: NodeId, index: Index): boolean =>
-      !this.#holds(this.#nodeOf(configuration, id), index);
+      !this.#isDurableUpTo(this.#nodeForMember(configuration, id), index);
     assert(
       !hasQuorum(configuration, (id) => lacks(id, lastIndex)),
       () => `nothing lost: a quorum lacks ${lastIndex}, which is committed`,
     );
-    const storage = this.#nodeOf(configuration, witness)?.storage;
+    const storage = this.#nodeForMember(configuration, witness)?.storage;
     const baseIndex = Math.min(storage === undefined ? 0 : coveredIndex(storage), lastIndex);
     assert(
       !hasQuorum(configuration, (id) => id === witness || lacks(id, baseIndex)),
@@ -132,7 +132,7 @@ export class WitnessChecker {
    * Checks that the witness is a voter if and only if the number of voting servers is even. A
    * witness without a vote may remain a learner, because it must first learn that it is a member.
    */
-  #checkVote(before: Configuration, after: Configuration): void {
+  #checkWitnessVoterRole(before: Configuration, after: Configuration): void {
     const witness = after.witness!;
     const member = memberOf(after, witness);
     assert(member !== null, () => `witness vote: the witness ${witness} is not a member`);
@@ -146,19 +146,19 @@ export class WitnessChecker {
       () => `witness vote: the witness has ${hasVote ? "a" : "no"} vote with ${servers} servers`,
     );
     assert(
-      !hasVote || hadVote || (isSame && this.#nodeOf(after, witness)?.hasJoined !== false),
+      !hasVote || hadVote || (isSame && this.#nodeForMember(after, witness)?.hasJoined !== false),
       () => `witness vote: node ${witness} gets a vote before it knows that it is a member`,
     );
   }
 
   /** Returns true if all committed entries up to `index` are durable on the node. */
-  #holds(node: CoreNode | undefined, index: Index): boolean {
+  #isDurableUpTo(node: CoreNode | undefined, index: Index): boolean {
     return index === 0 ||
       node?.durableEntry(index)?.term === this.#history.committed[index - 1]!.term;
   }
 
   /** Returns undefined if the node's data directory is not the one that `configuration` lists. */
-  #nodeOf(configuration: Configuration, id: NodeId): CoreNode | undefined {
+  #nodeForMember(configuration: Configuration, id: NodeId): CoreNode | undefined {
     const node = this.#nodes.get(id);
     return node?.instanceId === memberOf(configuration, id)?.instanceId ? node : undefined;
   }

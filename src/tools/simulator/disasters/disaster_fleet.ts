@@ -64,7 +64,7 @@ export class DisasterFleet extends SimulatedFleet {
   onCreated: (history: History, creator: FleetMachine) => void = () => {};
   /** Called when a data directory becomes part of an existing cluster. */
   onJoined: (history: History, machine: FleetMachine) => void = () => {};
-  readonly #memberships = new Map<FleetMachine, History>();
+  readonly #historyByMachine = new Map<FleetMachine, History>();
 
   override checkersOf(identity: Identity, machine: FleetMachine): History | null {
     const { clusterId, instanceId, born, isAgreed, joinIndex, members } = identity;
@@ -79,7 +79,7 @@ export class DisasterFleet extends SimulatedFleet {
     for (const instance of known === undefined ? instances : [instanceId]) {
       history.instances.add(instance);
     }
-    this.#memberships.set(machine, history);
+    this.#historyByMachine.set(machine, history);
     if (known === undefined) {
       this.timeline.add(`${machine.name} creates ${history.name}`);
       this.histories.push(history);
@@ -95,7 +95,7 @@ export class DisasterFleet extends SimulatedFleet {
 
   /** Returns the cluster that the host's node most recently belonged to. */
   historyOf(machine: FleetMachine): History | undefined {
-    return this.#memberships.get(machine);
+    return this.#historyByMachine.get(machine);
   }
 
   /** Returns the hosts that run a node of the cluster and are not paused. */

@@ -37,26 +37,26 @@ interface StoredBackup {
 export class DisasterRules {
   readonly #fleet: DisasterFleet;
   /** The time at which each currently true condition became true. */
-  #sinceMs = new Map<string, number>();
-  #sampled = new Map<string, number>();
+  #conditionSinceMs = new Map<string, number>();
+  #sampledConditions = new Map<string, number>();
   readonly #firstSeenMs = new Map<FleetMachine, number>();
-  readonly #sawUnmounted = new Set<FleetMachine>();
+  readonly #sawUnmountedStore = new Set<FleetMachine>();
   readonly #backups = new Map<SimulatedBackupStore, Map<string, StoredBackup>>();
   /** For each witness, a time after which a server of its cluster has certainly responded. */
-  readonly #contactMs = new Map<FleetMachine, number>();
+  readonly #witnessContactMs = new Map<FleetMachine, number>();
   /** The member addresses that must by now be recorded in the backup destination. */
-  readonly #recorded = new Map<History, readonly Address[]>();
+  readonly #recordedAddresses = new Map<History, readonly Address[]>();
   /**
    * For each host, the clusters that it may join because, at some time, no other cluster responded
    * at the host's configured addresses.
    */
-  readonly #joinable = new Map<FleetMachine, Set<History>>();
+  readonly #joinableClusters = new Map<FleetMachine, Set<History>>();
 
   constructor(fleet: DisasterFleet) {
     this.#fleet = fleet;
-    fleet.onCreated = (history, creator) => this.#onCreated(history, creator);
-    fleet.onJoined = (history, machine) => this.#onJoined(history, machine);
-    this.#sample();
+    fleet.onCreated = (history, creator) => this.#onClusterCreated(history, creator);
+    fleet.onJoined = (history, machine) => this.#onClusterJoined(history, machine);
+    this.#sampleFleet();
   }
 
   /** Records a store's backups, and checks that only the retention policy deletes them. */
@@ -107,7 +107,7 @@ export class DisasterRules {
     if (!mayExit) this.#fail("No needless exit", `${name} exits: ${String(outcome)}`);
   }
 
-  #onCreated(history: History, creator: FleetMachine): void {
+  #onClusterCreated(history: History, creator: FleetMachine): void {
     const fleet = this.#fleet;
     const formerId = creator.storedIdentity?.formerClusterIds.at(-1);
     history.source = fleet.histories.findLast((one) =>
@@ -119,15 +119,15 @@ export class DisasterRules {
       return;
     }
     // The node can only have observed conditions since its process last started or resumed.
-    const ranMs = this.#heldMs(`runs ${creator.name}`);
+    const ranMs = this.#conditionDurationMs(`runs ${creator.name}`);
     const waitedMs = fleet.nowMs - (this.#firstSeenMs.get(creator) ?? fleet.nowMs);
-    for (const address of this.#probedBy(creator)) {
+    for (const address of this.#addressesToProbe(creator)) {
       const what = `${creator.name} creates ${history.name}`;
-      const dataMs = this.#heldMs(`data ${creator.name} ${address}`);
+      const dataMs = this.#conditionDurationMs(`data ${creator.name} ${address}`);
       if (dataMs > 0 && dataMs >= Math.min(ranMs, PROBE_MS)) {
         this.#fail("No second cluster", `${what}, and ${address} responds with data`);
       }
-      const downMs = this.#heldMs(`unreachable ${creator.name} ${address}`);
+      const downMs = this.#conditionDurationMs(`unreachable ${creator.name} ${address}`);
       const wasDown = downMs > 0 && downMs >= waitedMs && !fleet.reached(creator, address);
       if (wasDown && waitedMs < RESTORE_AFTER_MS - 4 * SAMPLE_MS) {
         this.#fail("Restore delay", `${what} after ${waitedMs} ms; ${address} is unreachable`);
@@ -136,12 +136,12 @@ export class DisasterRules {
         this.#fail("Restore delay", `${what} soon after a new backup; ${address} is unreachable`);
       }
     }
-    const expected = this.#latestFor(creator);
+    const expected = this.#latestBackupAtStart(creator);
     if (expected === undefined) return;
-    if (formerId !== undefined && this.#isInterleaved(creator.mount!.store)) {
+    if (formerId !== undefined && this.#hasInterleavedBackups(creator.mount!.store)) {
       this.#fail("Interleaved histories", `${creator.name} restores one side of a fork`);
     }
-    if (formerId === undefined && this.#sawUnmounted.has(creator)) history.isAccidental = true;
+    if (formerId === undefined && this.#sawUnmountedStore.has(creator)) history.isAccidental = true;
     else if (formerId === undefined) {
       this.#fail(
         "Never empty",
@@ -154,15 +154,17 @@ export class DisasterRules {
     }
   }
 
-  #onJoined(history: History, machine: FleetMachine): void {
+  #onClusterJoined(history: History, machine: FleetMachine): void {
     const waitedMs = this.#fleet.nowMs - (this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs);
-    if (waitedMs > 0 && this.#heldMs(`two clusters ${machine.name}`) >= waitedMs) {
+    if (waitedMs > 0 && this.#conditionDurationMs(`two clusters ${machine.name}`) >= waitedMs) {
       this.#fail(
         "Two clusters",
         `${machine.name} joins ${history.name} while another cluster responds`,
       );
     }
-    if (history.installation === machine.dns || this.#joinable.get(machine)?.has(history)) return;
+    if (history.installation === machine.dns || this.#joinableClusters.get(machine)?.has(history)) {
+      return;
+    }
     this.#fail("Own installation", `${machine.name} joins ${history.name} of another installation`);
   }
 
@@ -176,7 +178,7 @@ export class DisasterRules {
   }
 
   /** Returns the latest backup at the host's first start. A restore must contain its data. */
-  #latestFor(machine: FleetMachine): StoredBackup | undefined {
+  #latestBackupAtStart(machine: FleetMachine): StoredBackup | undefined {
     if (machine.command.backups === undefined) return undefined;
     const startMs = this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs;
     const all = [...this.#backups.get(machine.mount!.store)!.values()];
@@ -186,7 +188,7 @@ export class DisasterRules {
   /**
    * Returns true if one cluster wrote backups both before and after a backup of another cluster.
    */
-  #isInterleaved(store: SimulatedBackupStore): boolean {
+  #hasInterleavedBackups(store: SimulatedBackupStore): boolean {
     const writers = [...this.#backups.get(store)!.values()].map(({ history }) => history)
       .filter(({ isAccidental }) => !isAccidental);
     const turns = writers.filter((one, at) => one !== writers[at - 1]);
@@ -194,21 +196,23 @@ export class DisasterRules {
   }
 
   /** Returns the addresses that a host must probe before it creates a cluster. */
-  #probedBy(machine: FleetMachine): Address[] {
-    const latest = machine.mount?.state === "mounted" ? this.#latestFor(machine) : undefined;
-    const recorded = (latest && this.#recorded.get(latest.history)) ?? [];
+  #addressesToProbe(machine: FleetMachine): Address[] {
+    const latest = machine.mount?.state === "mounted"
+      ? this.#latestBackupAtStart(machine)
+      : undefined;
+    const recorded = (latest && this.#recordedAddresses.get(latest.history)) ?? [];
     return [...this.#fleet.configuredOf(machine), ...recorded]
       .filter((one) => one !== machine.address);
   }
 
-  #sample(): void {
+  #sampleFleet(): void {
     const fleet = this.#fleet;
-    this.#sampled = new Map();
+    this.#sampledConditions = new Map();
     for (const machine of fleet.machines) if (isRunning(machine)) this.#sampleMachine(machine);
     const running = fleet.histories.filter((one) => fleet.nodesOf(one).length > 0);
     for (const history of running) this.#sampleCluster(history, running);
-    this.#sinceMs = this.#sampled;
-    fleet.world.scheduler.schedule(() => this.#sample(), SAMPLE_MS);
+    this.#conditionSinceMs = this.#sampledConditions;
+    fleet.world.scheduler.schedule(() => this.#sampleFleet(), SAMPLE_MS);
   }
 
   #sampleMachine(machine: FleetMachine): void {
@@ -217,20 +221,23 @@ export class DisasterRules {
     if (!this.#firstSeenMs.has(machine)) this.#firstSeenMs.set(machine, fleet.nowMs);
     const history = fleet.historyOf(machine);
     if (history !== undefined) return this.#sampleMember(machine, history);
-    this.#holds(`runs ${name}`);
-    if (machine.mount?.state === "unmounted") this.#sawUnmounted.add(machine);
+    this.#recordCondition(`runs ${name}`);
+    if (machine.mount?.state === "unmounted") this.#sawUnmountedStore.add(machine);
     const responding = new Set<History>();
-    for (const address of this.#probedBy(machine)) {
+    for (const address of this.#addressesToProbe(machine)) {
       const other = fleet.reached(machine, address);
       const theirs = other?.node && fleet.historyOf(other);
-      if (other === undefined) this.#holds(`unreachable ${name} ${address}`);
+      if (other === undefined) this.#recordCondition(`unreachable ${name} ${address}`);
       if (!theirs) continue;
-      if (other.identity?.isWitness !== true) this.#holds(`data ${name} ${address}`);
+      if (other.identity?.isWitness !== true) this.#recordCondition(`data ${name} ${address}`);
       responding.add(theirs);
     }
-    if (this.#leadersFoundBy(machine) > 1) this.#holds(`two clusters ${name}`);
+    if (this.#countDiscoverableLeaders(machine) > 1) this.#recordCondition(`two clusters ${name}`);
     if (responding.size !== 1) return;
-    this.#joinable.set(machine, new Set([...this.#joinable.get(machine) ?? [], ...responding]));
+    this.#joinableClusters.set(
+      machine,
+      new Set([...this.#joinableClusters.get(machine) ?? [], ...responding]),
+    );
   }
 
   /**
@@ -246,7 +253,7 @@ export class DisasterRules {
       other !== machine && history.addresses.includes(other.address) &&
       fleet.reached(machine, other.address) !== undefined
     );
-    if (!isSeen || this.#holds(`obsolete ${machine.name}`) < REACTION_MS) return;
+    if (!isSeen || this.#recordCondition(`obsolete ${machine.name}`) < REACTION_MS) return;
     this.#fail(isClone ? "One process" : "Old members exit", `${machine.name} still runs`);
   }
 
@@ -256,37 +263,39 @@ export class DisasterRules {
     for (const server of witness.node === null ? [] : fleet.nodesOf(history)) {
       const isConnected = server !== witness && history.addresses.includes(server.address) &&
         fleet.reached(witness, server.address) && fleet.reached(server, witness.address);
-      if (!isConnected || this.#holds(`contact ${witness.name} ${server.name}`) < CONTACT_MS) {
+      if (
+        !isConnected || this.#recordCondition(`contact ${witness.name} ${server.name}`) < CONTACT_MS
+      ) {
         continue;
       }
-      this.#contactMs.set(witness, fleet.nowMs - CONTACT_MS);
+      this.#witnessContactMs.set(witness, fleet.nowMs - CONTACT_MS);
     }
     witness.mayFollowRestore = () =>
       fleet.histories.some((one) => one.descendsFrom(history)) &&
-      fleet.nowMs - (this.#contactMs.get(witness) ?? -Infinity) >= RESTORE_AFTER_MS;
+      fleet.nowMs - (this.#witnessContactMs.get(witness) ?? -Infinity) >= RESTORE_AFTER_MS;
   }
 
   #sampleCluster(history: History, running: readonly History[]): void {
     const fleet = this.#fleet;
     const leader = fleet.leaderOf(history);
     const { name, addresses } = history;
-    const recorded = this.#recorded.get(history) ?? [];
-    this.#recorded.set(history, recorded.filter((one) => addresses.includes(one)));
+    const recorded = this.#recordedAddresses.get(history) ?? [];
+    this.#recordedAddresses.set(history, recorded.filter((one) => addresses.includes(one)));
     if (leader === undefined) return;
     const isMounted = (one: FleetMachine): boolean => one.mount?.state === "mounted";
     const stable = `stable ${name} ${leader.name} ${history.rules.committed?.index}`;
-    if (isMounted(leader) && this.#holds(stable) >= PROBE_MS) {
-      this.#recorded.set(history, addresses);
+    if (isMounted(leader) && this.#recordCondition(stable) >= PROBE_MS) {
+      this.#recordedAddresses.set(history, addresses);
     }
     const { forkedClusterIds: forked = [], notes, noteCodes, warnings = [] } = leader.node!
       .status();
     const isQuiet = history.isAccidental && isMounted(leader) && notes.length === warnings.length;
-    if (isQuiet && this.#holds(`quiet ${name}`) >= REACTION_MS) {
+    if (isQuiet && this.#recordCondition(`quiet ${name}`) >= REACTION_MS) {
       this.#fail("Empty cluster alarm", `${name} sees the real backups, and reports healthy`);
     }
-    const isBlocked = isMounted(leader) && this.#isInterleaved(leader.mount!.store);
+    const isBlocked = isMounted(leader) && this.#hasInterleavedBackups(leader.mount!.store);
     const hidesConflict = isBlocked && !noteCodes?.includes("backup_conflict");
-    if (hidesConflict && this.#holds(`unrestorable ${name}`) >= REACTION_MS) {
+    if (hidesConflict && this.#recordCondition(`unrestorable ${name}`) >= REACTION_MS) {
       this.#fail("Restore alarm", `${name} cannot be restored automatically, and raises no alarm`);
     }
     for (const other of running.filter((one) => one !== history)) {
@@ -294,35 +303,38 @@ export class DisasterRules {
       if (theirs === undefined || forked.includes(other.clusterId)) continue;
       const sharesStore = isMounted(leader) && isMounted(theirs) &&
         leader.mount!.store === theirs.mount!.store;
-      const isSeen = sharesStore || this.#finds(leader, theirs) || this.#finds(theirs, leader);
-      if (!isSeen || this.#holds(`unreported ${name} ${other.name}`) < REACTION_MS) continue;
+      const isSeen = sharesStore || this.#canDiscover(leader, theirs) ||
+        this.#canDiscover(theirs, leader);
+      if (!isSeen || this.#recordCondition(`unreported ${name} ${other.name}`) < REACTION_MS) {
+        continue;
+      }
       this.#fail("Fork alarm", `${name} sees ${other.name}, and raises no alarm`);
     }
     if (forked.length === 0 || running.length > 1 || history.isAccidental) return;
-    if (this.#holds(`needless ${name}`) >= REACTION_MS) {
+    if (this.#recordCondition(`needless ${name}`) >= REACTION_MS) {
       this.#fail("Fork alarm", `${name} keeps its alarm, although no other cluster runs`);
     }
   }
 
-  #leadersFoundBy(machine: FleetMachine): number {
+  #countDiscoverableLeaders(machine: FleetMachine): number {
     const fleet = this.#fleet;
-    return fleet.live.filter((one) => this.#finds(machine, fleet.leaderOf(one)!)).length;
+    return fleet.live.filter((one) => this.#canDiscover(machine, fleet.leaderOf(one)!)).length;
   }
 
-  #finds(from: FleetMachine, to: FleetMachine): boolean {
+  #canDiscover(from: FleetMachine, to: FleetMachine): boolean {
     const fleet = this.#fleet;
     return from.command.findOptions !== null && fleet.configuredOf(from).includes(to.address) &&
       fleet.reached(from, to.address) === to;
   }
 
   /** Records that a condition is true. Returns for how many ms it has been continuously true. */
-  #holds(fact: string): number {
-    this.#sampled.set(fact, this.#sinceMs.get(fact) ?? this.#fleet.nowMs);
-    return this.#heldMs(fact);
+  #recordCondition(fact: string): number {
+    this.#sampledConditions.set(fact, this.#conditionSinceMs.get(fact) ?? this.#fleet.nowMs);
+    return this.#conditionDurationMs(fact);
   }
 
-  #heldMs(fact: string): number {
-    return this.#fleet.nowMs - (this.#sinceMs.get(fact) ?? this.#fleet.nowMs);
+  #conditionDurationMs(fact: string): number {
+    return this.#fleet.nowMs - (this.#conditionSinceMs.get(fact) ?? this.#fleet.nowMs);
   }
 
   #fail(property: string, message: string): void {

@@ -32,26 +32,32 @@ export interface Disaster {
   readonly inject: (site: Site, history: History) => Promise<History | null>;
 }
 
-const restores = ({ restore }: DisasterPlan): boolean => restore?.startsWith("--restore") === true;
-const allowNew = ({ restore }: DisasterPlan): boolean => restore === "--restore latest --new";
+const hasRestoreFlag = ({ restore }: DisasterPlan): boolean =>
+  restore?.startsWith("--restore") === true;
+const allowsNewCluster = ({ restore }: DisasterPlan): boolean =>
+  restore === "--restore latest --new";
 
 export const disasters: readonly Disaster[] = [
   {
     name: "one_disk_lost",
     fits: ({ roles, voters }) => voters > 2 || roles.includes("witness"),
-    inject: loseOne,
+    inject: wipeOneVoter,
   },
-  { name: "majority_lost", fits: () => true, inject: loseMajority },
-  { name: "all_disks_lost", fits: () => true, inject: loseAll },
-  { name: "store_unmounted", fits: allowNew, inject: unmountStore },
-  { name: "snapshots_unmarked", fits: restores, inject: unmarkSnapshots },
-  { name: "site_cut_off", fits: (plan) => usesFind(plan) && restores(plan), inject: cutSiteOff },
+  { name: "majority_lost", fits: () => true, inject: wipeMajority },
+  { name: "all_disks_lost", fits: () => true, inject: wipeAllDisks },
+  { name: "store_unmounted", fits: allowsNewCluster, inject: unmountStore },
+  { name: "snapshots_unmarked", fits: hasRestoreFlag, inject: keepOnlySnapshotFiles },
+  {
+    name: "site_cut_off",
+    fits: (plan) => usesFind(plan) && hasRestoreFlag(plan),
+    inject: cutSiteOff,
+  },
   {
     name: "witness_survives",
-    fits: (plan) => usesFind(plan) && restores(plan) && plan.roles.includes("witness"),
+    fits: (plan) => usesFind(plan) && hasRestoreFlag(plan) && plan.roles.includes("witness"),
     inject: loseAllButWitness,
   },
-  { name: "second_installation", fits: usesFind, inject: installSecond },
+  { name: "second_installation", fits: usesFind, inject: installSecondCluster },
   { name: "backups_copied", fits: ({ restore }) => restore !== null, inject: startOnCopy },
   { name: "restore_drill", fits: ({ restore }) => restore !== null, inject: runDrill },
   {
@@ -60,17 +66,17 @@ export const disasters: readonly Disaster[] = [
     inject: cloneMachine,
   },
   { name: "zone_lost", fits: (plan) => usesFind(plan) && plan.voters === 5, inject: loseZone },
-  { name: "recover_apply", fits: ({ voters }) => voters > 2, inject: recover },
+  { name: "recover_apply", fits: ({ voters }) => voters > 2, inject: recoverFromOneServer },
 ];
 
 /** May follow if the cluster has survived the randomly picked disasters. */
 export const finalDisaster: Disaster = {
   name: "addresses_taken_over",
-  fits: (plan) => usesFind(plan) && restores(plan) && plan.voters > 2,
+  fits: (plan) => usesFind(plan) && hasRestoreFlag(plan) && plan.voters > 2,
   inject: takeOverAddresses,
 };
 
-function votersOf(site: Site, history: History): FleetMachine[] {
+function votingServers(site: Site, history: History): FleetMachine[] {
   const { voters } = history.rules.committed!.configuration;
   return site.machines.filter(({ identity }) =>
     !identity?.isWitness && voters.some(({ instanceId }) => instanceId === identity?.instanceId)
@@ -81,16 +87,16 @@ function votersOf(site: Site, history: History): FleetMachine[] {
  * Wipes the disk of one voter. Without discovery, the node has a fixed id, and the cluster rejects
  * it because its disk is empty. In that case the scenario may go on to wipe all other disks.
  */
-async function loseOne(site: Site, history: History): Promise<History | null> {
+async function wipeOneVoter(site: Site, history: History): Promise<History | null> {
   const { fleet, plan, prng } = site.context;
-  const voters = votersOf(site, history);
+  const voters = votingServers(site, history);
   const emptied = site.wipe([prng.chance(0.5) ? voters[0]! : prng.pick(voters)]);
   await site.start(emptied);
   if (usesFind(plan)) return await site.settle();
   await fleet.runFor(BOOTSTRAP_MS);
   await site.endFaults();
   await site.verify(history);
-  if (!restores(plan)) return null;
+  if (!hasRestoreFlag(plan)) return null;
   emptied[0]!.crash("kill");
   site.wipe(site.machines.filter((one) => one !== emptied[0]));
   await site.start(site.machines);
@@ -105,10 +111,10 @@ async function loseOne(site: Site, history: History): Promise<History | null> {
  * return later. They may include promoted spares, which are voters but are not in the `--find`
  * address list.
  */
-async function loseMajority(site: Site, history: History): Promise<null> {
+async function wipeMajority(site: Site, history: History): Promise<null> {
   const { fleet, plan, prng } = site.context;
   const count = prng.range((plan.voters >> 1) + 1, plan.voters);
-  const lost = votersOf(site, history).slice(0, count);
+  const lost = votingServers(site, history).slice(0, count);
   const down = prng.chance(0.6) ? site.machines.filter((one) => !lost.includes(one)) : [];
   site.powerOff(down);
   await site.start(site.wipe(lost));
@@ -120,7 +126,7 @@ async function loseMajority(site: Site, history: History): Promise<null> {
   return null;
 }
 
-async function loseAll(site: Site): Promise<History | null> {
+async function wipeAllDisks(site: Site): Promise<History | null> {
   const { fleet, plan, prng } = site.context;
   const mounts = site.wipe(site.machines).flatMap(({ mount }) => mount ?? []);
   const isUnreachable = prng.chance(0.3);
@@ -156,7 +162,7 @@ async function loseAllButWitness(site: Site): Promise<History> {
   const keepsAddresses = prng.chance(0.5);
   if (!keepsAddresses) { for (const one of lost) fleet.retire(one); }
   const servers = keepsAddresses ? site.wipe(lost) : provision(site);
-  if (allowNew(plan) && !keepsAddresses) {
+  if (allowsNewCluster(plan) && !keepsAddresses) {
     const other = new Site(site.context);
     const strangers = provision(other);
     await other.start(strangers);
@@ -188,7 +194,7 @@ async function unmountStore(site: Site): Promise<null> {
   return null;
 }
 
-async function unmarkSnapshots(site: Site): Promise<null> {
+async function keepOnlySnapshotFiles(site: Site): Promise<null> {
   const emptied = site.wipe(site.machines);
   const { files } = site.store;
   for (const name of [...files.keys()]) if (!name.endsWith(".snapshot")) files.delete(name);
@@ -227,18 +233,18 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
   for (const one of new Set([history, ...site.live])) await site.verify(one);
   if (site.live.length < 2) return null;
   await checkForkedName(site);
-  await addMachineToFork(site);
+  await addHostToSplitBrain(site);
   if (prng.chance(0.3)) {
     await site.start(site.wipe(site.machines));
     await fleet.runFor(BOOTSTRAP_MS);
     return null;
   }
-  await endFork(site);
+  await endSplitBrain(site);
   return null;
 }
 
 /** Powers off one side of a fork. The other side must then issue higher fencing tokens. */
-async function endFork(site: Site): Promise<void> {
+async function endSplitBrain(site: Site): Promise<void> {
   const { fleet, prng } = site.context;
   // The older cluster has the lower revisions, so keep it more often.
   const [kept, dropped] = (prng.chance(0.75) ? site.live : site.live.toReversed()) as [
@@ -265,7 +271,7 @@ async function endFork(site: Site): Promise<void> {
 async function takeOverAddresses(site: Site, history: History): Promise<null> {
   const { fleet, prng } = site.context;
   await site.endFaults();
-  const survivor = prng.pick(votersOf(site, history));
+  const survivor = prng.pick(votingServers(site, history));
   const lost = site.machines.filter((one) => one !== survivor);
   for (const machine of site.machines) fleet.retire(machine);
   await site.start(site.provision(lost.map(({ host }) => host)));
@@ -276,7 +282,7 @@ async function takeOverAddresses(site: Site, history: History): Promise<null> {
 }
 
 /** Temporarily adds an empty host that discovers both clusters of a split brain. */
-async function addMachineToFork(site: Site): Promise<void> {
+async function addHostToSplitBrain(site: Site): Promise<void> {
   const { fleet, faults, rules } = site.context;
   const { machines } = site;
   const { command, resolver } = machines[0]!;
@@ -293,7 +299,7 @@ async function addMachineToFork(site: Site): Promise<void> {
  * Starts a second installation with the same cluster name. It reuses an address that is still in
  * the first installation's DNS record.
  */
-async function installSecond(site: Site, history: History): Promise<null> {
+async function installSecondCluster(site: Site, history: History): Promise<null> {
   const { fleet, prng } = site.context;
   await site.endFaults();
   const gone = prng.pick(site.machines);
@@ -317,7 +323,7 @@ async function installSecond(site: Site, history: History): Promise<null> {
 async function cloneMachine(site: Site, history: History): Promise<History> {
   const { fleet, prng } = site.context;
   await site.endFaults();
-  const original = prng.pick(votersOf(site, history));
+  const original = prng.pick(votingServers(site, history));
   const clone = fleet.add({ command: original.command, dns: site.dns });
   clone.machine.disk.copyFrom(original.machine.disk);
   clone.resolver.list = original.resolver.list;
@@ -330,7 +336,7 @@ async function cloneMachine(site: Site, history: History): Promise<History> {
 }
 
 async function loseZone(site: Site, history: History): Promise<History> {
-  const lost = site.context.prng.shuffle(votersOf(site, history)).slice(0, 2);
+  const lost = site.context.prng.shuffle(votingServers(site, history)).slice(0, 2);
   await site.start(site.wipe(lost));
   return await site.settle();
 }
@@ -339,10 +345,10 @@ async function loseZone(site: Site, history: History): Promise<History> {
  * Powers off all voting servers, and recovers the cluster from one of them as an operator would.
  * Learners and spares keep running.
  */
-async function recover(site: Site, history: History): Promise<null> {
+async function recoverFromOneServer(site: Site, history: History): Promise<null> {
   const { fleet, prng } = site.context;
   await site.endFaults();
-  const voters = votersOf(site, history);
+  const voters = votingServers(site, history);
   const survivor = prng.pick(voters);
   site.powerOff(voters);
   const { nodeId, clusterId: confirm } = survivor.identity!;

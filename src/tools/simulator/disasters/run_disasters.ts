@@ -33,7 +33,7 @@ export async function runDisasters(
   faults.isCalm = true;
   let violation: string | null = null;
   try {
-    await play({ plan, fleet, rules, faults, prng: fleet.world.prng.fork("steps") });
+    await runScenario({ plan, fleet, rules, faults, prng: fleet.world.prng.fork("steps") });
   } catch (error) {
     if (error instanceof SimulationStopped) return null;
     violation = error instanceof Error ? error.message : String(error);
@@ -49,7 +49,7 @@ export async function runDisasters(
   });
 }
 
-async function play(context: DisasterContext): Promise<void> {
+async function runScenario(context: DisasterContext): Promise<void> {
   const { plan, prng } = context;
   const site = new Site(context);
   const fitting = disasters.filter(({ fits }) => fits(plan));

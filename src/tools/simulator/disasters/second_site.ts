@@ -18,7 +18,7 @@ import { Site } from "./site.ts";
  */
 export async function startOnCopy(site: Site, history: History): Promise<History> {
   const { fleet, prng } = site.context;
-  const second = await siteWithCopy(site, history);
+  const second = await siteWithCopiedBackups(site, history);
   const machines = second.provision();
   const flags = prng.pick([{}, { restoreAfterMs: 0 }, { restoreLatest: false, allowNew: true }]);
   setBackupFlags(machines, flags);
@@ -41,7 +41,7 @@ export async function startOnCopy(site: Site, history: History): Promise<History
  */
 export async function runDrill(site: Site, history: History): Promise<History> {
   const { fleet, faults, plan, prng } = site.context;
-  const drill = await siteWithCopy(site, history);
+  const drill = await siteWithCopiedBackups(site, history);
   const fail = (message: string): void => fleet.onError(new PropertyViolation("Drill", message));
   drill.store.onWrite = drill.store.onRemove = (name) => fail(`the drill changes ${name}`);
   const has = ({ machines }: Site, name: string): boolean =>
@@ -72,7 +72,7 @@ export async function runDrill(site: Site, history: History): Promise<History> {
 }
 
 /** Returns a site without hosts. Its copy of the backups has all keys of `history`. */
-async function siteWithCopy(site: Site, history: History): Promise<Site> {
+async function siteWithCopiedBackups(site: Site, history: History): Promise<Site> {
   const { fleet } = site.context;
   await site.settle();
   const lastIndex = Math.max(...history.keys.values());

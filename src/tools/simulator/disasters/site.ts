@@ -103,7 +103,8 @@ export class Site {
    */
   async settle(): Promise<History> {
     await this.endFaults();
-    const isComplete = (): boolean => this.live.length === 1 && this.#isComplete(this.live[0]!);
+    const isComplete = (): boolean =>
+      this.live.length === 1 && this.#isClusterComplete(this.live[0]!);
     await this.context.fleet.until(isComplete, "one cluster has all its voters");
     const history = this.live[0]!;
     await this.verify(history);
@@ -113,7 +114,7 @@ export class Site {
   /** Checks that the cluster has every key that it acknowledged or was required to restore. */
   async verify(history: History): Promise<void> {
     for (const key of history.keys.keys()) {
-      if ((await this.#send(history, (client) => client.get(key))).found) continue;
+      if ((await this.#sendToLeader(history, (client) => client.get(key))).found) continue;
       throw new PropertyViolation("No write lost", `${history.name} does not have ${key}`);
     }
   }
@@ -125,7 +126,7 @@ export class Site {
   async write(history: History): Promise<Index> {
     const { fleet, plan, rules } = this.context;
     const key = `key-${Math.round(fleet.nowMs)}`;
-    const { revision } = await this.#send(history, (client) => client.put(key, "value"));
+    const { revision } = await this.#sendToLeader(history, (client) => client.put(key, "value"));
     history.keys.set(key, revision);
     if (plan.restore !== null && fleet.leaderOf(history)?.mount?.state === "mounted") {
       await fleet.until(() => rules.isBackedUp(history), "a backup is written");
@@ -160,7 +161,10 @@ export class Site {
   }
 
   /** Sends a request to the leader, and retries after an expected error. */
-  async #send<T>(history: History, request: (client: KeyValueClient) => Promise<T>): Promise<T> {
+  async #sendToLeader<T>(
+    history: History,
+    request: (client: KeyValueClient) => Promise<T>,
+  ): Promise<T> {
     const { fleet } = this.context;
     for (let attemptsLeft = 5;; attemptsLeft -= 1) {
       await fleet.until(
@@ -177,7 +181,7 @@ export class Site {
     }
   }
 
-  #isComplete(history: History): boolean {
+  #isClusterComplete(history: History): boolean {
     const { plan, fleet } = this.context;
     const configuration = history.rules.committed?.configuration;
     if (configuration === undefined || configuration.votersOld.length > 0) return false;

@@ -171,7 +171,7 @@ const LOG_NAME = "/log/";
 export function crashBeforeSync(fault: FaultContext): void {
   const verdict = fault.prng.pick(["crash-after", "crash-before"] as const);
   const kind = verdict === "crash-after" ? "write" : "sync";
-  armRandom(fault, {
+  armRandomCrashPoint(fault, {
     name: "before a sync of the log",
     matches: (call) => call.kind === kind && call.path.includes(LOG_NAME),
     verdict,
@@ -180,7 +180,7 @@ export function crashBeforeSync(fault: FaultContext): void {
 
 /** Cuts the power after log entries are synced but before the node acknowledges them. */
 export function crashAfterSync(fault: FaultContext): void {
-  armRandom(fault, {
+  armRandomCrashPoint(fault, {
     name: "after a sync of the log",
     matches: (call) => call.kind === "sync" && call.path.includes(LOG_NAME),
     verdict: "crash-after",
@@ -198,7 +198,7 @@ export function crashInHardState(fault: FaultContext): void {
 
 export function crashInDirectory(fault: FaultContext): void {
   const kinds = new Set(["open", "rename", "remove", "syncDirectory", "truncate"]);
-  armRandom(fault, {
+  armRandomCrashPoint(fault, {
     name: "during a file operation",
     matches: (call) => kinds.has(call.kind),
     verdict: fault.prng.pick(["crash-before", "crash-after"] as const),
@@ -219,7 +219,7 @@ export function armHardStateCrash(fault: FaultContext, node: SimulatedNode, down
   });
 }
 
-function armRandom(fault: FaultContext, point: Omit<CrashPoint, "downMs">): void {
+function armRandomCrashPoint(fault: FaultContext, point: Omit<CrashPoint, "downMs">): void {
   const skipped = fault.prng.range(0, 5);
   let seen = 0;
   arm(fault, drawNode(fault), {

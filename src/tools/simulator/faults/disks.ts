@@ -89,7 +89,7 @@ export function bitRot(fault: FaultContext): void {
   const { cluster, prng } = fault;
   const node = prng.pick(cluster.nodes);
   const rot = drawBitFlip(fault, node);
-  if (rot === null || !canSpare(fault) || node.rot !== null || node.lost) return;
+  if (rot === null || !toleratesNodeLoss(fault) || node.rot !== null || node.lost) return;
   if (cluster.mayBeOnlyCopy(node)) return;
   if (prng.chance(0.8)) crashFor(fault, node, { kind: "kill", downMs: prng.range(10, 100) });
   fault.note(`bit flip on the disk of node ${node.id}: ${rot.path} at ${rot.offset}`);
@@ -107,7 +107,7 @@ export function bitRot(fault: FaultContext): void {
   });
 }
 
-function canSpare({ cluster }: FaultContext): boolean {
+function toleratesNodeLoss({ cluster }: FaultContext): boolean {
   return cluster.hasFormed && cluster.spareCount > 0;
 }
 
@@ -154,7 +154,7 @@ export function damagedRejoin(fault: FaultContext): void {
   const downMs = drawDownMs(fault);
   // The times after which a power loss interrupts each attempt to repair the node.
   const cutsMs = Array.from({ length: prng.pick([0, 0, 1, 3]) }, () => 4 * prng.fraction());
-  if (!canLose(fault, node)) return;
+  if (!canLoseVoterData(fault, node)) return;
   fault.note(`${kind} of node ${node.id}, whose data is corrupted while it is down`);
   cluster.crash(node, kind);
   const damage = drawDamage(fault, node);
@@ -166,7 +166,7 @@ export function damagedRejoin(fault: FaultContext): void {
 }
 
 /** Returns true if a quorum remains without this voter, and no other node has lost data. */
-function canLose({ cluster }: FaultContext, node: SimulatedNode): boolean {
+function canLoseVoterData({ cluster }: FaultContext, node: SimulatedNode): boolean {
   const member = node.running?.status().members.find(({ id }) => id === node.id);
   return cluster.hasFormed && cluster.spareCount > 0 && node.up && node.rot === null &&
     member?.voter === true && !cluster.nodes.some(({ lost }) => lost) &&
@@ -203,14 +203,14 @@ function drawDamage({ prng }: FaultContext, node: SimulatedNode): Rot[] {
 class Operator {
   readonly #fault: FaultContext;
   readonly #node: SimulatedNode;
-  readonly #cutsMs: number[];
-  #isDue = false;
+  readonly #interruptionDelaysMs: number[];
+  #isRejoinDue = false;
 
   constructor(fault: FaultContext, node: SimulatedNode, cutsMs: number[]) {
     this.#fault = fault;
     this.#node = node;
-    this.#cutsMs = cutsMs;
-    fault.onEnd(() => void (this.#isDue = true));
+    this.#interruptionDelaysMs = cutsMs;
+    fault.onEnd(() => void (this.#isRejoinDue = true));
   }
 
   /** Polls the node until its repair is due, even after fault injection has stopped. */
@@ -220,7 +220,7 @@ class Operator {
       this.#fault.note(`node ${node.id} is running: the corruption had no effect`);
       node.rot = null;
       node.lost = false;
-    } else if (this.#isDue && isRefusing(node)) void this.#rejoin();
+    } else if (this.#isRejoinDue && isRefusing(node)) void this.#rejoin();
     else this.#pollLater();
   }
 
@@ -242,7 +242,7 @@ class Operator {
       node.inRepair = false;
     };
     runtime.process.onCrash(end);
-    const cutMs = this.#cutsMs.pop();
+    const cutMs = this.#interruptionDelaysMs.pop();
     if (cutMs !== undefined) {
       world.scheduler.schedule(() => runtime.process.crash("power_loss"), cutMs);
     }

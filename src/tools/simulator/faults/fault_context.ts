@@ -110,7 +110,7 @@ const DELIVER: FrameVerdict = { kind: "deliver" };
  * Returns true for client hosts whose messages must arrive in order and without gaps. Nodes and
  * ordinary requests tolerate lost, reordered and duplicated messages, but a watch does not.
  */
-function needsOrder(machine: string): boolean {
+function needsOrderedDelivery(machine: string): boolean {
   return /^(?:watcher|holder|subscriber)-/.test(machine);
 }
 
@@ -119,26 +119,26 @@ function needsOrder(machine: string): boolean {
  * that was installed when it was opened, so a single callback consults this changing set.
  */
 export class FrameFaults {
-  readonly #active = new Set<FrameFault>();
+  readonly #activeFaults = new Set<FrameFault>();
 
   /** Affects only connections that are opened after this call. */
   install(network: NetworkFaults): void {
-    network.frameFault = (frame) => this.#verdict(frame);
+    network.frameFault = (frame) => this.#verdictForFrame(frame);
   }
 
   /** Returns a function that deactivates the fault. */
   add(fault: FrameFault): () => void {
-    this.#active.add(fault);
-    return () => void this.#active.delete(fault);
+    this.#activeFaults.add(fault);
+    return () => void this.#activeFaults.delete(fault);
   }
 
   clear(): void {
-    this.#active.clear();
+    this.#activeFaults.clear();
   }
 
-  #verdict(frame: ObservedFrame): FrameVerdict {
-    if (needsOrder(frame.to) || needsOrder(frame.from)) return DELIVER;
-    for (const fault of this.#active) {
+  #verdictForFrame(frame: ObservedFrame): FrameVerdict {
+    if (needsOrderedDelivery(frame.to) || needsOrderedDelivery(frame.from)) return DELIVER;
+    for (const fault of this.#activeFaults) {
       const verdict = fault(frame);
       if (verdict.kind !== "deliver") return verdict;
     }

@@ -56,12 +56,12 @@ export function deposedLeader(fault: FaultContext): void {
   const { leader } = cluster;
   if (leader === null || cluster.nodes.length < 2) return;
   readAt(fault, leader);
-  const ways = [isolate, freeze, restartVoters, restartVoters];
+  const ways = [isolate, pauseLeader, restartVoters, restartVoters];
   prng.pick(ways)(fault, leader);
 }
 
 /** After the leader resumes, it may serve a read before it learns that it was deposed. */
-function freeze(fault: FaultContext, leader: SimulatedNode): void {
+function pauseLeader(fault: FaultContext, leader: SimulatedNode): void {
   fault.note(`leader ${leader.id} is paused for ${fault.lastsMs} ms`);
   const frozen = leader.machine.runtime?.process;
   frozen?.pause();
@@ -190,14 +190,14 @@ function isolateForAWhile(fault: FaultContext, node: SimulatedNode): void {
 
 /** Removes one or two members. They later join again with empty data directories. */
 export function memberRemoval(fault: FaultContext): void {
-  takeOut(fault, "remove");
+  removeOrDemoteNodes(fault, "remove");
 }
 
 export function memberDemotion(fault: FaultContext): void {
-  takeOut(fault, "demote");
+  removeOrDemoteNodes(fault, "demote");
 }
 
-function takeOut(fault: FaultContext, action: "remove" | "demote"): void {
+function removeOrDemoteNodes(fault: FaultContext, action: "remove" | "demote"): void {
   const { cluster, prng } = fault;
   const ids = prng.shuffle(cluster.nodes.map(({ id }) => id)).slice(0, prng.pick([1, 1, 2]));
   if (!cluster.hasFormed || ids.length > cluster.spareCount || cluster.leader === null) return;

@@ -10,14 +10,14 @@ import { cutUntilEnd, drawNode, type FaultContext, othersThan } from "./fault_co
 
 /** Drops random messages while their connections stay open. */
 export function frameLoss(fault: FaultContext): void {
-  disturb(fault, "frames are lost", () => ({ kind: "drop" }));
+  injectFrameFault(fault, "frames are lost", () => ({ kind: "drop" }));
 }
 
 /** Delays random messages, so that later messages overtake them. */
 export function frameReorder(fault: FaultContext): void {
   const { prng } = fault;
   const delayMsMax = prng.pick([2, 30, 300, 2_000]);
-  disturb(fault, `frames are delayed by up to ${delayMsMax} ms`, () => ({
+  injectFrameFault(fault, `frames are delayed by up to ${delayMsMax} ms`, () => ({
     kind: "delay",
     delayMs: prng.range(1, delayMsMax),
   }));
@@ -28,10 +28,10 @@ export function frameReorder(fault: FaultContext): void {
  * request once. A duplicate could be applied after a "not applied" response.
  */
 export function frameDuplication(fault: FaultContext): void {
-  disturb(
+  injectFrameFault(
     fault,
     "frames arrive twice",
-    ({ from }) => ({ kind: isNode(from) ? "duplicate" : "deliver" }),
+    ({ from }) => ({ kind: isNodeHost(from) ? "duplicate" : "deliver" }),
   );
 }
 
@@ -43,11 +43,11 @@ export function slowNetwork(fault: FaultContext): void {
   fault.onEnd(() => faults.latency = healthyNetwork().latency);
 }
 
-function isNode(host: string): boolean {
+function isNodeHost(host: string): boolean {
   return host.startsWith("node-");
 }
 
-function disturb(
+function injectFrameFault(
   fault: FaultContext,
   what: string,
   verdict: (frame: ObservedFrame) => FrameVerdict,
@@ -58,29 +58,29 @@ function disturb(
   fault.note(`${what} (${chance * 100} %${betweenNodes ? ", between nodes" : ""})`);
   fault.onEnd(frames.add((frame) => {
     const { from, to } = frame;
-    if (betweenNodes && !(isNode(from) && isNode(to))) return { kind: "deliver" };
+    if (betweenNodes && !(isNodeHost(from) && isNodeHost(to))) return { kind: "deliver" };
     return prng.chance(chance) ? verdict(frame) : { kind: "deliver" };
   }));
 }
 
 /** Splits the nodes into two groups that cannot reach each other. Clients may be split too. */
 export function partition(fault: FaultContext): void {
-  const selection = divide(fault, true);
-  fault.note(`partition of ${describe(selection)}`);
+  const selection = drawPartition(fault, true);
+  fault.note(`partition of ${describePartition(selection)}`);
   cutUntilEnd(fault, selection);
 }
 
 export function oneWayPartition(fault: FaultContext): void {
-  const selection = divide(fault, false);
-  fault.note(`one-way partition of ${describe(selection)}`);
+  const selection = drawPartition(fault, false);
+  fault.note(`one-way partition of ${describePartition(selection)}`);
   cutUntilEnd(fault, selection);
 }
 
 export function flappingPartition(fault: FaultContext): void {
   const { prng, world } = fault;
-  const selection = divide(fault, prng.chance(0.7));
+  const selection = drawPartition(fault, prng.chance(0.7));
   const pauseMs = prng.pick([10, 50, 300]);
-  fault.note(`flapping partition of ${describe(selection)}`);
+  fault.note(`flapping partition of ${describePartition(selection)}`);
   let isOver = false;
   const flap = (): void => {
     if (isOver) return;
@@ -108,18 +108,18 @@ export function partialPartition(fault: FaultContext): void {
       bothWays: false,
     }))
   );
-  fault.note(`partial partition: ${selections.map(describe).join(", ") || "nothing cut"}`);
+  fault.note(`partial partition: ${selections.map(describePartition).join(", ") || "nothing cut"}`);
   for (const selection of selections) world.network.cut(selection);
   fault.onEnd(() => selections.forEach((selection) => world.network.mend(selection)));
 }
 
 export function resets(fault: FaultContext): void {
-  reset(fault, false);
+  resetConnections(fault, false);
 }
 
 /** Resets all connections of one node without notifying one end. */
 export function halfOpenResets(fault: FaultContext): void {
-  reset(fault, true);
+  resetConnections(fault, true);
 }
 
 /** Drops the connections of one node, or of all hosts, without notifying either end. */
@@ -171,7 +171,7 @@ export function lowBandwidthLink(fault: FaultContext): void {
   });
 }
 
-function divide({ cluster, prng, world }: FaultContext, bothWays: boolean): LinkSelection {
+function drawPartition({ cluster, prng, world }: FaultContext, bothWays: boolean): LinkSelection {
   const nodes = prng.shuffle(cluster.nodes.map(({ id }) => machineName(id)));
   const size = prng.range(Math.min(1, nodes.length - 1), Math.max(0, nodes.length - 1));
   const from = nodes.slice(0, size);
@@ -185,12 +185,12 @@ function divide({ cluster, prng, world }: FaultContext, bothWays: boolean): Link
   return { from, to, bothWays };
 }
 
-function describe({ from, to, bothWays }: LinkSelection): string {
+function describePartition({ from, to, bothWays }: LinkSelection): string {
   const arrow = bothWays === false ? "→" : "|";
   return `${from.join(" ")} ${arrow} ${to.join(" ")}`;
 }
 
-function reset(fault: FaultContext, halfOpen: boolean): void {
+function resetConnections(fault: FaultContext, halfOpen: boolean): void {
   const node = drawNode(fault);
   fault.note(`${halfOpen ? "half-open " : ""}resets of node ${node.id}`);
   fault.world.network.reset({ hosts: [machineName(node.id)], halfOpen });

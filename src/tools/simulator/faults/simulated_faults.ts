@@ -45,17 +45,17 @@ export interface SimulatedFaultsOptions extends FaultPlan {
 export class SimulatedFaults {
   readonly events: FaultEvent[] = [];
   readonly #options: SimulatedFaultsOptions;
-  readonly #frames = new FrameFaults();
-  readonly #undos = new Set<() => void>();
+  readonly #frameFaults = new FrameFaults();
+  readonly #undoActions = new Set<() => void>();
   #stopped = false;
 
   constructor(options: SimulatedFaultsOptions) {
     this.#options = options;
     const { kinds, world } = options;
     if (kinds.some((kind) => frameFaultKinds.includes(kind))) {
-      this.#frames.install(world.network.faults);
+      this.#frameFaults.install(world.network.faults);
     }
-    if (kinds.length > 0) this.#plan(1);
+    if (kinds.length > 0) this.#scheduleFault(1);
   }
 
   get isStopped(): boolean {
@@ -67,9 +67,9 @@ export class SimulatedFaults {
     this.#stopped = true;
     this.#options.timeline.add("faults end");
     const { world, cluster } = this.#options;
-    for (const undo of this.#undos) undo();
-    this.#undos.clear();
-    this.#frames.clear();
+    for (const undo of this.#undoActions) undo();
+    this.#undoActions.clear();
+    this.#frameFaults.clear();
     world.network.mendAll();
     Object.assign(world.network.faults, {
       ...healthyNetwork(),
@@ -88,7 +88,7 @@ export class SimulatedFaults {
     cluster.startAll();
   }
 
-  #plan(number: number): void {
+  #scheduleFault(number: number): void {
     const { world, everyMs, kinds, only } = this.#options;
     const prng = world.prng.fork(`fault ${number}`);
     const pauseMs = prng.range(Math.ceil(everyMs / 2), Math.ceil((everyMs * 3) / 2));
@@ -99,18 +99,18 @@ export class SimulatedFaults {
       const lastsMs = prng.range(lastsMsMin, lastsMsMax);
       if (only === null || only.has(number)) {
         this.events.push({ number, kind, atMs: world.scheduler.nowMs });
-        faultActions[kind](this.#context(number, lastsMs, prng));
+        faultActions[kind](this.#createFaultContext(number, lastsMs, prng));
       }
-      this.#plan(number + 1);
+      this.#scheduleFault(number + 1);
     }, pauseMs);
   }
 
-  #context(number: number, lastsMs: number, prng: FaultContext["prng"]): FaultContext {
+  #createFaultContext(number: number, lastsMs: number, prng: FaultContext["prng"]): FaultContext {
     const { world, cluster, timeline } = this.#options;
     return {
       world,
       cluster,
-      frames: this.#frames,
+      frames: this.#frameFaults,
       prng,
       lastsMs,
       note: (text) => timeline.add(`#${number} ${text}`),
@@ -121,9 +121,9 @@ export class SimulatedFaults {
       },
       onEnd: (action) => {
         if (this.#stopped) return action();
-        this.#undos.add(action);
+        this.#undoActions.add(action);
         world.scheduler.schedule(() => {
-          if (this.#undos.delete(action)) action();
+          if (this.#undoActions.delete(action)) action();
         }, lastsMs);
       },
     };

@@ -35,8 +35,8 @@ interface WitnessContext extends FaultContext {
  * Activates the witness, and crashes or isolates a node while the witness stores its first entries.
  */
 export const witnessCall: FaultAction = withWitness((fault) => {
-  takeDown(fault, fault.lastsMs);
-  afterAppends(fault, () => disrupt(fault, fault.prng.pick([fault.witness, fault.leader])));
+  takeDownServers(fault, fault.lastsMs);
+  afterWitnessAppends(fault, () => disrupt(fault, fault.prng.pick([fault.witness, fault.leader])));
 });
 
 /** Activates the witness, and cuts its power while it stores the base or resets its log. */
@@ -49,7 +49,7 @@ export const witnessBase: FaultAction = withWitness((fault) => {
     verdict: prng.pick(["crash-before", "crash-after"] as const),
     downMs: drawDownMs(fault),
   });
-  takeDown(fault, fault.lastsMs);
+  takeDownServers(fault, fault.lastsMs);
 });
 
 /**
@@ -58,13 +58,13 @@ export const witnessBase: FaultAction = withWitness((fault) => {
  */
 export const witnessRest: FaultAction = withWitness((fault) => {
   const { prng, witness, leader, world } = fault;
-  const restore = takeDown(fault, fault.lastsMs);
+  const restore = takeDownServers(fault, fault.lastsMs);
   const link = {
     from: [machineName(witness.id)],
     to: [machineName(leader.id)],
     bothWays: false,
   };
-  afterAppends(fault, () => {
+  afterWitnessAppends(fault, () => {
     restore();
     const isCut = prng.chance(0.5);
     if (isCut) world.network.cut(link);
@@ -72,9 +72,9 @@ export const witnessRest: FaultAction = withWitness((fault) => {
     fault.after(TIMEOUT_MS, reconnect);
     const isIdle = (node: SimulatedNode) =>
       node === leader && node.running?.status().witness?.isCalled === false;
-    when(fault, isIdle, () => {
+    runAfterTrigger(fault, isIdle, () => {
       fault.note(`witness ${witness.id} is made idle`);
-      takeDown(fault, drawDownMs(fault));
+      takeDownServers(fault, drawDownMs(fault));
       fault.after(prng.range(0, 300), reconnect);
     });
   });
@@ -85,7 +85,7 @@ export const witnessRest: FaultAction = withWitness((fault) => {
  * resulting configuration changes, which alter the witness's vote.
  */
 export const witnessPromotion: FaultAction = withWitness((fault) => {
-  disruptChange(fault);
+  disruptMembershipChange(fault);
   fault.prng.pick([memberDemotion, memberRemoval])(fault);
 });
 
@@ -94,8 +94,8 @@ export const witnessPromotion: FaultAction = withWitness((fault) => {
  * demotes those servers, crashes or isolates a node during that change.
  */
 export const witnessFull: FaultAction = withWitness((fault) => {
-  disruptChange(fault);
-  takeDown(fault, fault.prng.range(TIMEOUT_MS / 4, TIMEOUT_MS));
+  disruptMembershipChange(fault);
+  takeDownServers(fault, fault.prng.range(TIMEOUT_MS / 4, TIMEOUT_MS));
 });
 
 /**
@@ -105,12 +105,12 @@ export const witnessFull: FaultAction = withWitness((fault) => {
  */
 export const witnessLeads: FaultAction = withWitness((fault) => {
   const { prng, witness, leader } = fault;
-  const restore = takeDown(fault, TIMEOUT_MS);
-  afterAppends(fault, () => {
+  const restore = takeDownServers(fault, TIMEOUT_MS);
+  afterWitnessAppends(fault, () => {
     crashFor(fault, leader, { kind: "power_loss", downMs: prng.range(1_000, TIMEOUT_MS) });
     restore();
     if (prng.chance(0.4)) return;
-    when(fault, (node) => node === witness && node.watch.leadingTerm > 0, () => {
+    runAfterTrigger(fault, (node) => node === witness && node.watch.leadingTerm > 0, () => {
       disrupt(fault, witness);
     });
   });
@@ -133,7 +133,7 @@ function withWitness(action: (fault: WitnessContext) => void): FaultAction {
  * Crashes or isolates enough servers to activate the witness. They return after `downMs`, or when
  * the returned function is called.
  */
-function takeDown(fault: WitnessContext, downMs: number): () => void {
+function takeDownServers(fault: WitnessContext, downMs: number): () => void {
   const { cluster, prng } = fault;
   const undos: (() => void)[] = [];
   for (const node of drawVictims(cluster, prng)) {
@@ -148,12 +148,12 @@ function takeDown(fault: WitnessContext, downMs: number): () => void {
   return restore;
 }
 
-function afterAppends(fault: WitnessContext, action: () => void): void {
+function afterWitnessAppends(fault: WitnessContext, action: () => void): void {
   let left = fault.prng.range(0, 3);
-  when(fault, (node) => node === fault.witness && left-- === 0, action);
+  runAfterTrigger(fault, (node) => node === fault.witness && left-- === 0, action);
 }
 
-function disruptChange(fault: WitnessContext): void {
+function disruptMembershipChange(fault: WitnessContext): void {
   const { cluster, prng, witness, leader } = fault;
   let { configurationIndex: seenIndex } = leader.watch;
   let left = prng.range(0, 3);
@@ -162,7 +162,7 @@ function disruptChange(fault: WitnessContext): void {
     seenIndex = node.watch.configurationIndex;
     return left-- === 0;
   };
-  when(fault, isChange, () => {
+  runAfterTrigger(fault, isChange, () => {
     fault.note(`the members change at entry ${seenIndex}`);
     disrupt(fault, prng.pick([witness, cluster.leader ?? leader]));
   });
@@ -172,7 +172,7 @@ function disruptChange(fault: WitnessContext): void {
  * Runs `action` shortly after the first append or role change on a node that matches `isTrigger`.
  * Stops waiting after `TIMEOUT_MS`.
  */
-function when(
+function runAfterTrigger(
   fault: WitnessContext,
   isTrigger: (node: SimulatedNode) => boolean,
   action: () => void,

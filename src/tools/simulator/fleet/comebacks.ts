@@ -28,7 +28,7 @@ interface Comeback {
 }
 
 export const COMEBACKS: readonly Comeback[] = [
-  { name: "names_swapped", needsSpare: false, run: swapNames },
+  { name: "names_swapped", needsSpare: false, run: swapDnsNames },
   { name: "old_process_returns", needsSpare: false, run: returnOldProcess },
   { name: "replaced_voter_returns", needsSpare: true, run: returnDuringReplacement },
   { name: "removed_node_returns", needsSpare: true, run: returnAfterRemoval },
@@ -41,7 +41,7 @@ const STALL_MS = 3_000;
 const WRONG_RECORDS_MS = 20_000;
 
 /** One host resolves the names of two others to each other, until its records are corrected. */
-async function swapNames({ fleet, prng }: Context): Promise<void> {
+async function swapDnsNames({ fleet, prng }: Context): Promise<void> {
   const { network } = fleet.world;
   await awaitConnected(fleet);
   const [stale, first, second] = prng.shuffle([...fleet.machines]).map(({ host }) => host) as [
@@ -59,7 +59,7 @@ async function swapNames({ fleet, prng }: Context): Promise<void> {
   await reconnect();
   // Members may stay disconnected while the records are wrong, but not after they are corrected.
   const endMs = fleet.world.scheduler.nowMs + WRONG_RECORDS_MS;
-  const isOver = (): boolean => isConnected(fleet) || fleet.world.scheduler.nowMs >= endMs;
+  const isOver = (): boolean => isFullyConnected(fleet) || fleet.world.scheduler.nowMs >= endMs;
   await fleet.until(isOver, "the records are due to be corrected");
   fleet.timeline.add(`the records of ${stale} are corrected`);
   for (const name of [first, second]) network.resolve(stale, name, name);
@@ -86,7 +86,7 @@ async function returnOldProcess({ fleet, faults, prng }: Context): Promise<void>
   moved.machine.disk.copyFrom(old.machine.disk);
   faults.supervise(moved);
   await awaitConnected(fleet);
-  await write(fleet, 1);
+  await writeLargeValues(fleet, 1);
   const { commitIndex } = leaderOf(fleet)!.node!.status();
   await fleet.until(() => (moved.watch?.lastApplied ?? 0) >= commitIndex, "the copy has the write");
   // A spare may have replaced the member first. The old process would then join as a new node.
@@ -110,8 +110,8 @@ async function returnDuringReplacement({ fleet, prng }: Context): Promise<void> 
   const isReachable = () =>
     leader.node!.status().members.some(({ id, reachable }) => id === nodeId && reachable);
   await fleet.until(() => !isReachable(), "the leader loses the voter");
-  await write(fleet, 32);
-  await settle(fleet, leader.node!.triggerSnapshot());
+  await writeLargeValues(fleet, 32);
+  await awaitRequest(fleet, leader.node!.triggerSnapshot());
   const isReplacing = () =>
     !fleet.rules.isMember(nodeId) || leaderOf(fleet)?.node?.status().joint === true;
   await fleet.until(isReplacing, "the replacement begins", { everyMs: 0.25 });
@@ -134,7 +134,7 @@ async function returnAfterRemoval({ fleet, faults, prng }: Context): Promise<voi
   if (prng.chance(0.5)) paused.pause();
   else removed.crash("power_loss");
   const id = removed.identity!.nodeId;
-  await settle(fleet, leader.node!.client.changeMembership([{ action: "remove", id }]));
+  await awaitRequest(fleet, leader.node!.client.changeMembership([{ action: "remove", id }]));
   await fleet.runFor(prng.range(0, 5_000));
   if (removed.isUp) paused.resume();
   else removed.start();
@@ -160,11 +160,11 @@ async function awaitExit(
 }
 
 function awaitConnected(fleet: SimulatedFleet): Promise<void> {
-  return fleet.until(() => isConnected(fleet), "all members are connected to each other");
+  return fleet.until(() => isFullyConnected(fleet), "all members are connected to each other");
 }
 
 /** True if there is a leader, and every host is a member that is connected to all others. */
-function isConnected(fleet: SimulatedFleet): boolean {
+function isFullyConnected(fleet: SimulatedFleet): boolean {
   return leaderOf(fleet) !== undefined && fleet.machines.every((machine) => {
     const members = machine.node?.status().members ?? [];
     return machine.hasLeader && fleet.isMember(machine) &&
@@ -173,13 +173,13 @@ function isConnected(fleet: SimulatedFleet): boolean {
 }
 
 /** Writes values that are large enough to fill log segments, which a snapshot then replaces. */
-async function write(fleet: SimulatedFleet, count: number): Promise<void> {
+async function writeLargeValues(fleet: SimulatedFleet, count: number): Promise<void> {
   const store = new KeyValueClient(leaderOf(fleet)!.node!.client);
   const value = new Uint8Array(8 * 1024);
-  for (let at = 0; at < count; at += 1) await settle(fleet, store.put("filler", value));
+  for (let at = 0; at < count; at += 1) await awaitRequest(fleet, store.put("filler", value));
 }
 
-async function settle(fleet: SimulatedFleet, request: Promise<unknown>): Promise<void> {
+async function awaitRequest(fleet: SimulatedFleet, request: Promise<unknown>): Promise<void> {
   let isDone = false;
   request.then(() => isDone = true, fleet.onError);
   await fleet.until(() => isDone, "a request completes", { everyMs: 10 });

@@ -110,7 +110,7 @@ class Deployment {
   readonly #faults: FleetFaults;
   #clients: SimulatedClients | null = null;
   #electionTimeoutsToServe: number | null = null;
-  #undecidedKeys = 0;
+  #undecidedKeyCount = 0;
 
   constructor(options: DeploymentOptions, hooks: Pick<SimulationHooks, "drain" | "breathe">) {
     const plan = drawPlan(options);
@@ -140,12 +140,14 @@ class Deployment {
     const calmAtMs = fleet.nowMs + BOOTSTRAP_FAULTS_MS;
     await fleet.until(() => fleet.configuration !== null || fleet.nowMs >= calmAtMs, "time passes");
     if (fleet.configuration === null) await this.#endFaults();
-    await this.#settle("the cluster is bootstrapped");
+    await this.#awaitFullMembership("the cluster is bootstrapped");
     this.#faults.isCalm = false;
     const clients = this.#clients = this.#addClients();
     await fleet.until(() => clients.answeredCount > 0, "a client receives a response");
-    await (this.#options.isHasty ? this.#rollHastily(clients) : this.#roll(clients));
-    this.#undecidedKeys = clients.check();
+    await (this.#options.isHasty
+      ? this.#replaceHostsHastily(clients)
+      : this.#replaceAllHosts(clients));
+    this.#undecidedKeyCount = clients.check();
   }
 
   outcome(violation: string | null): FleetOutcome {
@@ -161,7 +163,7 @@ class Deployment {
       operations: this.#clients?.calledCount ?? 0,
       faults: this.#faults.counts,
       measured: {
-        undecidedKeys: this.#undecidedKeys,
+        undecidedKeys: this.#undecidedKeyCount,
         electionTimeoutsToServe: this.#electionTimeoutsToServe,
       },
     });
@@ -186,7 +188,7 @@ class Deployment {
   }
 
   /** Waits until every host is a member, and all voters are on existing hosts. */
-  #settle(what: string): Promise<void> {
+  #awaitFullMembership(what: string): Promise<void> {
     const fleet = this.#fleet;
     return fleet.until(
       () =>
@@ -195,19 +197,19 @@ class Deployment {
     );
   }
 
-  async #roll(clients: SimulatedClients): Promise<void> {
+  async #replaceAllHosts(clients: SimulatedClients): Promise<void> {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
-    await this.#comeBack();
+    await this.#runMemberReturnScenario();
     const previous = prng.shuffle([...fleet.machines]);
     const returning = prng.chance(0.5) ? prng.pick(previous) : null;
-    if (this.#plan.surge !== null) await this.#surge(previous);
+    if (this.#plan.surge !== null) await this.#startAllNewHosts(previous);
     faults.mayCorrupt = true;
     for (const old of previous) {
       if (prng.chance(0.3)) {
         faults.rot(prng.pick(fleet.machines));
         if (prng.chance(0.3)) faults.crash(prng.pick(fleet.machines), "kill");
       }
-      await this.#replace(old);
+      await this.#replaceHost(old);
       if (old !== returning) continue;
       faults.count("old_machine_returns");
       if (fleet.machines.some(({ host }) => host === old.host)) old.host = fleet.newHost();
@@ -232,7 +234,7 @@ class Deployment {
   }
 
   /** Runs one scenario in which a member returns. Each needs a cluster without other faults. */
-  async #comeBack(): Promise<void> {
+  async #runMemberReturnScenario(): Promise<void> {
     const [fleet, faults] = [this.#fleet, this.#faults];
     const { voters, machineCount } = this.#plan;
     const prng = fleet.world.prng.fork("comebacks");
@@ -240,19 +242,19 @@ class Deployment {
       COMEBACKS.filter((one) => !one.needsSpare || machineCount > voters),
     );
     await this.#endFaults();
-    await this.#settle("the cluster is complete");
+    await this.#awaitFullMembership("the cluster is complete");
     faults.count(name);
     await run({ fleet, faults, prng });
-    await this.#settle("the cluster is complete again");
+    await this.#awaitFullMembership("the cluster is complete again");
     faults.isCalm = false;
   }
 
   /** The new host starts either before or after the old host is removed. */
-  async #replace(old: FleetMachine): Promise<void> {
+  async #replaceHost(old: FleetMachine): Promise<void> {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
     const order = this.#plan.surge ? "come" : prng.pick(["same_address", "old_first", "new_first"]);
     if (order === "new_first") faults.supervise(fleet.add());
-    await this.#settle(`${old.name} is safe to remove`);
+    await this.#awaitFullMembership(`${old.name} is safe to remove`);
     faults.count(order === "come" ? "replaced_new_first" : `replaced_${order}`);
     fleet.retire(old);
     // With five voters, also pause a node. A quorum remains, so the leader has two unreachable
@@ -264,16 +266,16 @@ class Deployment {
       await fleet.runFor(prng.range(0, prng.chance(0.7) ? 500 : this.#plan.lastsMsMax));
       faults.supervise(fleet.add(order === "same_address" ? { host: old.host } : {}));
     }
-    await this.#settle(`${old.name} is replaced`);
+    await this.#awaitFullMembership(`${old.name} is replaced`);
   }
 
   /** Starts all new hosts at the same time. At first they can reach or resolve only each other. */
-  async #surge(previous: readonly FleetMachine[]): Promise<void> {
+  async #startAllNewHosts(previous: readonly FleetMachine[]): Promise<void> {
     const [fleet, faults] = [this.#fleet, this.#faults];
     // Stop the faults first. A new node can detect the existing cluster only if it resolves a
     // member's address or a member connects to it.
     await this.#endFaults();
-    await this.#settle("the old machines are running");
+    await this.#awaitFullMembership("the old machines are running");
     const added = previous.map(() => fleet.add());
     if (this.#plan.surge === "partition") faults.partition(added, PARTITION_MS);
     else {
@@ -294,11 +296,11 @@ class Deployment {
     // another cluster either.
     if (this.#plan.surge === "name") await fleet.runFor(BOOTSTRAP_MS);
     for (const { resolver } of fleet.machines) resolver.hidden.clear();
-    await this.#settle("the new machines have joined");
+    await this.#awaitFullMembership("the new machines have joined");
     faults.isCalm = false;
   }
 
-  async #rollHastily(clients: SimulatedClients): Promise<void> {
+  async #replaceHostsHastily(clients: SimulatedClients): Promise<void> {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
     const previous = new Set(fleet.machines);
     const replace = (old: FleetMachine): void => {

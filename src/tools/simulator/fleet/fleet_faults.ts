@@ -48,18 +48,18 @@ export class FleetFaults {
   readonly #plan: FleetFaultPlan;
   readonly #prng: Prng;
   /** No host is corrupted twice, because a node repairs itself at most once a day. */
-  readonly #corrupted = new Set<FleetMachine>();
-  #activeCount = 0;
+  readonly #corruptedHosts = new Set<FleetMachine>();
+  #activeFaultCount = 0;
 
   constructor(fleet: SimulatedFleet, plan: FleetFaultPlan) {
     this.#fleet = fleet;
     this.#plan = plan;
     this.#prng = fleet.world.prng.fork("faults");
-    this.#next();
+    this.#scheduleNextFault();
   }
 
   get areOver(): boolean {
-    return this.#activeCount === 0;
+    return this.#activeFaultCount === 0;
   }
 
   /** Starts the node on a host, and restarts it after every crash. */
@@ -85,7 +85,9 @@ export class FleetFaults {
       [last, machine.crashAtCall] = [null, 0];
       const isWiped = step === "given" && machine.identity === null &&
         this.#prng.chance(WIPE_CHANCE);
-      this.#later(() => isWiped ? this.#wipe(machine) : this.#restart(machine));
+      this.#scheduleFaultEnd(() =>
+        isWiped ? this.#replaceWithEmptyHost(machine) : this.#restart(machine)
+      );
     };
     arm("start");
     machine.start();
@@ -99,15 +101,15 @@ export class FleetFaults {
   /** `supervise` restarts the process after a delay. */
   crash(machine: FleetMachine, kind: CrashKind): void {
     if (!machine.isUp) return;
-    this.#begin(kind, `${machine.name} crashes: ${kind}`);
+    this.#recordFaultStart(kind, `${machine.name} crashes: ${kind}`);
     machine.crash(kind);
   }
 
   pause({ name, machine: { runtime } }: FleetMachine, durationMs?: number): void {
     if (runtime === null || runtime.process.paused) return;
-    this.#begin("pause", `${name} is paused`);
+    this.#recordFaultStart("pause", `${name} is paused`);
     runtime.process.pause();
-    this.#later(() => {
+    this.#scheduleFaultEnd(() => {
       this.#fleet.timeline.add(`${name} resumes`);
       runtime.process.resume();
     }, durationMs);
@@ -117,9 +119,9 @@ export class FleetFaults {
     const { machines, world: { network }, timeline } = this.#fleet;
     const from = some.map(({ host }) => host);
     const to = machines.map(({ host }) => host).filter((host) => !from.includes(host));
-    this.#begin("partition", `${from.join(", ")} cut off`);
+    this.#recordFaultStart("partition", `${from.join(", ")} cut off`);
     network.cut({ from, to });
-    this.#later(() => {
+    this.#scheduleFaultEnd(() => {
       timeline.add(`${from.join(", ")} connected again`);
       network.mend({ from, to });
     }, durationMs);
@@ -132,27 +134,29 @@ export class FleetFaults {
   rot(victim: FleetMachine): void {
     const fleet = this.#fleet;
     const { watch } = victim;
-    if (!this.mayCorrupt || this.#corrupted.has(victim) || !fleet.hasVoters(this.#plan.voters)) {
+    if (
+      !this.mayCorrupt || this.#corruptedHosts.has(victim) || !fleet.hasVoters(this.#plan.voters)
+    ) {
       return;
     }
     if (!victim.hasLeader || !fleet.isMember(victim) || watch!.lastApplied < 10) return;
     if (fleet.machines.some(({ damage }) => damage !== null)) return;
     const what = this.#prng.chance(0.75) ? "log" : "identity";
     this.count(`rotten_${what}`);
-    this.#corrupted.add(victim);
+    this.#corruptedHosts.add(victim);
     victim.crash("kill");
     fleet.damage(victim, what);
   }
 
-  #next(): void {
+  #scheduleNextFault(): void {
     this.#fleet.world.scheduler.schedule(() => {
       const up = this.#prng.shuffle(this.#fleet.machines.filter(({ isUp }) => isUp));
-      if (!this.isCalm && up.length > 0) this.#inject(up);
-      this.#next();
+      if (!this.isCalm && up.length > 0) this.#injectRandomFault(up);
+      this.#scheduleNextFault();
     }, this.#prng.range(1, this.#plan.gapMsMax));
   }
 
-  #inject(up: readonly FleetMachine[]): void {
+  #injectRandomFault(up: readonly FleetMachine[]): void {
     const victim = up[0]!;
     const kind = this.#prng.pick(
       ["kill", "power_loss", "pause", "partition", "name_fails", "rot"] as const,
@@ -161,9 +165,9 @@ export class FleetFaults {
     else if (kind === "partition") this.partition(up.slice(0, this.#prng.range(1, 2)));
     else if (kind === "rot") this.rot(victim);
     else if (kind === "name_fails") {
-      this.#begin(kind, `${victim.name} cannot resolve the name`);
+      this.#recordFaultStart(kind, `${victim.name} cannot resolve the name`);
       victim.resolver.fails = true;
-      this.#later(() => victim.resolver.fails = false);
+      this.#scheduleFaultEnd(() => victim.resolver.fails = false);
     } else this.crash(victim, kind);
   }
 
@@ -174,7 +178,7 @@ export class FleetFaults {
   /**
    * Replaces the host with an empty one at the same address, while the old id is still a member.
    */
-  #wipe(machine: FleetMachine): void {
+  #replaceWithEmptyHost(machine: FleetMachine): void {
     const fleet = this.#fleet;
     if (machine.isUp || !fleet.machines.includes(machine)) return;
     if (this.isCalm) return machine.start();
@@ -182,7 +186,7 @@ export class FleetFaults {
     this.supervise(fleet.wipe(machine));
   }
 
-  #begin(kind: string, text: string): void {
+  #recordFaultStart(kind: string, text: string): void {
     this.count(kind);
     this.#fleet.timeline.add(text);
   }
@@ -191,11 +195,11 @@ export class FleetFaults {
    * Schedules the end of a fault. Most random durations are short, but some exceed the time after
    * which the leader replaces an unreachable voter.
    */
-  #later(undo: () => void, durationMs?: number): void {
+  #scheduleFaultEnd(undo: () => void, durationMs?: number): void {
     const { lastsMsMax } = this.#plan;
-    this.#activeCount += 1;
+    this.#activeFaultCount += 1;
     this.#fleet.world.scheduler.schedule(() => {
-      this.#activeCount -= 1;
+      this.#activeFaultCount -= 1;
       undo();
     }, durationMs ?? this.#prng.range(1, this.#prng.chance(0.6) ? lastsMsMax >> 3 : lastsMsMax));
   }

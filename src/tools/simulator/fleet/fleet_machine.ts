@@ -145,10 +145,10 @@ export class FleetMachine {
   /** Called after the host's process ends, for any reason. */
   onEnd: () => void = () => {};
   readonly #context: FleetContext;
-  #watched: Watched | null = null;
+  #nodeCheckers: Watched | null = null;
   /** The id that the node was assigned but has not started with yet. */
   #assignedId: NodeId | null = null;
-  #stopping = new AbortController();
+  #stopController = new AbortController();
 
   constructor(
     context: FleetContext,
@@ -160,7 +160,7 @@ export class FleetMachine {
     this.dns = parts.dns;
     this.host = parts.host;
     this.command = parts.command;
-    this.machine.disk.faults.onCall = (call) => this.#onCall(call);
+    this.machine.disk.faults.onCall = (call) => this.#onDiskCall(call);
   }
 
   get name(): string {
@@ -182,7 +182,7 @@ export class FleetMachine {
 
   /** The identity with which the node last started. */
   get identity(): Identity | null {
-    return this.#watched?.identity ?? null;
+    return this.#nodeCheckers?.identity ?? null;
   }
 
   /** Null if the file is missing or corrupt. */
@@ -193,26 +193,26 @@ export class FleetMachine {
   }
 
   get watch(): NodeWatch | null {
-    return this.#watched?.watch ?? null;
+    return this.#nodeCheckers?.watch ?? null;
   }
 
   start(): void {
     const runtime = this.machine.boot(this.host);
     const { findOptions, canSelfRepair, node, named, backups } = this.command;
-    const { signal } = this.#stopping = new AbortController();
+    const { signal } = this.#stopController = new AbortController();
     this.outcome = null;
     this.logged = [];
-    this.#note(`starts at ${this.host}`);
+    this.#addToTimeline(`starts at ${this.host}`);
     runtime.process.onCrash(() => {
       this.node = null;
       this.waitReason = null;
-      this.#watched?.rules.ended();
+      this.#nodeCheckers?.rules.ended();
       this.onEnd();
     });
     const end = (outcome: Error | "stopped"): void => {
       if (!runtime.process.alive) return;
       this.outcome = outcome;
-      this.#note(outcome === "stopped" ? "has stopped" : `ends: ${outcome.message}`);
+      this.#addToTimeline(outcome === "stopped" ? "has stopped" : `ends: ${outcome.message}`);
       this.crash("kill");
     };
     runAutopilot({
@@ -231,7 +231,7 @@ export class FleetMachine {
 
   /** Requests a graceful shutdown, as SIGTERM does. */
   stop(): void {
-    this.#stopping.abort();
+    this.#stopController.abort();
     void this.node?.stop();
   }
 
@@ -268,11 +268,11 @@ export class FleetMachine {
   ): Promise<void> {
     // The node reports a read error itself when it starts.
     const identity = await readIdentity(runtime, FLEET_DATA_PATH).catch(() => null);
-    let watched = identity && this.#watch(identity);
+    let watched = identity && this.#attachCheckers(identity);
     const observer = lazyObserver(() => {
       const stored = watched === null && runtime.process.alive ? this.storedIdentity : null;
-      watched ??= stored && this.#watch(stored);
-      return watched && this.#observer(runtime, watched);
+      watched ??= stored && this.#attachCheckers(stored);
+      return watched && this.#createObserver(runtime, watched);
     });
     const options = {
       ...this.#commonOptions(runtime),
@@ -285,14 +285,14 @@ export class FleetMachine {
     this.node = node;
     this.damage = null;
     started(node);
-    if (this.#stopping.signal.aborted) void node.stop();
+    if (this.#stopController.signal.aborted) void node.stop();
     const { error } = await node.stopped;
     this.node = null;
     watched?.rules.ended();
     if (error !== null) throw error;
   }
 
-  #watch(identity: Identity): Watched | null {
+  #attachCheckers(identity: Identity): Watched | null {
     const { scheduler } = this.#context.world;
     const cluster = this.#context.checkersOf(identity, this);
     if (cluster === null) return null;
@@ -303,10 +303,10 @@ export class FleetMachine {
     const replaces = identity.replaces.map((one) =>
       one === ANY_INSTANCE ? this.identity?.instanceId ?? "" : one
     );
-    this.#check((rules) => rules.onStart({ ...identity, replaces }), cluster);
+    this.#checkFleetRules((rules) => rules.onStart({ ...identity, replaces }), cluster);
     this.#assignedId = null;
-    if (this.#watched?.identity.instanceId === instanceId) {
-      return this.#watched = { ...this.#watched, identity };
+    if (this.#nodeCheckers?.identity.instanceId === instanceId) {
+      return this.#nodeCheckers = { ...this.#nodeCheckers, identity };
     }
     const eventCount = () => scheduler.eventCount;
     const watch = new NodeWatch(nodeId, checkers, eventCount);
@@ -321,10 +321,10 @@ export class FleetMachine {
       configurationIndex: () => this.node?.status().configurationIndex ?? null,
       commitIndex: () => this.node?.status().commitIndex ?? null,
     });
-    return this.#watched = { identity, watch, rules, cluster };
+    return this.#nodeCheckers = { identity, watch, rules, cluster };
   }
 
-  #observer(runtime: SimulatedRuntime, watched: Watched): TappedObserver {
+  #createObserver(runtime: SimulatedRuntime, watched: Watched): TappedObserver {
     const { world: { scheduler }, onError } = this.#context;
     const { identity: { nodeId, deviatesSince }, watch, rules } = watched;
     const silenceMs = SILENCE_ELECTION_TIMEOUTS * this.command.node.electionTimeoutMs;
@@ -337,14 +337,14 @@ export class FleetMachine {
         rules.appended();
         if (watch.leadingTerm === 0 || watch.configurationIndex !== watch.lastIndex) return;
         const facts = { leaderId: nodeId, sinceMs: scheduler.nowMs - silenceMs };
-        this.#check((fleet) => fleet.onJoint(watch.configuration!, facts));
+        this.#checkFleetRules((fleet) => fleet.onJoint(watch.configuration!, facts));
       },
       alarmed: ({ message }) => {
         if (deviatesSince === 0) onError(new PropertyViolation("State comparison", message));
       },
       roleChanged: (state) => {
         if (state.role === "leader") {
-          this.#note(`becomes leader as node ${nodeId} in term ${state.term}`);
+          this.#addToTimeline(`becomes leader as node ${nodeId} in term ${state.term}`);
         }
         rules.roleChanged(state);
       },
@@ -358,7 +358,7 @@ export class FleetMachine {
 
   #reportCommitted(index: Index): void {
     for (const one of this.watch?.configurations ?? []) {
-      if (one.index <= index) this.#check((rules) => rules.onCommitted(one));
+      if (one.index <= index) this.#checkFleetRules((rules) => rules.onCommitted(one));
     }
   }
 
@@ -369,19 +369,19 @@ export class FleetMachine {
     const isAssigned = fields["code"] === "id_assigned";
     // Only messages about membership changes have a `nodes` field.
     if (level === "error" || this.node === null || "nodes" in fields) {
-      this.#note(`says: ${[message, reason ?? nodeId].filter(Boolean).join(": ")}`);
+      this.#addToTimeline(`says: ${[message, reason ?? nodeId].filter(Boolean).join(": ")}`);
     }
     if (!isAssigned) return;
     const before = this.#assignedId;
     const id = this.#assignedId = nodeId as NodeId;
     if (before !== null) {
       const cluster = this.#context.checkersOfId(String(fields["clusterId"]));
-      this.#check((rules) => rules.onReassigned(before, id), cluster);
+      this.#checkFleetRules((rules) => rules.onReassigned(before, id), cluster);
     }
     this.onStep("given");
   }
 
-  #onCall({ kind, path, number }: DiskCall): DiskVerdict {
+  #onDiskCall({ kind, path, number }: DiskCall): DiskVerdict {
     const isQuarantine = kind === "makeDirectory" && /^[^/]+\/replaced-[^/]+$/.test(path);
     if (isQuarantine) {
       // A leader responds as soon as a change is committed, but its observer is notified only after
@@ -390,11 +390,13 @@ export class FleetMachine {
         one.#reportCommitted(one.node?.status().commitIndex ?? 0);
       }
       const instanceId = this.identity?.instanceId ?? "";
-      if (!this.mayFollowRestore()) this.#check((rules) => rules.onQuarantine(instanceId));
+      if (!this.mayFollowRestore()) {
+        this.#checkFleetRules((rules) => rules.onQuarantine(instanceId));
+      }
       this.onStep("aside");
     }
     if (number !== this.crashAtCall) return "ok";
-    this.#note(`loses power during ${kind} of ${path}`);
+    this.#addToTimeline(`loses power during ${kind} of ${path}`);
     return number % 2 === 0 ? "crash-before" : "crash-after";
   }
 
@@ -404,7 +406,7 @@ export class FleetMachine {
    */
   get isOrphanedWitness(): boolean {
     const { identity } = this;
-    const configuration = this.#watched?.cluster.rules.committed?.configuration;
+    const configuration = this.#nodeCheckers?.cluster.rules.committed?.configuration;
     if (identity?.isWitness !== true || configuration === undefined) return false;
     return configuration.voters.every(({ id, address }) =>
       id === identity.nodeId ||
@@ -415,7 +417,10 @@ export class FleetMachine {
     );
   }
 
-  #check(check: (rules: FleetRules) => void, cluster = this.#watched?.cluster): void {
+  #checkFleetRules(
+    check: (rules: FleetRules) => void,
+    cluster = this.#nodeCheckers?.cluster,
+  ): void {
     try {
       if (cluster !== undefined) check(cluster.rules);
     } catch (error) {
@@ -423,7 +428,7 @@ export class FleetMachine {
     }
   }
 
-  #note(text: string): void {
+  #addToTimeline(text: string): void {
     this.#context.timeline.add(`${this.name} ${text}`);
   }
 }

@@ -30,7 +30,7 @@ export class StoreMount {
   destinationFor(runtime: SimulatedRuntime): Destination {
     const visit: Destination["open"] = (signal) => ({
       list: async (prefix) =>
-        [...(await this.#access(runtime, signal)).files]
+        [...(await this.#accessStore(runtime, signal)).files]
           .filter(([name]) => name.startsWith(prefix))
           .map(([name, { length }]) => ({ name, bytes: length })),
       listUnfinished: () => Promise.resolve([]),
@@ -41,17 +41,17 @@ export class StoreMount {
           bytes.set(chunk, offset);
           offset += chunk.length;
         }
-        const store = await this.#access(runtime, signal);
+        const store = await this.#accessStore(runtime, signal);
         store.files.set(name, bytes);
         store.onWrite(name, runtime);
       },
       read: async (name, { offset, bytes }) => {
-        const content = (await this.#access(runtime, signal)).files.get(name);
+        const content = (await this.#accessStore(runtime, signal)).files.get(name);
         if (content !== undefined) return content.slice(offset, offset + bytes);
         throw new FileError("ENOENT", name, `Cannot read "${name}": there is no such file`);
       },
       remove: async (name) => {
-        const store = await this.#access(runtime, signal);
+        const store = await this.#accessStore(runtime, signal);
         if (store.files.has(name)) store.onRemove(name, runtime);
         store.files.delete(name);
       },
@@ -59,7 +59,10 @@ export class StoreMount {
     return { name: STORE_NAME, open: visit };
   }
 
-  async #access(runtime: SimulatedRuntime, signal: AbortSignal): Promise<SimulatedBackupStore> {
+  async #accessStore(
+    runtime: SimulatedRuntime,
+    signal: AbortSignal,
+  ): Promise<SimulatedBackupStore> {
     throwIfAborted(signal);
     await new Promise<void>((resolve) => runtime.clock.setTimer(resolve, this.latencyMs));
     if (this.state === "mounted") return this.store;

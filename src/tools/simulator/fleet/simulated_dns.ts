@@ -44,7 +44,7 @@ export class SimulatedDns {
   readonly #world: SimulatedWorld;
   readonly #prng: Prng;
   readonly #delayMsMax: number;
-  readonly #listed = new Set<Address>();
+  readonly #listedAddresses = new Set<Address>();
   readonly #resolvers: Resolver[] = [];
   #changeCount = 0;
 
@@ -58,18 +58,18 @@ export class SimulatedDns {
   addResolver(): Resolver {
     const resolver = new Resolver();
     this.#resolvers.push(resolver);
-    for (const address of this.#listed) this.#propagate(resolver, address);
+    for (const address of this.#listedAddresses) this.#propagateToResolver(resolver, address);
     return resolver;
   }
 
   set(address: Address, isListed: boolean): void {
-    if (isListed) this.#listed.add(address);
-    else this.#listed.delete(address);
-    for (const resolver of this.#resolvers) this.#propagate(resolver, address);
+    if (isListed) this.#listedAddresses.add(address);
+    else this.#listedAddresses.delete(address);
+    for (const resolver of this.#resolvers) this.#propagateToResolver(resolver, address);
   }
 
-  #propagate({ known }: Resolver, address: Address): void {
-    const update = { change: this.#changeCount += 1, isListed: this.#listed.has(address) };
+  #propagateToResolver({ known }: Resolver, address: Address): void {
+    const update = { change: this.#changeCount += 1, isListed: this.#listedAddresses.has(address) };
     this.#world.scheduler.schedule(() => {
       if ((known.get(address)?.change ?? 0) < update.change) known.set(address, update);
     }, this.#prng.range(0, this.#delayMsMax));

@@ -174,7 +174,7 @@ export class SimulatedFleet {
   /** Advances virtual time. Throws the first defect that is found. */
   async runFor(durationMs: number): Promise<void> {
     const untilMs = this.nowMs + durationMs;
-    do await this.#run(Math.min(untilMs, this.nowMs + POLL_MS)); while (this.nowMs < untilMs);
+    do await this.#runUntil(Math.min(untilMs, this.nowMs + POLL_MS)); while (this.nowMs < untilMs);
   }
 
   /**
@@ -190,21 +190,21 @@ export class SimulatedFleet {
     while (!holds()) {
       if (this.nowMs >= untilMs) {
         const message = `timed out after ${WAIT_MS_MAX} ms waiting until ${what}; ` +
-          `${this.#describe()}`;
+          `${this.#describeMachines()}`;
         throw new PropertyViolation("Liveness", message);
       }
-      await this.#run(this.nowMs + everyMs);
+      await this.#runUntil(this.nowMs + everyMs);
     }
   }
 
-  async #run(untilMs: number): Promise<void> {
+  async #runUntil(untilMs: number): Promise<void> {
     await this.world.scheduler.run({ untilMs, until: () => this.defects.length > 0 });
     if (this.defects.length > 0) throw this.defects[0];
     const isDue = (this.#pollCount += 1) % POLLS_PER_YIELD === 0;
     if (isDue && await this.#options.breathe?.() === true) throw new SimulationStopped();
   }
 
-  #describe(): string {
+  #describeMachines(): string {
     const machines = this.machines.map(({ name, host, isUp, node, waitReason }) => {
       const status = node?.status();
       const notes = status?.notes.map((note) => `, ${note}`).join("");

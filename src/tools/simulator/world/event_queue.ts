@@ -29,8 +29,8 @@ export class EventQueue {
   #nowMs = 0;
   #sequence = 0;
   readonly #heap: ScheduledEvent[] = [];
-  #instant: ScheduledEvent[] = [];
-  #instantHead = 0;
+  #immediateEvents: ScheduledEvent[] = [];
+  #immediateHead = 0;
 
   get nowMs(): number {
     return this.#nowMs;
@@ -43,7 +43,7 @@ export class EventQueue {
 
   /** Includes canceled events. */
   get length(): number {
-    return this.#heap.length + this.#instant.length - this.#instantHead;
+    return this.#heap.length + this.#immediateEvents.length - this.#immediateHead;
   }
 
   add(event: { callback: () => void; delayMs: number; owner: EventOwner | null }): ScheduledEvent {
@@ -72,7 +72,7 @@ export class EventQueue {
    */
   take(untilMs: number): ScheduledEvent | null {
     for (;;) {
-      const event = this.#next();
+      const event = this.#peekNext();
       if (event === null || event.timeMs > untilMs) return null;
       this.#remove(event);
       if (event.callback === null) continue;
@@ -85,30 +85,33 @@ export class EventQueue {
   /** No pending event may be due before `timeMs`. */
   advance(timeMs: number): void {
     assert(timeMs >= this.#nowMs, () => `time ${timeMs} ms is before ${this.#nowMs} ms`);
-    assert((this.#next()?.timeMs ?? timeMs) >= timeMs, "advancing the time would skip an event");
+    assert(
+      (this.#peekNext()?.timeMs ?? timeMs) >= timeMs,
+      "advancing the time would skip an event",
+    );
     this.#nowMs = timeMs;
   }
 
   #insert(event: ScheduledEvent): void {
     this.#sequence++;
-    if (event.timeMs === this.#nowMs) this.#instant.push(event);
+    if (event.timeMs === this.#nowMs) this.#immediateEvents.push(event);
     else this.#siftUp(event);
   }
 
-  #next(): ScheduledEvent | null {
-    const first = this.#instant[this.#instantHead];
+  #peekNext(): ScheduledEvent | null {
+    const first = this.#immediateEvents[this.#immediateHead];
     const top = this.#heap[0];
     if (first === undefined) return top ?? null;
     if (top === undefined) return first;
-    return before(top, first) ? top : first;
+    return runsBefore(top, first) ? top : first;
   }
 
   #remove(event: ScheduledEvent): void {
-    if (event !== this.#instant[this.#instantHead]) return this.#siftDown();
-    this.#instantHead++;
-    if (this.#instantHead === this.#instant.length) {
-      this.#instant = [];
-      this.#instantHead = 0;
+    if (event !== this.#immediateEvents[this.#immediateHead]) return this.#siftDown();
+    this.#immediateHead++;
+    if (this.#immediateHead === this.#immediateEvents.length) {
+      this.#immediateEvents = [];
+      this.#immediateHead = 0;
     }
   }
 
@@ -119,7 +122,7 @@ export class EventQueue {
     while (position > 0) {
       const parent = (position - 1) >> 1;
       const above = heap[parent] as ScheduledEvent;
-      if (!before(event, above)) break;
+      if (!runsBefore(event, above)) break;
       heap[position] = above;
       position = parent;
     }
@@ -138,11 +141,11 @@ export class EventQueue {
       if (child >= count) break;
       let least = heap[child] as ScheduledEvent;
       const right = heap[child + 1];
-      if (right !== undefined && before(right, least)) {
+      if (right !== undefined && runsBefore(right, least)) {
         child++;
         least = right;
       }
-      if (!before(least, moved)) break;
+      if (!runsBefore(least, moved)) break;
       heap[position] = least;
       position = child;
     }
@@ -150,7 +153,7 @@ export class EventQueue {
   }
 }
 
-function before(one: ScheduledEvent, other: ScheduledEvent): boolean {
+function runsBefore(one: ScheduledEvent, other: ScheduledEvent): boolean {
   if (one.timeMs !== other.timeMs) return one.timeMs < other.timeMs;
   return one.sequence < other.sequence;
 }

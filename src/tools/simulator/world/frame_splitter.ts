@@ -24,20 +24,20 @@ export interface Chunk {
 }
 
 export class FrameSplitter {
-  #pending: Uint8Array = EMPTY;
+  #partialFrame: Uint8Array = EMPTY;
   /** True after the stream turned out not to consist of frames. */
-  #broken = false;
+  #isUnframed = false;
   /** The number of bytes still expected for a large frame that is being passed through. */
-  #passingBytes = 0;
+  #passThroughBytesLeft = 0;
 
   get pendingBytes(): number {
-    return this.#pending.length;
+    return this.#partialFrame.length;
   }
 
   /** Returns the completed frames and the bytes to pass through, in stream order. */
   push(bytes: Uint8Array): Chunk[] {
-    if (this.#broken) return [{ bytes, isFrame: false }];
-    const joined = this.#join(bytes);
+    if (this.#isUnframed) return [{ bytes, isFrame: false }];
+    const joined = this.#prependPartialFrame(bytes);
     const chunks: Chunk[] = [];
     let position = 0;
     const pass = (length: number, isFrame: boolean): void => {
@@ -50,15 +50,15 @@ export class FrameSplitter {
     };
     while (position < joined.length) {
       const available = joined.length - position;
-      if (this.#passingBytes > 0) {
-        const length = Math.min(this.#passingBytes, available);
-        this.#passingBytes -= length;
+      if (this.#passThroughBytesLeft > 0) {
+        const length = Math.min(this.#passThroughBytesLeft, available);
+        this.#passThroughBytesLeft -= length;
         pass(length, false);
         continue;
       }
-      const length = frameBytes(joined, position);
+      const length = readFrameLength(joined, position);
       if (length === "broken") {
-        this.#broken = true;
+        this.#isUnframed = true;
         pass(available, false);
       } else if (length === "short") break;
       else if (length <= available) {
@@ -67,19 +67,19 @@ export class FrameSplitter {
           "multiple of 8");
         pass(length, true);
       } else if (available < HELD_BYTES_MAX) break;
-      else this.#passingBytes = length;
+      else this.#passThroughBytesLeft = length;
     }
-    this.#pending = position === joined.length ? EMPTY : joined.slice(position);
+    this.#partialFrame = position === joined.length ? EMPTY : joined.slice(position);
     return chunks;
   }
 
-  #join(bytes: Uint8Array): Uint8Array {
-    return this.#pending.length === 0 ? bytes : joinBytes([this.#pending, bytes]);
+  #prependPartialFrame(bytes: Uint8Array): Uint8Array {
+    return this.#partialFrame.length === 0 ? bytes : joinBytes([this.#partialFrame, bytes]);
   }
 }
 
 /** Returns "short" if the segment table is incomplete, and "broken" if it is invalid. */
-function frameBytes(bytes: Uint8Array, position: number): number | "short" | "broken" {
+function readFrameLength(bytes: Uint8Array, position: number): number | "short" | "broken" {
   const available = bytes.length - position;
   if (available < 4) return "short";
   const segments = getUint32(bytes, position) + 1;

@@ -100,9 +100,9 @@ export class SimulatedClock implements Clock {
   readonly #settings: ClockSettings;
   readonly #prng: Prng;
   /** When the last deferred callback ran, on the host's monotonic clock. */
-  #deferredMs = -1;
+  #lastDeferredRunMs = -1;
   /** The virtual time at which the most recently deferred callback is due. */
-  #deferredToMs = 0;
+  #lastDeferredDueMs = 0;
 
   /** Creates the clock of a process. */
   constructor(options: SimulatedClockOptions) {
@@ -127,7 +127,7 @@ export class SimulatedClock implements Clock {
     const dueMs = this.nowMs() + Math.max(0, delayMs);
     const latenessMs = this.#settings.latenessMs * this.#prng.fraction();
     const timer = {} as SimulatedTimer;
-    this.#arm({ timer, callback, dueMs, latenessMs });
+    this.#armTimer({ timer, callback, dueMs, latenessMs });
     return timer;
   }
 
@@ -141,26 +141,26 @@ export class SimulatedClock implements Clock {
    * callback runs at least one time step later, as in a real event loop.
    */
   defer(callback: () => void): void {
-    const sameTurn = this.#deferredMs === this.nowMs();
+    const sameTurn = this.#lastDeferredRunMs === this.nowMs();
     const busyMs = Math.min(this.#settings.latenessMs, BUSY_TURN_MS_MAX);
     const turnMs = busyMs === 0 ? 0 : busyMs * this.#prng.fraction();
     const { virtualMs } = this.#settings;
     const dueMs = virtualMs + turnMs + (sameTurn ? 1 / STEPS_PER_MS : 0);
     // Deferred callbacks must run in FIFO order, even if an earlier one drew a longer delay.
-    this.#deferredToMs = Math.max(this.#deferredToMs, dueMs);
+    this.#lastDeferredDueMs = Math.max(this.#lastDeferredDueMs, dueMs);
     this.#process.schedule(() => {
-      this.#deferredMs = this.nowMs();
+      this.#lastDeferredRunMs = this.nowMs();
       callback();
-    }, this.#deferredToMs - virtualMs);
+    }, this.#lastDeferredDueMs - virtualMs);
   }
 
-  #arm(
+  #armTimer(
     due: { timer: SimulatedTimer; callback: () => void; dueMs: number; latenessMs: number },
   ): void {
     const delayMs = (due.dueMs - this.nowMs()) / this.#settings.rate + due.latenessMs;
     due.timer.event = this.#process.schedule(() => {
       // A rate change or a rounding error can make the event early.
-      if (this.nowMs() < due.dueMs) this.#arm({ ...due, latenessMs: 1 / STEPS_PER_MS });
+      if (this.nowMs() < due.dueMs) this.#armTimer({ ...due, latenessMs: 1 / STEPS_PER_MS });
       else due.callback();
     }, delayMs);
   }

@@ -54,7 +54,7 @@ export class SimulatedDisk {
   readonly faults: DiskFaults;
   readonly #scheduler: SimulatedScheduler;
   readonly #prng: Prng;
-  #names: SimulatedNamespace;
+  #namespace: SimulatedNamespace;
   readonly #locks = new Map<string, SimulatedProcess>();
   #callCount = 0;
   #stalledUntilMs = 0;
@@ -65,7 +65,7 @@ export class SimulatedDisk {
     this.faults = { ...healthyDisk(), ...options.faults };
     this.#scheduler = options.scheduler;
     this.#prng = options.prng;
-    this.#names = new SimulatedNamespace(options.prng);
+    this.#namespace = new SimulatedNamespace(options.prng);
   }
 
   /** The number of calls so far. It identifies crash points. */
@@ -75,7 +75,7 @@ export class SimulatedDisk {
 
   /** The total size of all files, in bytes. */
   get usedBytes(): number {
-    return this.#names.usedBytes();
+    return this.#namespace.usedBytes();
   }
 
   /** Returns the file system for a process. A crash releases its locks. */
@@ -84,9 +84,9 @@ export class SimulatedDisk {
       for (const [path, holder] of this.#locks) {
         if (holder === owner) this.#locks.delete(path);
       }
-      if (kind === "power_loss") this.#names.losePower();
+      if (kind === "power_loss") this.#namespace.losePower();
     });
-    return this.#fileSystem(owner);
+    return this.#createFileSystem(owner);
   }
 
   /** Holds all syncs and reads until `durationMs` has passed. */
@@ -104,7 +104,7 @@ export class SimulatedDisk {
    * Simulates bit rot: flips the bits that are set in `mask`, in the byte at `offset` of a file.
    */
   corrupt(rot: { path: string; offset: number; mask: number }): void {
-    const inode = this.#names.file(rot.path);
+    const inode = this.#namespace.file(rot.path);
     assert(inode !== null, () => `file "${rot.path}" does not exist`);
     inode.corrupt(rot.offset, rot.mask);
   }
@@ -113,31 +113,32 @@ export class SimulatedDisk {
    * Returns the content of a file as a process would read it, or null if the file does not exist.
    */
   content(path: string): Uint8Array | null {
-    return this.#names.content(path);
+    return this.#namespace.content(path);
   }
 
   /** Copies the contents of another disk. Call it before any process uses this disk. */
   copyFrom(other: SimulatedDisk): void {
-    this.#names = other.#names.fork();
+    this.#namespace = other.#namespace.fork();
   }
 
   /** Returns the names of the entries in a directory. */
   list(path: string): string[] {
-    return this.#names.list(path);
+    return this.#namespace.list(path);
   }
 
-  #fileSystem(owner: SimulatedProcess): FileSystem {
+  #createFileSystem(owner: SimulatedProcess): FileSystem {
     const metadata = <Result>(kind: DiskCallKind, path: string, effect: () => Result) =>
-      this.#request({ owner, kind, path, latency: this.faults.metadataLatency, effect });
+      this.#scheduleRequest({ owner, kind, path, latency: this.faults.metadataLatency, effect });
     return {
       open: (path, mode) => metadata("open", path, () => this.#open(owner, path, mode)),
-      readDirectory: (path) => metadata("readDirectory", path, () => this.#names.list(path)),
+      readDirectory: (path) => metadata("readDirectory", path, () => this.#namespace.list(path)),
       makeDirectory: (path) =>
-        metadata("makeDirectory", path, () => this.#names.makeDirectory(path)),
-      rename: (from, to) => metadata("rename", to, () => this.#names.rename(from, to)),
-      remove: (path) => metadata("remove", path, () => this.#names.remove(path)),
-      removeDirectory: (path) => metadata("remove", path, () => this.#names.removeDirectory(path)),
-      size: (path) => metadata("size", path, () => this.#names.file(path)?.sizeBytes ?? null),
+        metadata("makeDirectory", path, () => this.#namespace.makeDirectory(path)),
+      rename: (from, to) => metadata("rename", to, () => this.#namespace.rename(from, to)),
+      remove: (path) => metadata("remove", path, () => this.#namespace.remove(path)),
+      removeDirectory: (path) =>
+        metadata("remove", path, () => this.#namespace.removeDirectory(path)),
+      size: (path) => metadata("size", path, () => this.#namespace.file(path)?.sizeBytes ?? null),
       freeBytes: (path) => metadata("freeBytes", path, () => this.#freeBytes()),
       syncDirectory: (path) => this.#syncDirectory(owner, path),
       lock: (path) => metadata("lock", path, () => this.#lock(owner, path)),
@@ -146,19 +147,19 @@ export class SimulatedDisk {
   }
 
   #open(owner: SimulatedProcess, path: string, mode: string): File {
-    const known = this.#names.file(path);
+    const known = this.#namespace.file(path);
     if (known === null && mode === "read") {
       throw new FileError("ENOENT", path, `Cannot open "${path}": there is no such file`);
     }
     if (known !== null && mode === "create") {
       throw new FileError("EEXIST", path, `Cannot create "${path}": it exists`);
     }
-    const inode = known ?? this.#names.create(path);
+    const inode = known ?? this.#namespace.create(path);
     const file = { owner, inode, path };
     inode.openCount += 1;
     let isOpen = true;
     const request = <Result>(kind: DiskCallKind, effect: () => Result) =>
-      this.#request({ owner, kind, path, latency: this.faults.metadataLatency, effect });
+      this.#scheduleRequest({ owner, kind, path, latency: this.faults.metadataLatency, effect });
     return {
       path,
       write: (parts, position) => {
@@ -189,8 +190,8 @@ export class SimulatedDisk {
           return true;
         }),
       forget: () => {},
-      // Bypass `#request`, because tests rely on this check never failing and taking no time.
-      isInPlace: async () => this.#names.refersTo(path, inode),
+      // Bypass `#scheduleRequest`, because tests rely on this check never failing and taking no time.
+      isInPlace: async () => this.#namespace.refersTo(path, inode),
       close: () =>
         request("close", () => {
           if (isOpen) inode.openCount -= 1;
@@ -201,14 +202,14 @@ export class SimulatedDisk {
 
   #write({ owner, inode, path }: OpenFile, parts: readonly Uint8Array[], start: number): void {
     if (!owner.alive) throw new SimulatedCrashError(owner.name);
-    const verdict = this.#enter({ owner, kind: "write", path });
+    const verdict = this.#beginCall({ owner, kind: "write", path });
     if (verdict === "crash-before") throw new SimulatedCrashError(owner.name);
     if (verdict instanceof Error) throw verdict;
     let end = start;
     for (const part of parts) end += part.length;
-    const failure = this.#writeFailure(path, end - inode.sizeBytes);
+    const failure = this.#drawWriteError(path, end - inode.sizeBytes);
     // A failed write can be partial, because the kernel copies the data one page at a time.
-    const limit = failure === null ? end : this.#shortEnd(start, end);
+    const limit = failure === null ? end : this.#drawShortWriteEnd(start, end);
     let position = start;
     for (const part of parts) {
       const space = Math.max(0, limit - position);
@@ -228,12 +229,12 @@ export class SimulatedDisk {
     return Math.min(Number.MAX_SAFE_INTEGER, freeBytes);
   }
 
-  #shortEnd(position: number, end: number): number {
+  #drawShortWriteEnd(position: number, end: number): number {
     const reached = this.#prng.range(position, end);
     return reached === end ? end : Math.max(position, reached - reached % PAGE_BYTES);
   }
 
-  #writeFailure(path: string, bytes: number): FileError | null {
+  #drawWriteError(path: string, bytes: number): FileError | null {
     if (this.faults.writeErrorChance > 0 && this.#prng.chance(this.faults.writeErrorChance)) {
       return new FileError("EIO", path, `Cannot write "${path}": input or output error`);
     }
@@ -248,7 +249,7 @@ export class SimulatedDisk {
 
   #sync({ owner, inode, path }: OpenFile, done: (error: Error | null) => void): void {
     if (!owner.alive) return;
-    const verdict = this.#enter({ owner, kind: "sync", path });
+    const verdict = this.#beginCall({ owner, kind: "sync", path });
     if (verdict === "crash-before") return;
     const batch = inode.beginSync();
     let failure = verdict instanceof Error ? verdict : null;
@@ -265,20 +266,20 @@ export class SimulatedDisk {
       else inode.failSync(batch);
       if (verdict === "crash-after") owner.crash("power_loss");
       owner.deliver(() => done(failure));
-    }, this.#waitMs(this.faults.syncLatency));
+    }, this.#drawDelayMs(this.faults.syncLatency));
   }
 
   #read(file: OpenFile, target: Uint8Array, position: number): Promise<number> {
     const { owner, path } = file;
     const latency = this.faults.readLatency;
     const effect = () => this.#readOrFail(file, target, position);
-    return this.#request({ owner, kind: "read", path, latency, effect });
+    return this.#scheduleRequest({ owner, kind: "read", path, latency, effect });
   }
 
   #readNow(file: OpenFile, target: Uint8Array, position: number): number {
     const { owner, path } = file;
     if (!owner.alive) throw new SimulatedCrashError(owner.name);
-    const verdict = this.#enter({ owner, kind: "read", path });
+    const verdict = this.#beginCall({ owner, kind: "read", path });
     if (verdict instanceof Error) throw verdict;
     if (verdict === "ok") return this.#readOrFail(file, target, position);
     if (verdict === "crash-after") owner.crash("power_loss");
@@ -295,14 +296,14 @@ export class SimulatedDisk {
   #syncDirectory(owner: SimulatedProcess, path: string): Promise<void> {
     let effect: () => void;
     try {
-      effect = this.#names.beginSync(path);
+      effect = this.#namespace.beginSync(path);
     } catch (error) {
       effect = () => {
         throw error;
       };
     }
     const latency = this.faults.syncLatency;
-    return this.#request({ owner, kind: "syncDirectory", path, latency, effect });
+    return this.#scheduleRequest({ owner, kind: "syncDirectory", path, latency, effect });
   }
 
   #lockHolder(path: string): LockHolder | null {
@@ -318,11 +319,13 @@ export class SimulatedDisk {
       if (this.#locks.get(path) === owner) this.#locks.delete(path);
     };
     const latency = this.faults.metadataLatency;
-    return { release: () => this.#request({ owner, kind: "unlock", path, latency, effect }) };
+    return {
+      release: () => this.#scheduleRequest({ owner, kind: "unlock", path, latency, effect }),
+    };
   }
 
   /** Counts a call and runs the `onCall` hook, which may crash the process. */
-  #enter(call: { owner: SimulatedProcess; kind: DiskCallKind; path: string }): DiskVerdict {
+  #beginCall(call: { owner: SimulatedProcess; kind: DiskCallKind; path: string }): DiskVerdict {
     this.#callCount++;
     const { kind, path } = call;
     const verdict = this.faults.onCall?.({ kind, path, number: this.#callCount }) ?? "ok";
@@ -330,11 +333,11 @@ export class SimulatedDisk {
     return verdict;
   }
 
-  #request<Result>(request: Request<Result>): Promise<Result> {
+  #scheduleRequest<Result>(request: Request<Result>): Promise<Result> {
     const { owner } = request;
     return new Promise((resolve, reject) => {
       if (!owner.alive) return;
-      const verdict = this.#enter(request);
+      const verdict = this.#beginCall(request);
       if (verdict === "crash-before") return;
       this.#scheduler.schedule(() => {
         if (!owner.alive) return;
@@ -348,11 +351,11 @@ export class SimulatedDisk {
         }
         if (verdict === "crash-after") owner.crash("power_loss");
         owner.deliver(settle);
-      }, this.#waitMs(request.latency));
+      }, this.#drawDelayMs(request.latency));
     });
   }
 
-  #waitMs(latency: Latency): number {
+  #drawDelayMs(latency: Latency): number {
     const waitMs = drawLatencyMs(this.#prng, latency);
     const metadata = latency === this.faults.metadataLatency;
     return metadata ? waitMs : waitMs + Math.max(0, this.#stalledUntilMs - this.#scheduler.nowMs);

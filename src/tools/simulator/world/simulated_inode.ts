@@ -38,29 +38,29 @@ export interface SyncBatch {
 
 export class SimulatedInode {
   readonly #prng: Prng;
-  #visible: Pages = new Map();
-  #durable: Pages = new Map();
+  #cachedPages: Pages = new Map();
+  #durablePages: Pages = new Map();
   #sizeBytes = 0;
   #durableSizeBytes = 0;
   /**
    * For each page, the sectors that changed since the last sync started. Invariant: the cached
    * buffer of such a page is not shared, so it can be modified in place.
    */
-  #dirty = new Map<number, number>();
+  #dirtySectorMasks = new Map<number, number>();
   /** The syncs in progress, oldest first. */
-  #batches: SyncBatch[] = [];
+  #pendingSyncs: SyncBatch[] = [];
   /** Pages that a failed sync marked as clean, although they differ from the disk. */
   readonly #failedPages = new Set<number>();
   /** A forked file shares page buffers with its copy, so they must never be reused. */
   #isForked = false;
-  readonly #sparePages: Uint8Array[];
+  readonly #pagePool: Uint8Array[];
   /** The handles of a crashed process stay counted. */
   openCount = 0;
 
   /** All files of one disk share the buffer pool `sparePages`. */
   constructor(prng: Prng, sparePages: Uint8Array[] = []) {
     this.#prng = prng;
-    this.#sparePages = sparePages;
+    this.#pagePool = sparePages;
   }
 
   /** Includes unsynced changes. */
@@ -70,7 +70,7 @@ export class SimulatedInode {
 
   /** The number of allocated pages in the cache. */
   get pageCount(): number {
-    return this.#visible.size;
+    return this.#cachedPages.size;
   }
 
   /** Writes only to the page cache. */
@@ -81,8 +81,8 @@ export class SimulatedInode {
     for (let at = position; at < end;) {
       const page = Math.floor(at / PAGE_BYTES);
       const pageEnd = Math.min(end, (page + 1) * PAGE_BYTES);
-      if (!this.#visible.has(page) && !this.#durable.has(page)) zero ??= isZero(bytes);
-      const skip = zero === true && !this.#visible.has(page) && !this.#durable.has(page);
+      if (!this.#cachedPages.has(page) && !this.#durablePages.has(page)) zero ??= isZero(bytes);
+      const skip = zero === true && !this.#cachedPages.has(page) && !this.#durablePages.has(page);
       if (!skip) {
         const isWhole = at === position && pageEnd === end;
         const part = isWhole ? bytes : bytes.subarray(at - position, pageEnd - position);
@@ -99,7 +99,7 @@ export class SimulatedInode {
     for (let at = position; at < end;) {
       const page = Math.floor(at / PAGE_BYTES);
       const pageEnd = Math.min(end, (page + 1) * PAGE_BYTES);
-      const bytes = this.#visible.get(page);
+      const bytes = this.#cachedPages.get(page);
       if (bytes === undefined) target.fill(0, at - position, pageEnd - position);
       else if (pageEnd - at === PAGE_BYTES) target.set(bytes, at - position);
       else {
@@ -116,12 +116,12 @@ export class SimulatedInode {
     if (sizeBytes < this.#sizeBytes) {
       const firstPage = Math.ceil(sizeBytes / PAGE_BYTES);
       const cut = (pages: Pages) => [...pages.keys()].filter((page) => page >= firstPage);
-      for (const page of new Set([...cut(this.#visible), ...cut(this.#durable)])) {
-        this.#visible.delete(page);
-        this.#dirty.set(page, ALL_SECTORS);
+      for (const page of new Set([...cut(this.#cachedPages), ...cut(this.#durablePages)])) {
+        this.#cachedPages.delete(page);
+        this.#dirtySectorMasks.set(page, ALL_SECTORS);
       }
       const tail = firstPage * PAGE_BYTES - sizeBytes;
-      if (tail > 0 && this.#visible.has(firstPage - 1)) {
+      if (tail > 0 && this.#cachedPages.has(firstPage - 1)) {
         this.#writePage(firstPage - 1, sizeBytes, new Uint8Array(tail));
       }
     }
@@ -131,34 +131,37 @@ export class SimulatedInode {
   /** Pass the result to `completeSync` or `failSync`. */
   beginSync(): SyncBatch {
     const batch: SyncBatch = { pages: this.#dirtyPages(), sizeBytes: this.#sizeBytes };
-    this.#dirty = new Map();
-    this.#batches.push(batch);
+    this.#dirtySectorMasks = new Map();
+    this.#pendingSyncs.push(batch);
     return batch;
   }
 
   /** Makes `batch` and all earlier batches durable. */
   completeSync(batch: SyncBatch): void {
-    for (const done of this.#takeBatches(batch)) {
+    for (const done of this.#takeSyncsUpTo(batch)) {
       for (const [page, change] of done.pages) {
         const whole = change.mask === ALL_SECTORS || !this.#failedPages.has(page);
         if (change.mask === ALL_SECTORS) this.#failedPages.delete(page);
-        if (whole) this.#replaceDurable(page, change.bytes);
-        else mergePage(this.#durable, page, change);
+        if (whole) this.#replaceDurablePage(page, change.bytes);
+        else mergePage(this.#durablePages, page, change);
       }
       this.#durableSizeBytes = done.sizeBytes;
     }
-    assert(!this.#batches.includes(batch), "the completed sync batch is still pending");
+    assert(!this.#pendingSyncs.includes(batch), "the completed sync batch is still pending");
   }
 
   failSync(batch: SyncBatch): void {
     const fromMemory = this.#prng.chance(0.5);
-    for (const failed of this.#takeBatches(batch)) {
+    for (const failed of this.#takeSyncsUpTo(batch)) {
       for (const [page, { mask }] of failed.pages) {
         this.#failedPages.add(page);
-        let clean = mask & ~(this.#dirty.get(page) ?? 0);
-        for (const later of this.#batches) clean &= ~(later.pages.get(page)?.mask ?? 0);
+        let clean = mask & ~(this.#dirtySectorMasks.get(page) ?? 0);
+        for (const later of this.#pendingSyncs) clean &= ~(later.pages.get(page)?.mask ?? 0);
         if (!fromMemory || clean === 0 || page * PAGE_BYTES >= this.#sizeBytes) continue;
-        mergePage(this.#visible, page, { mask: clean, bytes: this.#durable.get(page) ?? null });
+        mergePage(this.#cachedPages, page, {
+          mask: clean,
+          bytes: this.#durablePages.get(page) ?? null,
+        });
       }
       // The size is metadata, so the journal persists it even though the data write failed.
       this.#durableSizeBytes = failed.sizeBytes;
@@ -167,12 +170,12 @@ export class SimulatedInode {
 
   /** Writes a random subset of the dirty sectors to disk, as the kernel does in the background. */
   writeBack(): void {
-    for (const [page, mask] of this.#dirty) {
+    for (const [page, mask] of this.#dirtySectorMasks) {
       const chosen = mask & this.#prng.uint32() & ALL_SECTORS;
       if (chosen === 0) continue;
-      const change = { mask: chosen, bytes: this.#visible.get(page) ?? null };
-      const own = this.#isForked ? undefined : this.#durable.get(page);
-      if (own === undefined) mergePage(this.#durable, page, change);
+      const change = { mask: chosen, bytes: this.#cachedPages.get(page) ?? null };
+      const own = this.#isForked ? undefined : this.#durablePages.get(page);
+      if (own === undefined) mergePage(this.#durablePages, page, change);
       else copySectors(own, change);
     }
   }
@@ -180,46 +183,46 @@ export class SimulatedInode {
   losePower(loss: FileLoss = new RandomPowerLoss(this.#prng).file()): void {
     const last = this.beginSync();
     const sizes = [this.#durableSizeBytes];
-    for (const batch of this.#takeBatches(last)) {
+    for (const batch of this.#takeSyncsUpTo(last)) {
       sizes.push(batch.sizeBytes);
       for (const [page, { mask, bytes }] of batch.pages) {
-        const changed = changedSectors(this.#durable.get(page) ?? null, { mask, bytes });
+        const changed = changedSectors(this.#durablePages.get(page) ?? null, { mask, bytes });
         let kept = 0;
         for (let sector = 0; sector < SECTORS_PER_PAGE; sector++) {
           const bit = 1 << sector;
           if (loss.keepsSector((changed & bit) !== 0)) kept |= bit;
         }
         if ((kept & changed) === 0) continue;
-        mergePage(this.#durable, page, { mask: kept & changed, bytes });
+        mergePage(this.#durablePages, page, { mask: kept & changed, bytes });
       }
     }
-    this.#visible = new Map(this.#durable);
-    this.#dirty.clear();
+    this.#cachedPages = new Map(this.#durablePages);
+    this.#dirtySectorMasks.clear();
     this.#failedPages.clear();
     this.#resetSize(loss.size(sizes));
   }
 
   /** Recycles the pages after the removal of the file is durable. */
   removed(): void {
-    if (this.openCount > 0 || this.#isForked || this.#batches.length > 0) return;
-    for (const bytes of this.#visible.values()) this.#sparePages.push(bytes);
-    this.#visible.clear();
-    this.#durable.clear();
+    if (this.openCount > 0 || this.#isForked || this.#pendingSyncs.length > 0) return;
+    for (const bytes of this.#cachedPages.values()) this.#pagePool.push(bytes);
+    this.#cachedPages.clear();
+    this.#durablePages.clear();
   }
 
   fork(prng: Prng): SimulatedInode {
     const copy = new SimulatedInode(prng);
     this.#isForked = copy.#isForked = true;
-    copy.#visible = new Map(this.#visible);
-    for (const page of this.#dirty.keys()) {
-      const bytes = this.#visible.get(page);
-      if (bytes !== undefined) copy.#visible.set(page, bytes.slice());
+    copy.#cachedPages = new Map(this.#cachedPages);
+    for (const page of this.#dirtySectorMasks.keys()) {
+      const bytes = this.#cachedPages.get(page);
+      if (bytes !== undefined) copy.#cachedPages.set(page, bytes.slice());
     }
-    copy.#durable = new Map(this.#durable);
+    copy.#durablePages = new Map(this.#durablePages);
     copy.#sizeBytes = this.#sizeBytes;
     copy.#durableSizeBytes = this.#durableSizeBytes;
-    copy.#dirty = new Map(this.#dirty);
-    copy.#batches = [...this.#batches];
+    copy.#dirtySectorMasks = new Map(this.#dirtySectorMasks);
+    copy.#pendingSyncs = [...this.#pendingSyncs];
     for (const page of this.#failedPages) copy.#failedPages.add(page);
     return copy;
   }
@@ -228,11 +231,11 @@ export class SimulatedInode {
   fingerprint(): string {
     const last = { pages: this.#dirtyPages(), sizeBytes: this.#sizeBytes };
     const pending = new Set<number>();
-    const batches = [...this.#batches, last].map(({ pages, sizeBytes }) => {
+    const batches = [...this.#pendingSyncs, last].map(({ pages, sizeBytes }) => {
       const changes = [];
       for (const [page, change] of pages) {
         // Skip a write that matches the disk, unless an earlier change to this page is pending.
-        const durable = this.#durable.get(page) ?? null;
+        const durable = this.#durablePages.get(page) ?? null;
         if (!pending.has(page) && changedSectors(durable, change) === 0) continue;
         pending.add(page);
         changes.push(`${page}:${change.mask}:${pageChecksum(change.bytes)}`);
@@ -240,10 +243,10 @@ export class SimulatedInode {
       return `${sizeBytes}(${changes.join(" ")})`;
     });
     const forsaken = [...this.#failedPages].map((page) =>
-      `${page}:${pageChecksum(this.#visible.get(page) ?? null)}`
+      `${page}:${pageChecksum(this.#cachedPages.get(page) ?? null)}`
     );
     return [
-      `${this.#durableSizeBytes}(${describePages(this.#durable)})`,
+      `${this.#durableSizeBytes}(${describePages(this.#durablePages)})`,
       ...batches.filter((batch) => batch !== `${this.#durableSizeBytes}()`),
       ...forsaken,
     ].join(" ");
@@ -256,7 +259,7 @@ export class SimulatedInode {
     );
     assert((mask & 0xff) !== 0, () => `mask ${mask} flips no bit`);
     const page = Math.floor(position / PAGE_BYTES);
-    for (const pages of [this.#visible, this.#durable]) {
+    for (const pages of [this.#cachedPages, this.#durablePages]) {
       const bytes = (pages.get(page) ?? new Uint8Array(PAGE_BYTES)).slice();
       bytes[position - page * PAGE_BYTES] = (bytes[position - page * PAGE_BYTES] as number) ^ mask;
       pages.set(page, bytes);
@@ -265,21 +268,21 @@ export class SimulatedInode {
 
   #dirtyPages(): SyncBatch["pages"] {
     const pages = new Map<number, PageChange>();
-    for (const [page, mask] of this.#dirty) {
-      pages.set(page, { mask, bytes: this.#visible.get(page) ?? null });
+    for (const [page, mask] of this.#dirtySectorMasks) {
+      pages.set(page, { mask, bytes: this.#cachedPages.get(page) ?? null });
     }
     return pages;
   }
 
   #writePage(page: number, at: number, bytes: Uint8Array): void {
-    let target = this.#visible.get(page);
-    const owned = this.#dirty.get(page);
+    let target = this.#cachedPages.get(page);
+    const owned = this.#dirtySectorMasks.get(page);
     if (target === undefined) {
-      target = this.#sparePages.pop()?.fill(0) ?? new Uint8Array(PAGE_BYTES);
-      this.#visible.set(page, target);
+      target = this.#pagePool.pop()?.fill(0) ?? new Uint8Array(PAGE_BYTES);
+      this.#cachedPages.set(page, target);
     } else if (owned === undefined) {
-      target = this.#copyOf(target);
-      this.#visible.set(page, target);
+      target = this.#copyPage(target);
+      this.#cachedPages.set(page, target);
     }
     const offset = at - page * PAGE_BYTES;
     assert(
@@ -289,34 +292,34 @@ export class SimulatedInode {
     target.set(bytes, offset);
     const first = Math.floor(offset / SECTOR_BYTES);
     const last = Math.floor((offset + bytes.length - 1) / SECTOR_BYTES);
-    this.#dirty.set(page, (owned ?? 0) | ((2 << last) - (1 << first)));
+    this.#dirtySectorMasks.set(page, (owned ?? 0) | ((2 << last) - (1 << first)));
   }
 
-  #copyOf(bytes: Uint8Array): Uint8Array {
-    const copy = this.#sparePages.pop() ?? new Uint8Array(PAGE_BYTES);
+  #copyPage(bytes: Uint8Array): Uint8Array {
+    const copy = this.#pagePool.pop() ?? new Uint8Array(PAGE_BYTES);
     copy.set(bytes);
     return copy;
   }
 
   /** The old buffer can be reused, because the cache copied the page before modifying it. */
-  #replaceDurable(page: number, bytes: Uint8Array | null): void {
-    const old = this.#durable.get(page);
-    if (old !== undefined && !this.#isForked) this.#sparePages.push(old);
-    if (bytes === null) this.#durable.delete(page);
-    else this.#durable.set(page, bytes);
+  #replaceDurablePage(page: number, bytes: Uint8Array | null): void {
+    const old = this.#durablePages.get(page);
+    if (old !== undefined && !this.#isForked) this.#pagePool.push(old);
+    if (bytes === null) this.#durablePages.delete(page);
+    else this.#durablePages.set(page, bytes);
   }
 
   /** Removes the batches up to and including `batch`. Returns none if a power loss discarded it. */
-  #takeBatches(batch: SyncBatch): SyncBatch[] {
-    return this.#batches.splice(0, this.#batches.indexOf(batch) + 1);
+  #takeSyncsUpTo(batch: SyncBatch): SyncBatch[] {
+    return this.#pendingSyncs.splice(0, this.#pendingSyncs.indexOf(batch) + 1);
   }
 
   #resetSize(sizeBytes: number): void {
     this.#sizeBytes = Infinity;
     this.truncate(sizeBytes);
-    this.#durable = new Map(this.#visible);
+    this.#durablePages = new Map(this.#cachedPages);
     this.#durableSizeBytes = sizeBytes;
-    this.#dirty.clear();
+    this.#dirtySectorMasks.clear();
   }
 }
 

@@ -28,8 +28,8 @@ export interface SimulatedLinkOptions {
 
 export class SimulatedLink {
   readonly #options: SimulatedLinkOptions;
-  #held: Packet[] = [];
-  #cut = false;
+  #heldPackets: Packet[] = [];
+  #isCut = false;
   #stalledUntilMs = 0;
   /** Overrides the network's latency for this link. */
   latency: Latency | null = null;
@@ -42,20 +42,20 @@ export class SimulatedLink {
   }
 
   get isCut(): boolean {
-    return this.#cut;
+    return this.#isCut;
   }
 
   /** Packets that are already in transit are held too. */
   cut(): void {
     assert(!this.#options.loopback, "cannot cut a loopback link");
-    this.#cut = true;
+    this.#isCut = true;
   }
 
   /** Restores a cut link. Held packets arrive after a retransmission delay. */
   mend(): void {
-    this.#cut = false;
-    const held = this.#held;
-    this.#held = [];
+    this.#isCut = false;
+    const held = this.#heldPackets;
+    this.#heldPackets = [];
     for (const packet of held) {
       this.#send(packet, drawLatencyMs(this.#options.prng, this.#options.faults.retransmitLatency));
     }
@@ -89,8 +89,8 @@ export class SimulatedLink {
 
   #send(packet: Packet, delayMs: number): void {
     this.#options.scheduler.schedule(() => {
-      if (!this.#cut) packet.arrive();
-      else if (packet.hold()) this.#held.push(packet);
+      if (!this.#isCut) packet.arrive();
+      else if (packet.hold()) this.#heldPackets.push(packet);
     }, delayMs);
   }
 }

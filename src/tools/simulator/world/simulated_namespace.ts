@@ -44,33 +44,33 @@ interface Location {
 export class SimulatedNamespace {
   readonly #prng: Prng;
   readonly #root = new SimulatedDirectory();
-  readonly #sparePages: Uint8Array[] = [];
-  #operations: NameOperation[] = [];
+  readonly #pagePool: Uint8Array[] = [];
+  #unsyncedOperations: NameOperation[] = [];
 
   constructor(prng: Prng) {
     this.#prng = prng;
   }
 
   get unsyncedCount(): number {
-    return this.#operations.length;
+    return this.#unsyncedOperations.length;
   }
 
   /** Returns null if the file does not exist. Throws `EISDIR` for a directory. */
   file(path: string): SimulatedInode | null {
-    const node = this.#locate(path)?.node ?? null;
-    if (node instanceof SimulatedDirectory) throw failure("EISDIR", path);
+    const node = this.#locateEntry(path)?.node ?? null;
+    if (node instanceof SimulatedDirectory) throw fileError("EISDIR", path);
     return node;
   }
 
   refersTo(path: string, inode: SimulatedInode): boolean {
-    return this.#locate(path)?.node === inode;
+    return this.#locateEntry(path)?.node === inode;
   }
 
   create(path: string): SimulatedInode {
-    const entry = this.#parentOf(path);
-    if (entry.node !== null) throw failure("EEXIST", path);
-    const node = new SimulatedInode(this.#prng, this.#sparePages);
-    this.#change([{ directory: entry.parent, name: entry.name, node }]);
+    const entry = this.#locateEntryOrThrow(path);
+    if (entry.node !== null) throw fileError("EEXIST", path);
+    const node = new SimulatedInode(this.#prng, this.#pagePool);
+    this.#changeEntries([{ directory: entry.parent, name: entry.name, node }]);
     return node;
   }
 
@@ -84,62 +84,66 @@ export class SimulatedNamespace {
 
   /** The names are sorted by UTF-16 code unit. */
   list(path: string): string[] {
-    return [...this.#directory(path).visible.keys()].sort((one, other) => one < other ? -1 : 1);
+    return [...this.#resolveDirectory(path).visible.keys()].sort((one, other) =>
+      one < other ? -1 : 1
+    );
   }
 
   /** Also creates missing parent directories. */
   makeDirectory(path: string): void {
     let directory = this.#root;
-    for (const name of segments(path)) {
+    for (const name of pathSegments(path)) {
       const known = directory.visible.get(name);
-      if (known instanceof SimulatedInode) throw failure("ENOTDIR", path);
+      if (known instanceof SimulatedInode) throw fileError("ENOTDIR", path);
       const next = known ?? new SimulatedDirectory();
-      if (known === undefined) this.#change([{ directory, name, node: next }]);
+      if (known === undefined) this.#changeEntries([{ directory, name, node: next }]);
       directory = next;
     }
   }
 
   /** Replaces any existing file at `to`. */
   rename(from: string, to: string): void {
-    const source = this.#parentOf(from);
-    const target = this.#parentOf(to);
-    if (source.node === null) throw failure("ENOENT", from);
-    if (target.node instanceof SimulatedDirectory) throw failure("EISDIR", to);
+    const source = this.#locateEntryOrThrow(from);
+    const target = this.#locateEntryOrThrow(to);
+    if (source.node === null) throw fileError("ENOENT", from);
+    if (target.node instanceof SimulatedDirectory) throw fileError("EISDIR", to);
     if (source.node === target.node) return;
-    this.#change([
+    this.#changeEntries([
       { directory: source.parent, name: source.name, node: null },
       { directory: target.parent, name: target.name, node: source.node },
     ]);
   }
 
   remove(path: string): void {
-    const entry = this.#parentOf(path);
-    if (entry.node === null) throw failure("ENOENT", path);
-    if (entry.node instanceof SimulatedDirectory) throw failure("EISDIR", path);
-    this.#change([{ directory: entry.parent, name: entry.name, node: null }], entry.node);
+    const entry = this.#locateEntryOrThrow(path);
+    if (entry.node === null) throw fileError("ENOENT", path);
+    if (entry.node instanceof SimulatedDirectory) throw fileError("EISDIR", path);
+    this.#changeEntries([{ directory: entry.parent, name: entry.name, node: null }], entry.node);
   }
 
   removeDirectory(path: string): void {
-    if (this.#directory(path).visible.size > 0) throw failure("ENOTEMPTY", path);
-    const entry = this.#parentOf(path);
-    this.#change([{ directory: entry.parent, name: entry.name, node: null }]);
+    if (this.#resolveDirectory(path).visible.size > 0) throw fileError("ENOTEMPTY", path);
+    const entry = this.#locateEntryOrThrow(path);
+    this.#changeEntries([{ directory: entry.parent, name: entry.name, node: null }]);
   }
 
   /** Returns a function that completes the sync. Later operations are not covered. */
   beginSync(path: string): () => void {
-    const directory = this.#directory(path);
-    const covered = this.#operations.filter((operation) => operation.unsynced.has(directory));
+    const directory = this.#resolveDirectory(path);
+    const covered = this.#unsyncedOperations.filter((operation) =>
+      operation.unsynced.has(directory)
+    );
     return () => {
       for (const operation of covered) operation.unsynced.delete(directory);
-      this.#persist((operation) => operation.unsynced.size === 0);
+      this.#persistOperations((operation) => operation.unsynced.size === 0);
     };
   }
 
   losePower(loss: PowerLoss = new RandomPowerLoss(this.#prng)): void {
-    const keepsName = loss.names(this.#operations.length);
-    this.#persist(() => keepsName());
-    this.#operations = [];
-    this.#revert(this.#root, loss);
+    const keepsName = loss.names(this.#unsyncedOperations.length);
+    this.#persistOperations(() => keepsName());
+    this.#unsyncedOperations = [];
+    this.#revertToDurable(this.#root, loss);
   }
 
   fork(): SimulatedNamespace {
@@ -161,7 +165,7 @@ export class SimulatedNamespace {
     };
     fill(this.#root, copy.#root);
     const directoryOf = (directory: SimulatedDirectory) => copyOf(directory) as SimulatedDirectory;
-    copy.#operations = this.#operations.map(({ changes, unsynced }) => ({
+    copy.#unsyncedOperations = this.#unsyncedOperations.map(({ changes, unsynced }) => ({
       changes: changes.map(({ directory, name, node }) => ({
         directory: directoryOf(directory),
         name,
@@ -195,7 +199,7 @@ export class SimulatedNamespace {
       return number;
     };
     numberOf(this.#root);
-    for (const { changes, unsynced } of this.#operations) {
+    for (const { changes, unsynced } of this.#unsyncedOperations) {
       const texts = changes.map(({ directory, name, node }) =>
         `${numberOf(directory)}/${name}=${numberOf(node)}`
       );
@@ -216,25 +220,25 @@ export class SimulatedNamespace {
     return bytes;
   }
 
-  #change(changes: readonly NameChange[], removed?: SimulatedInode): void {
+  #changeEntries(changes: readonly NameChange[], removed?: SimulatedInode): void {
     assert(changes.length > 0, "the directory operation has no changes");
-    for (const change of changes) apply(change.directory.visible, change);
+    for (const change of changes) applyNameChange(change.directory.visible, change);
     const unsynced = new Set(changes.map((change) => change.directory));
-    this.#operations.push({ changes, unsynced, removed });
+    this.#unsyncedOperations.push({ changes, unsynced, removed });
   }
 
   /**
    * Makes the selected operations durable, oldest first. An operation stays pending if an earlier
    * pending one changes the same entry.
    */
-  #persist(isDurable: (operation: NameOperation) => boolean): void {
+  #persistOperations(isDurable: (operation: NameOperation) => boolean): void {
     const blocked = new Map<SimulatedDirectory, Set<string>>();
-    this.#operations = this.#operations.filter((operation) => {
+    this.#unsyncedOperations = this.#unsyncedOperations.filter((operation) => {
       const free = operation.changes.every((change) =>
         blocked.get(change.directory)?.has(change.name) !== true
       );
       if (isDurable(operation) && free) {
-        for (const change of operation.changes) apply(change.directory.durable, change);
+        for (const change of operation.changes) applyNameChange(change.directory.durable, change);
         operation.removed?.removed();
         return false;
       }
@@ -246,30 +250,30 @@ export class SimulatedNamespace {
     });
   }
 
-  #revert(directory: SimulatedDirectory, loss: PowerLoss): void {
+  #revertToDurable(directory: SimulatedDirectory, loss: PowerLoss): void {
     directory.visible.clear();
     for (const [name, node] of directory.durable) {
       directory.visible.set(name, node);
-      if (node instanceof SimulatedDirectory) this.#revert(node, loss);
+      if (node instanceof SimulatedDirectory) this.#revertToDurable(node, loss);
       else node.losePower(loss.file());
     }
   }
 
-  #directory(path: string): SimulatedDirectory {
+  #resolveDirectory(path: string): SimulatedDirectory {
     let directory = this.#root;
-    for (const name of segments(path)) {
+    for (const name of pathSegments(path)) {
       const next = directory.visible.get(name);
-      if (next === undefined) throw failure("ENOENT", path);
-      if (next instanceof SimulatedInode) throw failure("ENOTDIR", path);
+      if (next === undefined) throw fileError("ENOENT", path);
+      if (next instanceof SimulatedInode) throw fileError("ENOTDIR", path);
       directory = next;
     }
     return directory;
   }
 
-  #locate(path: string): Location | null {
-    const names = segments(path);
+  #locateEntry(path: string): Location | null {
+    const names = pathSegments(path);
     const name = names.pop();
-    if (name === undefined) throw failure("EISDIR", path);
+    if (name === undefined) throw fileError("EISDIR", path);
     let parent = this.#root;
     for (const above of names) {
       const next = parent.visible.get(above);
@@ -279,24 +283,24 @@ export class SimulatedNamespace {
     return { parent, name, node: parent.visible.get(name) ?? null };
   }
 
-  #parentOf(path: string): Location {
-    const entry = this.#locate(path);
-    if (entry === null) throw failure("ENOENT", path);
+  #locateEntryOrThrow(path: string): Location {
+    const entry = this.#locateEntry(path);
+    if (entry === null) throw fileError("ENOENT", path);
     return entry;
   }
 }
 
-function apply(names: Map<string, Node>, change: NameChange): void {
+function applyNameChange(names: Map<string, Node>, change: NameChange): void {
   if (change.node === null) names.delete(change.name);
   else names.set(change.name, change.node);
 }
 
-function failure(code: string, path: string): FileError {
+function fileError(code: string, path: string): FileError {
   return new FileError(code, path, `Cannot use "${path}": ${code}`);
 }
 
 /** Relative paths start at the root, which is the working directory of every simulated process. */
-function segments(path: string): string[] {
+function pathSegments(path: string): string[] {
   const names: string[] = [];
   for (const name of path.split("/")) {
     if (name === "..") names.pop();

@@ -91,7 +91,7 @@ export class SimulatedNetwork {
   readonly #hosts = new Map<string, Host>();
   readonly #links = new Map<string, SimulatedLink>();
   /** The host that a name resolves to, keyed by the resolving host and the name. */
-  readonly #records = new Map<string, string>();
+  readonly #dnsRecords = new Map<string, string>();
   /** Maps the dialing side of each connection to its accepting side. */
   readonly #connections = new Map<SimulatedStream, SimulatedStream>();
 
@@ -154,17 +154,17 @@ export class SimulatedNetwork {
    * @ignore
    */
   resolve(from: string, name: string, target: string): void {
-    this.#records.set(`${from} ${name}`, target);
+    this.#dnsRecords.set(`${from} ${name}`, target);
   }
 
   /** Cuts the selected links. Bytes in transit are held, and connection attempts time out. */
   cut(selection: LinkSelection): void {
-    for (const link of this.#select(selection)) link.cut();
+    for (const link of this.#selectLinks(selection)) link.cut();
   }
 
   /** Restores the selected links. The bytes that were held are then delivered. */
   mend(selection: LinkSelection): void {
-    for (const link of this.#select(selection)) link.mend();
+    for (const link of this.#selectLinks(selection)) link.mend();
   }
 
   /** Restores every link. */
@@ -222,7 +222,7 @@ export class SimulatedNetwork {
     );
   }
 
-  #select(selection: LinkSelection): SimulatedLink[] {
+  #selectLinks(selection: LinkSelection): SimulatedLink[] {
     const links: SimulatedLink[] = [];
     for (const from of selection.from) {
       for (const to of selection.to) {
@@ -281,7 +281,7 @@ export class SimulatedNetwork {
       const timeout = owner.schedule(() => settle("ETIMEDOUT"), options.timeoutMs);
       const abort = () => settle("ECANCELED");
       options.signal?.addEventListener("abort", abort);
-      const name = this.#records.get(`${host.name} ${options.host}`) ?? options.host;
+      const name = this.#dnsRecords.get(`${host.name} ${options.host}`) ?? options.host;
       const target = LOOPBACKS.has(name) ? host : this.#hosts.get(name);
       if (target === undefined) {
         owner.schedule(() => settle("ENOTFOUND"), 0);

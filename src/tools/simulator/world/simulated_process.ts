@@ -43,10 +43,10 @@ export class SimulatedProcess implements EventOwner {
   readonly #queue: EventQueue;
   readonly #crashHooks: ((kind: CrashKind) => void)[] = [];
   /** The events that became due during a pause, in order. */
-  #waiting: ScheduledEvent[] = [];
+  #eventsDueInPause: ScheduledEvent[] = [];
   #alive = true;
   #paused = false;
-  #lastAdmitted = -1;
+  #lastAdmittedSequence = -1;
   /**
    * The last event that `resume` requeued. Until it has run, `deliver` queues callbacks to preserve
    * their order.
@@ -87,7 +87,7 @@ export class SimulatedProcess implements EventOwner {
    */
   deliver(callback: () => void): void {
     if (!this.#alive) return;
-    const catchingUp = this.#lastAdmitted < this.#catchUpSequence;
+    const catchingUp = this.#lastAdmittedSequence < this.#catchUpSequence;
     if (this.#paused || catchingUp) this.schedule(callback, 0);
     else callback();
   }
@@ -102,7 +102,7 @@ export class SimulatedProcess implements EventOwner {
   crash(kind: CrashKind): void {
     if (!this.#alive) return;
     this.#alive = false;
-    this.#waiting = [];
+    this.#eventsDueInPause = [];
     for (const hook of this.#crashHooks) hook(kind);
   }
 
@@ -116,8 +116,8 @@ export class SimulatedProcess implements EventOwner {
   resume(): void {
     if (!this.#alive || !this.#paused) return;
     this.#paused = false;
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    const waiting = this.#eventsDueInPause;
+    this.#eventsDueInPause = [];
     for (const event of waiting) {
       this.#catchUpSequence = this.#queue.sequence;
       this.#queue.addAgain(event);
@@ -129,10 +129,10 @@ export class SimulatedProcess implements EventOwner {
     assert(event.owner === this, "the admitted event belongs to another process");
     if (!this.#alive) return false;
     if (this.#paused) {
-      this.#waiting.push(event);
+      this.#eventsDueInPause.push(event);
       return false;
     }
-    this.#lastAdmitted = event.sequence;
+    this.#lastAdmittedSequence = event.sequence;
     return true;
   }
 }

@@ -62,18 +62,18 @@ export type RunEnd = "idle" | "time" | "until" | "events";
 export class SimulatedScheduler {
   readonly #queue = new EventQueue();
   readonly #options: SimulatedSchedulerOptions;
-  readonly #quietHops: number;
+  readonly #microtaskHops: number;
   #processCount = 0;
   #eventCount = 0;
   #instantMs = 0;
-  #instantCount = 0;
+  #eventsAtInstant = 0;
   #running = false;
 
   /** Creates a scheduler at time zero. */
   constructor(options: SimulatedSchedulerOptions = {}) {
     this.#options = options;
-    this.#quietHops = options.quietHops ?? QUIET_HOPS_DEFAULT;
-    assert(this.#quietHops >= 0, () => `quietHops ${this.#quietHops} is negative`);
+    this.#microtaskHops = options.quietHops ?? QUIET_HOPS_DEFAULT;
+    assert(this.#microtaskHops >= 0, () => `quietHops ${this.#microtaskHops} is negative`);
   }
 
   /** Virtual milliseconds since the start of the run. */
@@ -114,20 +114,20 @@ export class SimulatedScheduler {
     this.#running = true;
     const { drain } = this.#options;
     try {
-      if (drain !== undefined) return await this.#runDraining(drain, options);
+      if (drain !== undefined) return await this.#runWithMicrotaskDrain(drain, options);
       await this.#flushMicrotasks();
-      return await this.#runHopping(options);
+      return await this.#runWithMicrotaskHops(options);
     } finally {
       this.#running = false;
     }
   }
 
-  #runDraining({ drain, enter }: MicrotaskDrain, options: RunOptions): Promise<RunEnd> {
+  #runWithMicrotaskDrain({ drain, enter }: MicrotaskDrain, options: RunOptions): Promise<RunEnd> {
     const eventsMax = this.#eventCount + (options.eventsMax ?? Infinity);
     const loop = (): RunEnd => {
       drain();
       for (;;) {
-        const end = this.#next(options, eventsMax);
+        const end = this.#runNextEvent(options, eventsMax);
         if (end !== null) return end;
         drain();
         if (options.until?.() === true) return "until";
@@ -144,16 +144,16 @@ export class SimulatedScheduler {
     });
   }
 
-  async #runHopping(options: RunOptions): Promise<RunEnd> {
+  async #runWithMicrotaskHops(options: RunOptions): Promise<RunEnd> {
     const eventsMax = this.#eventCount + (options.eventsMax ?? Infinity);
     const { settle } = this.#options;
     for (;;) {
-      const end = this.#next(options, eventsMax);
+      const end = this.#runNextEvent(options, eventsMax);
       if (end !== null) return end;
-      if (this.#quietHops > 0) {
+      if (this.#microtaskHops > 0) {
         // Awaiting a helper function here would cost three more hops.
         let seen = this.#queue.sequence;
-        for (let quiet = 0; quiet < this.#quietHops; quiet++) {
+        for (let quiet = 0; quiet < this.#microtaskHops; quiet++) {
           await undefined;
           if (this.#queue.sequence === seen) continue;
           seen = this.#queue.sequence;
@@ -165,7 +165,7 @@ export class SimulatedScheduler {
     }
   }
 
-  #next(options: RunOptions, eventsMax: number): RunEnd | null {
+  #runNextEvent(options: RunOptions, eventsMax: number): RunEnd | null {
     const untilMs = options.untilMs ?? Infinity;
     for (;;) {
       if (this.#eventCount >= eventsMax) return "events";
@@ -180,7 +180,7 @@ export class SimulatedScheduler {
 
   /** Runs the microtasks of code that was started before `run`. */
   async #flushMicrotasks(): Promise<void> {
-    for (let hop = 0; hop < this.#quietHops; hop++) await undefined;
+    for (let hop = 0; hop < this.#microtaskHops; hop++) await undefined;
     await this.#options.settle?.();
   }
 
@@ -188,7 +188,7 @@ export class SimulatedScheduler {
   #execute(event: ScheduledEvent): boolean {
     const owner = event.owner;
     if (owner !== null && !owner.admit(event)) return false;
-    this.#count(event);
+    this.#countEvent(event);
     const callback = event.callback;
     assert(callback !== null, "a cancelled event became due");
     event.callback = null;
@@ -201,15 +201,15 @@ export class SimulatedScheduler {
     return true;
   }
 
-  #count(event: ScheduledEvent): void {
+  #countEvent(event: ScheduledEvent): void {
     this.#eventCount++;
     if (event.timeMs !== this.#instantMs) {
       this.#instantMs = event.timeMs;
-      this.#instantCount = 0;
+      this.#eventsAtInstant = 0;
     }
-    this.#instantCount++;
+    this.#eventsAtInstant++;
     assert(
-      this.#instantCount <= EVENTS_PER_INSTANT_MAX,
+      this.#eventsAtInstant <= EVENTS_PER_INSTANT_MAX,
       () =>
         `time does not advance at ${event.timeMs} ms: more than ${EVENTS_PER_INSTANT_MAX} ` +
         "events",

@@ -62,17 +62,17 @@ export class SimulatedStream implements ByteStream {
   /** True after `close` or `destroy`. The handler gets no more data. */
   #closing = false;
   /** The argument for the handler's `closed` callback. Null until the connection ends. */
-  #end: { readonly error: Error | null } | null = null;
+  #closeResult: { readonly error: Error | null } | null = null;
   /** True after a reset in the network. */
-  #severed = false;
+  #wasReset = false;
   /** True after the network silently dropped the connection. */
-  #isCutOff = false;
+  #isBlackholed = false;
 
   // State for sending. `#outstandingBytes` were sent, but the peer has not read them yet.
-  #waiting: Uint8Array[] = [];
-  #waitingBytes = 0;
+  #sendQueue: Uint8Array[] = [];
+  #sendQueueBytes = 0;
   #outstandingBytes = 0;
-  #inFlight: Segment[] = [];
+  #segmentsInFlight: Segment[] = [];
   #lastArrivalMs = 0;
   #finWanted = false;
   #finSent = false;
@@ -87,15 +87,18 @@ export class SimulatedStream implements ByteStream {
    * True if this side has ever sent a writer's buffer without copying it. The peer must then copy
    * chunks before delivery.
    */
-  #hasBorrowed = false;
-  readonly #packet: Packet = { arrive: () => this.#arriveNext(), hold: () => this.#holdNext() };
+  #hasSentUncopiedBuffer = false;
+  readonly #packet: Packet = {
+    arrive: () => this.#deliverNextSegment(),
+    hold: () => this.#holdNextSegment(),
+  };
 
   // State for receiving.
-  #received: Uint8Array[] = [];
+  #receiveQueue: Uint8Array[] = [];
   #finReceived = false;
   #readPaused = false;
-  #flushPending = false;
-  readonly #flushLater = (): void => this.#flush();
+  #isDeliveryScheduled = false;
+  readonly #deliveryCallback = (): void => this.#deliverChunk();
 
   constructor(options: SimulatedStreamOptions) {
     this.#options = options;
@@ -118,7 +121,7 @@ export class SimulatedStream implements ByteStream {
 
   /** The number of written bytes that are not in the kernel buffer yet. */
   get writeBufferedBytes(): number {
-    return this.#waitingBytes + (this.#splitter?.pendingBytes ?? 0);
+    return this.#sendQueueBytes + (this.#splitter?.pendingBytes ?? 0);
   }
 
   join(peer: SimulatedStream): void {
@@ -130,8 +133,8 @@ export class SimulatedStream implements ByteStream {
   start(handler: ByteStreamHandler): void {
     assert(this.#handler === null, "start was called twice");
     this.#handler = handler;
-    if (this.#end === null) this.#flushSoon(0);
-    else this.#report();
+    if (this.#closeResult === null) this.#scheduleDelivery(0);
+    else this.#notifyClosed();
   }
 
   /** Returns true if the caller may reuse the buffer immediately. */
@@ -139,7 +142,7 @@ export class SimulatedStream implements ByteStream {
     if (this.#closed || this.#finWanted || !this.#options.owner.alive) return true;
     const isCopied = bytes.length <= COPIED_BYTES_MAX;
     const sent = isCopied ? bytes.slice() : bytes;
-    this.#hasBorrowed ||= !isCopied;
+    this.#hasSentUncopiedBuffer ||= !isCopied;
     if (this.#splitter === null) this.#enqueue(sent);
     else {
       for (const { bytes: part, isFrame } of this.#splitter.push(sent)) {
@@ -156,16 +159,16 @@ export class SimulatedStream implements ByteStream {
 
   resume(): void {
     this.#readPaused = false;
-    this.#flushSoon(0);
+    this.#scheduleDelivery(0);
   }
 
   close(): void {
     if (this.#closed || this.#closing || !this.#options.owner.alive) return;
     this.#closing = true;
     this.#finWanted = true;
-    this.#pump();
-    if (!this.#closed) this.#linger();
-    this.#flushSoon(0);
+    this.#drainSendQueue();
+    if (!this.#closed) this.#startLingerTimer();
+    this.#scheduleDelivery(0);
   }
 
   /** Unsent bytes are lost. */
@@ -173,13 +176,13 @@ export class SimulatedStream implements ByteStream {
     if (this.#closed || !this.#options.owner.alive) return;
     this.#closing = true;
     this.#sendFinOrRst();
-    this.#finish(null);
+    this.#finishClose(null);
   }
 
   break(code: string): void {
     if (this.#closed) return;
     const message = `Connection with "${this.remoteAddress}" broke: ${code}`;
-    this.#finish(new NetworkError(code, message));
+    this.#finishClose(new NetworkError(code, message));
   }
 
   /**
@@ -187,8 +190,8 @@ export class SimulatedStream implements ByteStream {
    * `delayMs` is null.
    */
   sever(delayMs: number | null): void {
-    this.#severed = true;
-    this.#inFlight = [];
+    this.#wasReset = true;
+    this.#segmentsInFlight = [];
     if (delayMs === null) return;
     this.#options.scheduler.schedule(() => this.break("ECONNRESET"), delayMs);
   }
@@ -197,15 +200,15 @@ export class SimulatedStream implements ByteStream {
    * Silently drops all packets to this side. The peer notices when its retransmissions time out.
    */
   cutOff(): void {
-    this.#isCutOff = true;
-    (this.#peer as SimulatedStream).#inFlight = [];
+    this.#isBlackholed = true;
+    (this.#peer as SimulatedStream).#segmentsInFlight = [];
   }
 
   crash(kind: CrashKind): void {
     assert(!this.#options.owner.alive, "the process is still alive");
     if (this.#closed) return;
     if (kind === "kill") this.#sendFinOrRst();
-    this.#release();
+    this.#closeAndDropBuffers();
   }
 
   #writeFrame(frame: Uint8Array): void {
@@ -228,29 +231,29 @@ export class SimulatedStream implements ByteStream {
   #enqueue(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     const space = this.#options.faults.socketBufferBytes - this.#outstandingBytes;
-    if (this.#waiting.length === 0 && bytes.length <= space) return this.#send(bytes);
-    this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
-    this.#pump();
+    if (this.#sendQueue.length === 0 && bytes.length <= space) return this.#send(bytes);
+    this.#sendQueue.push(bytes);
+    this.#sendQueueBytes += bytes.length;
+    this.#drainSendQueue();
   }
 
-  #pump(): void {
+  #drainSendQueue(): void {
     if (this.#closed) return;
     let space = this.#options.faults.socketBufferBytes - this.#outstandingBytes;
     let taken = 0;
-    for (; taken < this.#waiting.length && space > 0; taken++) {
-      const bytes = this.#waiting[taken] as Uint8Array;
+    for (; taken < this.#sendQueue.length && space > 0; taken++) {
+      const bytes = this.#sendQueue[taken] as Uint8Array;
       const part = bytes.length <= space ? bytes : bytes.subarray(0, space);
       this.#send(part);
-      this.#waitingBytes -= part.length;
+      this.#sendQueueBytes -= part.length;
       space -= part.length;
       if (part === bytes) continue;
-      this.#waiting[taken] = bytes.subarray(part.length);
+      this.#sendQueue[taken] = bytes.subarray(part.length);
       break;
     }
-    this.#waiting.splice(0, taken);
-    assert(this.#waitingBytes >= 0, () => `waitingBytes ${this.#waitingBytes} is negative`);
-    if (this.#waiting.length === 0 && this.#finWanted && !this.#finSent) this.#sendFin();
+    this.#sendQueue.splice(0, taken);
+    assert(this.#sendQueueBytes >= 0, () => `waitingBytes ${this.#sendQueueBytes} is negative`);
+    if (this.#sendQueue.length === 0 && this.#finWanted && !this.#finSent) this.#sendFin();
   }
 
   #send(bytes: Uint8Array): void {
@@ -261,16 +264,16 @@ export class SimulatedStream implements ByteStream {
   #sendFin(): void {
     this.#finSent = true;
     this.#transmit({ kind: "fin" });
-    if (this.#peerClosed) this.#finish(null);
+    if (this.#peerClosed) this.#finishClose(null);
   }
 
   /** Limits the time for sending the queued bytes and receiving the peer's FIN. */
-  #linger(): void {
+  #startLingerTimer(): void {
     const { owner, faults } = this.#options;
     owner.schedule(() => {
       if (this.#closed) return;
       if (!this.#finSent) this.#sendFinOrRst();
-      this.#finish(null);
+      this.#finishClose(null);
     }, faults.lingerMs);
   }
 
@@ -278,13 +281,13 @@ export class SimulatedStream implements ByteStream {
     const link = this.#options.link;
     const bytes = segment.kind === "bytes" ? segment.bytes.length : 0;
     this.#lastArrivalMs = Math.max(this.#lastArrivalMs, link.drawArrivalMs(bytes));
-    this.#inFlight.push(segment);
+    this.#segmentsInFlight.push(segment);
     link.send(this.#packet, this.#lastArrivalMs);
   }
 
   /** Arrival events are not tied to a specific packet, so the packets stay in order. */
-  #arriveNext(): void {
-    const segment = this.#inFlight.shift();
+  #deliverNextSegment(): void {
+    const segment = this.#segmentsInFlight.shift();
     this.#heldSinceMs = null;
     if (segment === undefined) return;
     const { prng, faults, link } = this.#options;
@@ -295,9 +298,9 @@ export class SimulatedStream implements ByteStream {
     peer.sever(0);
   }
 
-  #holdNext(): boolean {
-    if (this.#inFlight[0]?.kind === "reset") {
-      this.#inFlight.shift();
+  #holdNextSegment(): boolean {
+    if (this.#segmentsInFlight[0]?.kind === "reset") {
+      this.#segmentsInFlight.shift();
       return false;
     }
     this.#startHoldTimer();
@@ -316,20 +319,20 @@ export class SimulatedStream implements ByteStream {
 
   #receive(segment: Segment): void {
     const peer = this.#peer as SimulatedStream;
-    if (this.#isCutOff) return peer.#startTimeout();
+    if (this.#isBlackholed) return peer.#startRetransmitTimeout();
     if (this.#closed) {
       if (segment.kind !== "bytes") return;
       if (this.#options.host.up) this.#sendRst();
-      else peer.#startProbing();
+      else peer.#startRetransmitting();
       return;
     }
-    if (this.#severed) return;
-    if (segment.kind === "bytes") this.#received.push(segment.bytes);
+    if (this.#wasReset) return;
+    if (segment.kind === "bytes") this.#receiveQueue.push(segment.bytes);
     else if (segment.kind === "fin") this.#finReceived = true;
     else return this.break("ECONNRESET");
-    if (this.#flushPending) return;
-    this.#flushPending = true;
-    this.#options.owner.deliver(this.#flushLater);
+    if (this.#isDeliveryScheduled) return;
+    this.#isDeliveryScheduled = true;
+    this.#options.owner.deliver(this.#deliveryCallback);
   }
 
   #sendRst(): void {
@@ -338,7 +341,7 @@ export class SimulatedStream implements ByteStream {
   }
 
   /** Starts the retransmission timeout after the network silently dropped data from this side. */
-  #startTimeout(): void {
+  #startRetransmitTimeout(): void {
     if (this.#unackedSinceMs !== null || this.#closed) return;
     const { scheduler, faults } = this.#options;
     this.#unackedSinceMs = scheduler.nowMs;
@@ -346,13 +349,13 @@ export class SimulatedStream implements ByteStream {
   }
 
   /** Retransmits to a powered-off host until it is back or the timeout expires. */
-  #startProbing(): void {
+  #startRetransmitting(): void {
     if (this.#unackedSinceMs !== null || this.#closed) return;
     this.#unackedSinceMs = this.#options.scheduler.nowMs;
-    this.#probe(PROBE_FIRST_MS);
+    this.#scheduleRetransmit(PROBE_FIRST_MS);
   }
 
-  #probe(delayMs: number): void {
+  #scheduleRetransmit(delayMs: number): void {
     const { scheduler, faults, link } = this.#options;
     const peer = this.#peer as SimulatedStream;
     scheduler.schedule(() => {
@@ -360,31 +363,33 @@ export class SimulatedStream implements ByteStream {
       const waitedMs = scheduler.nowMs - (this.#unackedSinceMs ?? 0);
       if (waitedMs >= faults.retransmitTimeoutMs) return this.break("ETIMEDOUT");
       if (!link.isCut && peer.#options.host.up) peer.#sendRst();
-      this.#probe(Math.min(2 * delayMs, PROBE_MAX_MS));
+      this.#scheduleRetransmit(Math.min(2 * delayMs, PROBE_MAX_MS));
     }, delayMs);
   }
 
-  #flushSoon(delayMs: number): void {
-    if (this.#flushPending || this.#closed) return;
-    this.#flushPending = true;
-    this.#options.owner.schedule(this.#flushLater, delayMs);
+  #scheduleDelivery(delayMs: number): void {
+    if (this.#isDeliveryScheduled || this.#closed) return;
+    this.#isDeliveryScheduled = true;
+    this.#options.owner.schedule(this.#deliveryCallback, delayMs);
   }
 
   /** Delivers one chunk per event, as a real event loop does. */
-  #flush(): void {
-    this.#flushPending = false;
+  #deliverChunk(): void {
+    this.#isDeliveryScheduled = false;
     if (this.#closed) return;
-    if (this.#closing) return this.#discard();
-    if (this.#handler === null || this.#readPaused || this.#end !== null) return;
-    if (this.#received.length === 0) {
+    if (this.#closing) return this.#discardReceived();
+    if (this.#handler === null || this.#readPaused || this.#closeResult !== null) return;
+    if (this.#receiveQueue.length === 0) {
       if (this.#finReceived) this.#onPeerFin();
       return;
     }
     const chunk = this.#takeChunk();
     assert(chunk.length > 0, "the chunk is empty");
-    this.#openWindow(chunk.length);
-    if (this.#received.length > 0 || this.#finReceived) {
-      this.#flushSoon(drawLatencyMs(this.#options.prng, this.#options.faults.loopbackLatency));
+    this.#sendWindowUpdate(chunk.length);
+    if (this.#receiveQueue.length > 0 || this.#finReceived) {
+      this.#scheduleDelivery(
+        drawLatencyMs(this.#options.prng, this.#options.faults.loopbackLatency),
+      );
     }
     this.#handler.data(chunk);
   }
@@ -392,27 +397,27 @@ export class SimulatedStream implements ByteStream {
   /** Chunk boundaries are random, and the reader owns the returned buffer. */
   #takeChunk(): Uint8Array {
     const { prng, faults } = this.#options;
-    const first = this.#received[0] as Uint8Array;
+    const first = this.#receiveQueue[0] as Uint8Array;
     let length = Math.min(first.length, READ_BYTES_MAX);
-    if (this.#received.length > 1 && prng.chance(faults.joinChance)) {
+    if (this.#receiveQueue.length > 1 && prng.chance(faults.joinChance)) {
       length = 0;
-      for (const bytes of this.#received) length += bytes.length;
+      for (const bytes of this.#receiveQueue) length += bytes.length;
       length = Math.min(length, READ_BYTES_MAX);
     }
     if (length > 1 && prng.chance(faults.splitChance)) length = prng.range(1, length - 1);
     if (length === first.length) {
-      this.#received.shift();
-      return (this.#peer as SimulatedStream).#hasBorrowed ? first.slice() : first;
+      this.#receiveQueue.shift();
+      return (this.#peer as SimulatedStream).#hasSentUncopiedBuffer ? first.slice() : first;
     }
     const chunk = new Uint8Array(length);
     let filled = 0;
     while (filled < length) {
-      const bytes = this.#received[0] as Uint8Array;
+      const bytes = this.#receiveQueue[0] as Uint8Array;
       const part = bytes.subarray(0, length - filled);
       chunk.set(part, filled);
       filled += part.length;
-      if (part.length === bytes.length) this.#received.shift();
-      else this.#received[0] = bytes.subarray(part.length);
+      if (part.length === bytes.length) this.#receiveQueue.shift();
+      else this.#receiveQueue[0] = bytes.subarray(part.length);
     }
     return chunk;
   }
@@ -421,10 +426,10 @@ export class SimulatedStream implements ByteStream {
    * Models a TCP window update. A packet is simulated only if the sender has queued data or the
    * link is cut.
    */
-  #openWindow(bytes: number): void {
+  #sendWindowUpdate(bytes: number): void {
     const peer = this.#peer as SimulatedStream;
     const link = this.#options.link;
-    if (!link.isCut && peer.#waiting.length === 0) {
+    if (!link.isCut && peer.#sendQueue.length === 0) {
       peer.#outstandingBytes -= bytes;
       return;
     }
@@ -432,7 +437,7 @@ export class SimulatedStream implements ByteStream {
       arrive: () => {
         peer.#outstandingBytes -= bytes;
         peer.#heldSinceMs = null;
-        peer.#pump();
+        peer.#drainSendQueue();
       },
       hold: () => {
         peer.#startHoldTimer();
@@ -442,11 +447,11 @@ export class SimulatedStream implements ByteStream {
   }
 
   /** Discards incoming data after `close`, so that the peer can reach its FIN. */
-  #discard(): void {
-    for (const bytes of this.#received) this.#openWindow(bytes.length);
-    this.#received = [];
+  #discardReceived(): void {
+    for (const bytes of this.#receiveQueue) this.#sendWindowUpdate(bytes.length);
+    this.#receiveQueue = [];
     if (!this.#finReceived) return;
-    if (this.#finSent) this.#finish(null);
+    if (this.#finSent) this.#finishClose(null);
     else this.#peerClosed = true;
   }
 
@@ -454,39 +459,39 @@ export class SimulatedStream implements ByteStream {
   #onPeerFin(): void {
     this.#finWanted = true;
     this.#peerClosed = true;
-    this.#settle(null);
-    this.#pump();
-    if (!this.#closed) this.#linger();
+    this.#setCloseResult(null);
+    this.#drainSendQueue();
+    if (!this.#closed) this.#startLingerTimer();
   }
 
   #sendFinOrRst(): void {
-    const isReset = this.#received.length > 0 || this.#waiting.length > 0 ||
+    const isReset = this.#receiveQueue.length > 0 || this.#sendQueue.length > 0 ||
       this.#options.prng.chance(0.25);
     this.#transmit({ kind: isReset || this.#finSent ? "reset" : "fin" });
   }
 
-  #release(): void {
+  #closeAndDropBuffers(): void {
     this.#closed = true;
-    this.#waiting = [];
-    this.#waitingBytes = 0;
-    this.#received = [];
+    this.#sendQueue = [];
+    this.#sendQueueBytes = 0;
+    this.#receiveQueue = [];
   }
 
-  #finish(error: Error | null): void {
+  #finishClose(error: Error | null): void {
     if (this.#closed) return;
-    this.#release();
-    this.#settle(error);
+    this.#closeAndDropBuffers();
+    this.#setCloseResult(error);
   }
 
-  #settle(error: Error | null): void {
-    if (this.#end !== null) return;
-    this.#end = { error: this.#closing ? null : error };
-    if (this.#handler !== null) this.#report();
+  #setCloseResult(error: Error | null): void {
+    if (this.#closeResult !== null) return;
+    this.#closeResult = { error: this.#closing ? null : error };
+    if (this.#handler !== null) this.#notifyClosed();
   }
 
-  #report(): void {
+  #notifyClosed(): void {
     const handler = this.#handler;
-    const end = this.#end;
+    const end = this.#closeResult;
     assert(handler !== null && end !== null, "the stream has no handler, or has not ended");
     this.#options.owner.schedule(() => handler.closed(end.error), 0);
   }

@@ -77,7 +77,7 @@ export class ClusterClient implements EtcdClient {
   readonly administration: NodeAdministration | undefined;
   readonly #requests: Requests;
   readonly #connection: WatchConnection | undefined;
-  readonly #loop: RetryLoop<ResultSink>;
+  readonly #retryLoop: RetryLoop<ResultSink>;
   knownIndex: Index = 0;
 
   constructor(options: ClusterClientOptions) {
@@ -88,7 +88,7 @@ export class ClusterClient implements EtcdClient {
     this.#requests = requests;
     const commandIds = new RequestIds(options.random);
     const access = { clock: node.clock, requests, forwarder, commandIds, authorizer, clientName };
-    this.#loop = new RetryLoop<ResultSink>(access, {
+    this.#retryLoop = new RetryLoop<ResultSink>(access, {
       timeoutMs: TIMEOUT_MS,
       waitsIfTooStale: true,
       applied: (sink, { index, result }) => {
@@ -105,7 +105,7 @@ export class ClusterClient implements EtcdClient {
 
   command(command: KvCommand, wait?: Abortable): Promise<ValidResult> {
     const bytes = encodeKvCommand(command);
-    return resultOf((sink) => this.propose(bytes, sink), wait);
+    return awaitResult((sink) => this.propose(bytes, sink), wait);
   }
 
   query(
@@ -117,24 +117,30 @@ export class ClusterClient implements EtcdClient {
     // of a large range waited for other nodes, the revision could be compacted meanwhile.
     const isSettled = query.type === "range" && query.revision > 0 &&
       query.revision <= this.node.lastChange;
-    const isLocal = isSerializable && (isSettled || !this.#isBehind);
-    return resultOf((sink) => this.#loop.query(bytes, isLocal ? STALE : LINEARIZABLE, sink));
+    const isLocal = isSerializable && (isSettled || !this.#isBehindClientWrite);
+    return awaitResult((sink) =>
+      this.#retryLoop.query(bytes, isLocal ? STALE : LINEARIZABLE, sink)
+    );
   }
 
   propose(command: Uint8Array, sink: ResultSink): void {
     const { maxRequestBytes } = this.node;
     if (command.length > maxRequestBytes) return sink.failed(etcdError("requestTooLarge"));
-    this.#loop.propose(command, null, sink);
+    this.#retryLoop.propose(command, null, sink);
   }
 
   ask(query: Uint8Array, isSerializable: boolean, sink: ResultSink): void {
-    this.#loop.query(query, isSerializable && !this.#isBehind ? STALE : LINEARIZABLE, sink);
+    this.#retryLoop.query(
+      query,
+      isSerializable && !this.#isBehindClientWrite ? STALE : LINEARIZABLE,
+      sink,
+    );
   }
 
   watch(watch: KvWatch, listener: WatchListener): OpenWatch {
     const sink: WatchSink = {
-      authorizer: this.#loop.authorizer,
-      clientName: this.#loop.clientName,
+      authorizer: this.#retryLoop.authorizer,
+      clientName: this.#retryLoop.clientName,
       connection: this.#connection,
       get takesMore(): boolean {
         return listener.takesMore;
@@ -149,7 +155,7 @@ export class ClusterClient implements EtcdClient {
     // A watch with a start revision gets the same events on every node, so it can start locally. A
     // watch that starts "now" needs a linearizable read to find the current revision. If there is
     // no leader, it starts locally instead of waiting, as in etcd.
-    const isKnown = watch.from > 0 || (this.node.leader === null && !this.#isBehind);
+    const isKnown = watch.from > 0 || (this.node.leader === null && !this.#isBehindClientWrite);
     this.#requests.watchTo(encodeKvWatch(watch), isKnown ? STALE : LINEARIZABLE, sink, 0);
     return {
       close: () => this.#requests.cancelWatch(sink, null),
@@ -165,20 +171,20 @@ export class ClusterClient implements EtcdClient {
 
   /** Fails all pending requests and stops retrying. Called after the client disconnects. */
   close(): void {
-    this.#loop.close();
+    this.#retryLoop.close();
   }
 
   /**
    * True if this node has not yet applied the client's last write. etcd responds to a write only
    * after applying it, so clients expect even serializable reads to see their own writes.
    */
-  get #isBehind(): boolean {
+  get #isBehindClientWrite(): boolean {
     return this.node.appliedIndex < this.knownIndex;
   }
 }
 
 /** Returns a promise for the result of the request that `start` sends. */
-function resultOf(start: (sink: ResultSink) => void, wait?: Abortable): Promise<ValidResult> {
+function awaitResult(start: (sink: ResultSink) => void, wait?: Abortable): Promise<ValidResult> {
   return new Promise((resolve, reject) =>
     start({
       get isGone() {

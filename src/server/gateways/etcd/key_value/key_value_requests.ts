@@ -67,7 +67,7 @@ export function rangeOf(request: RangeRequest): KvRange {
   const isNoneWanted = maxModRevision < 0 || maxCreateRevision < 0;
   return {
     type: "range",
-    keys: { key, end: endOf(rangeEnd) },
+    keys: { key, end: normalizeRangeEnd(rangeEnd) },
     revision: Math.max(0, request.revision),
     limit: Math.max(0, request.limit),
     withValues: !request.keysOnly,
@@ -85,7 +85,7 @@ export function rangeOf(request: RangeRequest): KvRange {
  * An absent `rangeEnd` means a single key. An empty one means all keys from the start key on, as
  * Node.js client libraries expect.
  */
-function endOf(rangeEnd: Uint8Array | undefined): Uint8Array {
+function normalizeRangeEnd(rangeEnd: Uint8Array | undefined): Uint8Array {
   if (rangeEnd === undefined) return ONE_KEY;
   return rangeEnd.length === 0 ? WITHOUT_END : rangeEnd;
 }
@@ -120,13 +120,13 @@ export function transactionOf(request: TxnRequest, leases: NamedLeases): KvTrans
   };
   return {
     type: "transaction",
-    compares: request.compare.map((compare) => compareOf(compare, leases)),
+    compares: request.compare.map((compare) => toKvCompare(compare, leases)),
     then: request.success.map(stepOf),
     else: request.failure.map(stepOf),
   };
 }
 
-function compareOf(compare: Compare, leases: NamedLeases): KvCompare {
+function toKvCompare(compare: Compare, leases: NamedLeases): KvCompare {
   const { key, rangeEnd: end, result } = compare;
   const operand = operandOf(compare, leases);
   if (operand.target === "value" || operand.operand >= 0) {

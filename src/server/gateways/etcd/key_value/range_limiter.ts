@@ -31,21 +31,21 @@ const CACHE_MS = 1_000;
 
 /** Admits waiting callers in FIFO order. */
 class Semaphore {
-  #free: number;
+  #freeSlots: number;
   readonly #waiting: (() => void)[] = [];
 
   constructor(count: number) {
-    this.#free = count;
+    this.#freeSlots = count;
   }
 
   async run<Result>(task: () => Promise<Result>): Promise<Result> {
-    if (this.#free > 0) this.#free -= 1;
+    if (this.#freeSlots > 0) this.#freeSlots -= 1;
     else await new Promise<void>((resolve) => void this.#waiting.push(resolve));
     try {
       return await task();
     } finally {
       const next = this.#waiting.shift();
-      if (next === undefined) this.#free += 1;
+      if (next === undefined) this.#freeSlots += 1;
       else next();
     }
   }
@@ -63,7 +63,7 @@ export class RangeLimiter {
   readonly #readSlots = new Semaphore(RANGES_PARALLEL_MAX);
   readonly #responseSlots = new Semaphore(1);
   /** The number of unread bytes at the last significant change. */
-  #seenBytes = 0;
+  #lastUnreadBytes = 0;
   #idleChecks = 0;
 
   private constructor(node: EtcdNode) {
@@ -93,14 +93,14 @@ export class RangeLimiter {
       isSorted,
     ]);
     for (let theirs = this.#readsByRequest.get(name);; theirs = this.#readsByRequest.get(name)) {
-      if (theirs === undefined) return await this.#begin(name, read);
+      if (theirs === undefined) return await this.#startSharedRead(name, read);
       // The other read may fail because its client disconnected, so try again.
       const result = await theirs.catch(() => null);
       if (result === null) continue;
       await this.#responseSlots.run(async () => {
         // Yield so that the previous response is sent and counted in `heldBytes` first.
         await nextTurn(this.#node.clock);
-        await this.#untilRead();
+        await this.#untilResponsesDrain();
       });
       return result;
     }
@@ -109,12 +109,12 @@ export class RangeLimiter {
   /** Runs `read` under the concurrency and memory limits, without sharing its result. */
   async run<Result>(read: () => Promise<Result>): Promise<Result> {
     return await this.#readSlots.run(async () => {
-      await this.#untilRead();
+      await this.#untilResponsesDrain();
       return await read();
     });
   }
 
-  async #begin(name: string, read: () => Promise<FoundRange>): Promise<FoundRange> {
+  async #startSharedRead(name: string, read: () => Promise<FoundRange>): Promise<FoundRange> {
     const reading = this.run(read);
     this.#readsByRequest.set(name, reading);
     try {
@@ -123,11 +123,11 @@ export class RangeLimiter {
       this.#readsByRequest.delete(name);
       throw error;
     } finally {
-      this.#keep(name, reading);
+      this.#cacheResult(name, reading);
     }
   }
 
-  #keep(name: string, reading: Promise<FoundRange>): void {
+  #cacheResult(name: string, reading: Promise<FoundRange>): void {
     this.#evictLast();
     const { clock } = this.#node;
     const timer = clock.setTimer(() => this.#evictLast(), CACHE_MS);
@@ -138,13 +138,13 @@ export class RangeLimiter {
     };
   }
 
-  async #untilRead(): Promise<void> {
+  async #untilResponsesDrain(): Promise<void> {
     const { clock } = this.#node;
     for (;;) {
       const { heldBytes } = this.#node;
-      const isRead = heldBytes <= this.#seenBytes - READ_BYTES;
+      const isRead = heldBytes <= this.#lastUnreadBytes - READ_BYTES;
       if (isRead) this.#idleChecks = 0;
-      if (isRead || heldBytes > this.#seenBytes) this.#seenBytes = heldBytes;
+      if (isRead || heldBytes > this.#lastUnreadBytes) this.#lastUnreadBytes = heldBytes;
       if (heldBytes <= RANGES_HELD_BYTES_MAX || this.#idleChecks >= IDLE_CHECKS_MAX) return;
       this.#idleChecks += 1;
       await new Promise<void>((resolve) => void clock.setTimer(resolve, CHECK_MS));

@@ -124,8 +124,8 @@ async function readPages(
       ({ more } = found);
       const pageBytes = found.entries.reduce((sum, entry) => sum + responseBytes(entry), 0);
       bytes += pageBytes;
-      const clientBytes = count(client, pageBytes);
-      const nodeBytes = count(client.node, pageBytes);
+      const clientBytes = adjustGatheredBytes(client, pageBytes);
+      const nodeBytes = adjustGatheredBytes(client.node, pageBytes);
       if (bytes > ETCD_RANGE_BYTES_MAX) throw tooLargeError();
       if (clientBytes > ETCD_RANGE_BYTES_MAX || nodeBytes > CLIENTS_HELD_BYTES_MAX) {
         throw etcdError("tooManyRequests");
@@ -133,8 +133,8 @@ async function readPages(
     }
     return more;
   } finally {
-    count(client, -bytes);
-    count(client.node, -bytes);
+    adjustGatheredBytes(client, -bytes);
+    adjustGatheredBytes(client.node, -bytes);
   }
 }
 
@@ -152,7 +152,7 @@ export async function nextPage(
   { range, last, keyCount }: RangeProgress,
 ): Promise<KvRangeResult> {
   const limit = range.limit === 0 ? 0 : range.limit - keyCount;
-  const page = { ...range, keys: rest(range, last), limit, withCount: false };
+  const page = { ...range, keys: remainingKeyRange(range, last), limit, withCount: false };
   // A serializable read is enough, because this node already had the revision for the first page.
   return expectResult(await client.query(page, { isSerializable: true }), "range");
 }
@@ -184,13 +184,13 @@ async function encodePages(
   return new EncodedItems(chunks);
 }
 
-function count(owner: EtcdClient | EtcdNode, bytes: number): number {
+function adjustGatheredBytes(owner: EtcdClient | EtcdNode, bytes: number): number {
   const all = (gathered.get(owner) ?? 0) + bytes;
   gathered.set(owner, all);
   return all;
 }
 
-function rest({ keys, order }: KvRange, last: KvEntry | undefined): KvKeys {
+function remainingKeyRange({ keys, order }: KvRange, last: KvEntry | undefined): KvKeys {
   if (last === undefined) return keys;
   if (order.descending) return { key: keys.key, end: last.key };
   return { key: endOfRange(keyRange(last.key))!, end: keys.end };

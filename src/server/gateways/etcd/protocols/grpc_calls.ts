@@ -46,13 +46,13 @@ export function handleGrpc(call: GrpcCall, { client, calls, stopping }: CallCont
     return answer.begin(stopping, requiresLeader);
   }
   if (requiresLeader && client.node.leader === null) return finishCall(call, etcdError("noLeader"));
-  if (served === undefined) return finishCall(call, unknownError(call.path, calls));
+  if (served === undefined) return finishCall(call, unknownMethodError(call.path, calls));
   call.isLongLived = served.unary.isLongLived === true;
   call.listen(new UnaryHandler(call, client, served.unary));
 }
 
 /** Clients use this standard gRPC error to detect which features a server supports. */
-function unknownError(path: string, calls: ServedCalls): EtcdError {
+function unknownMethodError(path: string, calls: ServedCalls): EtcdError {
   const [, service = "", method = ""] = path.split("/");
   const isKnown = [...calls.grpc.keys()].some((known) => known.startsWith(`/${service}/`));
   return new EtcdError(
@@ -137,9 +137,9 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
   }
 
   begin(stopping: Stopping, requiresLeader: boolean): void {
-    const stop = (): void => this.#abandon(etcdError("stopped"));
+    const stop = (): void => this.#abortStream(etcdError("stopped"));
     const unlisten = stopping.listen(stop);
-    const endChecks = requiresLeader ? this.#checkLeader() : null;
+    const endChecks = requiresLeader ? this.#startLeaderLossCheck() : null;
     this.#cleanup = (): void => {
       unlisten();
       endChecks?.();
@@ -192,7 +192,7 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
     finishCall(this.#call, error);
   }
 
-  #abandon(error: EtcdError): void {
+  #abortStream(error: EtcdError): void {
     const requests = this.#requests;
     this.finish(error);
     requests?.cancelled();
@@ -205,13 +205,13 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
    * The delay is needed because etcd's Go client abandons a watch on a "no leader" error, and a
    * client may reconnect here during an election.
    */
-  #checkLeader(): () => void {
+  #startLeaderLossCheck(): () => void {
     const { node } = this.#client;
     let leaderless = 0;
     let timer: TimerHandle;
     const check = (): void => {
       leaderless = node.leader === null ? leaderless + 1 : 0;
-      if (leaderless === LEADERLESS_CHECKS) return this.#abandon(etcdError("noLeader"));
+      if (leaderless === LEADERLESS_CHECKS) return this.#abortStream(etcdError("noLeader"));
       timer = node.clock.setTimer(check, LEADER_CHECK_MS);
     };
     timer = node.clock.setTimer(check, LEADER_CHECK_MS);

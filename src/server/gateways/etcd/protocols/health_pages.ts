@@ -22,7 +22,7 @@ type HealthPage = (params: PageContext, query: string) => Promise<HttpResponse>;
 type Check = (client: EtcdClient) => string | null | Promise<string | null>;
 type NamedCheck = readonly [name: string, check: Check];
 
-const LIVENESS: readonly NamedCheck[] = [["serializable_read", checkState]];
+const LIVENESS: readonly NamedCheck[] = [["serializable_read", checkDivergence]];
 
 const READINESS: readonly NamedCheck[] = [
   ["data_corruption", checkCorruption],
@@ -33,8 +33,8 @@ const READINESS: readonly NamedCheck[] = [
 
 export const HEALTH_PAGES: readonly (readonly [string, HealthPage])[] = [
   ["/health", healthPage],
-  ...pagesOf("/livez", LIVENESS),
-  ...pagesOf("/readyz", READINESS),
+  ...checkEndpoints("/livez", LIVENESS),
+  ...checkEndpoints("/readyz", READINESS),
 ];
 
 /**
@@ -50,16 +50,19 @@ async function healthPage({ client }: PageContext, query: string): Promise<HttpR
 
 /** Returns the same text as etcd, or an empty string if the node is healthy. */
 async function healthError(client: EtcdClient, params: URLSearchParams): Promise<string> {
-  const alarm = alarmsAt(client).find((name) => !params.getAll("exclude").includes(name));
+  const alarm = activeAlarmNames(client).find((name) => !params.getAll("exclude").includes(name));
   if (alarm !== undefined) return `ALARM ${alarm}`;
   const isLocal = params.get("serializable") === "true";
   if (!isLocal && client.node.leader === null) return "RAFT NO LEADER";
-  const failure = isLocal ? checkState(client) : await checkRead(client);
+  const failure = isLocal ? checkDivergence(client) : await checkRead(client);
   return failure === null ? "" : `RANGE ERROR:${failure}`;
 }
 
 /** Returns the endpoint `path` for all checks, and an endpoint `path/NAME` for each check. */
-function pagesOf(path: string, checks: readonly NamedCheck[]): (readonly [string, HealthPage])[] {
+function checkEndpoints(
+  path: string,
+  checks: readonly NamedCheck[],
+): (readonly [string, HealthPage])[] {
   const all: HealthPage = ({ client }, query) => {
     const excluded = new URLSearchParams(query).getAll("exclude");
     // Unlike in etcd, a learner is ready, because it serves all calls.
@@ -86,13 +89,13 @@ async function checksPage(
   return { status: 200, contentType: TEXT_TYPE, body: `${isVerbose ? lines : ""}ok\n` };
 }
 
-function checkState(client: EtcdClient): string | null {
+function checkDivergence(client: EtcdClient): string | null {
   const deviates = administrationOf(client).readings().raft?.deviates === true;
   return deviates ? etcdError("corrupt").message : null;
 }
 
 function checkCorruption(client: EtcdClient): string | null {
-  return alarmsAt(client).includes("CORRUPT") ? "alarm activated: CORRUPT" : null;
+  return activeAlarmNames(client).includes("CORRUPT") ? "alarm activated: CORRUPT" : null;
 }
 
 async function checkRead(client: EtcdClient): Promise<string | null> {
@@ -106,6 +109,6 @@ function checkVoter(client: EtcdClient): string | null {
   return role === "learner" ? "this node is a learner" : null;
 }
 
-function alarmsAt(client: EtcdClient): readonly string[] {
+function activeAlarmNames(client: EtcdClient): readonly string[] {
   return alarmsOf(administrationOf(client).readings()).map(({ alarm }) => alarm);
 }

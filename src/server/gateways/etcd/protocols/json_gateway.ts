@@ -158,16 +158,16 @@ class StreamHandler implements ResponseStream<unknown> {
   readonly messageBytesMax = Infinity;
   readonly #exchange: HttpExchange;
   readonly #stream: StreamCall;
-  readonly #tally: Tally;
+  readonly #callMetrics: Tally;
   #requests: RequestStream<unknown> | null = null;
-  #hasBegun = false;
+  #hasSentHeaders = false;
   #isFinished = false;
   #unlisten: () => void = () => {};
 
   constructor(exchange: HttpExchange, stream: StreamCall, tally: Tally) {
     this.#exchange = exchange;
     this.#stream = stream;
-    this.#tally = tally;
+    this.#callMetrics = tally;
   }
 
   get takesMore(): boolean {
@@ -176,7 +176,7 @@ class StreamHandler implements ResponseStream<unknown> {
 
   async run({ client, stopping }: CallContext): Promise<void> {
     this.#exchange.listen({
-      cancelled: () => this.#abandon(),
+      cancelled: () => this.#cancelStream(),
       drained: () => this.#requests?.drained(),
       filler: " ",
     });
@@ -205,10 +205,10 @@ class StreamHandler implements ResponseStream<unknown> {
   finish(error: Error | null): void {
     if (this.#isFinished) return;
     const known = error === null ? null : etcdErrorOf(error);
-    if (known !== null && !this.#hasBegun) sendError(this.#exchange, known);
+    if (known !== null && !this.#hasSentHeaders) sendError(this.#exchange, known);
     else {
       if (known !== null) this.#write({ error: errorLine(known) });
-      this.#begin();
+      this.#sendHeadersOnce();
       this.#exchange.end();
     }
     this.#end(known?.status ?? GRPC_STATUS.ok);
@@ -216,24 +216,24 @@ class StreamHandler implements ResponseStream<unknown> {
 
   #write(line: unknown): void {
     if (this.#isFinished) return;
-    this.#begin();
+    this.#sendHeadersOnce();
     this.#exchange.write(`${JSON.stringify(line)}\n`);
   }
 
-  #begin(): void {
-    if (this.#hasBegun) return;
-    this.#hasBegun = true;
+  #sendHeadersOnce(): void {
+    if (this.#hasSentHeaders) return;
+    this.#hasSentHeaders = true;
     this.#exchange.begin(200, JSON_TYPE);
   }
 
-  #abandon(): void {
+  #cancelStream(): void {
     if (this.#isFinished) return;
     this.#end(GRPC_STATUS.cancelled);
     this.#requests?.cancelled();
   }
 
   #end(status: GrpcStatus): void {
-    this.#tally.end(status);
+    this.#callMetrics.end(status);
     this.#isFinished = true;
     this.#unlisten();
   }

@@ -58,7 +58,7 @@ export const ELECTION_CALLS: EtcdCalls = {
       response: HeaderResponse,
       json: ["election/proclaim"],
       answer: async (client, { leader, value }, wait) => {
-        const { key, rev, lease } = checkLeader(leader);
+        const { key, rev, lease } = validateLeaderKey(leader);
         const put = putEntry(key, value, await storeLeaseIdInTxn(client, lease));
         const result = await client.command(whereCreated(key, rev, put), wait);
         const { succeeded, revision } = expectResult(result, "transaction");
@@ -83,7 +83,7 @@ export const ELECTION_CALLS: EtcdCalls = {
       response: HeaderResponse,
       json: ["election/resign"],
       answer: async (client, { leader }) => {
-        const { key, rev } = checkLeader(leader);
+        const { key, rev } = validateLeaderKey(leader);
         return { header: client.header(await leave(client, key, rev)) };
       },
     }),
@@ -161,7 +161,7 @@ class Observer implements RequestStream<LeaderRequest> {
   }
 }
 
-function checkLeader(leader: LeaderKey | undefined): LeaderKey {
+function validateLeaderKey(leader: LeaderKey | undefined): LeaderKey {
   if (leader === undefined) {
     throw new EtcdError(GRPC_STATUS.unknown, `"leader" field must be provided`);
   }

@@ -160,22 +160,26 @@ function range(
   reply: Reply<RangeResponse>,
 ): Promise<Sendable<RangeResponse>> | null {
   checkRange(request);
-  if (!isPlainRange(request)) return anyRange(client, request);
+  if (!isPlainRange(request)) return slowPathRange(client, request);
   const taker = new FastCall(PLAIN_RANGE, client, request, reply);
   client.ask(encodeGet(request.key), request.serializable, taker);
   return null;
 }
 
-async function anyRange(
+async function slowPathRange(
   client: EtcdClient,
   request: RangeRequest,
 ): Promise<Sendable<RangeResponse>> {
   const wanted = rangeOf(request);
-  const result = await readPages(client, wanted.revision === 0, async (mustNotYield) => {
-    const isSerializable = mustNotYield || isLocalRead(client, request);
-    const first = await firstPage(client, { wanted, isSerializable });
-    return await wholeRange(client, wanted, first, mustNotYield);
-  });
+  const result = await readWithCompactionRetry(
+    client,
+    wanted.revision === 0,
+    async (mustNotYield) => {
+      const isSerializable = mustNotYield || isLocalRead(client, request);
+      const first = await firstPage(client, { wanted, isSerializable });
+      return await wholeRange(client, wanted, first, mustNotYield);
+    },
+  );
   return rangeResponse(result, client.header(result.revision), client.node.leaseIds);
 }
 
@@ -194,13 +198,13 @@ function put(
   reply: Reply<PutResponse>,
 ): Promise<Sendable<PutResponse>> | null {
   checkPut(request);
-  if (!isPlainPut(request)) return anyPut(client, request, reply);
+  if (!isPlainPut(request)) return slowPathPut(client, request, reply);
   const taker = new FastCall(PLAIN_PUT, client, request, reply);
   client.propose(encodePlainPut(request.key, request.value), taker);
   return null;
 }
 
-async function anyPut(
+async function slowPathPut(
   client: EtcdClient,
   request: PutRequest,
   wait: Wait,
@@ -244,21 +248,21 @@ function transact(
 ): Promise<Sendable<TxnResponse>> | null {
   checkTransaction(request);
   const command = conditionalPutOf(request);
-  if (command === null) return anyTransaction(client, request, reply);
+  if (command === null) return slowPathTransaction(client, request, reply);
   client.propose(encodeKvCommand(command), new FastCall(CONDITIONAL_PUT, client, request, reply));
   return null;
 }
 
-async function anyTransaction(
+async function slowPathTransaction(
   client: EtcdClient,
   request: TxnRequest,
   wait: Wait,
 ): Promise<Sendable<TxnResponse>> {
-  const transaction = transactionOf(request, await namedLeases(client, leasesIn(request)));
+  const transaction = transactionOf(request, await resolveLeaseIds(client, leasesIn(request)));
   if (findRepeatedKey(transaction) !== null) throw etcdError("duplicateKey");
   const result = isWriting(transaction)
     ? expectResult(
-      await client.command(failCompacted(transaction, client.node.keptFrom), wait),
+      await client.command(markCompactedRanges(transaction, client.node.keptFrom), wait),
       "transaction",
     )
     : await readTransaction(client, transaction, isSerializable(client, request));
@@ -298,9 +302,9 @@ async function readTransaction(
   transaction: KvTransaction,
   isSerializable: boolean,
 ): Promise<KvTransactionResult> {
-  return await readPages(client, true, async (mustNotYield) => {
+  return await readWithCompactionRetry(client, true, async (mustNotYield) => {
     const pending = client.query(transaction, { isSerializable: mustNotYield || isSerializable });
-    return await readRanges(
+    return await readRemainingPages(
       client,
       transaction,
       expectResult(await pending, "transaction"),
@@ -310,7 +314,7 @@ async function readTransaction(
 }
 
 /** Reads the remaining pages of every range in a transaction result. */
-async function readRanges(
+async function readRemainingPages(
   client: EtcdClient,
   { then, else: otherwise }: KvTransaction,
   found: KvTransactionResult,
@@ -323,7 +327,7 @@ async function readRanges(
       checkRevision(client, step, found.revision);
       results.push(await wholeRange(client, step, result, mustNotYield));
     } else if (step.type === "transaction" && result.type === "transaction") {
-      results.push(await readRanges(client, step, result, mustNotYield));
+      results.push(await readRemainingPages(client, step, result, mustNotYield));
     } else results.push(result);
   }
   return { ...found, results };
@@ -346,9 +350,9 @@ const REVISION_FIRST = 1;
  * compacted. Otherwise the store would accept `keptFrom - 1`, which etcd rejects. The error cannot
  * be thrown here, because the branch to execute is not known yet.
  */
-function failCompacted(transaction: KvTransaction, keptFrom: Index): KvTransaction {
+function markCompactedRanges(transaction: KvTransaction, keptFrom: Index): KvTransaction {
   const adapt = (step: KvOperation): KvOperation => {
-    if (step.type === "transaction") return failCompacted(step, keptFrom);
+    if (step.type === "transaction") return markCompactedRanges(step, keptFrom);
     const isCompacted = step.type === "range" && step.revision > 0 && step.revision < keptFrom;
     return isCompacted ? { ...step, revision: REVISION_FIRST } : step;
   };
@@ -361,7 +365,7 @@ function failCompacted(transaction: KvTransaction, keptFrom: Index): KvTransacti
  * meanwhile. In etcd a compaction never fails a running read, so the last attempt reads all pages
  * without yielding to the event loop.
  */
-async function readPages<Result>(
+async function readWithCompactionRetry<Result>(
   client: EtcdClient,
   isNewest: boolean,
   read: (mustNotYield: boolean) => Promise<Result>,
@@ -399,7 +403,7 @@ function isSerializable(client: EtcdClient, { success, failure }: TxnRequest): b
     steps.every(({ requestRange: range }) => range !== undefined && isLocalRead(client, range));
 }
 
-async function namedLeases(client: EtcdClient, ids: readonly bigint[]): Promise<NamedLeases> {
+async function resolveLeaseIds(client: EtcdClient, ids: readonly bigint[]): Promise<NamedLeases> {
   const leases = new Map<bigint, number>();
   for (const id of ids) leases.set(id, await storeLeaseIdInTxn(client, id));
   return leases;
@@ -453,9 +457,9 @@ interface FastPath<Request, Response> {
 const PLAIN_PUT: FastPath<PutRequest, PutResponse> = {
   respond(result, { node }) {
     const done = readPutResult(result);
-    return done && responsesOf(node).put(done.revision, node.term);
+    return done && responseEncoderFor(node).put(done.revision, node.term);
   },
-  otherwise: anyPut,
+  otherwise: slowPathPut,
 };
 
 const PLAIN_RANGE: FastPath<RangeRequest, RangeResponse> = {
@@ -468,26 +472,26 @@ const PLAIN_RANGE: FastPath<RangeRequest, RangeResponse> = {
     const leaseId = node.leaseOf(key);
     if (leaseId === 0 || !item.found) {
       const header = { revision: Math.max(1, node.lastChange), raftTerm: node.term };
-      return responsesOf(node).range(key, item, header);
+      return responseEncoderFor(node).range(key, item, header);
     }
     const entry = { ...item, key: key as Bytes, value: item.value.slice(), leaseId };
     return { header: client.header(), kvs: [etcdKeyValue(entry, node.leaseIds)], count: 1 };
   },
-  otherwise: anyRange,
+  otherwise: slowPathRange,
 };
 
 /** If the comparison fails, the fallback returns the key's current value. */
 const CONDITIONAL_PUT: FastPath<TxnRequest, TxnResponse> = {
   respond(result, { node }) {
     const done = readPutResult(result);
-    return done && responsesOf(node).transaction(done.revision, node.term);
+    return done && responseEncoderFor(node).transaction(done.revision, node.term);
   },
-  otherwise: anyTransaction,
+  otherwise: slowPathTransaction,
 };
 
 /** One object per fast-path request, which avoids allocating a promise or a closure. */
 class FastCall<Request, Response> implements ResultSink {
-  readonly #path: FastPath<Request, Response>;
+  readonly #fastPath: FastPath<Request, Response>;
   readonly #client: EtcdClient;
   readonly #request: Request;
   readonly #reply: Reply<Response>;
@@ -498,7 +502,7 @@ class FastCall<Request, Response> implements ResultSink {
     request: Request,
     reply: Reply<Response>,
   ) {
-    this.#path = path;
+    this.#fastPath = path;
     this.#client = client;
     this.#request = request;
     this.#reply = reply;
@@ -510,11 +514,11 @@ class FastCall<Request, Response> implements ResultSink {
 
   succeeded(result: Uint8Array): void {
     const reply = this.#reply;
-    const response = this.#path.respond(result, this.#client, this.#request);
+    const response = this.#fastPath.respond(result, this.#client, this.#request);
     if (response !== null) reply.send(response);
     // The fallback could perform a write that the client has abandoned.
     else if (reply.aborted) reply.fail(etcdError("timedOut"));
-    else sendWhenReady(this.#path.otherwise(this.#client, this.#request, reply), reply);
+    else sendWhenReady(this.#fastPath.otherwise(this.#client, this.#request, reply), reply);
   }
 
   failed(error: EtcdError): void {
@@ -525,7 +529,7 @@ class FastCall<Request, Response> implements ResultSink {
 /** Created lazily, because the cluster id is unknown until the cluster has formed. */
 const hotResponses = new WeakMap<EtcdNode, HotResponses>();
 
-function responsesOf(node: EtcdNode): HotResponses {
+function responseEncoderFor(node: EtcdNode): HotResponses {
   const known = hotResponses.get(node);
   if (known !== undefined) return known;
   const made = new HotResponses({ clusterId: node.clusterId, memberId: BigInt(node.nodeId) });

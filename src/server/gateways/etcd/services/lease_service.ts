@@ -90,7 +90,7 @@ async function grant(
     id === 0n ? { type: "leaseGrant", ttlMs } : { type: "leaseGrantAs", ttlMs, etcdId: id },
     wait,
   );
-  return { header: client.header(), id: etcdIdOf(lease), ttl: secondsOf(lease.ttlMs) };
+  return { header: client.header(), id: etcdIdOf(lease), ttl: toTtlSeconds(lease.ttlMs) };
 }
 
 async function revoke(
@@ -120,7 +120,7 @@ async function timeToLive(
     if (withKeys) keys.push(...items.map(({ key }) => key));
     if (more && withKeys) continue;
     const ttl = Math.floor(lease.remainingMs / 1000);
-    return { header: client.header(), id, ttl, grantedTtl: secondsOf(lease.ttlMs), keys };
+    return { header: client.header(), id, ttl, grantedTtl: toTtlSeconds(lease.ttlMs), keys };
   }
 }
 
@@ -145,10 +145,10 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   readonly #responses: ResponseStream<LeaseKeepAliveResponse>;
   readonly #abortController = new AbortController();
   /** Ids of the leases whose keep-alive has not started yet. */
-  #waiting: bigint[] = [];
+  #queuedLeaseIds: bigint[] = [];
   #inFlight = 0;
   /** Settles after the response to the latest started keep-alive has been sent. */
-  #lastSent: Promise<void> = Promise.resolve();
+  #lastResponseSent: Promise<void> = Promise.resolve();
   #hasEnded = false;
 
   constructor(client: EtcdClient, responses: ResponseStream<LeaseKeepAliveResponse>) {
@@ -158,23 +158,25 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
 
   message({ id }: LeaseKeepAliveRequest): void {
     // No client can have more than `LEASES_MAX` leases.
-    if (this.#waiting.length >= LEASES_MAX) return this.#finish(etcdError("tooManyRequests"));
-    this.#waiting.push(id);
-    this.#pump();
+    if (this.#queuedLeaseIds.length >= LEASES_MAX) {
+      return this.#finish(etcdError("tooManyRequests"));
+    }
+    this.#queuedLeaseIds.push(id);
+    this.#startQueuedKeepAlives();
   }
 
   ended(): void {
     this.#hasEnded = true;
-    this.#pump();
+    this.#startQueuedKeepAlives();
   }
 
   cancelled(): void {
     this.#abortController.abort();
-    this.#waiting = [];
+    this.#queuedLeaseIds = [];
   }
 
   drained(): void {
-    this.#pump();
+    this.#startQueuedKeepAlives();
   }
 
   #finish(error: Error | null): void {
@@ -183,18 +185,21 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
     this.#responses.finish(error);
   }
 
-  #pump(): void {
+  #startQueuedKeepAlives(): void {
     let taken = 0;
     while (
-      taken < this.#waiting.length && this.#inFlight < KEEP_ALIVES_AT_ONCE &&
+      taken < this.#queuedLeaseIds.length && this.#inFlight < KEEP_ALIVES_AT_ONCE &&
       this.#responses.takesMore
     ) {
       this.#inFlight += 1;
-      this.#lastSent = this.#keepAlive(this.#waiting[taken]!, this.#lastSent);
+      this.#lastResponseSent = this.#keepAlive(
+        this.#queuedLeaseIds[taken]!,
+        this.#lastResponseSent,
+      );
       taken += 1;
     }
-    if (taken > 0) this.#waiting.splice(0, taken);
-    if (this.#hasEnded && this.#inFlight + this.#waiting.length === 0) this.#finish(null);
+    if (taken > 0) this.#queuedLeaseIds.splice(0, taken);
+    if (this.#hasEnded && this.#inFlight + this.#queuedLeaseIds.length === 0) this.#finish(null);
   }
 
   async #keepAlive(id: bigint, before: Promise<void>): Promise<void> {
@@ -206,13 +211,13 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
       await before;
       if (signal.aborted) return;
       // A TTL of 0 means that the lease no longer exists.
-      const ttl = result === null ? 0 : secondsOf(expectResult(result, "lease").lease.ttlMs);
+      const ttl = result === null ? 0 : toTtlSeconds(expectResult(result, "lease").lease.ttlMs);
       this.#responses.send({ header: client.header(), id, ttl });
     } catch (error) {
       this.#finish(error as Error);
     }
     this.#inFlight -= 1;
-    this.#pump();
+    this.#startQueuedKeepAlives();
   }
 }
 
@@ -247,6 +252,6 @@ function etcdIdOf({ id, etcdId }: KvLease): bigint {
  * Returns at least 1. Native leases can be shorter than a second, and etcd clients treat 0 as
  * expired.
  */
-function secondsOf(ttlMs: number): number {
+function toTtlSeconds(ttlMs: number): number {
   return Math.max(1, Math.floor(ttlMs / 1000));
 }

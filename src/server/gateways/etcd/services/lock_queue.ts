@@ -109,11 +109,11 @@ export async function awaitTurn(
 ): Promise<Turn> {
   const { lease } = candidate;
   if (lease !== 0n) {
-    return await turnOf(client, candidate, await storeLeaseId(client, lease), signal);
+    return await enqueueAndWait(client, candidate, await storeLeaseId(client, lease), signal);
   }
   const { id: leaseId } = await grantLease(client, { type: "leaseGrant", ttlMs: ETCD_LOCK_TTL_MS });
   try {
-    return await turnOf(client, candidate, leaseId, signal);
+    return await enqueueAndWait(client, candidate, leaseId, signal);
   } catch (error) {
     // The client does not know this lease. Revoking it also deletes the queue key.
     await client.command({ type: "leaseRevoke", leaseId }).catch(() => {});
@@ -121,7 +121,7 @@ export async function awaitTurn(
   }
 }
 
-async function turnOf(
+async function enqueueAndWait(
   client: EtcdClient,
   { name, lease: wantedLease, value }: Candidate,
   leaseId: Index,
@@ -136,7 +136,12 @@ async function turnOf(
   const token = isNew ? revision : firstEntry(results[0])!.createRevision;
   try {
     if (!isNew && value !== null) await client.command(whereCreated(key, token, put));
-    return { key, lease, token, revision: await untilFirst(client, { name, key, token }, signal) };
+    return {
+      key,
+      lease,
+      token,
+      revision: await untilFirstInQueue(client, { name, key, token }, signal),
+    };
   } catch (error) {
     // If the delete fails, the key is removed when its lease expires.
     if (isNew && wantedLease !== 0n) await leave(client, key, token).catch(() => {});
@@ -144,7 +149,7 @@ async function turnOf(
   }
 }
 
-async function untilFirst(
+async function untilFirstInQueue(
   client: EtcdClient,
   { name, key, token }: { readonly name: Uint8Array } & Pick<Turn, "key" | "token">,
   signal: AbortSignal,

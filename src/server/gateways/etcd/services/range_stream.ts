@@ -66,7 +66,7 @@ class RangeStream implements RequestStream<RangeRequest> {
   }
 
   async #respond(request: RangeRequest): Promise<void> {
-    checkStreamed(request);
+    checkStreamableRange(request);
     const client = this.#client;
     const wanted = rangeOf(request);
     let page = await firstPage(client, { wanted, isSerializable: isLocalRead(client, request) });
@@ -96,7 +96,7 @@ class RangeStream implements RequestStream<RangeRequest> {
   }
 }
 
-function checkStreamed(request: RangeRequest): void {
+function checkStreamableRange(request: RangeRequest): void {
   checkRange(request);
   const refusal = (what: string): EtcdError =>
     new EtcdError(GRPC_STATUS.unimplemented, `RangeStream does not support ${what}`);

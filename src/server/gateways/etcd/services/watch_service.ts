@@ -83,7 +83,7 @@ const holders = new WeakMap<EtcdClient, ResumingWatch>();
  * Per client, only one watch at a time may continue an incomplete revision, which bounds the total
  * buffer size. The other watches wait after their first chunk.
  */
-function mayHold(client: EtcdClient, watch: ResumingWatch): boolean {
+function claimPartialRevisionSlot(client: EtcdClient, watch: ResumingWatch): boolean {
   if (!watch.isHolding) return true;
   if (holders.get(client)?.isHolding !== true) holders.set(client, watch);
   return holders.get(client) === watch;
@@ -95,17 +95,17 @@ class WatchStream implements RequestStream<WatchRequest> {
   readonly #watches = new Map<bigint, NumberedWatch>();
   #nextId = 0n;
   /** The watch that has not sent its "created" response yet. */
-  #starting: NumberedWatch | null = null;
-  #waiting: WatchRequest[] = [];
-  #waitingBytes = 0;
+  #startingWatch: NumberedWatch | null = null;
+  #queuedRequests: WatchRequest[] = [];
+  #queuedRequestBytes = 0;
   #sentRevision: Index = 0;
   /** The last log index that the client knew to be applied when it requested progress. */
-  #knownIndex: Index = 0;
+  #clientKnownIndex: Index = 0;
   /**
    * The minimum revision for the pending progress response. Null until this node has applied
-   * `#knownIndex`.
+   * `#clientKnownIndex`.
    */
-  #wantedProgress: Index | null = null;
+  #minProgressRevision: Index | null = null;
   #progressTimer: TimerHandle | null = null;
   /** Watches that have sent no events since the last periodic progress notification. */
   readonly #idleWatches = new Set<NumberedWatch>();
@@ -120,11 +120,15 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   message(request: WatchRequest): void {
-    if (this.#starting === null && this.#waiting.length === 0) return this.#handle(request);
+    if (this.#startingWatch === null && this.#queuedRequests.length === 0) {
+      return this.#handle(request);
+    }
     const { key = NO_KEY, rangeEnd = NO_KEY } = request.createRequest ?? {};
-    this.#waitingBytes += MESSAGE_BYTES + key.length + rangeEnd.length;
-    this.#waiting.push(request);
-    if (this.#waitingBytes > WATCH_REQUESTS_BYTES_MAX) this.#end(etcdError("tooManyRequests"));
+    this.#queuedRequestBytes += MESSAGE_BYTES + key.length + rangeEnd.length;
+    this.#queuedRequests.push(request);
+    if (this.#queuedRequestBytes > WATCH_REQUESTS_BYTES_MAX) {
+      this.#end(etcdError("tooManyRequests"));
+    }
   }
 
   /** The watches continue after the client closes its side of the stream. */
@@ -137,7 +141,7 @@ class WatchStream implements RequestStream<WatchRequest> {
     }
     this.#watches.clear();
     this.#unreadBudget.free();
-    this.#waiting = [];
+    this.#queuedRequests = [];
     const { clock } = this.#client.node;
     if (this.#progressTimer !== null) clock.clearTimer(this.#progressTimer);
     if (this.#notificationTimer !== null) clock.clearTimer(this.#notificationTimer);
@@ -157,22 +161,22 @@ class WatchStream implements RequestStream<WatchRequest> {
     if (createRequest !== undefined) this.#create(createRequest);
     else if (cancelRequest !== undefined) this.#cancel(cancelRequest.watchId);
     else if (progressRequest !== undefined) {
-      this.#knownIndex = this.#client.knownIndex;
-      this.#wantedProgress = null;
+      this.#clientKnownIndex = this.#client.knownIndex;
+      this.#minProgressRevision = null;
       if (this.#progressTimer === null) this.#checkProgress();
     }
   }
 
   #create(request: WatchCreateRequest): void {
-    if (request.startRevision < 0) return this.#refuse(etcdError("compacted").message);
-    const keys = keysOf(request);
+    if (request.startRevision < 0) return this.#rejectCreate(etcdError("compacted").message);
+    const keys = watchKeyRange(request);
     const isEmpty = !isOneKey(keys) && !isUnbounded(keys) && !comesBefore(keys.key, keys.end);
-    if (isEmpty) return this.#refuse("mvcc: watcher range is empty");
+    if (isEmpty) return this.#rejectCreate("mvcc: watcher range is empty");
     const { watchId, filters } = request;
     if (watchId !== 0n && this.#watches.has(watchId)) {
-      return this.#refuse("mvcc: duplicate watch ID provided on the WatchStream");
+      return this.#rejectCreate("mvcc: duplicate watch ID provided on the WatchStream");
     }
-    const id = watchId === 0n ? this.#freeId() : watchId;
+    const id = watchId === 0n ? this.#allocateWatchId() : watchId;
     const wanted: KvWatch = {
       keys,
       from: request.startRevision,
@@ -185,21 +189,21 @@ class WatchStream implements RequestStream<WatchRequest> {
     const catchUpBudget = new CatchUpBudget(client.node);
     const watch: ResumingWatch = new ResumingWatch(client, wanted, {
       get takesMore() {
-        return responses.takesMore && mayHold(client, watch);
+        return responses.takesMore && claimPartialRevisionSlot(client, watch);
       },
       // With fragmentation, each message is small enough for any client.
       batchBytesMax: request.fragment
         ? WATCH_MISSED_BYTES_MAX
         : Math.min(WATCH_MISSED_BYTES_MAX, responses.messageBytesMax),
       mayBatch: (bytes) => catchUpBudget.reserve(bytes),
-      begun: (revision) => this.#begun(numbered, revision),
-      changed: (changes) => this.#changed(numbered, changes),
-      compacted: (keptFrom) => this.#compacted(numbered, keptFrom),
-      refused: (error) => this.#refused(numbered, error),
+      begun: (revision) => this.#onWatchStarted(numbered, revision),
+      changed: (changes) => this.#sendChanges(numbered, changes),
+      compacted: (keptFrom) => this.#onWatchCompacted(numbered, keptFrom),
+      refused: (error) => this.#onWatchRejected(numbered, error),
     });
     const numbered = { id, request, watch, catchUpBudget };
     this.#watches.set(id, numbered);
-    this.#starting = numbered;
+    this.#startingWatch = numbered;
     if (request.progressNotify) {
       this.#idleWatches.add(numbered);
       this.#armNotifications();
@@ -207,13 +211,13 @@ class WatchStream implements RequestStream<WatchRequest> {
     watch.begin();
   }
 
-  #freeId(): bigint {
+  #allocateWatchId(): bigint {
     while (this.#watches.has(this.#nextId)) this.#nextId += 1n;
     this.#nextId += 1n;
     return this.#nextId - 1n;
   }
 
-  #refuse(cancelReason: string): void {
+  #rejectCreate(cancelReason: string): void {
     this.#send({ watchId: NO_WATCH, created: true, canceled: true, cancelReason });
   }
 
@@ -221,24 +225,24 @@ class WatchStream implements RequestStream<WatchRequest> {
     const numbered = this.#watches.get(watchId);
     if (numbered === undefined) return;
     numbered.watch.close();
-    this.#forget(numbered);
+    this.#removeWatch(numbered);
     this.#send({ watchId, canceled: true });
   }
 
-  #forget(watch: NumberedWatch): void {
+  #removeWatch(watch: NumberedWatch): void {
     watch.catchUpBudget.free();
     this.#watches.delete(watch.id);
     this.#idleWatches.delete(watch);
   }
 
-  #begun(watch: NumberedWatch, revision: Index): void {
+  #onWatchStarted(watch: NumberedWatch, revision: Index): void {
     // Without a start revision, the client starts from the header's revision.
     const hasStart = watch.request.startRevision > 0;
     this.#send({ watchId: watch.id, created: true }, hasStart ? undefined : revision);
-    this.#resume();
+    this.#resumeQueuedRequests();
   }
 
-  #changed(watch: NumberedWatch, changes: readonly KvChange[]): void {
+  #sendChanges(watch: NumberedWatch, changes: readonly KvChange[]): void {
     this.#idleWatches.delete(watch);
     const { id: watchId, request } = watch;
     const { revision } = changes.at(-1)!;
@@ -250,37 +254,39 @@ class WatchStream implements RequestStream<WatchRequest> {
     watch.catchUpBudget.free(this.#responses.takesMore ? undefined : this.#unreadBudget);
   }
 
-  #compacted(watch: NumberedWatch, compactRevision: Index): void {
-    if (watch === this.#starting) this.#begun(watch, watch.request.startRevision - 1);
-    this.#forget(watch);
+  #onWatchCompacted(watch: NumberedWatch, compactRevision: Index): void {
+    if (watch === this.#startingWatch) this.#onWatchStarted(watch, watch.request.startRevision - 1);
+    this.#removeWatch(watch);
     this.#send({ watchId: watch.id, canceled: true, compactRevision });
   }
 
-  #refused(watch: NumberedWatch, { status, message }: EtcdError): void {
+  #onWatchRejected(watch: NumberedWatch, { status, message }: EtcdError): void {
     const name = STATUS_NAMES[status];
     if (name === undefined) {
       // This node cannot serve any watch. UNAVAILABLE makes the client switch to another node.
       return this.#end(new EtcdError(GRPC_STATUS.unavailable, message));
     }
-    this.#forget(watch);
+    this.#removeWatch(watch);
     const cancelReason = `rpc error: code = ${name} desc = ${message}`;
-    if (watch !== this.#starting) {
+    if (watch !== this.#startingWatch) {
       return this.#send({ watchId: watch.id, canceled: true, cancelReason });
     }
-    this.#refuse(cancelReason);
-    this.#resume();
+    this.#rejectCreate(cancelReason);
+    this.#resumeQueuedRequests();
   }
 
   /** Queued requests are deferred until the response for the started watch has been sent. */
-  #resume(): void {
-    this.#starting = null;
-    if (this.#waiting.length > 0) this.#client.node.clock.defer(() => this.#handleWaiting());
+  #resumeQueuedRequests(): void {
+    this.#startingWatch = null;
+    if (this.#queuedRequests.length > 0) {
+      this.#client.node.clock.defer(() => this.#handleQueuedRequests());
+    }
   }
 
-  #handleWaiting(): void {
-    while (this.#starting === null) {
-      const request = this.#waiting.shift();
-      if (request === undefined) return void (this.#waitingBytes = 0);
+  #handleQueuedRequests(): void {
+    while (this.#startingWatch === null) {
+      const request = this.#queuedRequests.shift();
+      if (request === undefined) return void (this.#queuedRequestBytes = 0);
       this.#handle(request);
     }
   }
@@ -288,14 +294,14 @@ class WatchStream implements RequestStream<WatchRequest> {
   #checkProgress(): void {
     this.#progressTimer = null;
     const { appliedIndex, lastChange, clock } = this.#client.node;
-    if (appliedIndex >= this.#knownIndex) {
-      this.#wantedProgress ??= lastChange;
+    if (appliedIndex >= this.#clientKnownIndex) {
+      this.#minProgressRevision ??= lastChange;
       let revision = lastChange;
       for (const { watch } of this.#watches.values()) {
         revision = Math.min(revision, watch.progress());
       }
       // Another watch may have sent newer events while the request waited for a slower one.
-      const isEnough = revision >= Math.max(this.#wantedProgress, this.#sentRevision);
+      const isEnough = revision >= Math.max(this.#minProgressRevision, this.#sentRevision);
       if (this.#responses.takesMore && isEnough) return this.#sendProgress(revision);
     }
     this.#progressTimer = clock.setTimer(() => this.#checkProgress(), PROGRESS_RETRY_MS);
@@ -303,7 +309,9 @@ class WatchStream implements RequestStream<WatchRequest> {
 
   /** If some watches start after `revision`, each of the other watches gets its own response. */
   #sendProgress(revision: Index): void {
-    const reached = [...this.#watches.values()].filter((watch) => isReached(watch, revision));
+    const reached = [...this.#watches.values()].filter((watch) =>
+      isStartRevisionReached(watch, revision)
+    );
     const ids = reached.length === this.#watches.size ? [NO_WATCH] : reached.map(({ id }) => id);
     for (const watchId of ids) this.#send({ watchId }, revision);
   }
@@ -319,9 +327,9 @@ class WatchStream implements RequestStream<WatchRequest> {
         const isQuiet = this.#idleWatches.has(numbered);
         this.#idleWatches.add(numbered);
         // The client does not know the id of a starting watch yet.
-        if (!isQuiet || numbered === this.#starting || !this.#responses.takesMore) continue;
+        if (!isQuiet || numbered === this.#startingWatch || !this.#responses.takesMore) continue;
         const revision = Math.min(watch.progress(), this.#client.node.lastChange);
-        if (revision < this.#sentRevision || !isReached(numbered, revision)) continue;
+        if (revision < this.#sentRevision || !isStartRevisionReached(numbered, revision)) continue;
         this.#send({ watchId }, revision);
       }
     }, watchProgressMs);
@@ -335,12 +343,12 @@ class WatchStream implements RequestStream<WatchRequest> {
 }
 
 /** An empty store counts as revision 1. */
-function isReached({ request }: NumberedWatch, revision: Index): boolean {
+function isStartRevisionReached({ request }: NumberedWatch, revision: Index): boolean {
   return request.startRevision <= Math.max(1, revision);
 }
 
 /** Converts a watch's range. As in etcd, an empty key or a zero byte means the lowest key. */
-function keysOf({ key, rangeEnd: end }: WatchCreateRequest): KvKeys {
+function watchKeyRange({ key, rangeEnd: end }: WatchCreateRequest): KvKeys {
   const isFirst = key.length === 0 || (key.length === 1 && key[0] === 0);
   if (!isFirst) return { key, end };
   // The node recognizes a watch of all keys by an empty start key.

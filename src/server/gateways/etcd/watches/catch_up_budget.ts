@@ -15,7 +15,7 @@ const reservedBytes = new WeakMap<EtcdNode, number>();
 /** One reservation from the node's budget. */
 export class CatchUpBudget {
   readonly #node: EtcdNode;
-  #bytes = 0;
+  #reservedBytes = 0;
 
   constructor(node: EtcdNode) {
     this.#node = node;
@@ -25,15 +25,15 @@ export class CatchUpBudget {
     const total = (reservedBytes.get(this.#node) ?? 0) + bytes;
     if (total > (this.#node.missedBytesMax ?? WATCHES_MISSED_BYTES_MAX)) return false;
     reservedBytes.set(this.#node, total);
-    this.#bytes += bytes;
+    this.#reservedBytes += bytes;
     return true;
   }
 
   /** Releases the reservation, or transfers it to `target`. */
   free(target?: CatchUpBudget): void {
-    if (this.#bytes === 0) return;
-    if (target !== undefined) target.#bytes += this.#bytes;
-    else reservedBytes.set(this.#node, reservedBytes.get(this.#node)! - this.#bytes);
-    this.#bytes = 0;
+    if (this.#reservedBytes === 0) return;
+    if (target !== undefined) target.#reservedBytes += this.#reservedBytes;
+    else reservedBytes.set(this.#node, reservedBytes.get(this.#node)! - this.#reservedBytes);
+    this.#reservedBytes = 0;
   }
 }

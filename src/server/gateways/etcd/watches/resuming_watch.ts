@@ -39,36 +39,36 @@ export interface ResumingWatchListener {
 
 export class ResumingWatch implements WatchListener {
   readonly #client: EtcdClient;
-  readonly #wanted: KvWatch;
+  readonly #watchRequest: KvWatch;
   readonly #listener: ResumingWatchListener;
   /** The last revision delivered to the listener. Null until the watch has started. */
-  #deliveredTo: Index | null = null;
+  #deliveredRevision: Index | null = null;
   /** The last revision received completely from the node. */
-  #receivedTo: Index = 0;
+  #receivedRevision: Index = 0;
   /** A batch of past changes, followed by the first changes of an incomplete revision. */
-  #held: KvChange[] = [];
-  #heldBytes = 0;
-  #heldRevisions = 0;
-  #open: OpenWatch | null = null;
+  #bufferedChanges: KvChange[] = [];
+  #bufferedBytes = 0;
+  #bufferedRevisionCount = 0;
+  #openWatch: OpenWatch | null = null;
   #timer: TimerHandle | null = null;
   #isClosed = false;
 
   constructor(client: EtcdClient, wanted: KvWatch, listener: ResumingWatchListener) {
     this.#client = client;
-    this.#wanted = wanted;
+    this.#watchRequest = wanted;
     this.#listener = listener;
   }
 
   /** True if the buffer holds an incomplete revision. */
   get isHolding(): boolean {
-    const last = this.#held.at(-1);
-    return last !== undefined && last.revision > this.#receivedTo;
+    const last = this.#bufferedChanges.at(-1);
+    return last !== undefined && last.revision > this.#receivedRevision;
   }
 
   /** Requests a progress update from the node, and returns the last delivered revision. */
   progress(): Index {
-    this.#open?.requestProgress();
-    return this.#deliveredTo ?? 0;
+    this.#openWatch?.requestProgress();
+    return this.#deliveredRevision ?? 0;
   }
 
   get takesMore(): boolean {
@@ -78,27 +78,29 @@ export class ResumingWatch implements WatchListener {
   /** Opens the underlying watch, or resumes it after a failure. */
   begin(): void {
     this.#timer = null;
-    this.#clear();
-    this.#receivedTo = this.#deliveredTo ?? 0;
-    const from = this.#deliveredTo === null ? this.#wanted.from : this.#deliveredTo + 1;
-    const open = this.#client.watch({ ...this.#wanted, from }, this);
+    this.#clearBuffer();
+    this.#receivedRevision = this.#deliveredRevision ?? 0;
+    const from = this.#deliveredRevision === null
+      ? this.#watchRequest.from
+      : this.#deliveredRevision + 1;
+    const open = this.#client.watch({ ...this.#watchRequest, from }, this);
     // The watch may have ended synchronously during the call above.
     if (this.#isClosed) open.close();
-    else this.#open = open;
+    else this.#openWatch = open;
   }
 
   /** Closes the watch without notifying the listener. */
   close(): void {
     this.#isClosed = true;
-    this.#open?.close();
+    this.#openWatch?.close();
     if (this.#timer !== null) this.#client.node.clock.clearTimer(this.#timer);
-    this.#clear();
+    this.#clearBuffer();
   }
 
   notify(result: ValidResult): void {
     if (this.#isClosed) return;
     if (result.type === "changes") this.#onChanges(result);
-    else if (result.type === "compacted") this.#end(result.keptFrom);
+    else if (result.type === "compacted") this.#endAsCompacted(result.keptFrom);
     else this.failed(new Error(`Unexpected watch response of type "${result.type}"`));
   }
 
@@ -106,7 +108,7 @@ export class ResumingWatch implements WatchListener {
     if (this.#isClosed) return;
     const status = error instanceof EtcdError ? error.status : GRPC_STATUS.unknown;
     const isTransient = status === GRPC_STATUS.unavailable ||
-      (status === GRPC_STATUS.resourceExhausted && this.#deliveredTo !== null);
+      (status === GRPC_STATUS.resourceExhausted && this.#deliveredRevision !== null);
     if (isTransient) {
       this.#timer = this.#client.node.clock.setTimer(() => this.begin(), RETRY_MS);
       return;
@@ -119,72 +121,78 @@ export class ResumingWatch implements WatchListener {
 
   #onChanges({ revision, changes }: KvChanges): void {
     const { batchBytesMax = 0 } = this.#listener;
-    const bytes = changes.reduce((sum, change) => sum + bytesOf(change), 0);
-    if (this.#deliveredTo === null) {
-      this.#deliveredTo = revision;
+    const bytes = changes.reduce((sum, change) => sum + estimateChangeBytes(change), 0);
+    if (this.#deliveredRevision === null) {
+      this.#deliveredRevision = revision;
       this.#listener.begun?.(revision);
-    } else if (this.#heldBytes + bytes > batchBytesMax) this.#deliver(this.#receivedTo, []);
+    } else if (this.#bufferedBytes + bytes > batchBytesMax) {
+      this.#deliver(this.#receivedRevision, []);
+    }
     // The listener may have closed the watch in its callback.
     if (this.#isClosed) return;
-    this.#receivedTo = revision;
+    this.#receivedRevision = revision;
     // A result without changes means that the watch has caught up.
     const isBehind = changes.length > 0 && revision < this.#client.node.lastChange;
     if (isBehind && this.#mayBatch(bytes)) {
       // A progress update flushes the batch even if no further change matches.
-      if (this.#held.length === 0) {
-        this.#client.node.clock.defer(() => this.#open?.requestProgress());
+      if (this.#bufferedChanges.length === 0) {
+        this.#client.node.clock.defer(() => this.#openWatch?.requestProgress());
       }
-      for (const change of changes) this.#hold(change);
+      for (const change of changes) this.#bufferChange(change);
       return;
     }
     this.#deliver(revision, changes);
     // The revision is too large for any client. Report it as compacted, so that the client reads
     // the current state instead.
-    if (this.#heldBytes > WATCHED_REVISION_BYTES_MAX) this.#end(this.#held[0]!.revision + 1);
+    if (this.#bufferedBytes > WATCHED_REVISION_BYTES_MAX) {
+      this.#endAsCompacted(this.#bufferedChanges[0]!.revision + 1);
+    }
   }
 
   #mayBatch(bytes: number): boolean {
     const { batchBytesMax = 0, mayBatch } = this.#listener;
-    return this.#heldRevisions < WATCH_MISSED_REVISIONS_MAX &&
-      this.#heldBytes + bytes <= batchBytesMax && (mayBatch?.(bytes) ?? false);
+    return this.#bufferedRevisionCount < WATCH_MISSED_REVISIONS_MAX &&
+      this.#bufferedBytes + bytes <= batchBytesMax && (mayBatch?.(bytes) ?? false);
   }
 
   /** Delivers all changes up to and including `revision`. Later changes stay in the buffer. */
   #deliver(revision: Index, changes: readonly KvChange[]): void {
-    this.#deliveredTo = revision;
+    this.#deliveredRevision = revision;
     const isComplete = (change: KvChange): boolean => change.revision <= revision;
-    const [first] = this.#held;
+    const [first] = this.#bufferedChanges;
     // Otherwise the buffer holds only an incomplete revision, and nothing can be delivered.
     if (first === undefined || isComplete(first)) {
-      const held = this.#held;
-      this.#clear();
+      const held = this.#bufferedChanges;
+      this.#clearBuffer();
       const complete = [...held, ...changes].filter(isComplete);
       if (complete.length > 0) this.#listener.changed(complete);
-      for (const change of held) if (!isComplete(change)) this.#hold(change);
+      for (const change of held) if (!isComplete(change)) this.#bufferChange(change);
     }
-    for (const change of changes) if (!isComplete(change)) this.#hold(change);
+    for (const change of changes) if (!isComplete(change)) this.#bufferChange(change);
   }
 
-  #hold(change: KvChange): void {
-    if (this.#held.at(-1)?.revision !== change.revision) this.#heldRevisions += 1;
-    this.#held.push(change);
-    this.#heldBytes += bytesOf(change);
+  #bufferChange(change: KvChange): void {
+    if (this.#bufferedChanges.at(-1)?.revision !== change.revision) {
+      this.#bufferedRevisionCount += 1;
+    }
+    this.#bufferedChanges.push(change);
+    this.#bufferedBytes += estimateChangeBytes(change);
   }
 
-  #clear(): void {
-    this.#held = [];
-    this.#heldBytes = 0;
-    this.#heldRevisions = 0;
+  #clearBuffer(): void {
+    this.#bufferedChanges = [];
+    this.#bufferedBytes = 0;
+    this.#bufferedRevisionCount = 0;
   }
 
-  #end(keptFrom: Index): void {
+  #endAsCompacted(keptFrom: Index): void {
     this.close();
     this.#listener.compacted(keptFrom);
   }
 }
 
 /** Estimates the memory size of a change. This is also an upper bound for its encoded size. */
-function bytesOf({ key, value, previous }: KvChange): number {
+function estimateChangeBytes({ key, value, previous }: KvChange): number {
   const previousBytes = previous === null ? 0 : key.length + previous.value.length;
   return CHANGE_BYTES + key.length + value.length + previousBytes;
 }

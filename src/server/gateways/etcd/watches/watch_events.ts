@@ -43,9 +43,9 @@ export class WatchEvents implements SharedFields<WatchResponse> {
   /** Events that are adjacent in a block are returned as one chunk. */
   get chunks(): readonly Uint8Array[] {
     const chunks: Uint8Array[] = [];
-    let { block, start, end } = this.#bytesOf(0);
+    let { block, start, end } = this.#encodedEventAt(0);
     for (let index = 1; index < this.#changes.length; index += 1) {
-      const next = this.#bytesOf(index);
+      const next = this.#encodedEventAt(index);
       if (next.block !== block || next.start !== end) {
         chunks.push(block.subarray(start, end));
         ({ block, start } = next);
@@ -56,15 +56,15 @@ export class WatchEvents implements SharedFields<WatchResponse> {
     return chunks;
   }
 
-  #bytesOf(index: number): EventBytes {
+  #encodedEventAt(index: number): EventBytes {
     const known = cache.get(this.#changes[index]!);
     if (known !== undefined) return known;
-    this.#encode(index);
+    this.#encodeAndCacheBlock(index);
     return cache.get(this.#changes[index]!)!;
   }
 
   /** Encodes and caches consecutive uncached changes as one block. */
-  #encode(first: number): void {
+  #encodeAndCacheBlock(first: number): void {
     const events: Uint8Array[] = [];
     let bytes = 0;
     for (let index = first; index < this.#changes.length && bytes < BLOCK_BYTES; index += 1) {

@@ -51,13 +51,13 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   readonly #options: Http1Options;
   readonly #reader: RequestReader;
   #exchange: Http1Exchange | null = null;
-  #isComplete = false;
+  #isRequestComplete = false;
   #isReading = false;
-  #isFull = false;
+  #isWriteBufferFull = false;
   #isStopping = false;
   #isHalfClosed = false;
   #isClosed = false;
-  #headTimer: TimerHandle | null = null;
+  #headerTimer: TimerHandle | null = null;
   /** Limits how long a draining connection waits for the client's last request. */
   #drainTimer: TimerHandle | null = null;
   #halfClosedTimer: TimerHandle | null = null;
@@ -84,7 +84,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   get takesMore(): boolean {
-    return !this.#isFull;
+    return !this.#isWriteBufferFull;
   }
 
   get heldBytes(): number {
@@ -98,7 +98,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   data(chunk: Uint8Array): void {
     if (this.#isClosed) return;
-    const isPipelined = this.#isComplete && this.#exchange !== null;
+    const isPipelined = this.#isRequestComplete && this.#exchange !== null;
     if (isPipelined && this.#reader.waitingBytes + chunk.length > HTTP_AHEAD_BYTES_MAX) {
       this.#isStopping = true;
     }
@@ -115,7 +115,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   closed(_error: Error | null): void {
-    this.#end();
+    this.#finishClose();
   }
 
   stop(): void {
@@ -146,7 +146,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.dismissSoon();
     const exchange = this.#exchange;
     if (exchange === null || exchange.state === "finished") this.#close();
-    else if (exchange.isLongLived || !this.#isComplete) exchange.refuse(reason);
+    else if (exchange.isLongLived || !this.#isRequestComplete) exchange.refuse(reason);
   }
 
   dismissSoon(): void {
@@ -157,15 +157,17 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   flush(): void {
     if (this.#isClosed) return;
     this.builder.sendTo(this.#stream);
-    if (this.#isFull || this.#stream.writeBufferedBytes <= WATCH_UNREAD_BYTES_MAX) return;
-    this.#isFull = true;
+    if (this.#isWriteBufferFull || this.#stream.writeBufferedBytes <= WATCH_UNREAD_BYTES_MAX) {
+      return;
+    }
+    this.#isWriteBufferFull = true;
     this.#stream.pause();
     this.#options.clock.setTimer(() => this.#checkDrained(), DRAIN_CHECK_MS);
   }
 
   responded(exchange: Http1Exchange): void {
     if (exchange.endsConnection || this.#isStopping) this.#close();
-    else if (this.#isComplete) {
+    else if (this.#isRequestComplete) {
       this.#exchange = null;
       this.#read();
     }
@@ -176,7 +178,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (this.#isReading) return;
     this.#isReading = true;
     try {
-      while (!this.#isClosed && !this.#isFull && !(this.#isComplete && this.#exchange !== null)) {
+      while (
+        !this.#isClosed && !this.#isWriteBufferFull &&
+        !(this.#isRequestComplete && this.#exchange !== null)
+      ) {
         const part = this.#reader.next();
         if (part === null) break;
         this.#onPart(part);
@@ -187,19 +192,21 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     } finally {
       this.#isReading = false;
     }
-    const needsInput = this.#exchange === null ? !this.#isFull : !this.#isComplete;
+    const needsInput = this.#exchange === null
+      ? !this.#isWriteBufferFull
+      : !this.#isRequestComplete;
     if (this.#isHalfClosed && needsInput) this.#close();
-    this.#limitHead();
+    this.#updateHeaderTimer();
   }
 
   #onPart(part: RequestPart): void {
     if (part === "end") {
-      this.#isComplete = true;
+      this.#isRequestComplete = true;
       this.#exchange!.ended();
       if (this.#exchange!.state === "finished") this.#exchange = null;
     } else if (part instanceof Uint8Array) this.#exchange!.received(part);
     else {
-      this.#isComplete = false;
+      this.#isRequestComplete = false;
       this.#exchange = new Http1Exchange(this, part);
       if (part.expectsContinue) this.#stream.write(CONTINUE);
       this.#options.handler.http(this.#exchange);
@@ -216,14 +223,14 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   /** Starts or cancels the timeout for receiving the headers of a started request. */
-  #limitHead(): void {
+  #updateHeaderTimer(): void {
     const { clock } = this.#options;
-    const isWithinHead = !this.#isClosed && !this.#isFull && this.#exchange === null &&
+    const isWithinHead = !this.#isClosed && !this.#isWriteBufferFull && this.#exchange === null &&
       this.#reader.isWithinHead;
-    if (isWithinHead === (this.#headTimer !== null)) return;
+    if (isWithinHead === (this.#headerTimer !== null)) return;
     if (isWithinHead) {
-      this.#headTimer = clock.setTimer(() => {
-        this.#headTimer = null;
+      this.#headerTimer = clock.setTimer(() => {
+        this.#headerTimer = null;
         this.#refuse(
           new Http1Error(
             408,
@@ -232,8 +239,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
         );
       }, HANDSHAKE_TIMEOUT_MS);
     } else {
-      clock.clearTimer(this.#headTimer);
-      this.#headTimer = null;
+      clock.clearTimer(this.#headerTimer);
+      this.#headerTimer = null;
     }
   }
 
@@ -253,7 +260,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
       this.#options.clock.setTimer(() => this.#checkDrained(), DRAIN_CHECK_MS);
       return;
     }
-    this.#isFull = false;
+    this.#isWriteBufferFull = false;
     this.#stream.resume();
     this.#exchange?.drained();
     this.#read();
@@ -262,13 +269,13 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #close(): void {
     if (this.#isClosed) return;
     this.#stream.close();
-    this.#end();
+    this.#finishClose();
   }
 
-  #end(): void {
+  #finishClose(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#limitHead();
+    this.#updateHeaderTimer();
     for (const timer of [this.#drainTimer, this.#halfClosedTimer]) {
       if (timer !== null) this.#options.clock.clearTimer(timer);
     }

@@ -87,8 +87,8 @@ export class Http1Exchange implements HttpExchange {
   isAbandoned = false;
   #state: ResponseState = "pending";
   #endsConnection = false;
-  #moreHeaders: Readonly<Record<string, string>> = {};
-  #fixedLines = "";
+  #extraHeaders: Readonly<Record<string, string>> = {};
+  #fixedHeaderLines = "";
 
   constructor(owner: ExchangeOwner, head: RequestHead) {
     this.#owner = owner;
@@ -138,8 +138,8 @@ export class Http1Exchange implements HttpExchange {
    * further headers that are already formatted, each with its line end.
    */
   addHeaders(headers: Readonly<Record<string, string>>, fixedLines: string = ""): void {
-    this.#fixedLines = fixedLines;
-    this.#moreHeaders = headers;
+    this.#fixedHeaderLines = fixedLines;
+    this.#extraHeaders = headers;
   }
 
   /** Does nothing if a response has already started. */
@@ -246,8 +246,8 @@ export class Http1Exchange implements HttpExchange {
     if (this.#state !== "finished") this.#listener.drained();
   }
 
-  #headStart(status: number, contentType: string): Uint8Array {
-    const fixedLines = this.#fixedLines;
+  #cachedHeadPrefix(status: number, contentType: string): Uint8Array {
+    const fixedLines = this.#fixedHeaderLines;
     const second = Math.floor(this.#owner.clock.wallMs() / 1000);
     const last = headStarts.get(status);
     if (
@@ -265,13 +265,13 @@ export class Http1Exchange implements HttpExchange {
 
   #appendHead(status: number, contentType: string, length: string): void {
     const { isHttp10, isKeptAlive } = this.#head;
-    this.#builder.append(this.#headStart(status, contentType));
+    this.#builder.append(this.#cachedHeadPrefix(status, contentType));
     let head = "";
     // HTTP/1.0 has no chunked encoding, so a streaming response ends by closing the connection.
     const endsByClosing = isHttp10 && this.#state === "streaming";
     // The length in a 304 response would describe the omitted body.
     if (!endsByClosing && status !== 304) head += `${length}\r\n`;
-    const more = this.#moreHeaders;
+    const more = this.#extraHeaders;
     for (const name of Object.keys(more)) head += `${name}: ${more[name]}\r\n`;
     this.#endsConnection = endsByClosing || !isKeptAlive || this.#owner.isStopping;
     if (this.#endsConnection) head += "connection: close\r\n";

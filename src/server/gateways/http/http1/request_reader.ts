@@ -74,17 +74,17 @@ type State = "line" | "headers" | "body" | "chunkLine" | "chunk" | "chunkEnd" | 
 export class RequestReader {
   readonly #headBytesMax: number;
   #bytes: Uint8Array = NO_BYTES;
-  #at = 0;
+  #readOffset = 0;
   #state: State = "line";
   #requestLine = { method: "", path: "", query: "", isHttp10: false };
   #headers = new Map<string, string>();
   /** A client repeats most headers in the same order. Comparing them is faster than parsing them. */
-  readonly #knownHeaders: (HeaderLine | undefined)[] = [];
+  readonly #headerCache: (HeaderLine | undefined)[] = [];
   #headerCount = 0;
   /** Total size of the lines parsed since the start of the request or of the current body chunk. */
   #lineBytes = 0;
   /** Bytes remaining in the body, or in the current chunk of a chunked body. */
-  #leftBytes = 0;
+  #remainingBytes = 0;
   #bodyBytes = 0;
 
   constructor(headBytesMax: number = HTTP_HEADERS_BYTES_MAX) {
@@ -97,14 +97,14 @@ export class RequestReader {
   }
 
   get waitingBytes(): number {
-    return this.#bytes.length - this.#at;
+    return this.#bytes.length - this.#readOffset;
   }
 
   push(chunk: Uint8Array): void {
     this.#bytes = this.waitingBytes === 0
       ? chunk
-      : joinBytes([this.#bytes.subarray(this.#at), chunk]);
-    this.#at = 0;
+      : joinBytes([this.#bytes.subarray(this.#readOffset), chunk]);
+    this.#readOffset = 0;
   }
 
   /**
@@ -120,7 +120,7 @@ export class RequestReader {
         this.#lineBytes = 0;
         return "end";
       }
-      const line = this.#line();
+      const line = this.#readLine();
       if (line === null) return null;
       const head = this.#onLine(line);
       if (head !== null) return head;
@@ -153,12 +153,12 @@ export class RequestReader {
     }
   }
 
-  #line(): string | null {
+  #readLine(): string | null {
     if (this.waitingBytes === 0) return null;
     const isOfBody = this.#state === "chunkLine" || this.#state === "chunkEnd";
     const bytesMax = isOfBody ? CHUNK_LINE_BYTES_MAX : this.#headBytesMax;
-    const end = this.#bytes.indexOf(LINE_FEED, this.#at);
-    const length = (end < 0 ? this.#bytes.length : end + 1) - this.#at;
+    const end = this.#bytes.indexOf(LINE_FEED, this.#readOffset);
+    const length = (end < 0 ? this.#bytes.length : end + 1) - this.#readOffset;
     if (this.#lineBytes + length > bytesMax) {
       if (isOfBody) throw new Http1Error(400, "The chunk size line is too long");
       if (this.#state === "line") {
@@ -170,8 +170,8 @@ export class RequestReader {
     if (length < 2 || this.#bytes[end - 1] !== CARRIAGE_RETURN) {
       throw new Http1Error(400, "A line ends without a carriage return");
     }
-    const line = this.#decode(this.#at, end - 1);
-    this.#at = end + 1;
+    const line = this.#decode(this.#readOffset, end - 1);
+    this.#readOffset = end + 1;
     this.#lineBytes += length;
     return line;
   }
@@ -179,7 +179,7 @@ export class RequestReader {
   #decode(start: number, end: number): string {
     if (start === end) return "";
     const bytes = this.#bytes;
-    const known = this.#knownHeaders[this.#headerCount]?.line;
+    const known = this.#headerCache[this.#headerCount]?.line;
     if (known?.length === end - start) {
       let at = start;
       while (at < end && bytes[at]! < 128 && bytes[at] === known.charCodeAt(at - start)) at += 1;
@@ -206,10 +206,10 @@ export class RequestReader {
 
   #readHeader(line: string): void {
     const position = this.#headerCount++;
-    const known = this.#knownHeaders[position];
+    const known = this.#headerCache[position];
     const header = known?.line === line ? known : parseHeader(line);
     if (position < KNOWN_HEADERS_MAX && line.length <= KNOWN_HEADER_BYTES_MAX) {
-      this.#knownHeaders[position] = header;
+      this.#headerCache[position] = header;
     }
     const { name, value } = header;
     const earlier = this.#headers.get(name);
@@ -249,32 +249,32 @@ export class RequestReader {
     if (length !== undefined && !/^\d+$/.test(length)) {
       throw new Http1Error(400, `Invalid Content-Length "${length}", expected a number`);
     }
-    this.#expect(Number(length ?? 0));
-    this.#state = this.#leftBytes === 0 ? "end" : "body";
+    this.#expectBodyBytes(Number(length ?? 0));
+    this.#state = this.#remainingBytes === 0 ? "end" : "body";
   }
 
   #beginChunk(line: string): void {
     const [, length] = CHUNK_LINE.exec(line) ?? [];
     if (length === undefined) throw new Http1Error(400, "A body chunk has no valid size");
     this.#lineBytes = 0;
-    this.#expect(parseInt(length, 16));
-    this.#state = this.#leftBytes === 0 ? "trailers" : "chunk";
+    this.#expectBodyBytes(parseInt(length, 16));
+    this.#state = this.#remainingBytes === 0 ? "trailers" : "chunk";
   }
 
-  #expect(bytes: number): void {
-    this.#leftBytes = bytes;
+  #expectBodyBytes(bytes: number): void {
+    this.#remainingBytes = bytes;
     this.#bodyBytes += bytes;
     if (this.#bodyBytes <= FRAME_BYTES_MAX) return;
     throw new Http1Error(413, `The body has more than ${FRAME_BYTES_MAX} bytes`);
   }
 
   #readBody(): Uint8Array | null {
-    const count = Math.min(this.#leftBytes, this.waitingBytes);
+    const count = Math.min(this.#remainingBytes, this.waitingBytes);
     if (count === 0) return null;
-    const bytes = this.#bytes.subarray(this.#at, this.#at + count);
-    this.#at += count;
-    this.#leftBytes -= count;
-    if (this.#leftBytes === 0) this.#state = this.#state === "chunk" ? "chunkEnd" : "end";
+    const bytes = this.#bytes.subarray(this.#readOffset, this.#readOffset + count);
+    this.#readOffset += count;
+    this.#remainingBytes -= count;
+    if (this.#remainingBytes === 0) this.#state = this.#state === "chunk" ? "chunkEnd" : "end";
     return bytes;
   }
 }

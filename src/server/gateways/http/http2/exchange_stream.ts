@@ -16,7 +16,7 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
   readonly query: string;
   #listener: ExchangeListener = NO_LISTENER;
   readonly #body = new RequestBody();
-  #hasBegun = false;
+  #hasSentHeaders = false;
 
   constructor(owner: StreamOwner, start: StreamStart) {
     super(owner, start);
@@ -30,13 +30,13 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
 
   respond(status: number, contentType: string, body: ResponseBody): void {
     const chunks = bodyChunks(body);
-    this.#writeStart(status, contentType, lengthOf(chunks));
+    this.#writeResponseHeaders(status, contentType, lengthOf(chunks));
     this.#send(chunks);
     this.end();
   }
 
   begin(status: number, contentType: string): void {
-    this.#writeStart(status, contentType, null);
+    this.#writeResponseHeaders(status, contentType, null);
   }
 
   write(chunk: string | Uint8Array): void {
@@ -70,7 +70,7 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
 
   override refuse(_status: GrpcStatus, message: string): void {
     if (this.isFinished) return;
-    if (!this.#hasBegun) this.respond(503, "text/plain", `${message}\n`);
+    if (!this.#hasSentHeaders) this.respond(503, "text/plain", `${message}\n`);
     else this.end();
     this.cancelled();
   }
@@ -87,9 +87,9 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
     this.refuse(GRPC_STATUS.unavailable, "The client is not reading its responses");
   }
 
-  #writeStart(status: number, contentType: string, length: number | null): void {
-    if (this.isFinished || this.#hasBegun) return;
-    this.#hasBegun = true;
+  #writeResponseHeaders(status: number, contentType: string, length: number | null): void {
+    if (this.isFinished || this.#hasSentHeaders) return;
+    this.#hasSentHeaders = true;
     this.sender.beginHeaders();
     this.sender.headers.writeHttpStart(status, contentType, length);
     this.sender.endHeaders(this.id, false);

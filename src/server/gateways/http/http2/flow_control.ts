@@ -40,11 +40,11 @@ export class FlowControl<Stream extends ReceiveState> {
   /** The callback must end the stream. */
   readonly #refuse: (stream: Stream, reason: string) => void;
   readonly #largeWindowStreams = new Set<Stream>();
-  readonly #waiting = new Set<Stream>();
+  readonly #streamsAwaitingWindow = new Set<Stream>();
   /** Bytes received since the last WINDOW_UPDATE for the connection. */
-  #receivedBytes = 0;
-  #heldBytes = 0;
-  #isRefusing = false;
+  #bytesSinceWindowUpdate = 0;
+  #bufferedRequestBytes = 0;
+  #isSheddingLoad = false;
 
   /** Sends a WINDOW_UPDATE that enlarges the connection's window. */
   constructor(
@@ -60,19 +60,21 @@ export class FlowControl<Stream extends ReceiveState> {
   }
 
   get heldBytes(): number {
-    return this.#heldBytes;
+    return this.#bufferedRequestBytes;
   }
 
   /** Must be called for every DATA frame, including those of closed streams. */
   receive(frameBytes: number): void {
-    this.#receivedBytes += frameBytes;
-    if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#grantLargeWindow();
+    this.#bytesSinceWindowUpdate += frameBytes;
+    if (this.#bytesSinceWindowUpdate >= CONNECTION_WINDOW_BYTES / 2) {
+      this.#replenishConnectionWindow();
+    }
   }
 
   /** Counts body or header bytes that stay in memory until the response. */
   hold(stream: Stream, bytes: number): void {
     stream.heldBytes += bytes;
-    this.#heldBytes += bytes;
+    this.#bufferedRequestBytes += bytes;
   }
 
   /**
@@ -83,7 +85,7 @@ export class FlowControl<Stream extends ReceiveState> {
     if (
       !this.#largeWindowStreams.has(stream) && this.#largeWindowStreams.size === WIDE_STREAMS_MAX
     ) {
-      this.#waiting.add(stream);
+      this.#streamsAwaitingWindow.add(stream);
       return;
     }
     this.#largeWindowStreams.add(stream);
@@ -96,29 +98,31 @@ export class FlowControl<Stream extends ReceiveState> {
   /** Passes the stream's large window to the next waiting stream. */
   pass(stream: Stream): void {
     if (!this.#largeWindowStreams.delete(stream)) return;
-    for (const next of this.#waiting) {
-      this.#waiting.delete(next);
+    for (const next of this.#streamsAwaitingWindow) {
+      this.#streamsAwaitingWindow.delete(next);
       return this.replenish(next);
     }
   }
 
   /** Stops counting the stream's buffered data, except for `keptBytes`. */
   release(stream: Stream, keptBytes = 0): void {
-    this.#heldBytes += keptBytes - stream.heldBytes;
+    this.#bufferedRequestBytes += keptBytes - stream.heldBytes;
     stream.heldBytes = keptBytes;
     this.pass(stream);
-    if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) this.#grantLargeWindow();
+    if (this.#bytesSinceWindowUpdate >= CONNECTION_WINDOW_BYTES / 2) {
+      this.#replenishConnectionWindow();
+    }
   }
 
   forget(stream: Stream): void {
-    this.#waiting.delete(stream);
+    this.#streamsAwaitingWindow.delete(stream);
     this.release(stream);
   }
 
-  #grantLargeWindow(): void {
-    if (this.#heldBytes > CLIENT_REQUEST_BYTES_MAX) return this.#shedLoad();
-    this.#sender.sendNumber(FrameType.windowUpdate, 0, this.#receivedBytes);
-    this.#receivedBytes = 0;
+  #replenishConnectionWindow(): void {
+    if (this.#bufferedRequestBytes > CLIENT_REQUEST_BYTES_MAX) return this.#shedLoad();
+    this.#sender.sendNumber(FrameType.windowUpdate, 0, this.#bytesSinceWindowUpdate);
+    this.#bytesSinceWindowUpdate = 0;
   }
 
   /**
@@ -126,16 +130,17 @@ export class FlowControl<Stream extends ReceiveState> {
    * `release`, which reopens the connection's window.
    */
   #shedLoad(): void {
-    const isStuck = this.#receivedBytes >= CONNECTION_WINDOW_BYTES * 0.75;
-    if (!isStuck || this.#isRefusing) return;
+    const isStuck = this.#bytesSinceWindowUpdate >= CONNECTION_WINDOW_BYTES * 0.75;
+    if (!isStuck || this.#isSheddingLoad) return;
     const streams = this.#streams.values();
     if (streams.some(({ hasEnded, isFinished }) => hasEnded && !isFinished)) return;
-    const reason = `Incomplete requests use too much buffer space: ${this.#heldBytes} bytes`;
-    this.#isRefusing = true;
+    const reason =
+      `Incomplete requests use too much buffer space: ${this.#bufferedRequestBytes} bytes`;
+    this.#isSheddingLoad = true;
     for (const stream of streams.toReversed()) {
-      if (this.#heldBytes <= CLIENT_REQUEST_BYTES_MAX / 2) break;
+      if (this.#bufferedRequestBytes <= CLIENT_REQUEST_BYTES_MAX / 2) break;
       if (stream.heldBytes > 0) this.#refuse(stream, reason);
     }
-    this.#isRefusing = false;
+    this.#isSheddingLoad = false;
   }
 }

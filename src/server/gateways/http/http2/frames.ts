@@ -58,63 +58,66 @@ export class FrameReader {
   /** Reused for every frame, to avoid allocations. */
   readonly #frame: Frame = { type: 0, flags: 0, streamId: 0, bytes: NO_BYTES, start: 0, end: 0 };
   #chunk: Uint8Array = NO_BYTES;
-  #at = 0;
-  #partial: Uint8Array = NO_BYTES;
+  #readOffset = 0;
+  #partialFrame: Uint8Array = NO_BYTES;
   #partialBytes = 0;
 
   /** Call this only after `next` has returned null. */
   push(chunk: Uint8Array): void {
     this.#chunk = chunk;
-    this.#at = 0;
+    this.#readOffset = 0;
   }
 
   /** Returns null if more input is needed. The frame is valid until the next call. */
   next(): Frame | null {
-    if (this.#partialBytes > 0) return this.#complete();
+    if (this.#partialBytes > 0) return this.#completePartialFrame();
     const chunk = this.#chunk;
-    const start = this.#at;
+    const start = this.#readOffset;
     const left = chunk.length - start;
     if (left === 0) {
       this.#chunk = NO_BYTES;
-      this.#at = 0;
+      this.#readOffset = 0;
       return null;
     }
-    const length = left < FRAME_HEADER_BYTES ? Infinity : lengthOf(chunk, start);
+    const length = left < FRAME_HEADER_BYTES ? Infinity : frameLengthAt(chunk, start);
     if (left < length) {
-      this.#partial = new Uint8Array(length === Infinity ? FRAME_HEADER_BYTES : length);
-      this.#fill(left);
+      this.#partialFrame = new Uint8Array(length === Infinity ? FRAME_HEADER_BYTES : length);
+      this.#fillPartialFrame(left);
       this.#chunk = NO_BYTES;
-      this.#at = 0;
+      this.#readOffset = 0;
       return null;
     }
-    this.#at = start + length;
-    return this.#read(chunk, start, length);
+    this.#readOffset = start + length;
+    return this.#parseFrame(chunk, start, length);
   }
 
-  #complete(): Frame | null {
+  #completePartialFrame(): Frame | null {
     if (this.#partialBytes < FRAME_HEADER_BYTES) {
-      if (!this.#fill(FRAME_HEADER_BYTES)) return null;
-      const header = this.#partial;
-      this.#partial = new Uint8Array(lengthOf(header, 0));
-      this.#partial.set(header);
+      if (!this.#fillPartialFrame(FRAME_HEADER_BYTES)) return null;
+      const header = this.#partialFrame;
+      this.#partialFrame = new Uint8Array(frameLengthAt(header, 0));
+      this.#partialFrame.set(header);
     }
-    if (!this.#fill(this.#partial.length)) return null;
-    const frame = this.#partial;
-    this.#partial = NO_BYTES;
+    if (!this.#fillPartialFrame(this.#partialFrame.length)) return null;
+    const frame = this.#partialFrame;
+    this.#partialFrame = NO_BYTES;
     this.#partialBytes = 0;
-    return this.#read(frame, 0, frame.length);
+    return this.#parseFrame(frame, 0, frame.length);
   }
 
   /** Returns true once the partial frame has `wantedBytes` bytes. */
-  #fill(wantedBytes: number): boolean {
-    const count = Math.min(wantedBytes - this.#partialBytes, this.#chunk.length - this.#at);
-    this.#partial.set(this.#chunk.subarray(this.#at, this.#at + count), this.#partialBytes);
+  #fillPartialFrame(wantedBytes: number): boolean {
+    const count = Math.min(wantedBytes - this.#partialBytes, this.#chunk.length - this.#readOffset);
+    this.#partialFrame.set(
+      this.#chunk.subarray(this.#readOffset, this.#readOffset + count),
+      this.#partialBytes,
+    );
     this.#partialBytes += count;
-    this.#at += count;
+    this.#readOffset += count;
     return this.#partialBytes >= wantedBytes;
   }
 
-  #read(bytes: Uint8Array, start: number, length: number): Frame {
+  #parseFrame(bytes: Uint8Array, start: number, length: number): Frame {
     const frame = this.#frame;
     frame.type = bytes[start + 3]!;
     frame.flags = bytes[start + 4]!;
@@ -127,7 +130,7 @@ export class FrameReader {
 }
 
 /** Includes the frame header. */
-function lengthOf(bytes: Uint8Array, at: number): number {
+function frameLengthAt(bytes: Uint8Array, at: number): number {
   const payloadBytes = (bytes[at]! << 16) | (bytes[at + 1]! << 8) | bytes[at + 2]!;
   if (payloadBytes <= PAYLOAD_BYTES_MAX) return FRAME_HEADER_BYTES + payloadBytes;
   const wanted = `expected at most ${PAYLOAD_BYTES_MAX}`;
@@ -141,20 +144,20 @@ interface Rule {
   readonly fits: (bytes: number) => boolean;
 }
 
-const ofStream = (fits: Rule["fits"]): Rule => ({ requiresStream: true, fits });
-const ofConnection = (fits: Rule["fits"]): Rule => ({ requiresStream: false, fits });
-const anyBytes = (): boolean => true;
+const streamFrameRule = (fits: Rule["fits"]): Rule => ({ requiresStream: true, fits });
+const connectionFrameRule = (fits: Rule["fits"]): Rule => ({ requiresStream: false, fits });
+const acceptsAnyLength = (): boolean => true;
 
 const rules: Readonly<Record<number, Rule>> = {
-  [FrameType.data]: ofStream(anyBytes),
-  [FrameType.headers]: ofStream(anyBytes),
-  [FrameType.priority]: ofStream((bytes) => bytes === 5),
-  [FrameType.resetStream]: ofStream((bytes) => bytes === 4),
-  [FrameType.settings]: ofConnection((bytes) => bytes % 6 === 0),
-  [FrameType.ping]: ofConnection((bytes) => bytes === 8),
-  [FrameType.goAway]: ofConnection((bytes) => bytes >= 8),
+  [FrameType.data]: streamFrameRule(acceptsAnyLength),
+  [FrameType.headers]: streamFrameRule(acceptsAnyLength),
+  [FrameType.priority]: streamFrameRule((bytes) => bytes === 5),
+  [FrameType.resetStream]: streamFrameRule((bytes) => bytes === 4),
+  [FrameType.settings]: connectionFrameRule((bytes) => bytes % 6 === 0),
+  [FrameType.ping]: connectionFrameRule((bytes) => bytes === 8),
+  [FrameType.goAway]: connectionFrameRule((bytes) => bytes >= 8),
   [FrameType.windowUpdate]: { requiresStream: null, fits: (bytes) => bytes === 4 },
-  [FrameType.continuation]: ofStream(anyBytes),
+  [FrameType.continuation]: streamFrameRule(acceptsAnyLength),
 };
 
 /** Validates the stream id and the size. Frames of unknown types are accepted. */

@@ -28,7 +28,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
   #listener: GrpcListener = NO_LISTENER;
   /** Null as long as every DATA frame has contained exactly one message. */
   #reader: MessageReader | null = null;
-  #hasBegun = false;
+  #hasSentHeaders = false;
   #status = 0;
   #statusText = "";
 
@@ -51,8 +51,8 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
       return this.refuse(GRPC_STATUS.unavailable, reason);
     }
     if (this.heldBytes > 0 && !this.hasEnded) this.owner.release(this, this.#partialBytes);
-    if (!this.#hasBegun) {
-      this.#hasBegun = true;
+    if (!this.#hasSentHeaders) {
+      this.#hasSentHeaders = true;
       this.sender.beginHeaders();
       this.sender.headers.writeGrpcStart();
       this.sender.endHeaders(this.id, false);
@@ -120,15 +120,18 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
   protected override writeEnd(): void {
     const { headers } = this.sender;
     this.sender.beginHeaders();
-    if (!this.#hasBegun) headers.writeGrpcStart();
-    headers.writeGrpcEnd(this.#status, this.#statusText === "" ? "" : escaped(this.#statusText));
+    if (!this.#hasSentHeaders) headers.writeGrpcStart();
+    headers.writeGrpcEnd(
+      this.#status,
+      this.#statusText === "" ? "" : encodeStatusText(this.#statusText),
+    );
     this.sender.endHeaders(this.id, true);
     this.owner.responded(this);
   }
 }
 
 /** Truncates and percent-encodes a text for the `grpc-message` trailer. */
-function escaped(text: string): string {
+function encodeStatusText(text: string): string {
   const bytes = encoder.encode(text.slice(0, STATUS_CHARACTERS_MAX));
   return Array.from(
     bytes,

@@ -60,13 +60,13 @@ const staticFields: readonly HeaderField[] = STATIC_TABLE.map(([name, value]) =>
 export class HeaderReader {
   /** The dynamic table, as a ring buffer. The newest field is at `#added - 1`. */
   readonly #table: HeaderField[] = [];
-  #added = 0;
+  #insertCount = 0;
   #tableCount = 0;
   #tableVersion = 0;
   #tableBytes = 0;
   #tableBytesMax = TABLE_BYTES_MAX;
   #bytes: Uint8Array = new Uint8Array(0);
-  #at = 0;
+  #readOffset = 0;
   #end = 0;
 
   /** Increases whenever the dynamic table changes. */
@@ -76,12 +76,12 @@ export class HeaderReader {
 
   read(bytes: Uint8Array, start: number, end: number): HeaderList {
     this.#bytes = bytes;
-    this.#at = start;
+    this.#readOffset = start;
     this.#end = end;
     const fields: HeaderField[] = [];
     let listBytes = 0;
-    while (this.#at < end) {
-      const field = this.#next(fields.length === 0 && listBytes === 0);
+    while (this.#readOffset < end) {
+      const field = this.#readField(fields.length === 0 && listBytes === 0);
       if (field === null) continue;
       listBytes += sizeOf(field);
       if (listBytes <= HTTP_HEADERS_BYTES_MAX) fields.push(field);
@@ -91,18 +91,18 @@ export class HeaderReader {
   }
 
   /** Returns null for a table size update. */
-  #next(isFirst: boolean): HeaderField | null {
-    const first = this.#bytes[this.#at]!;
-    if ((first & 0x80) !== 0) return this.#fieldAt(this.#integer(7));
+  #readField(isFirst: boolean): HeaderField | null {
+    const first = this.#bytes[this.#readOffset]!;
+    if ((first & 0x80) !== 0) return this.#fieldAt(this.#readInteger(7));
     if ((first & 0x40) !== 0) {
-      const field = this.#literal(6);
-      this.#add(field);
+      const field = this.#readLiteralField(6);
+      this.#addToTable(field);
       return field;
     }
-    if ((first & 0x20) === 0) return this.#literal(4);
-    const bytesMax = this.#integer(5);
+    if ((first & 0x20) === 0) return this.#readLiteralField(4);
+    const bytesMax = this.#readInteger(5);
     if (!isFirst || bytesMax > TABLE_BYTES_MAX) {
-      throw fault(`a header table size update to ${bytesMax} bytes is not allowed here`);
+      throw compressionError(`a header table size update to ${bytesMax} bytes is not allowed here`);
     }
     this.#tableBytesMax = bytesMax;
     this.#tableVersion += 1;
@@ -110,10 +110,10 @@ export class HeaderReader {
     return null;
   }
 
-  #literal(indexBits: number): HeaderField {
-    const index = this.#integer(indexBits);
-    const name = index === 0 ? this.#string() : this.#fieldAt(index).name;
-    return headerField(name, this.#string());
+  #readLiteralField(indexBits: number): HeaderField {
+    const index = this.#readInteger(indexBits);
+    const name = index === 0 ? this.#readString() : this.#fieldAt(index).name;
+    return headerField(name, this.#readString());
   }
 
   #fieldAt(index: number): HeaderField {
@@ -121,59 +121,63 @@ export class HeaderReader {
     const field = age <= 0
       ? staticFields[index - 1]
       : age <= this.#tableCount
-      ? this.#table[(this.#added - age) % TABLE_FIELDS_MAX]
+      ? this.#table[(this.#insertCount - age) % TABLE_FIELDS_MAX]
       : undefined;
-    if (field === undefined) throw fault(`the header table has no index ${index}`);
+    if (field === undefined) throw compressionError(`the header table has no index ${index}`);
     return field;
   }
 
   /** A field that is larger than the table empties the table and is not stored. */
-  #add(field: HeaderField): void {
+  #addToTable(field: HeaderField): void {
     const bytes = sizeOf(field);
     this.#tableVersion += 1;
     this.#evict(bytes);
     if (bytes > this.#tableBytesMax) return;
-    this.#table[this.#added % TABLE_FIELDS_MAX] = field;
-    this.#added += 1;
+    this.#table[this.#insertCount % TABLE_FIELDS_MAX] = field;
+    this.#insertCount += 1;
     this.#tableCount += 1;
     this.#tableBytes += bytes;
   }
 
   #evict(bytes: number): void {
     while (this.#tableCount > 0 && this.#tableBytes + bytes > this.#tableBytesMax) {
-      const oldest = this.#table[(this.#added - this.#tableCount) % TABLE_FIELDS_MAX]!;
+      const oldest = this.#table[(this.#insertCount - this.#tableCount) % TABLE_FIELDS_MAX]!;
       this.#tableBytes -= sizeOf(oldest);
       this.#tableCount -= 1;
     }
   }
 
   /** Decodes an HPACK integer whose prefix is the lowest `bits` bits of the next byte. */
-  #integer(bits: number): number {
+  #readInteger(bits: number): number {
     const mask = (1 << bits) - 1;
-    let value = this.#byte() & mask;
+    let value = this.#readByte() & mask;
     if (value < mask) return value;
     for (let shift = 0; shift <= 21; shift += 7) {
-      const byte = this.#byte();
+      const byte = this.#readByte();
       value += (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
-    throw fault("an integer is too long");
+    throw compressionError("an integer is too long");
   }
 
-  #string(): string {
-    const isHuffman = (this.#bytes[this.#at]! & 0x80) !== 0;
-    const length = this.#integer(7);
-    const start = this.#at;
-    this.#at += length;
-    if (this.#at > this.#end) throw fault("a string extends past the end of the header block");
-    if (isHuffman) return readHuffman(this.#bytes, start, this.#at);
-    return toByteString(this.#bytes.subarray(start, this.#at));
+  #readString(): string {
+    const isHuffman = (this.#bytes[this.#readOffset]! & 0x80) !== 0;
+    const length = this.#readInteger(7);
+    const start = this.#readOffset;
+    this.#readOffset += length;
+    if (this.#readOffset > this.#end) {
+      throw compressionError("a string extends past the end of the header block");
+    }
+    if (isHuffman) return readHuffman(this.#bytes, start, this.#readOffset);
+    return toByteString(this.#bytes.subarray(start, this.#readOffset));
   }
 
-  #byte(): number {
-    if (this.#at >= this.#end) throw fault("an integer extends past the end of the header block");
-    const byte = this.#bytes[this.#at]!;
-    this.#at += 1;
+  #readByte(): number {
+    if (this.#readOffset >= this.#end) {
+      throw compressionError("an integer extends past the end of the header block");
+    }
+    const byte = this.#bytes[this.#readOffset]!;
+    this.#readOffset += 1;
     return byte;
   }
 }
@@ -184,6 +188,6 @@ function sizeOf({ name, value }: HeaderField): number {
   return name.length + value.length + FIELD_BYTES;
 }
 
-function fault(reason: string): Http2Error {
+function compressionError(reason: string): Http2Error {
   return new Http2Error(ErrorCode.compression, `Cannot read the headers: ${reason}`);
 }

@@ -16,11 +16,11 @@ const SIZE_ZERO = 0x20;
 const TABLE_BYTES = 4096;
 
 const STATUS_200 = 0x88;
-const STATUS = indexOf(":status");
-const CONTENT_TYPE = indexOf("content-type");
-const CONTENT_LENGTH = indexOf("content-length");
+const STATUS = staticTableIndex(":status");
+const CONTENT_TYPE = staticTableIndex("content-type");
+const CONTENT_LENGTH = staticTableIndex("content-length");
 
-function indexOf(name: string): number {
+function staticTableIndex(name: string): number {
   return 1 + STATIC_TABLE.findIndex(([known]) => known === name);
 }
 
@@ -28,13 +28,13 @@ function indexOf(name: string): number {
 export class HeaderWriter {
   readonly #builder: ByteBuilder;
   /** Number of fields added to the client's dynamic table, at most two. */
-  #addedCount = 0;
+  #insertCount = 0;
   /** The insertion order (0 or 1) of each indexed field, or -1 if it is not in the table. */
-  #grpcTypeAt = -1;
-  #statusOkAt = -1;
+  #grpcTypeTableSlot = -1;
+  #statusOkTableSlot = -1;
   #mayIndex = true;
   /** False while a table size update to zero is pending. */
-  #isSizeSent = true;
+  #isTableSizeSent = true;
 
   constructor(builder: ByteBuilder) {
     this.#builder = builder;
@@ -44,49 +44,53 @@ export class HeaderWriter {
   limitTable(bytesMax: number): void {
     if (bytesMax >= TABLE_BYTES || !this.#mayIndex) return;
     this.#mayIndex = false;
-    this.#isSizeSent = false;
-    this.#grpcTypeAt = -1;
-    this.#statusOkAt = -1;
+    this.#isTableSizeSent = false;
+    this.#grpcTypeTableSlot = -1;
+    this.#statusOkTableSlot = -1;
   }
 
   writeGrpcStart(): void {
-    this.#begin();
-    this.#byte(STATUS_200);
-    if (this.#grpcTypeAt >= 0) return this.#byte(this.#indexed(this.#grpcTypeAt));
+    this.#writePendingTableSize();
+    this.#writeByte(STATUS_200);
+    if (this.#grpcTypeTableSlot >= 0) {
+      return this.#writeByte(this.#indexedFieldByte(this.#grpcTypeTableSlot));
+    }
     this.#writeField(CONTENT_TYPE, "", "application/grpc", this.#mayIndex);
-    if (this.#mayIndex) this.#grpcTypeAt = this.#addedCount++;
+    if (this.#mayIndex) this.#grpcTypeTableSlot = this.#insertCount++;
   }
 
   /** `message` must already be percent-encoded. */
   writeGrpcEnd(status: number, message: string): void {
-    this.#begin();
-    if (status === 0 && this.#statusOkAt >= 0) return this.#byte(this.#indexed(this.#statusOkAt));
+    this.#writePendingTableSize();
+    if (status === 0 && this.#statusOkTableSlot >= 0) {
+      return this.#writeByte(this.#indexedFieldByte(this.#statusOkTableSlot));
+    }
     const isIndexed = status === 0 && this.#mayIndex;
     this.#writeField(0, "grpc-status", String(status), isIndexed);
-    if (isIndexed) this.#statusOkAt = this.#addedCount++;
+    if (isIndexed) this.#statusOkTableSlot = this.#insertCount++;
     if (message !== "") this.#writeField(0, "grpc-message", message, false);
   }
 
   /** `length` is null if the body size is unknown. */
   writeHttpStart(status: number, contentType: string, length: number | null): void {
-    this.#begin();
+    this.#writePendingTableSize();
     this.#writeField(STATUS, "", String(status), false);
     if (contentType !== "") this.#writeField(CONTENT_TYPE, "", contentType, false);
     if (length !== null) this.#writeField(CONTENT_LENGTH, "", String(length), false);
   }
 
-  #begin(): void {
-    if (this.#isSizeSent) return;
-    this.#isSizeSent = true;
-    this.#byte(SIZE_ZERO);
+  #writePendingTableSize(): void {
+    if (this.#isTableSizeSent) return;
+    this.#isTableSizeSent = true;
+    this.#writeByte(SIZE_ZERO);
   }
 
   /**
    * Encodes a reference to the field with insertion order `at`. The newest field has the lowest
    * index.
    */
-  #indexed(at: number): number {
-    return 0x80 | (STATIC_TABLE.length + this.#addedCount - at);
+  #indexedFieldByte(at: number): number {
+    return 0x80 | (STATIC_TABLE.length + this.#insertCount - at);
   }
 
   /** The name is written as a literal if `nameIndex` is 0. */
@@ -106,14 +110,14 @@ export class HeaderWriter {
 
   #writeInteger(firstBits: number, bits: number, value: number): void {
     const mask = (1 << bits) - 1;
-    if (value < mask) return this.#byte(firstBits | value);
-    this.#byte(firstBits | mask);
+    if (value < mask) return this.#writeByte(firstBits | value);
+    this.#writeByte(firstBits | mask);
     let rest = value - mask;
-    for (; rest >= 0x80; rest >>>= 7) this.#byte((rest & 0x7f) | 0x80);
-    this.#byte(rest);
+    for (; rest >= 0x80; rest >>>= 7) this.#writeByte((rest & 0x7f) | 0x80);
+    this.#writeByte(rest);
   }
 
-  #byte(value: number): void {
+  #writeByte(value: number): void {
     const at = this.#builder.reserve(1);
     this.#builder.bytes[at] = value;
   }

@@ -85,7 +85,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   readonly #stream: ByteStream;
   readonly #options: HttpOptions;
   readonly #frames = new FrameReader();
-  readonly #requests = new RequestReader();
+  readonly #requestReader = new RequestReader();
   readonly #streams = new OpenStreams<Http2Stream>();
   readonly #deadlines: StreamDeadlines;
   readonly #flow: FlowControl<Http2Stream>;
@@ -104,7 +104,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #draining: { readonly reason: string; readonly timer: TimerHandle } | null = null;
   #isClosed = false;
   /** The handshake timeout at first, and later the timeout for pending calls after `stop`. */
-  #timer: TimerHandle;
+  #handshakeOrStopTimer: TimerHandle;
 
   constructor(stream: ByteStream, options: HttpOptions) {
     const { clock } = options;
@@ -112,13 +112,13 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#options = options;
     const { remoteAddress, certificate = null } = stream;
     this.client = { remoteAddress, certificate };
-    this.sender = new Http2Sender(stream, clock, (isFull) => this.#fullChanged(isFull));
+    this.sender = new Http2Sender(stream, clock, (isFull) => this.#onBackpressureChange(isFull));
     this.#deadlines = new StreamDeadlines(clock, this.#streams);
     this.#idleLimitExceededAtMs = clock.nowMs();
-    this.#timer = clock.setTimer(() => this.#checkHandshake(), HANDSHAKE_TIMEOUT_MS);
+    this.#handshakeOrStopTimer = clock.setTimer(() => this.#checkHandshake(), HANDSHAKE_TIMEOUT_MS);
     this.#sendSettings();
     this.#flow = new FlowControl(this.sender, this.#streams, (refused, reason) => {
-      this.#report("bytes_in_flight", reason);
+      this.#reportLimitExceeded("bytes_in_flight", reason);
       refused.refuse(GRPC_STATUS.resourceExhausted, reason);
     });
   }
@@ -166,15 +166,15 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   closed(_error: Error | null): void {
-    this.#end(null);
+    this.#finishClose(null);
   }
 
   stop(): void {
     if (this.#isClosed || this.#isStopping) return;
     this.#isStopping = true;
     const { clock } = this.#options;
-    clock.clearTimer(this.#timer);
-    this.#timer = clock.setTimer(() => this.#close(null), STOP_TIMEOUT_MS);
+    clock.clearTimer(this.#handshakeOrStopTimer);
+    this.#handshakeOrStopTimer = clock.setTimer(() => this.#close(null), STOP_TIMEOUT_MS);
     this.#sendGoAway(ErrorCode.noError, "");
     for (const stream of this.#streams.values()) {
       if (!stream.hasEnded) stream.refuse(GRPC_STATUS.unavailable, "The node is stopping");
@@ -223,12 +223,12 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     // The response is complete, so the client can stop sending the rest of the request.
     if (!stream.hasEnded) this.sender.reset(stream.id, ErrorCode.noError);
     this.#idleFrameCount = Math.max(0, this.#idleFrameCount - IDLE_FRAMES_PER_CALL);
-    this.#forget(stream);
+    this.#removeStream(stream);
     if (this.#isStopping) this.#closeIfDone();
   }
 
   unread(stream: Http2Stream): void {
-    this.#report(
+    this.#reportLimitExceeded(
       "http_unread_answers",
       `The client left ${stream.queuedBytes} bytes of a response unread for ` +
         `${UNREAD_MS_MAX / 1000} s`,
@@ -313,7 +313,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     // Data for a closed stream is not an error, because it may have been in flight.
     if (stream === null || (bodyBytes === 0 && !isEnd)) this.#countIdleFrame();
     if (stream === null) return;
-    if (stream.hasEnded) return this.#reset(frame.streamId, ErrorCode.streamClosed);
+    if (stream.hasEnded) return this.#resetStream(frame.streamId, ErrorCode.streamClosed);
     stream.hasEnded = isEnd;
     stream.missingBytes -= bodyBytes;
     stream.receiveWindow -= length;
@@ -329,7 +329,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const isEnd = (flags & Flag.endStream) !== 0;
     unpad(frame);
     if ((flags & Flag.endHeaders) !== 0) {
-      const block = this.#requests.read(bytes, frame.start, frame.end);
+      const block = this.#requestReader.read(bytes, frame.start, frame.end);
       return this.#headersEnded(streamId, isEnd, block);
     }
     const first = bytes.slice(frame.start, frame.end);
@@ -352,12 +352,12 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
     if ((flags & Flag.endHeaders) === 0) return;
     this.#partialHeaders = null;
-    const block = this.#requests.read(joinBytes(partial.chunks), 0, partial.bytes);
+    const block = this.#requestReader.read(joinBytes(partial.chunks), 0, partial.bytes);
     this.#headersEnded(streamId, partial.isEnd, block);
   }
 
   #headersEnded(id: number, isEnd: boolean, block: ReadBlock): void {
-    if (id > this.#lastStreamId) return this.#begin(id, isEnd, block);
+    if (id > this.#lastStreamId) return this.#openStream(id, isEnd, block);
     const stream = this.#streams.get(id);
     if (stream === null) {
       // Trailers may have been in flight when the stream closed, so they are ignored.
@@ -365,13 +365,13 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       if (areTrailers(block.headers)) return;
       throw protocolError(`Stream id ${id} is not higher than the earlier stream ids`);
     }
-    if (stream.hasEnded) return this.#reset(id, ErrorCode.streamClosed);
-    if (!isEnd || !areTrailers(block.headers)) return this.#reset(id, ErrorCode.protocol);
+    if (stream.hasEnded) return this.#resetStream(id, ErrorCode.streamClosed);
+    if (!isEnd || !areTrailers(block.headers)) return this.#resetStream(id, ErrorCode.protocol);
     stream.hasEnded = true;
     this.#requestEnded(stream);
   }
 
-  #begin(id: number, isEnd: boolean, { headers, head }: ReadBlock): void {
+  #openStream(id: number, isEnd: boolean, { headers, head }: ReadBlock): void {
     if (id % 2 === 0) {
       throw protocolError(`A client must not open the even-numbered stream ${id}`);
     }
@@ -379,8 +379,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (this.#isStopping) return;
     this.#lastStreamId = id;
     if (headers.isTruncated) return this.#refuseHeaders(id, isEnd, headers);
-    if (head === null) return this.#reset(id, ErrorCode.protocol);
-    if (this.#streams.size >= CLIENT_REQUESTS_MAX) return this.#reset(id, ErrorCode.refusedStream);
+    if (head === null) return this.#resetStream(id, ErrorCode.protocol);
+    if (this.#streams.size >= CLIENT_REQUESTS_MAX) {
+      return this.#resetStream(id, ErrorCode.refusedStream);
+    }
     const start = { id, head, headers };
     const stream = head.isGrpc ? new GrpcStream(this, start) : new ExchangeStream(this, start);
     stream.hasEnded = isEnd;
@@ -395,12 +397,12 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (stream.isFinished) return;
     const { missingBytes } = stream;
     if (missingBytes === 0 || missingBytes === Infinity) stream.ended();
-    else this.#reset(stream.id, ErrorCode.protocol);
+    else this.#resetStream(stream.id, ErrorCode.protocol);
   }
 
   #refuseHeaders(id: number, isEnd: boolean, { bytes }: ReadBlock["headers"]): void {
     this.#countIdleFrame();
-    this.#report("http_headers", `The request headers are too large: ${bytes} bytes`);
+    this.#reportLimitExceeded("http_headers", `The request headers are too large: ${bytes} bytes`);
     this.sender.beginHeaders();
     this.sender.headers.writeHttpStart(431, "", null);
     this.sender.endHeaders(id, true);
@@ -424,7 +426,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#countIdleFrame();
     if (!this.#hasSettings) {
       this.#hasSettings = true;
-      this.#options.clock.clearTimer(this.#timer);
+      this.#options.clock.clearTimer(this.#handshakeOrStopTimer);
     }
     if ((flags & Flag.ack) !== 0) {
       if (start === end) return;
@@ -435,12 +437,12 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.sender.frame(FrameType.settings, Flag.ack, 0, 0);
     for (let at = start; at < end; at += SETTING_BYTES) {
       const name = (bytes[at]! << 8) | bytes[at + 1]!;
-      this.#set(name, getUint32BigEndian(bytes, at + 2));
+      this.#applySetting(name, getUint32BigEndian(bytes, at + 2));
     }
   }
 
   /** Also validates unused settings, because an invalid value indicates a broken client. */
-  #set(name: number, value: number): void {
+  #applySetting(name: number, value: number): void {
     switch (name) {
       case Setting.headerTableSize:
         return this.sender.headers.limitTable(value);
@@ -451,12 +453,12 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
         if (value >= 2 ** 14 && value < 2 ** 24) return;
         throw protocolError(`Invalid maximum frame size of ${value} bytes`);
       case Setting.initialWindowSize:
-        return this.#setWindows(value);
+        return this.#setInitialWindowSize(value);
     }
   }
 
   /** The send window of every open stream changes by the difference, and may become negative. */
-  #setWindows(bytes: number): void {
+  #setInitialWindowSize(bytes: number): void {
     const change = bytes - this.initialWindow;
     this.initialWindow = bytes;
     const areValid = [...this.#streams.values()].every((stream) =>
@@ -476,13 +478,13 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       throw new Http2Error(code, `Invalid connection window increment of ${more}`);
     }
     if (stream === null) return;
-    if (more === 0) this.#reset(streamId, ErrorCode.protocol);
+    if (more === 0) this.#resetStream(streamId, ErrorCode.protocol);
     else if (!this.sender.increaseStreamWindow(stream, more)) {
-      this.#reset(streamId, ErrorCode.flowControl);
+      this.#resetStream(streamId, ErrorCode.flowControl);
     }
   }
 
-  #reset(id: number, code: ErrorCode): void {
+  #resetStream(id: number, code: ErrorCode): void {
     this.#countIdleFrame();
     this.sender.reset(id, code);
     const stream = this.#streams.get(id);
@@ -492,12 +494,12 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #cancel(stream: Http2Stream): void {
     const isAwaited = !stream.isFinished;
     stream.isFinished = true;
-    this.#forget(stream);
+    this.#removeStream(stream);
     if (isAwaited) stream.cancelled();
     if (this.#isStopping) this.#closeIfDone();
   }
 
-  #forget(stream: Http2Stream): void {
+  #removeStream(stream: Http2Stream): void {
     this.#streams.delete(stream);
     this.sender.forget(stream);
     this.#flow.forget(stream);
@@ -520,7 +522,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     throw new Http2Error(ErrorCode.enhanceYourCalm, reason, "http_idle_frames");
   }
 
-  #fullChanged(isFull: boolean): void {
+  #onBackpressureChange(isFull: boolean): void {
     if (isFull) return this.#stream.pause();
     this.#stream.resume();
     for (const stream of this.#streams.values()) {
@@ -528,7 +530,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
-  #report(limit: LimitName, reason: string): void {
+  #reportLimitExceeded(limit: LimitName, reason: string): void {
     const client = hostOf(this.#stream.remoteAddress);
     const fix = "investigate this client: normal clients do not reach this limit";
     this.#options.limitReports.refused(limit, { client, reason, fix });
@@ -556,7 +558,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #fail(error: Http2Error): void {
     if (this.#isClosed) return;
     this.#sendGoAway(error.code, error.message);
-    if (error.limit !== null) this.#report(error.limit, error.message);
+    if (error.limit !== null) this.#reportLimitExceeded(error.limit, error.message);
     this.#close(error.limit === null ? error.message : null);
   }
 
@@ -568,16 +570,16 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (this.#isClosed) return;
     this.sender.flush();
     this.#stream.close();
-    this.#end(fault);
+    this.#finishClose(fault);
   }
 
-  #end(fault: string | null): void {
+  #finishClose(fault: string | null): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.sender.close();
     for (const stream of this.#streams.values()) this.#cancel(stream);
     this.#deadlines.close();
-    this.#options.clock.clearTimer(this.#timer);
+    this.#options.clock.clearTimer(this.#handshakeOrStopTimer);
     if (this.#draining !== null) this.#options.clock.clearTimer(this.#draining.timer);
     this.#options.closed(fault);
   }

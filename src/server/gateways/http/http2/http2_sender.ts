@@ -50,17 +50,17 @@ export class Http2Sender {
   readonly #stream: ByteStream;
   readonly #clock: Clock;
   /** Called when the socket's write buffer fills or drains. */
-  readonly #fullChanged: (isFull: boolean) => void;
+  readonly #onBackpressureChange: (isFull: boolean) => void;
   /** Streams with queued data that wait only for the connection's window or for the socket. */
-  readonly #ready = new Fifo<SendState>();
-  #window = DEFAULT_WINDOW_BYTES;
+  readonly #readyStreams = new Fifo<SendState>();
+  #connectionWindow = DEFAULT_WINDOW_BYTES;
   #queuedBytes = 0;
   #chunkCount = 0;
-  #updateCredits = 0;
+  #windowUpdateCredits = 0;
   /** The length of the output buffer at the start of the current HEADERS frame. */
-  #headersAt = 0;
-  #isFull = false;
-  #isHeld = false;
+  #headersFrameOffset = 0;
+  #isSocketFull = false;
+  #isFlushSuspended = false;
   #isFlushScheduled = false;
   #isClosed = false;
   readonly #flushDeferred = (): void => {
@@ -71,7 +71,7 @@ export class Http2Sender {
   constructor(stream: ByteStream, clock: Clock, fullChanged: (isFull: boolean) => void) {
     this.#stream = stream;
     this.#clock = clock;
-    this.#fullChanged = fullChanged;
+    this.#onBackpressureChange = fullChanged;
     this.headers = new HeaderWriter(this.#builder);
   }
 
@@ -90,23 +90,23 @@ export class Http2Sender {
    * for the connection. Returns false if none is left, so the update was unnecessary.
    */
   spendCredit(): boolean {
-    this.#updateCredits -= 1;
-    if (this.#updateCredits >= 0) return true;
-    this.#updateCredits = 0;
+    this.#windowUpdateCredits -= 1;
+    if (this.#windowUpdateCredits >= 0) return true;
+    this.#windowUpdateCredits = 0;
     return false;
   }
 
   get isFull(): boolean {
-    return this.#isFull;
+    return this.#isSocketFull;
   }
 
   /** Suspends automatic flushing until `release`, to batch frames into one write. */
   hold(): void {
-    this.#isHeld = true;
+    this.#isFlushSuspended = true;
   }
 
   release(): void {
-    this.#isHeld = false;
+    this.#isFlushSuspended = false;
     this.flush();
   }
 
@@ -134,12 +134,12 @@ export class Http2Sender {
 
   /** The frame contains everything that is written to `headers` until `endHeaders`. */
   beginHeaders(): void {
-    this.#headersAt = this.#builder.length;
+    this.#headersFrameOffset = this.#builder.length;
     this.#builder.reserve(FRAME_HEADER_BYTES);
   }
 
   endHeaders(streamId: number, isEnd: boolean): void {
-    const frameBytes = this.#builder.length - this.#headersAt;
+    const frameBytes = this.#builder.length - this.#headersFrameOffset;
     const flags = isEnd ? Flag.endHeaders | Flag.endStream : Flag.endHeaders;
     // The buffer may have been reallocated, so compute the offset from the end.
     const at = this.#builder.reserve(0) - frameBytes;
@@ -168,7 +168,7 @@ export class Http2Sender {
         this.bytes.set(chunk, at);
         at += chunk.length;
       }
-      this.#spend(stream, frameBytes);
+      this.#consumeSendWindow(stream, frameBytes);
       return;
     }
     const isSmall = message.length <= SMALL_BYTES;
@@ -178,18 +178,18 @@ export class Http2Sender {
     this.#queue(stream, first);
     if (!isSmall) this.#queue(stream, message);
     for (const chunk of rest) this.#queue(stream, chunk);
-    this.#pumpFrom(stream);
+    this.#markReadyAndSend(stream);
   }
 
   sendData(stream: SendState, bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     this.#queue(stream, bytes);
-    this.#pumpFrom(stream);
+    this.#markReadyAndSend(stream);
   }
 
   forget(stream: SendState): void {
     if (stream.queuedBytes === 0) return;
-    this.#ready.delete(stream);
+    this.#readyStreams.delete(stream);
     this.#queuedBytes -= stream.queuedBytes;
     this.#chunkCount -= stream.queue.length;
     stream.queuedBytes = 0;
@@ -198,18 +198,18 @@ export class Http2Sender {
 
   /** Returns false if the connection's window exceeds the protocol's maximum. */
   increaseWindow(bytes: number): boolean {
-    this.#window += bytes;
-    this.#pump();
-    return this.#window <= WINDOW_BYTES_MAX;
+    this.#connectionWindow += bytes;
+    this.#sendReadyStreams();
+    return this.#connectionWindow <= WINDOW_BYTES_MAX;
   }
 
   /** `bytes` may be negative. Returns false if the window exceeds the protocol's maximum. */
   increaseStreamWindow(stream: SendState, bytes: number): boolean {
     stream.sendWindow += bytes;
-    if (stream.sendWindow <= 0) this.#ready.delete(stream);
+    if (stream.sendWindow <= 0) this.#readyStreams.delete(stream);
     else if (stream.queuedBytes > 0) {
-      this.#ready.add(stream);
-      this.#pump();
+      this.#readyStreams.add(stream);
+      this.#sendReadyStreams();
     }
     return stream.sendWindow <= WINDOW_BYTES_MAX;
   }
@@ -217,10 +217,10 @@ export class Http2Sender {
   flush(): void {
     if (this.#isClosed || this.#builder.length === 0) return;
     this.#builder.sendTo(this.#stream);
-    if (this.#isFull || this.#stream.writeBufferedBytes <= SOCKET_BYTES_MAX) return;
-    this.#isFull = true;
-    this.#fullChanged(true);
-    this.#clock.setTimer(() => this.#checkSocket(), SOCKET_CHECK_MS);
+    if (this.#isSocketFull || this.#stream.writeBufferedBytes <= SOCKET_BYTES_MAX) return;
+    this.#isSocketFull = true;
+    this.#onBackpressureChange(true);
+    this.#clock.setTimer(() => this.#pollSocketDrain(), SOCKET_CHECK_MS);
   }
 
   close(): void {
@@ -228,26 +228,26 @@ export class Http2Sender {
   }
 
   /** Polls a full socket, because a `ByteStream` has no drain event. */
-  #checkSocket(): void {
+  #pollSocketDrain(): void {
     if (this.#isClosed) return;
     if (this.#stream.writeBufferedBytes > SOCKET_BYTES_MAX / 2) {
-      this.#clock.setTimer(() => this.#checkSocket(), SOCKET_CHECK_MS);
+      this.#clock.setTimer(() => this.#pollSocketDrain(), SOCKET_CHECK_MS);
       return;
     }
-    this.#isFull = false;
-    this.#pump();
-    if (!this.#isFull) this.#fullChanged(false);
+    this.#isSocketFull = false;
+    this.#sendReadyStreams();
+    if (!this.#isSocketFull) this.#onBackpressureChange(false);
   }
 
   #maySendNow(stream: SendState, bytes: number): boolean {
-    return stream.queuedBytes === 0 && !this.#isFull && bytes <= PAYLOAD_BYTES_MAX &&
-      bytes <= stream.sendWindow && bytes <= this.#window;
+    return stream.queuedBytes === 0 && !this.#isSocketFull && bytes <= PAYLOAD_BYTES_MAX &&
+      bytes <= stream.sendWindow && bytes <= this.#connectionWindow;
   }
 
-  #spend(stream: SendState, bytes: number): void {
+  #consumeSendWindow(stream: SendState, bytes: number): void {
     stream.sendWindow -= bytes;
-    this.#window -= bytes;
-    this.#updateCredits += 2;
+    this.#connectionWindow -= bytes;
+    this.#windowUpdateCredits += 2;
   }
 
   #queue(stream: SendState, chunk: Uint8Array): void {
@@ -258,21 +258,21 @@ export class Http2Sender {
     this.#chunkCount += 1;
   }
 
-  #pumpFrom(stream: SendState): void {
+  #markReadyAndSend(stream: SendState): void {
     if (stream.sendWindow <= 0) return;
-    this.#ready.add(stream);
-    this.#pump();
+    this.#readyStreams.add(stream);
+    this.#sendReadyStreams();
   }
 
-  #pump(): void {
-    while (this.#window > 0 && !this.#isFull) {
-      const stream = this.#ready.first;
+  #sendReadyStreams(): void {
+    while (this.#connectionWindow > 0 && !this.#isSocketFull) {
+      const stream = this.#readyStreams.first;
       if (stream === null) return;
-      this.#ready.delete(stream);
-      const bytes = Math.min(stream.queuedBytes, stream.sendWindow, this.#window);
+      this.#readyStreams.delete(stream);
+      const bytes = Math.min(stream.queuedBytes, stream.sendWindow, this.#connectionWindow);
       const frameBytes = Math.min(bytes, PAYLOAD_BYTES_MAX);
       this.#sendQueued(stream, frameBytes);
-      if (stream.queuedBytes > 0 && stream.sendWindow > 0) this.#ready.add(stream);
+      if (stream.queuedBytes > 0 && stream.sendWindow > 0) this.#readyStreams.add(stream);
       stream.sent(frameBytes);
       if (this.#builder.length >= WRITE_BYTES) this.flush();
     }
@@ -296,7 +296,7 @@ export class Http2Sender {
     this.#chunkCount -= sentCount;
     stream.queuedBytes -= frameBytes;
     this.#queuedBytes -= frameBytes;
-    this.#spend(stream, frameBytes);
+    this.#consumeSendWindow(stream, frameBytes);
   }
 
   #putHeader(at: number, type: number, flags: number, streamId: number, bytes: number): void {
@@ -310,7 +310,7 @@ export class Http2Sender {
   }
 
   #scheduleFlush(): void {
-    if (this.#isHeld || this.#isFlushScheduled) return;
+    if (this.#isFlushSuspended || this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
     Promise.resolve().then(this.#flushDeferred);
   }

@@ -61,7 +61,7 @@ export abstract class Http2Stream implements SendState, ReceiveState {
   readonly #headers: HeaderList;
   readonly #deadlineMs: number;
   /** The client must read some queued data by this time. Infinity if nothing is queued. */
-  #readByMs = Infinity;
+  #readDeadlineMs = Infinity;
 
   constructor(owner: StreamOwner, { id, head, headers }: StreamStart) {
     this.owner = owner;
@@ -82,7 +82,7 @@ export abstract class Http2Stream implements SendState, ReceiveState {
 
   /** The earliest deadline on the monotonic clock, or Infinity. */
   get dueMs(): number {
-    return Math.min(this.isFinished ? Infinity : this.#deadlineMs, this.#readByMs);
+    return Math.min(this.isFinished ? Infinity : this.#deadlineMs, this.#readDeadlineMs);
   }
 
   header(name: string): string | null {
@@ -91,12 +91,12 @@ export abstract class Http2Stream implements SendState, ReceiveState {
   }
 
   queued(): void {
-    this.#readByMs = this.owner.nowMs + UNREAD_MS_MAX;
-    this.owner.wakeAt(this.#readByMs);
+    this.#readDeadlineMs = this.owner.nowMs + UNREAD_MS_MAX;
+    this.owner.wakeAt(this.#readDeadlineMs);
   }
 
   sent(bytes: number): void {
-    this.#readByMs = this.queuedBytes === 0 ? Infinity : this.owner.nowMs + UNREAD_MS_MAX;
+    this.#readDeadlineMs = this.queuedBytes === 0 ? Infinity : this.owner.nowMs + UNREAD_MS_MAX;
     if (this.isFinished) {
       if (this.queuedBytes === 0) this.writeEnd();
     } else if (this.takesMore && this.queuedBytes + bytes >= WATCH_UNREAD_BYTES_MAX) this.drained();
@@ -104,7 +104,7 @@ export abstract class Http2Stream implements SendState, ReceiveState {
 
   /** Called when the read timeout or the call deadline has expired. */
   expire(): void {
-    if (this.owner.nowMs >= this.#readByMs) this.owner.unread(this);
+    if (this.owner.nowMs >= this.#readDeadlineMs) this.owner.unread(this);
     else this.refuse(GRPC_STATUS.deadlineExceeded, "The deadline of the call has expired");
   }
 
@@ -131,29 +131,29 @@ export abstract class Http2Stream implements SendState, ReceiveState {
 
 /** Clients use ascending odd ids with few gaps, so the streams are stored in a sliding window. */
 export class OpenStreams<Stream extends { readonly id: number }> {
-  readonly #window = new RequestWindow<Stream>();
+  readonly #streamSlots = new RequestWindow<Stream>();
 
   get size(): number {
-    return this.#window.size;
+    return this.#streamSlots.size;
   }
 
   get(id: number): Stream | null {
-    return id % 2 === 0 ? null : this.#window.get((id + 1) / 2);
+    return id % 2 === 0 ? null : this.#streamSlots.get((id + 1) / 2);
   }
 
   /** The id must be odd and greater than all previous ids. */
   add(stream: Stream): void {
-    this.#window.skipTo((stream.id + 1) / 2);
-    this.#window.add(stream);
+    this.#streamSlots.skipTo((stream.id + 1) / 2);
+    this.#streamSlots.add(stream);
   }
 
   delete({ id }: Stream): void {
-    this.#window.take((id + 1) / 2);
+    this.#streamSlots.take((id + 1) / 2);
   }
 
   /** Returns a copy, oldest first. */
   values(): Stream[] {
-    return this.#window.correlationIds().map((number) => this.#window.get(number)!);
+    return this.#streamSlots.correlationIds().map((number) => this.#streamSlots.get(number)!);
   }
 }
 
@@ -179,7 +179,10 @@ export class StreamDeadlines {
     this.close();
     this.#wakeAtMs = atMs;
     const delayMs = Math.max(0, atMs - this.#clock.nowMs());
-    this.#timer = this.#clock.setTimer(() => this.#check(), Math.min(delayMs, DELAY_MS_MAX));
+    this.#timer = this.#clock.setTimer(
+      () => this.#expireDueStreams(),
+      Math.min(delayMs, DELAY_MS_MAX),
+    );
   }
 
   close(): void {
@@ -188,7 +191,7 @@ export class StreamDeadlines {
     this.#wakeAtMs = Infinity;
   }
 
-  #check(): void {
+  #expireDueStreams(): void {
     this.#timer = null;
     this.#wakeAtMs = Infinity;
     const nowMs = this.#clock.nowMs();

@@ -27,7 +27,7 @@ interface Code {
 
 /** Maps the next 8 input bits to their code. Null if the code is longer, which is rare. */
 const shortCodes: readonly (Code | null)[] = Array.from({ length: 256 }, (_, first) => {
-  const code = longCode(((first << 24) | 0xff_ffff) >>> 0);
+  const code = decodeLongCode(((first << 24) | 0xff_ffff) >>> 0);
   return code !== null && code.bits <= 8 ? code : null;
 });
 const ALL_ONES = 0xffff_ffff;
@@ -48,7 +48,7 @@ function groupCodes(): CodeGroup[] {
 /**
  * Decodes the first code in the 32 bits of `ahead`. Returns null for the end-of-string (EOS) code.
  */
-function longCode(ahead: number): Code | null {
+function decodeLongCode(ahead: number): Code | null {
   for (const { bits, firstCode, symbols } of groups) {
     const index = (ahead >>> (32 - bits)) - firstCode;
     if (index < symbols.length) return { symbol: symbols[index]!, bits };
@@ -69,7 +69,7 @@ export function readHuffman(bytes: Uint8Array, start: number, end: number): stri
     const left = 8 * end - bit;
     // Stop at the padding: the last byte is filled with 1 bits, the prefix of the EOS code.
     if (ahead === ALL_ONES && left < 8) break;
-    const code = shortCodes[ahead >>> 24] ?? longCode(ahead);
+    const code = shortCodes[ahead >>> 24] ?? decodeLongCode(ahead);
     if (code === null || code.bits > left) {
       throw new Http2Error(
         ErrorCode.compression,

@@ -29,10 +29,10 @@ const NO_BYTES = new Uint8Array(0);
 /** Time and memory are linear in the number of bytes received. */
 export class MessageReader {
   #bytes: Uint8Array = NO_BYTES;
-  #at = 0;
+  #readOffset = 0;
   #end = 0;
   /** Buffer for an incomplete message, including its prefix. */
-  #partial: Uint8Array = NO_BYTES;
+  #partialMessage: Uint8Array = NO_BYTES;
   #partialBytes = 0;
 
   get partialBytes(): number {
@@ -42,45 +42,48 @@ export class MessageReader {
   /** Call this only after `next` has returned null. */
   push(bytes: Uint8Array, start: number, end: number): void {
     this.#bytes = bytes;
-    this.#at = start;
+    this.#readOffset = start;
     this.#end = end;
   }
 
   /** Returns null if more input is needed. May throw {@linkcode UnreadableMessage}. */
   next(): Uint8Array | null {
-    const left = this.#end - this.#at;
+    const left = this.#end - this.#readOffset;
     if (this.#partialBytes === 0 && left >= MESSAGE_HEADER_BYTES) {
-      const end = this.#at + MESSAGE_HEADER_BYTES + lengthAt(this.#bytes, this.#at);
+      const end = this.#readOffset + MESSAGE_HEADER_BYTES + lengthAt(this.#bytes, this.#readOffset);
       if (end <= this.#end) {
-        const message = this.#bytes.subarray(this.#at + MESSAGE_HEADER_BYTES, end);
-        this.#at = end;
+        const message = this.#bytes.subarray(this.#readOffset + MESSAGE_HEADER_BYTES, end);
+        this.#readOffset = end;
         return message;
       }
     }
-    if (!this.#fill(MESSAGE_HEADER_BYTES)) return null;
-    const wantedBytes = MESSAGE_HEADER_BYTES + lengthAt(this.#partial, 0);
-    if (!this.#fill(wantedBytes)) return null;
-    const message = this.#partial.subarray(MESSAGE_HEADER_BYTES, wantedBytes);
-    this.#partial = NO_BYTES;
+    if (!this.#fillPartialMessage(MESSAGE_HEADER_BYTES)) return null;
+    const wantedBytes = MESSAGE_HEADER_BYTES + lengthAt(this.#partialMessage, 0);
+    if (!this.#fillPartialMessage(wantedBytes)) return null;
+    const message = this.#partialMessage.subarray(MESSAGE_HEADER_BYTES, wantedBytes);
+    this.#partialMessage = NO_BYTES;
     this.#partialBytes = 0;
     return message;
   }
 
   /** Returns true once the incomplete message has `wantedBytes` bytes. */
-  #fill(wantedBytes: number): boolean {
-    const count = Math.min(wantedBytes - this.#partialBytes, this.#end - this.#at);
+  #fillPartialMessage(wantedBytes: number): boolean {
+    const count = Math.min(wantedBytes - this.#partialBytes, this.#end - this.#readOffset);
     if (count <= 0) return this.#partialBytes >= wantedBytes;
     const filledBytes = this.#partialBytes + count;
-    if (filledBytes > this.#partial.length) {
+    if (filledBytes > this.#partialMessage.length) {
       // Grow by doubling the bytes received. Never allocate from the untrusted length prefix.
       const capacity = Math.max(2 * filledBytes, ASSEMBLY_BYTES_MIN);
       const grown = new Uint8Array(Math.min(Math.max(wantedBytes, MESSAGE_HEADER_BYTES), capacity));
-      grown.set(this.#partial.subarray(0, this.#partialBytes));
-      this.#partial = grown;
+      grown.set(this.#partialMessage.subarray(0, this.#partialBytes));
+      this.#partialMessage = grown;
     }
-    this.#partial.set(this.#bytes.subarray(this.#at, this.#at + count), this.#partialBytes);
+    this.#partialMessage.set(
+      this.#bytes.subarray(this.#readOffset, this.#readOffset + count),
+      this.#partialBytes,
+    );
     this.#partialBytes = filledBytes;
-    this.#at += count;
+    this.#readOffset += count;
     return filledBytes >= wantedBytes;
   }
 }

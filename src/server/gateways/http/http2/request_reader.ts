@@ -46,7 +46,9 @@ export class RequestReader {
   #cache: CachedBlock[] = [];
 
   read(bytes: Uint8Array, start: number, end: number): ReadBlock {
-    for (const known of this.#cache) if (isAt(known.bytes, bytes, start, end)) return known.block;
+    for (const known of this.#cache) {
+      if (equalsByteRange(known.bytes, bytes, start, end)) return known.block;
+    }
     const { tableVersion } = this.#reader;
     const headers = this.#reader.read(bytes, start, end);
     const block = { headers, head: headers.isTruncated ? null : readHead(headers) };
@@ -62,7 +64,12 @@ export class RequestReader {
   }
 }
 
-function isAt(known: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
+function equalsByteRange(
+  known: Uint8Array,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): boolean {
   if (known.length !== end - start) return false;
   for (let i = 0; i < known.length; i += 1) if (known[i] !== bytes[start + i]) return false;
   return true;

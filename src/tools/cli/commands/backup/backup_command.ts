@@ -63,7 +63,10 @@ function backupResult({ name }: Destination, backup: TakenBackup): CommandResult
 }
 
 /** The source rejects a snapshot from any cluster other than the one that responds now. */
-async function sourceOf(context: CommandContext, cluster: Cluster): Promise<BackupSource> {
+async function clusterBackupSource(
+  context: CommandContext,
+  cluster: Cluster,
+): Promise<BackupSource> {
   const { timeoutMs } = context.globals;
   const { clusterId, clusterName } = await cluster.status({ timeoutMs });
   return {
@@ -100,7 +103,7 @@ async function runOnce(
   const stopping = new AbortController();
   const { signal } = stopping;
   const visit = destination.open(signal);
-  const source = await sourceOf(context, await context.cluster());
+  const source = await clusterBackupSource(context, await context.cluster());
   const removed: string[] = [];
   const prune = (): Promise<void> =>
     pruneBackups(visit, {
@@ -157,7 +160,7 @@ async function runOnSchedule(
     logger: { debug: () => {}, info: logTo(context.info), warn, error: warn },
     isWriter: () => true,
     source: () =>
-      sourceOf(context, cluster).catch(async (error) => {
+      clusterBackupSource(context, cluster).catch(async (error) => {
         // A client is pinned to the first cluster id that it sees, and a restore changes the id.
         cluster.close();
         cluster = await connectCluster({ runtime, ...context.reach });
@@ -225,7 +228,7 @@ export const backupRun = declareCommand({
 /**
  * Finds the latest backup of each cluster name, and labels the ids that `--restore latest` skips.
  */
-async function findLatest(
+async function findLatestBackups(
   context: CommandContext,
   destination: Destination,
   clusterNames: readonly string[],
@@ -267,7 +270,7 @@ export const backupLs = declareCommand({
     const ofEach = [...new Set(all.map(({ clusterName }) => clusterName))]
       .sort((a, b) => a < b ? -1 : 1)
       .map((name) => all.filter(({ clusterName }) => clusterName === name));
-    const { latest, labels } = await findLatest(
+    const { latest, labels } = await findLatestBackups(
       context,
       destination,
       ofEach.map((one) => one[0]!.clusterName),

@@ -14,7 +14,7 @@ import type { KeyValueAccess } from "../../cluster_client.ts";
 export class AcknowledgedRecorder {
   readonly #file: AppendFile;
   readonly #clock: Clock;
-  #lines = "";
+  #bufferedLines = "";
   #failure: { readonly error: unknown } | null = null;
 
   constructor(file: AppendFile, clock: Clock) {
@@ -23,8 +23,8 @@ export class AcknowledgedRecorder {
   }
 
   record(key: string, index: number): void {
-    if (this.#lines === "") this.#clock.defer(() => this.#flush());
-    this.#lines += `${key} ${index}\n`;
+    if (this.#bufferedLines === "") this.#clock.defer(() => this.#flush());
+    this.#bufferedLines += `${key} ${index}\n`;
   }
 
   /** Throws if any file write failed. */
@@ -35,14 +35,14 @@ export class AcknowledgedRecorder {
   }
 
   #flush(): void {
-    if (this.#lines === "") return;
+    if (this.#bufferedLines === "") return;
     try {
-      this.#file.append(this.#lines);
+      this.#file.append(this.#bufferedLines);
     } catch (error) {
       // A deferred flush has no caller to throw to, so save the error for `close()`.
       this.#failure ??= { error };
     }
-    this.#lines = "";
+    this.#bufferedLines = "";
   }
 }
 

@@ -107,7 +107,7 @@ function keyText(keyNumber: number): string {
   return new TextDecoder().decode(benchKey(keyNumber));
 }
 
-function starterOf(
+function operationStarter(
   operation: Operation,
   target: BenchTarget,
   picker: KeyPicker,
@@ -135,11 +135,11 @@ function progressLine({ seconds, operations, errors, histogram }: LoadReport): s
   return `  ${Math.round(seconds)}s  ${rate} ops/s  p99 ${millis}ms${failed}`;
 }
 
-function cleanUp(context: CommandContext, { keys }: BenchOptions): string {
+function cleanupCommandHint(context: CommandContext, { keys }: BenchOptions): string {
   return commandHint(context, [`del --prefix ${commonPrefix(keys)}`]);
 }
 
-function resultOf(
+function benchmarkResult(
   operation: Operation,
   values: BenchOptions & { readonly cleanUp: string },
   report: LoadReport,
@@ -182,7 +182,7 @@ function resultOf(
   };
 }
 
-async function measure(
+async function runBenchmark(
   context: CommandContext,
   operation: Operation,
   values: BenchOptions,
@@ -221,7 +221,7 @@ async function measure(
     }
     const report = await generateLoad({
       clock: runtime.clock,
-      start: starterOf(operation, target, picker),
+      start: operationStarter(operation, target, picker),
       inFlight: values.inFlight,
       warmUpMs: values.warmUpMs,
       durationMs: values.durationMs,
@@ -233,11 +233,17 @@ async function measure(
         ? { onSecond: (sofar: LoadReport) => context.info(progressLine(sofar)) }
         : {}),
     });
-    return resultOf(operation, { ...values, cleanUp: cleanUp(context, values) }, report);
+    return benchmarkResult(
+      operation,
+      { ...values, cleanUp: cleanupCommandHint(context, values) },
+      report,
+    );
   } finally {
     await ownKeys?.remove().catch(() => {
       context.info(
-        `some benchmark keys were not deleted; to delete them: ${cleanUp(context, values)}`,
+        `some benchmark keys were not deleted; to delete them: ${
+          cleanupCommandHint(context, values)
+        }`,
       );
     });
     release();
@@ -246,7 +252,7 @@ async function measure(
   }
 }
 
-async function verify(
+async function verifyAcknowledgedWrites(
   context: CommandContext,
   path: string,
   inFlight: number,
@@ -303,11 +309,11 @@ export const bench = declareCommand({
   options,
   run(context, { arguments: { operation }, options: values }) {
     if (values.verify !== undefined) {
-      return verify(context, values.verify, values.inFlight);
+      return verifyAcknowledgedWrites(context, values.verify, values.inFlight);
     }
     if (values.acknowledged !== undefined && operation === "get") {
       throw new UsageError("Cannot use --acknowledged with get: the flag records only writes");
     }
-    return measure(context, operation, values);
+    return runBenchmark(context, operation, values);
   },
 });

@@ -31,22 +31,22 @@ export function putBenchKey(target: Uint8Array, offset: number, number: number):
 
 /** Picks random key numbers with xorshift32, which is fast and uniform enough for a benchmark. */
 export class KeyPicker {
-  readonly #count: number;
-  #state: number;
+  readonly #keyCount: number;
+  #randomState: number;
 
   /** Picks numbers from 0 to `count` − 1. */
   constructor(count: number, seed: number) {
-    this.#count = count;
-    this.#state = (seed | 0) || 1;
+    this.#keyCount = count;
+    this.#randomState = (seed | 0) || 1;
   }
 
   next(): number {
-    let state = this.#state;
+    let state = this.#randomState;
     state ^= state << 13;
     state ^= state >>> 17;
     state ^= state << 5;
-    this.#state = state;
-    return (state >>> 0) % this.#count;
+    this.#randomState = state;
+    return (state >>> 0) % this.#keyCount;
   }
 }
 
@@ -63,7 +63,7 @@ export interface PreloadOptions {
 export class PreloadedKeys {
   readonly #options: PreloadOptions;
   /** The numbers of the keys that did not exist before the preloading. */
-  readonly #created: number[] = [];
+  readonly #createdKeyNumbers: number[] = [];
 
   constructor(options: PreloadOptions) {
     this.#options = options;
@@ -76,7 +76,7 @@ export class PreloadedKeys {
     await inParallel(async () => {
       for (let number = next++; number < count && !signal.aborted; number = next++) {
         const { created } = await keyValue.put(benchKey(number), value, { timeoutMs });
-        if (created) this.#created.push(number);
+        if (created) this.#createdKeyNumbers.push(number);
       }
     });
   }
@@ -85,7 +85,11 @@ export class PreloadedKeys {
   async remove(): Promise<void> {
     const { keyValue, timeoutMs } = this.#options;
     await inParallel(async () => {
-      for (let number = this.#created.pop(); number !== undefined; number = this.#created.pop()) {
+      for (
+        let number = this.#createdKeyNumbers.pop();
+        number !== undefined;
+        number = this.#createdKeyNumbers.pop()
+      ) {
         await keyValue.delete(benchKey(number), { timeoutMs });
       }
     });

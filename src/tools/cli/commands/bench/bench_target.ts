@@ -39,18 +39,18 @@ const LETTER_V = 118;
 
 /** Reusable buffers for encoded commands or queries that differ only in their key. */
 export class KeyedRequests {
-  readonly #template: Uint8Array;
+  readonly #requestTemplate: Uint8Array;
   readonly #keyOffset: number;
   readonly #buffers: Uint8Array[] = [];
 
   constructor(template: Uint8Array, keyOffset: number) {
-    this.#template = template;
+    this.#requestTemplate = template;
     this.#keyOffset = keyOffset;
   }
 
   /** Overwrites the slot's buffer, so its previous request must have completed. */
   forSlot(number: number, keyNumber: number): Uint8Array {
-    const request = this.#buffers[number] ??= this.#template.slice();
+    const request = this.#buffers[number] ??= this.#requestTemplate.slice();
     putBenchKey(request, this.#keyOffset, keyNumber);
     return request;
   }
@@ -75,9 +75,9 @@ export function keyedGets(): KeyedRequests {
 export class BenchTarget {
   readonly #options: BenchTargetOptions;
   readonly #clients: RaftClient[];
-  readonly #puts: KeyedRequests;
-  readonly #gets = keyedGets();
-  readonly #freshness: QueryOptions;
+  readonly #putRequests: KeyedRequests;
+  readonly #getRequests = keyedGets();
+  readonly #queryOptions: QueryOptions;
 
   constructor(runtime: Runtime, options: BenchTargetOptions) {
     const { endpoints, clusterName = "", isNameRequired = false, timeoutMs, tls } = options;
@@ -86,12 +86,12 @@ export class BenchTarget {
     this.#options = options;
     const { consistency, maxAgeMs } = options;
     // Omit the options for the default consistency level, as a typical application would.
-    this.#freshness = consistency === "linearizable" ? {} : { consistency, maxAgeMs };
+    this.#queryOptions = consistency === "linearizable" ? {} : { consistency, maxAgeMs };
     this.#clients = Array.from(
       { length: options.clients },
       () => new RaftClient({ runtime, ...where, ...secured }),
     );
-    this.#puts = keyedPuts(new Uint8Array(options.valueBytes).fill(LETTER_V));
+    this.#putRequests = keyedPuts(new Uint8Array(options.valueBytes).fill(LETTER_V));
   }
 
   /** Lets every client find the leader, so that the measurement starts with open connections. */
@@ -102,8 +102,8 @@ export class BenchTarget {
 
   put(keyNumber: number, slot: LoadSlot): void {
     const { onAcknowledged } = this.#options;
-    const command = this.#puts.forSlot(slot.number, keyNumber);
-    const proposed = this.#clientFor(slot, command).propose(command);
+    const command = this.#putRequests.forSlot(slot.number, keyNumber);
+    const proposed = this.#handOverToClient(slot, command).propose(command);
     if (onAcknowledged === null) proposed.then(slot.succeeded, slot.failed);
     else {
       proposed.then(({ result }) => {
@@ -115,8 +115,11 @@ export class BenchTarget {
   }
 
   get(keyNumber: number, slot: LoadSlot): void {
-    const query = this.#gets.forSlot(slot.number, keyNumber);
-    this.#clientFor(slot, query).query(query, this.#freshness).then(slot.succeeded, slot.failed);
+    const query = this.#getRequests.forSlot(slot.number, keyNumber);
+    this.#handOverToClient(slot, query).query(query, this.#queryOptions).then(
+      slot.succeeded,
+      slot.failed,
+    );
   }
 
   close(): void {
@@ -126,7 +129,7 @@ export class BenchTarget {
   /**
    * Also passes ownership of the request buffer to the client, so that the buffer is not copied.
    */
-  #clientFor({ number }: LoadSlot, request: Uint8Array): RaftClient {
+  #handOverToClient({ number }: LoadSlot, request: Uint8Array): RaftClient {
     const client = this.#clients[number % this.#clients.length]!;
     client[handOver].handOver(request);
     return client;

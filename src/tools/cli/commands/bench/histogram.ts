@@ -31,12 +31,12 @@ function upperBoundOf(bucket: number): number {
 }
 
 export class Histogram {
-  readonly #counts = new Float64Array(BUCKETS);
-  #count = 0;
+  readonly #bucketCounts = new Float64Array(BUCKETS);
+  #sampleCount = 0;
   #maxMicros = 0;
 
   get count(): number {
-    return this.#count;
+    return this.#sampleCount;
   }
 
   /** The exact maximum latency, or 0 if the histogram is empty. */
@@ -47,19 +47,19 @@ export class Histogram {
   /** Records one latency, rounded up to a whole microsecond. */
   record(micros: number): void {
     const rounded = Math.min(MICROS_MAX, Math.max(0, Math.ceil(micros)));
-    this.#counts[bucketOf(rounded)]! += 1;
-    this.#count += 1;
+    this.#bucketCounts[bucketOf(rounded)]! += 1;
+    this.#sampleCount += 1;
     if (rounded > this.#maxMicros) this.#maxMicros = rounded;
   }
 
   /** Returns 0 if the histogram is empty. `percent` ranges from 0 to 100. */
   percentile(percent: number): number {
     assert(percent >= 0 && percent <= 100, () => `percentile ${percent} is out of range`);
-    if (this.#count === 0) return 0;
-    const wanted = Math.max(1, Math.ceil((percent / 100) * this.#count));
+    if (this.#sampleCount === 0) return 0;
+    const wanted = Math.max(1, Math.ceil((percent / 100) * this.#sampleCount));
     let seen = 0;
     for (let bucket = 0; bucket < BUCKETS; bucket += 1) {
-      seen += this.#counts[bucket]!;
+      seen += this.#bucketCounts[bucket]!;
       if (seen >= wanted) return Math.min(upperBoundOf(bucket), this.#maxMicros);
     }
     return this.#maxMicros;

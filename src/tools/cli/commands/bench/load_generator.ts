@@ -67,10 +67,10 @@ const SECOND_MS = 1_000;
 class LoadGenerator {
   readonly #options: LoadOptions;
   readonly #histogram = new Histogram();
-  readonly #resolve: (report: LoadReport) => void;
+  readonly #resolveReport: (report: LoadReport) => void;
   readonly #startMs: number;
   /** The start of the measurement period. */
-  readonly #measureMs: number;
+  readonly #measureStartMs: number;
   #endMs: number;
   /** In an open loop, these are the scheduled start times. */
   readonly #slotStartMs: Float64Array;
@@ -81,56 +81,56 @@ class LoadGenerator {
   #errors = 0;
   #firstError: Error | null = null;
   /** The number of operations that the open loop has started. */
-  #started = 0;
-  #unstarted = 0;
+  #startedCount = 0;
+  #unstartedCount = 0;
   readonly #endTimer: TimerHandle;
-  #secondTimer: TimerHandle | null = null;
+  #progressTimer: TimerHandle | null = null;
   #isOver = false;
 
   constructor(options: LoadOptions, resolve: (report: LoadReport) => void) {
     const { clock, inFlight, warmUpMs = 0, durationMs } = options;
     this.#options = options;
-    this.#resolve = resolve;
+    this.#resolveReport = resolve;
     this.#startMs = clock.nowMs();
-    this.#measureMs = this.#startMs + warmUpMs;
-    this.#endMs = this.#measureMs + durationMs;
-    this.#endTimer = clock.setTimer(() => this.#end(this.#endMs), warmUpMs + durationMs);
+    this.#measureStartMs = this.#startMs + warmUpMs;
+    this.#endMs = this.#measureStartMs + durationMs;
+    this.#endTimer = clock.setTimer(() => this.#endRun(this.#endMs), warmUpMs + durationMs);
     this.#slotStartMs = new Float64Array(inFlight);
     this.#slots = Array.from({ length: inFlight }, (_, number) => ({
       number,
-      succeeded: () => this.#finish(number, null),
-      failed: (error: Error) => this.#finish(number, error),
+      succeeded: () => this.#finishOperation(number, null),
+      failed: (error: Error) => this.#finishOperation(number, error),
     }));
   }
 
   run(): void {
     const { clock, inFlight, warmUpMs = 0, rate, onMeasuring, onSecond, signal } = this.#options;
-    signal?.addEventListener("abort", () => this.#stop(), { once: true });
+    signal?.addEventListener("abort", () => this.#stopEarly(), { once: true });
     if (warmUpMs > 0 && onMeasuring !== undefined) clock.setTimer(onMeasuring, warmUpMs);
-    if (onSecond !== undefined) this.#everySecond(onSecond, warmUpMs + SECOND_MS);
+    if (onSecond !== undefined) this.#scheduleProgressReport(onSecond, warmUpMs + SECOND_MS);
     for (let slot = 0; slot < inFlight; slot += 1) {
-      if (rate === null) this.#start(slot, clock.nowMs());
+      if (rate === null) this.#startOperation(slot, clock.nowMs());
       else this.#freeSlots.push(slot);
     }
-    if (rate !== null) this.#tick(rate);
+    if (rate !== null) this.#startDueOperations(rate);
   }
 
-  #report(untilMs: number): LoadReport {
+  #buildReport(untilMs: number): LoadReport {
     return {
-      seconds: (untilMs - this.#measureMs) / SECOND_MS,
+      seconds: (untilMs - this.#measureStartMs) / SECOND_MS,
       operations: this.#operations,
       errors: this.#errors,
       firstError: this.#firstError,
-      unstarted: this.#unstarted,
+      unstarted: this.#unstartedCount,
       histogram: this.#histogram,
     };
   }
 
-  #everySecond(onSecond: (report: LoadReport) => void, delayMs: number): void {
+  #scheduleProgressReport(onSecond: (report: LoadReport) => void, delayMs: number): void {
     const { clock } = this.#options;
-    this.#secondTimer = clock.setTimer(() => {
-      onSecond(this.#report(clock.nowMs()));
-      this.#everySecond(onSecond, SECOND_MS);
+    this.#progressTimer = clock.setTimer(() => {
+      onSecond(this.#buildReport(clock.nowMs()));
+      this.#scheduleProgressReport(onSecond, SECOND_MS);
     }, delayMs);
   }
 
@@ -138,48 +138,48 @@ class LoadGenerator {
     return this.#startMs + (operation / rate) * SECOND_MS;
   }
 
-  #tick(rate: number): void {
+  #startDueOperations(rate: number): void {
     if (this.#isOver) return;
     const { clock } = this.#options;
     const nowMs = clock.nowMs();
-    while (this.#freeSlots.length > 0 && this.#scheduledMs(this.#started, rate) <= nowMs) {
-      this.#start(this.#freeSlots.pop()!, this.#scheduledMs(this.#started, rate));
-      this.#started += 1;
+    while (this.#freeSlots.length > 0 && this.#scheduledMs(this.#startedCount, rate) <= nowMs) {
+      this.#startOperation(this.#freeSlots.pop()!, this.#scheduledMs(this.#startedCount, rate));
+      this.#startedCount += 1;
     }
-    clock.setTimer(() => this.#tick(rate), TICK_MS);
+    clock.setTimer(() => this.#startDueOperations(rate), TICK_MS);
   }
 
-  #start(slot: number, scheduledMs: number): void {
+  #startOperation(slot: number, scheduledMs: number): void {
     this.#slotStartMs[slot] = scheduledMs;
     this.#inFlight += 1;
     this.#options.start(this.#slots[slot]!);
   }
 
-  #finish(slot: number, error: Error | null): void {
+  #finishOperation(slot: number, error: Error | null): void {
     this.#inFlight -= 1;
     const { clock } = this.#options;
     const nowMs = clock.nowMs();
-    if (this.#isMeasured(slot, nowMs)) this.#count(nowMs - this.#slotStartMs[slot]!, error);
+    if (this.#isMeasured(slot, nowMs)) this.#recordOutcome(nowMs - this.#slotStartMs[slot]!, error);
     if (this.#isOver || nowMs > this.#endMs) {
       this.#resolveIfIdle();
     } else if (error === null) {
-      this.#next(slot, nowMs);
+      this.#reuseSlot(slot, nowMs);
     } else {
       clock.setTimer(() => {
-        if (!this.#isOver) this.#next(slot, clock.nowMs());
+        if (!this.#isOver) this.#reuseSlot(slot, clock.nowMs());
       }, ERROR_PAUSE_MS);
     }
   }
 
   #isMeasured(slot: number, nowMs: number): boolean {
     if (this.#options.rate === null) {
-      return nowMs >= this.#measureMs && nowMs <= this.#endMs && !this.#isOver;
+      return nowMs >= this.#measureStartMs && nowMs <= this.#endMs && !this.#isOver;
     }
     const scheduledMs = this.#slotStartMs[slot]!;
-    return scheduledMs >= this.#measureMs && scheduledMs < this.#endMs;
+    return scheduledMs >= this.#measureStartMs && scheduledMs < this.#endMs;
   }
 
-  #count(latencyMs: number, error: Error | null): void {
+  #recordOutcome(latencyMs: number, error: Error | null): void {
     if (error !== null) {
       this.#errors += 1;
       this.#firstError ??= error;
@@ -188,25 +188,25 @@ class LoadGenerator {
     this.#operations += 1;
     this.#histogram.record(latencyMs * 1000);
     const { operationsMax, clock } = this.#options;
-    if (this.#operations === operationsMax && !this.#isOver) this.#end(clock.nowMs());
+    if (this.#operations === operationsMax && !this.#isOver) this.#endRun(clock.nowMs());
   }
 
-  #next(slot: number, nowMs: number): void {
-    if (this.#options.rate === null) this.#start(slot, nowMs);
+  #reuseSlot(slot: number, nowMs: number): void {
+    if (this.#options.rate === null) this.#startOperation(slot, nowMs);
     else this.#freeSlots.push(slot);
   }
 
   /** Ends the run early. If it is still warming up, the measurement period has zero length. */
-  #stop(): void {
-    if (!this.#isOver) this.#end(Math.max(this.#measureMs, this.#options.clock.nowMs()));
+  #stopEarly(): void {
+    if (!this.#isOver) this.#endRun(Math.max(this.#measureStartMs, this.#options.clock.nowMs()));
   }
 
-  #end(endMs: number): void {
+  #endRun(endMs: number): void {
     const { clock, rate } = this.#options;
     this.#isOver = true;
     this.#endMs = endMs;
     clock.clearTimer(this.#endTimer);
-    clock.clearTimer(this.#secondTimer);
+    clock.clearTimer(this.#progressTimer);
     if (rate !== null) this.#countUnstarted(rate);
     this.#resolveIfIdle();
   }
@@ -215,19 +215,19 @@ class LoadGenerator {
    * Records operations that never got a slot. Their waiting time is a lower bound on their latency.
    */
   #countUnstarted(rate: number): void {
-    for (let operation = this.#started;; operation += 1) {
+    for (let operation = this.#startedCount;; operation += 1) {
       const scheduledMs = this.#scheduledMs(operation, rate);
       if (scheduledMs >= this.#endMs) return;
-      if (scheduledMs < this.#measureMs) continue;
+      if (scheduledMs < this.#measureStartMs) continue;
       // A slot is free, so this operation only became due after the last tick.
       if (this.#freeSlots.length > 0) continue;
-      this.#unstarted += 1;
+      this.#unstartedCount += 1;
       this.#histogram.record((this.#endMs - scheduledMs) * 1000);
     }
   }
 
   #resolveIfIdle(): void {
-    if (this.#isOver && this.#inFlight === 0) this.#resolve(this.#report(this.#endMs));
+    if (this.#isOver && this.#inFlight === 0) this.#resolveReport(this.#buildReport(this.#endMs));
   }
 }
 

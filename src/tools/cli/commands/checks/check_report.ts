@@ -23,7 +23,7 @@ const MOST_SEVERE_FIRST: readonly ExitCode[] = [
   ExitCode.condition,
 ];
 
-function checkLines({ name, status, message, fix }: Check, style: Style): string[] {
+function formatCheckLines({ name, status, message, fix }: Check, style: Style): string[] {
   const paint = status === "ok" ? style.green : status === "warning" ? style.yellow : style.red;
   const indent = STATUS_WIDTH + NAME_WIDTH;
   const wrapped = (line: string): string =>
@@ -34,7 +34,7 @@ function checkLines({ name, status, message, fix }: Check, style: Style): string
   ];
 }
 
-function checkFields({ name, status, message, fix }: Check): JsonObject {
+function checkToJson({ name, status, message, fix }: Check): JsonObject {
   return { name, status, message, fix };
 }
 
@@ -44,7 +44,7 @@ export function reportChecks(checks: readonly Check[], style: Style): CommandRes
   const exits = new Set(problems.map(({ exit }) => exit));
   const health = checks.find((check) => check.health !== undefined)?.health;
   const lines = [
-    ...checks.flatMap((check) => checkLines(check, style)),
+    ...checks.flatMap((check) => formatCheckLines(check, style)),
     `${counted(problems.length, "problem")}, ${counted(warnings, "warning")}`,
   ];
   return {
@@ -52,7 +52,7 @@ export function reportChecks(checks: readonly Check[], style: Style): CommandRes
       ok: problems.length === 0,
       problems: problems.length,
       warnings,
-      checks: checks.map(checkFields),
+      checks: checks.map(checkToJson),
       ...(health && { health }),
     },
     text: lines.join("\n"),

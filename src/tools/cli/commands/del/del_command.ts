@@ -41,7 +41,7 @@ interface DeleteFlags {
   readonly requestId: string | undefined;
 }
 
-function resultOf(
+function deletionResult(
   { count: deleted, revision }: { readonly count: number; readonly revision: number },
   dryRun: boolean,
 ): CommandResult {
@@ -54,7 +54,7 @@ function resultOf(
 }
 
 /** An empty prefix matches every key, and often comes from an unset shell variable. */
-async function confirmAll(context: CommandContext): Promise<void> {
+async function confirmDeleteAll(context: CommandContext): Promise<void> {
   const { host, globals, isInShell } = context;
   const isTerminal = host.standardInput.isTerminal && host.standardError.isTerminal;
   if (globals.yes || !isTerminal) return;
@@ -80,7 +80,10 @@ async function confirmAll(context: CommandContext): Promise<void> {
 }
 
 /** Saves the keys to a file. Returns null if that failed but the deletion should proceed anyway. */
-async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedDeletion | null> {
+async function saveKeysForUndo(
+  context: CommandContext,
+  prefix: Uint8Array,
+): Promise<SavedDeletion | null> {
   try {
     return await SavedDeletion.begin(context, prefix);
   } catch (cause) {
@@ -107,7 +110,7 @@ async function save(context: CommandContext, prefix: Uint8Array): Promise<SavedD
 }
 
 /** Keeps the saved file unless it is certain that this request deleted nothing. */
-async function deleteSaved(
+async function deleteSavedKeys(
   context: CommandContext,
   { saved, send }: { readonly saved: SavedDeletion; readonly send: () => Promise<Deleted> },
 ): Promise<Deleted> {
@@ -177,16 +180,18 @@ async function deletePrefix(
   const { quiet, yes, timeoutMs } = context.globals;
   const prefix = toBytes(flags.prefix);
   const options = { ...writeOptions(context, requestId), dryRun };
-  if (dryRun) return resultOf(await keyValue.deletePrefix(prefix, options), dryRun);
+  if (dryRun) return deletionResult(await keyValue.deletePrefix(prefix, options), dryRun);
   const isAll = prefix.length === 0;
-  if (isAll) await confirmAll(context);
+  if (isAll) await confirmDeleteAll(context);
   const capacity = force ? null : await historyCapacity(context, prefix);
-  const saved = capacity === null || capacity === "enough" ? null : await save(context, prefix);
+  const saved = capacity === null || capacity === "enough"
+    ? null
+    : await saveKeysForUndo(context, prefix);
   // Use a fresh timeout, because the prompt and the saving may have used up the first one.
   const send = (): Promise<Deleted> => keyValue.deletePrefix(prefix, { ...options, timeoutMs });
-  const deleted = saved === null ? await send() : await deleteSaved(context, { saved, send });
+  const deleted = saved === null ? await send() : await deleteSavedKeys(context, { saved, send });
   const { count } = deleted;
-  const result = resultOf(deleted, dryRun);
+  const result = deletionResult(deleted, dryRun);
   if (count === 0) return result;
   const canUndo = capacity === "enough" || saved !== null;
   const { lines = [], fields = {} } = canUndo ? undoHint(context, { prefix, deleted, saved }) : {};
@@ -206,8 +211,10 @@ async function deleteKey(
   const bytes = keyBytes(key);
   const { keyValue } = await context.cluster();
   // Suggest `--prefix` only with `--dry-run`, because the prefix may match unrelated keys.
-  const withHint = async (deleted: Parameters<typeof resultOf>[0]): Promise<CommandResult> => ({
-    ...resultOf(deleted, dryRun),
+  const withHint = async (
+    deleted: Parameters<typeof deletionResult>[0],
+  ): Promise<CommandResult> => ({
+    ...deletionResult(deleted, dryRun),
     notes: deleted.count > 0 ? [] : await prefixHint(context, {
       key: bytes,
       words: ["del --dry-run", flagWithValue("--prefix", bytes)],

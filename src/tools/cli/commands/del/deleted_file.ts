@@ -54,7 +54,7 @@ export interface FileHeader {
 }
 
 /** Returns null if the user has no home directory. */
-function folderOf({ environment }: HostProcess): string | null {
+function userStateDirectory({ environment }: HostProcess): string | null {
   const { XDG_STATE_HOME: state, HOME: home, LOCALAPPDATA: windows } = environment;
   if (state?.startsWith("/")) return `${state}/raft`;
   if (home?.startsWith("/")) return `${home.replace(/\/$/, "")}/.local/state/raft`;
@@ -72,7 +72,7 @@ export async function findDeletedFiles(
   context: CommandContext,
 ): Promise<FoundFile[]> {
   const { files } = await context.runtime();
-  const folder = folderOf(context.host);
+  const folder = userStateDirectory(context.host);
   const names = folder === null ? [] : await files.readDirectory(folder).catch(() => []);
   return names.filter((name) => NAME.test(name)).reverse().map((name) => ({
     path: `${folder}/${name}`,
@@ -81,7 +81,7 @@ export async function findDeletedFiles(
   }));
 }
 
-function lineOf(state: KeyState): JsonObject {
+function keyStateToJson(state: KeyState): JsonObject {
   if (state.value === null) return { ...keyFields(state.key), isGone: true };
   const { key, value, leaseId, deadlineMs } = state;
   return {
@@ -96,7 +96,7 @@ function lineOf(state: KeyState): JsonObject {
 export class DeletedFileWriter {
   readonly #files: FileSystem;
   readonly #file: File;
-  #bytes = 0;
+  #writtenBytes = 0;
   #isComplete = false;
 
   private constructor(files: FileSystem, file: File) {
@@ -125,7 +125,7 @@ export class DeletedFileWriter {
       await files.makeDirectory(folder);
       return await files.open(`${folder}/${name}${PARTIAL}`, "create", { staysOwn: true });
     };
-    const folder = folderOf(context.host);
+    const folder = userStateDirectory(context.host);
     const file = (folder === null ? null : await openIn(folder).catch(() => null)) ??
       await openIn(await context.host.files.makeTemporaryDirectory("raft-deleted-"));
     const writer = new DeletedFileWriter(files, file);
@@ -144,7 +144,7 @@ export class DeletedFileWriter {
 
   /** Appends keys. After `complete()`, the appended lines record later changes to the keys. */
   add(states: Iterable<KeyState>): void {
-    this.#write(Array.from(states, lineOf));
+    this.#write(Array.from(states, keyStateToJson));
   }
 
   /** Marks the initial copy as complete and removes the `.partial` suffix. */
@@ -178,8 +178,8 @@ export class DeletedFileWriter {
   #write(lines: readonly JsonObject[]): void {
     const text = lines.map((line) => `${JSON.stringify(line)}\n`).join("");
     const bytes = new TextEncoder().encode(text);
-    this.#file.write([bytes], this.#bytes);
-    this.#bytes += bytes.length;
+    this.#file.write([bytes], this.#writtenBytes);
+    this.#writtenBytes += bytes.length;
   }
 }
 
@@ -195,7 +195,10 @@ export interface DeletedFile extends FileHeader {
   entries(): AsyncGenerator<KvCopiedEntry, void>;
 }
 
-async function* chunksOf(context: CommandContext, path: string): AsyncGenerator<Uint8Array, void> {
+async function* readFileChunks(
+  context: CommandContext,
+  path: string,
+): AsyncGenerator<Uint8Array, void> {
   const file = await (await context.runtime()).files.open(path, "read");
   try {
     for (let position = 0;; position += READ_BYTES) {
@@ -209,17 +212,22 @@ async function* chunksOf(context: CommandContext, path: string): AsyncGenerator<
   }
 }
 
-function numberOf(line: JsonObject, field: string): number {
+function readIntegerField(line: JsonObject, field: string): number {
   const { [field]: number = 0 } = line;
   if (typeof number === "number" && Number.isSafeInteger(number) && number >= 0) return number;
   throw new UsageError(`"${field}" is not a non-negative integer`);
 }
 
-function stateOf(line: JsonObject): KeyState {
+function parseKeyState(line: JsonObject): KeyState {
   const key = bytesOf(line, { field: "key", encoding: "keyEncoding" }).slice();
   if (line["isGone"] === true) return { key, value: null };
   const value = bytesOf(line, { field: "value", encoding: "encoding" }).slice();
-  return { key, value, leaseId: numberOf(line, "lease"), deadlineMs: numberOf(line, "deadlineMs") };
+  return {
+    key,
+    value,
+    leaseId: readIntegerField(line, "lease"),
+    deadlineMs: readIntegerField(line, "deadlineMs"),
+  };
 }
 
 /** Returns null if the line is not the header of a saved file. */
@@ -229,7 +237,7 @@ function parseHeader(text: string): FileHeader | null {
     const { deletedKeys, clusterId } = line;
     if (deletedKeys !== FORMAT || typeof clusterId !== "string") return null;
     const prefix = bytesOf(line, { field: "key", encoding: "keyEncoding" });
-    return { clusterId, revision: numberOf(line, "revision"), prefix };
+    return { clusterId, revision: readIntegerField(line, "revision"), prefix };
   } catch (error) {
     if (error instanceof UsageError) return null;
     throw error;
@@ -241,7 +249,7 @@ export async function readHeader(
   context: CommandContext,
   path: string,
 ): Promise<FileHeader | null> {
-  for await (const { text } of numberLines(chunksOf(context, path))) return parseHeader(text);
+  for await (const { text } of numberLines(readFileChunks(context, path))) return parseHeader(text);
   return null;
 }
 
@@ -266,15 +274,15 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
   }
   const later = new Map<string, KeyState>();
   let [count, deletedAt, isComplete, hasLifetimes] = [0, 0, false, true];
-  for await (const { number, text, fault } of numberLines(chunksOf(context, path))) {
+  for await (const { number, text, fault } of numberLines(readFileChunks(context, path))) {
     try {
       if (fault !== null) throw new UsageError(fault);
       const line = parseObject(text);
       if ("deletedKeys" in line) continue;
       if ("isComplete" in line) [isComplete, hasLifetimes] = [true, line["hasLifetimes"] === true];
-      else if ("deletedAt" in line) deletedAt = numberOf(line, "deletedAt");
+      else if ("deletedAt" in line) deletedAt = readIntegerField(line, "deletedAt");
       else {
-        const state = stateOf(line);
+        const state = parseKeyState(line);
         if (isComplete) later.set(toByteString(state.key), state);
         else count += 1;
       }
@@ -292,10 +300,10 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
     );
   }
   async function* entries(): AsyncGenerator<KvCopiedEntry, void> {
-    for await (const { text } of numberLines(chunksOf(context, path))) {
+    for await (const { text } of numberLines(readFileChunks(context, path))) {
       const line = parseObject(text);
       if ("isComplete" in line) break;
-      const state = "deletedKeys" in line ? null : stateOf(line);
+      const state = "deletedKeys" in line ? null : parseKeyState(line);
       if (state?.value && !later.has(toByteString(state.key))) yield state;
     }
     for (const state of later.values()) if (state.value !== null) yield state;

@@ -32,7 +32,7 @@ export interface CopiedPage extends Omit<KvCopyResult, "type" | "logTimeMs"> {
   readonly logTimeMs: LogTimeMs | null;
 }
 
-function isTooOld(error: unknown): boolean {
+function isUnsupportedRequest(error: unknown): boolean {
   return error instanceof RefusedError || error instanceof InvalidRequestError;
 }
 
@@ -46,7 +46,7 @@ export async function copyPage(
   try {
     return await cluster.keyValue.copy(range, options);
   } catch (error) {
-    if (!isTooOld(error)) throw error;
+    if (!isUnsupportedRequest(error)) throw error;
   }
   const query = encodeKvQuery({ ...PLAIN_RANGE, ...range });
   const { entries, more, revision } = resultOf(await cluster.query(query, options), "range");
@@ -70,7 +70,7 @@ export async function* copyPrefix(
     const key: Uint8Array = after === null ? prefix : endOfRange(keyRange(after))!;
     const page: CopiedPage = await copyPage(context, { keys: { ...all, key }, revision: 0 })
       .catch((error) => {
-        if (!isTooOld(error)) throw error;
+        if (!isUnsupportedRequest(error)) throw error;
         return listPage(context, { prefix, after: after ?? "" });
       });
     yield page;
@@ -93,11 +93,11 @@ async function listPage(
 
 /** Adds up how much of the history the deletion of some keys would use. */
 export class HistoryUsage {
-  #changes = 0;
+  #changeCount = 0;
   #bytes = 0;
 
   add(entries: readonly KvCopiedEntry[]): void {
-    this.#changes += entries.length;
+    this.#changeCount += entries.length;
     for (const { key, value } of entries) this.#bytes += CHANGE_BYTES + key.length + value.length;
   }
 
@@ -106,6 +106,6 @@ export class HistoryUsage {
    * the writes that restore the keys.
    */
   exceeds({ changesMax, bytesMax }: Pick<CopiedPage, "changesMax" | "bytesMax">): boolean {
-    return 2 * this.#changes > changesMax || 2 * this.#bytes > bytesMax;
+    return 2 * this.#changeCount > changesMax || 2 * this.#bytes > bytesMax;
   }
 }

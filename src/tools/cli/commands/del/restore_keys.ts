@@ -51,7 +51,7 @@ export interface KeyRestoreOptions {
 export type Entries = AsyncIterable<KvCopiedEntry> | Iterable<KvCopiedEntry>;
 
 /** Returns an id for the key's lease and its name up to the last slash. */
-function folderOf({ key, leaseId }: KvCopiedEntry): string {
+function leaseFolderId({ key, leaseId }: KvCopiedEntry): string {
   return `${leaseId} ${toByteString(key).replace(/[^/]*$/, "")}`;
 }
 
@@ -59,7 +59,7 @@ function folderOf({ key, leaseId }: KvCopiedEntry): string {
  * Turns a denied read into false. A lease with keys that this user may not read is not treated as
  * the lease of a lock.
  */
-function unlessDenied(error: unknown): false {
+function falseIfDenied(error: unknown): false {
   if (error instanceof DeniedError) return false;
   throw error;
 }
@@ -68,13 +68,13 @@ export class KeyRestorer {
   readonly counts: Record<Outcome, number> = { restored: 0, written: 0, ended: 0, places: 0 };
   firstWaiter: Uint8Array | null = null;
   /** Keys that are named like lock queue entries. They are classified after all other keys. */
-  readonly #deferred: KvCopiedEntry[] = [];
+  readonly #possibleQueueEntries: KvCopiedEntry[] = [];
   /** The folders in which a lease has ordinary keys. */
-  readonly #folders = new Set<string>();
+  readonly #ordinaryKeyFolders = new Set<string>();
   readonly #context: CommandContext;
   readonly #store: KeyValueAccess;
   readonly #options: KeyRestoreOptions;
-  readonly #send: { readonly timeoutMs: number };
+  readonly #requestOptions: { readonly timeoutMs: number };
   #skipQueueCheck: boolean;
   /** The cluster's log time minus this process's clock. */
   #logTimeOffsetMs: Promise<number> | null = null;
@@ -84,16 +84,20 @@ export class KeyRestorer {
     this.#store = store;
     this.#options = options;
     this.#skipQueueCheck = options.withPlaces;
-    this.#send = { timeoutMs: context.globals.timeoutMs };
+    this.#requestOptions = { timeoutMs: context.globals.timeoutMs };
   }
 
   async run(entries: Entries, progress: (done: number) => void): Promise<void> {
     await this.#putAll(entries, progress);
-    const others = this.#deferred.filter((entry) => this.#folders.has(folderOf(entry)));
+    const others = this.#possibleQueueEntries.filter((entry) =>
+      this.#ordinaryKeyFolders.has(leaseFolderId(entry))
+    );
     this.#skipQueueCheck = true;
     await this.#putAll(others, () => {});
-    this.counts.places = this.#deferred.length - others.length;
-    this.firstWaiter = this.#deferred.find((one) => !this.#folders.has(folderOf(one)))?.key ?? null;
+    this.counts.places = this.#possibleQueueEntries.length - others.length;
+    this.firstWaiter =
+      this.#possibleQueueEntries.find((one) => !this.#ordinaryKeyFolders.has(leaseFolderId(one)))
+        ?.key ?? null;
   }
 
   async #putAll(entries: Entries, progress: (done: number) => void): Promise<void> {
@@ -103,7 +107,7 @@ export class KeyRestorer {
       for await (const entry of entries) {
         const { key, value } = entry;
         const send = async (): Promise<void> => {
-          const outcome = await this.#restore(entry);
+          const outcome = await this.#restoreKey(entry);
           if (outcome !== "places") this.counts[outcome] += 1;
         };
         number += 1;
@@ -116,7 +120,7 @@ export class KeyRestorer {
     if (window.failure !== null) throw window.failure.error;
   }
 
-  async #restore(entry: KvCopiedEntry): Promise<Outcome> {
+  async #restoreKey(entry: KvCopiedEntry): Promise<Outcome> {
     const { key, value, leaseId, deadlineMs } = entry;
     const { created, isFromOtherCluster, dryRun } = this.#options;
     const store = this.#store;
@@ -124,19 +128,27 @@ export class KeyRestorer {
     if (isFromOtherCluster && leaseId + deadlineMs > 0) return "ended";
     let lifetime: { readonly lifetime?: KvLifetime } = {};
     if (deadlineMs > 0) {
-      const aheadMs = await (this.#logTimeOffsetMs ??= this.#readClock(key));
+      const aheadMs = await (this.#logTimeOffsetMs ??= this.#readLogTimeOffset(key));
       const ttlMs = Math.ceil(deadlineMs - aheadMs - this.#context.host.nowMs());
       if (ttlMs <= 0) return "ended";
       lifetime = { lifetime: { type: "ttl", ttlMs } };
     }
     try {
       if (leaseId > 0) {
-        if (await this.#shouldDefer(entry)) return "places";
-        if (dryRun) await store.lease(leaseId, { ...this.#send, limit: 1 }).catch(unlessDenied);
+        if (await this.#deferIfQueueEntry(entry)) return "places";
+        if (dryRun) {
+          await store.lease(leaseId, { ...this.#requestOptions, limit: 1 }).catch(falseIfDenied);
+        }
         lifetime = { lifetime: { type: "lease", leaseId } };
       }
-      if (dryRun) return await store.getItem(key, this.#send) === null ? "restored" : "written";
-      await store.put(key, value, { ...this.#send, ...lifetime, condition: { type: "absent" } });
+      if (dryRun) {
+        return await store.getItem(key, this.#requestOptions) === null ? "restored" : "written";
+      }
+      await store.put(key, value, {
+        ...this.#requestOptions,
+        ...lifetime,
+        condition: { type: "absent" },
+      });
       return "restored";
     } catch (error) {
       if (error instanceof ConditionFailedError) return "written";
@@ -145,17 +157,19 @@ export class KeyRestorer {
     }
   }
 
-  async #shouldDefer(entry: KvCopiedEntry): Promise<boolean> {
+  async #deferIfQueueEntry(entry: KvCopiedEntry): Promise<boolean> {
     if (this.#skipQueueCheck) return false;
-    const isQueued = await belongsToQueue(this.#store, entry, this.#send).catch(unlessDenied);
-    if (isQueued) this.#deferred.push(entry);
-    else this.#folders.add(folderOf(entry));
+    const isQueued = await belongsToQueue(this.#store, entry, this.#requestOptions).catch(
+      falseIfDenied,
+    );
+    if (isQueued) this.#possibleQueueEntries.push(entry);
+    else this.#ordinaryKeyFolders.add(leaseFolderId(entry));
     return isQueued;
   }
 
-  async #readClock(key: Uint8Array): Promise<number> {
+  async #readLogTimeOffset(key: Uint8Array): Promise<number> {
     // Commit a no-op entry first. A follower knows the log time only as of its last log entry.
-    await this.#store.deletePrefix(key, { ...this.#send, dryRun: true });
+    await this.#store.deletePrefix(key, { ...this.#requestOptions, dryRun: true });
     const { logTimeMs } = await copyPage(this.#context, { keys: keyRange(key), revision: 0 });
     if (logTimeMs === null) {
       throw olderNodeError("a node is too old to report the cluster time: upgrade it");

@@ -40,11 +40,11 @@ export class SavedDeletion {
   readonly #file: DeletedFileWriter;
   readonly #watch: KeyValueWatch;
   /** Changes from the watch that are not in the file yet. */
-  readonly #changed = new Map<string, KeyState>();
+  readonly #unsavedChanges = new Map<string, KeyState>();
   /** Resolves to the revision of the deletion. Null until the keys are saved. */
-  #deletedAt: Promise<Index> | null = null;
-  #setRevision: (revision: Index) => void = () => {};
-  #followed: Promise<boolean> = Promise.resolve(false);
+  #deletionRevision: Promise<Index> | null = null;
+  #resolveDeletionRevision: (revision: Index) => void = () => {};
+  #watchReachedDeletion: Promise<boolean> = Promise.resolve(false);
 
   private constructor(context: CommandContext, file: DeletedFileWriter, watch: KeyValueWatch) {
     this.#context = context;
@@ -70,7 +70,7 @@ export class SavedDeletion {
     const watch = cluster.keyValue.watchPrefix(prefix, { timeoutMs });
     const saved = new SavedDeletion(context, file, watch);
     try {
-      await saved.#save(prefix, count);
+      await saved.#saveKeys(prefix, count);
       return saved;
     } catch (error) {
       await saved.discard();
@@ -91,11 +91,11 @@ export class SavedDeletion {
     const { clock } = await this.#context.runtime();
     const waitMs = revision === null ? 0 : this.#context.globals.timeoutMs;
     const timer = clock.setTimer(() => this.#watch.close(), waitMs);
-    this.#setRevision(revision ?? 0);
-    const isExact = await this.#followed;
+    this.#resolveDeletionRevision(revision ?? 0);
+    const isExact = await this.#watchReachedDeletion;
     clock.clearTimer(timer);
     try {
-      this.#file.add(this.#changed.values());
+      this.#file.add(this.#unsavedChanges.values());
       if (isExact && revision !== null) this.#file.deletedAt(revision);
       await this.#file.sync();
     } finally {
@@ -105,15 +105,15 @@ export class SavedDeletion {
 
   async discard(): Promise<void> {
     this.#watch.close();
-    this.#setRevision(0);
+    this.#resolveDeletionRevision(0);
     await this.#file.discard();
   }
 
-  async #save(prefix: Uint8Array, total: number): Promise<void> {
+  async #saveKeys(prefix: Uint8Array, total: number): Promise<void> {
     const context = this.#context;
     // The watch fails on a cluster that keeps no history. Continue without it.
     const isWatched = await this.#watch.ready().then(() => true, () => false);
-    if (isWatched) this.#followed = this.#follow();
+    if (isWatched) this.#watchReachedDeletion = this.#watchUntilDeletion();
     await withProgress(context, "saving the keys", async (progress) => {
       let count = 0;
       for await (const { entries, logTimeMs } of copyPrefix(context, prefix)) {
@@ -124,22 +124,22 @@ export class SavedDeletion {
       }
     }, (count) => counted(count, "key"));
     await this.#file.complete(this);
-    this.#file.add(this.#changed.values());
-    this.#changed.clear();
+    this.#file.add(this.#unsavedChanges.values());
+    this.#unsavedChanges.clear();
     await this.#file.sync();
-    this.#deletedAt = new Promise((resolve) => this.#setRevision = resolve);
+    this.#deletionRevision = new Promise((resolve) => this.#resolveDeletionRevision = resolve);
   }
 
   /** Returns true if the watch reached the deletion without missing a change. */
-  async #follow(): Promise<boolean> {
+  async #watchUntilDeletion(): Promise<boolean> {
     try {
       for await (const { op, key, value, leaseId, revision, deadlineMs = 0 } of this.#watch) {
         // Only the revision in the response distinguishes this deletion from those of other
         // clients.
-        const mayBeOwn = op === "delete" && this.#deletedAt !== null;
-        if (mayBeOwn && revision >= await this.#deletedAt!) return true;
+        const mayBeOwn = op === "delete" && this.#deletionRevision !== null;
+        if (mayBeOwn && revision >= await this.#deletionRevision!) return true;
         const state = op === "put" ? { key, value, leaseId, deadlineMs } : { key, value: null };
-        this.#changed.set(toByteString(key), state);
+        this.#unsavedChanges.set(toByteString(key), state);
       }
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;

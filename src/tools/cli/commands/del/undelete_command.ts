@@ -110,7 +110,7 @@ const BACKUP_FIX = "read the old keys from a backup: raft export --snapshot FILE
  * Saves the keys to a file, so that an interrupted restore can be resumed. The writes of a large
  * restore can push the deleted values out of the history. Returns null if saving fails.
  */
-async function saveFirst(
+async function saveKeysForResume(
   context: CommandContext,
   { entries, revision, logTimeMs, prefix }: CopiedPage & { readonly prefix: Uint8Array },
 ): Promise<DeletedFileWriter | null> {
@@ -175,7 +175,7 @@ async function readDeletedKeys(
   };
 }
 
-async function fromHistory(
+async function restoreFromHistory(
   context: CommandContext,
   { revision, isOneDeletion, dryRun, withPlaces, ...keys }: Selection & HistorySelection,
 ): Promise<CommandResult> {
@@ -202,7 +202,9 @@ async function fromHistory(
   const usage = new HistoryUsage();
   usage.add(entries);
   const isSaved = !dryRun && usage.exceeds(found);
-  const file = isSaved ? await saveFirst(context, { ...found, revision, prefix: keys.key }) : null;
+  const file = isSaved
+    ? await saveKeysForResume(context, { ...found, revision, prefix: keys.key })
+    : null;
   const notes: string[] = [];
   if (entries.length === 0) {
     notes.push(
@@ -241,7 +243,7 @@ async function fromHistory(
   return result;
 }
 
-async function fromFile(
+async function restoreFromFile(
   context: CommandContext,
   { path, force, dryRun, withPlaces, ...named }: Selection & {
     readonly path: string;
@@ -397,9 +399,13 @@ export const undelete = declareCommand({
     }
     const isPrefix = key === undefined;
     const keys = { key: isPrefix ? toBytes(prefix ?? "") : keyBytes(key), isPrefix, ...how };
-    if (file !== undefined) return await fromFile(context, { ...keys, path: file, force });
+    if (file !== undefined) return await restoreFromFile(context, { ...keys, path: file, force });
     if (deletedAt !== undefined) {
-      return await fromHistory(context, { ...keys, revision: deletedAt - 1, isOneDeletion: true });
+      return await restoreFromHistory(context, {
+        ...keys,
+        revision: deletedAt - 1,
+        isOneDeletion: true,
+      });
     }
     if (revision === undefined) {
       return await showDeletions(context, { keys, limit: limit ?? DELETIONS_LISTED_DEFAULT });
@@ -409,6 +415,6 @@ export const undelete = declareCommand({
         fix: ["to select all keys: --prefix ''"],
       });
     }
-    return await fromHistory(context, { ...keys, revision, isOneDeletion: false });
+    return await restoreFromHistory(context, { ...keys, revision, isOneDeletion: false });
   },
 });

@@ -67,7 +67,7 @@ type DemoOptions = SettingValues<typeof demoSettings.shape>;
 /** A script file is read before the cluster starts, so that a missing file is reported early. */
 type Lines = readonly string[] | AsyncIterable<string>;
 
-async function linesOf(host: HostProcess, script: string): Promise<Lines> {
+async function readScriptLines(host: HostProcess, script: string): Promise<Lines> {
   if (script !== "-") return await readAllLines(host.files.chunks(script));
   return readLines(standardInputOf(host, ["name a file: raft demo --script FILE"]));
 }
@@ -81,7 +81,7 @@ function checkWitness({ witness, nodes }: DemoOptions): void {
 }
 
 /** Adds the last log lines of each node to an unexpected error. */
-async function explain(error: unknown, cluster: LocalCluster): Promise<unknown> {
+async function withNodeLogs(error: unknown, cluster: LocalCluster): Promise<unknown> {
   if (error instanceof CommandFailure) return error;
   const logs = await Promise.all(cluster.nodes.map(({ id }) => cluster.lastLogLines(id)));
   return new CommandFailure(`the demo failed: ${error instanceof Error ? error.message : error}`, {
@@ -105,7 +105,11 @@ type Undo = (() => Promise<void> | void)[];
  * Adds a cleanup step to `undo` right after it creates each resource, so that a later failure leaks
  * nothing.
  */
-async function prepare(context: CommandContext, options: DemoOptions, undo: Undo): Promise<Setup> {
+async function setUpDemo(
+  context: CommandContext,
+  options: DemoOptions,
+  undo: Undo,
+): Promise<Setup> {
   const { host, globals } = context;
   const { files } = host;
   const { nodes, port, keep, tls, witness: hasWitness } = options;
@@ -226,7 +230,7 @@ export const demo = declareCommand({
     const { host } = context;
     const { script, headless } = options;
     checkWitness(options);
-    const lines = script === undefined ? null : await linesOf(host, script);
+    const lines = script === undefined ? null : await readScriptLines(host, script);
     let stop: (signal: SignalName) => void = () => {};
     const signaled = new Promise<SignalName>((resolve) => stop = resolve);
     // The first signal stops the demo gracefully. A second signal kills it.
@@ -234,11 +238,11 @@ export const demo = declareCommand({
     // Also stop on SIGHUP: after the terminal is closed, the user cannot press Ctrl-C.
     const undo: Undo = [release, host.onSignal("SIGHUP", () => stop("SIGHUP"))];
     try {
-      const setup = await prepare(context, options, undo);
+      const setup = await setUpDemo(context, options, undo);
       try {
         return await runDemo(context, { ...setup, headless, lines, signaled }, undo);
       } catch (error) {
-        throw await explain(error, setup.cluster);
+        throw await withNodeLogs(error, setup.cluster);
       }
     } finally {
       for (const step of undo.reverse()) await step();

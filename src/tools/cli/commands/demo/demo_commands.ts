@@ -46,20 +46,20 @@ export interface DemoEnv {
 }
 
 /** Formats node ids with a singular or plural verb: "node 2 is", "nodes 2 and 3 are". */
-function subject(ids: readonly NodeId[], [one, many]: readonly [string, string]): string {
+function nodesWithVerb(ids: readonly NodeId[], [one, many]: readonly [string, string]): string {
   return ids.length === 1
     ? `node ${listIds(ids, "and")} ${one}`
     : `nodes ${listIds(ids, "and")} ${many}`;
 }
 
-function namesOf({ witness }: LocalCluster): string[] {
+function nodeAliases({ witness }: LocalCluster): string[] {
   return witness === null ? [LEADER] : [LEADER, WITNESS];
 }
 
 /** Resolves arguments such as `2` or `leader` to sorted node ids, without duplicates. */
 async function resolveIds(args: readonly string[], { nodes, cluster }: DemoEnv): Promise<NodeId[]> {
   const ids = new Set<NodeId>();
-  const known = [...nodes.nodes.map(({ id }) => String(id)), ...namesOf(nodes)];
+  const known = [...nodes.nodes.map(({ id }) => String(id)), ...nodeAliases(nodes)];
   for (const arg of args) {
     if (!known.includes(arg)) {
       throw new UsageError(`Unknown node "${arg}": expected one of ${known.join(", ")}`);
@@ -97,7 +97,7 @@ function requireAlive(ids: readonly NodeId[], { nodes }: DemoEnv, verb: string):
   const dead = ids.filter((id) => nodes.stateOf(id) === "dead");
   if (dead.length === 0) return;
   throw new CommandFailure(
-    `cannot ${verb} ${listIds(ids, "and")}: ${subject(dead, ["is", "are"])} not running`,
+    `cannot ${verb} ${listIds(ids, "and")}: ${nodesWithVerb(dead, ["is", "are"])} not running`,
     {
       exit: ExitCode.condition,
       fix: [`run this first: restart ${dead.join(" ")}`],
@@ -147,7 +147,7 @@ const declarations: readonly FaultDeclaration[] = [
       "kill 2 3": "kill nodes 2 and 3; a three-node cluster loses its quorum",
     },
     outcome: (ids) =>
-      `${subject(ids, ["is", "are"])} now unreachable; "restart ${ids.join(" ")}" brings ` +
+      `${nodesWithVerb(ids, ["is", "are"])} now unreachable; "restart ${ids.join(" ")}" brings ` +
       `${ids.length === 1 ? "it" : "them"} back`,
     state: "dead",
     act: async (ids, { nodes }) => {
@@ -163,7 +163,7 @@ const declarations: readonly FaultDeclaration[] = [
       "restart 2": "start a killed node, or cleanly restart a running one",
       "restart 1 2 3": "restart all nodes; no keys are lost",
     },
-    outcome: (ids) => `${subject(ids, ["is running", "are running"])} again`,
+    outcome: (ids) => `${nodesWithVerb(ids, ["is running", "are running"])} again`,
     state: "running",
     act: async (ids, env) => {
       const { nodes } = env;
@@ -180,7 +180,7 @@ const declarations: readonly FaultDeclaration[] = [
       "paused leader learns that it was replaced after you resume it.",
     examples: { "pause leader": "pause the leader; the other nodes elect a new one" },
     outcome: (ids) =>
-      `${subject(ids, ["is", "are"])} paused; undo this with "resume ${ids.join(" ")}"`,
+      `${nodesWithVerb(ids, ["is", "are"])} paused; undo this with "resume ${ids.join(" ")}"`,
     state: "paused",
     act: (ids, env) => {
       requireAlive(ids, env, "pause");
@@ -192,7 +192,7 @@ const declarations: readonly FaultDeclaration[] = [
     summary: "Resume a paused node",
     description: "Sends SIGCONT. The node continues and receives the entries that it missed.",
     examples: { "resume 2": "node 2 continues and catches up" },
-    outcome: (ids) => `${subject(ids, ["has", "have"])} resumed`,
+    outcome: (ids) => `${nodesWithVerb(ids, ["has", "have"])} resumed`,
     state: "running",
     act: (ids, env) => {
       requireAlive(ids, env, "resume");
@@ -210,7 +210,7 @@ const declarations: readonly FaultDeclaration[] = [
       "isolate 4 5": "cut off nodes 4 and 5; in a five-node cluster, the rest still accept writes",
     },
     outcome: (ids) =>
-      `${subject(ids, ["is", "are"])} cut off from the others; undo this with "heal"`,
+      `${nodesWithVerb(ids, ["is", "are"])} cut off from the others; undo this with "heal"`,
     state: "isolated",
     act: (ids, { nodes }) => nodes.isolate(ids),
   },
@@ -229,7 +229,7 @@ export function activeFaults(nodes: LocalCluster): string[] {
 
 function faultCommand(declaration: FaultDeclaration, env: DemoEnv): Command {
   const { name, summary, description, examples, outcome, state, act } = declaration;
-  const names = namesOf(env.nodes);
+  const names = nodeAliases(env.nodes);
   const choices = [...env.nodes.nodes.map(({ id }) => String(id)), ...names];
   return declareCommand({
     name,
@@ -258,7 +258,7 @@ function healCommand(env: DemoEnv): Command {
       const healed = env.nodes.heal();
       const text = healed.length === 0
         ? "no node was cut off"
-        : `${subject(healed, ["can", "can"])} reach the others again`;
+        : `${nodesWithVerb(healed, ["can", "can"])} reach the others again`;
       return Promise.resolve({
         document: { nodes: healed },
         text,

@@ -35,11 +35,11 @@ for seconds in 0.3 1 3 0; do
 done`;
 
 export class DemoWatchdog {
-  readonly #shell: ChildProcess;
+  readonly #cleanupShell: ChildProcess;
 
   /** If `folder` is null, the watchdog removes no files. */
   constructor(host: HostProcess, folder: string | null) {
-    this.#shell = host.spawn({
+    this.#cleanupShell = host.spawn({
       command: ["sh", "-c", SCRIPT, "raft-demo-guard", folder ?? ""],
       environment: host.environment,
       logPath: "/dev/null",
@@ -47,12 +47,12 @@ export class DemoWatchdog {
   }
 
   watch(pids: readonly number[]): void {
-    this.#shell.send(`${pids.join(" ")}\n`);
+    this.#cleanupShell.send(`${pids.join(" ")}\n`);
   }
 
   /** Call this when the demo cleans up by itself. */
   async end(): Promise<void> {
-    this.#shell.kill("SIGKILL");
-    await this.#shell.ended;
+    this.#cleanupShell.kill("SIGKILL");
+    await this.#cleanupShell.ended;
   }
 }

@@ -76,7 +76,7 @@ export async function runScript(
 }
 
 /** Callers print these lines last, so that the link does not scroll out of view. */
-function footer({ context, page }: DemoShellOptions): string[] {
+function pageLinkLines({ context, page }: DemoShellOptions): string[] {
   return page === null ? [] : ["", ...pageLines(page, context.host)];
 }
 
@@ -109,7 +109,7 @@ export async function openPrompt(
     ...examples.map(([line, does]) => `  ${style.cyan(line.padEnd(17))} ${style.dim(does)}`),
     "",
     "Ctrl-C or Ctrl-D stops the demo and deletes its data (unless --keep is set).",
-    ...footer(options),
+    ...pageLinkLines(options),
   ];
   await runInteractive(await demoContext(options), { greeting, endsWithInterrupt: true, ended });
 }
@@ -133,6 +133,6 @@ export function usageHints(options: DemoShellOptions): string[] {
     ...commands.map((command) => `  ${style.cyan(command)}`),
     "",
     `Ctrl-C stops it.`,
-    ...footer(options),
+    ...pageLinkLines(options),
   ];
 }

@@ -59,7 +59,7 @@ export class DemoTour {
   readonly #options: TourOptions;
   readonly #steps: DemoStep[] = [];
   #leader: Leader = { id: 0, address: "", term: 0 };
-  #killedMs = 0;
+  #leaderKilledAtMs = 0;
 
   constructor(options: TourOptions) {
     this.#options = options;
@@ -68,29 +68,31 @@ export class DemoTour {
   async run(): Promise<readonly DemoStep[]> {
     const { nodes } = this.#options;
     const { witness } = nodes;
-    await this.#step("start", () => this.#start());
-    await this.#step("elect", () => this.#elect());
-    if (witness !== null) await this.#step("witness", () => this.#awaitWitness(witness));
-    await this.#step("write", () => this.#write());
-    await this.#step("read", () => this.#readThroughAll());
-    await this.#step("crash", () => this.#crash());
+    await this.#runStep("start", () => this.#startAllNodes());
+    await this.#runStep("elect", () => this.#awaitLeader());
+    if (witness !== null) await this.#runStep("witness", () => this.#awaitWitness(witness));
+    await this.#runStep("write", () => this.#writeDemoKeys());
+    await this.#runStep("read", () => this.#readFromEveryServer());
+    await this.#runStep("crash", () => this.#killLeader());
     const dead = this.#leader;
-    await this.#step("fail over", () => this.#failOver(dead));
-    if (witness !== null) await this.#step("stand in", () => this.#checkActive(witness, dead.id));
-    await this.#step("nothing lost", () => this.#countKeys());
-    await this.#step("restart", () => this.#restart(dead.id));
-    if (witness !== null) await this.#step("rest", () => this.#checkIdle(witness));
-    await this.#step("hand over", () => this.#transfer(dead.id));
-    await this.#step("grow", () => this.#grow());
-    await this.#step("read", () => this.#readThroughAll());
-    await this.#step("shrink", () => this.#shrink());
+    await this.#runStep("fail over", () => this.#failOver(dead));
+    if (witness !== null) {
+      await this.#runStep("stand in", () => this.#checkWitnessActive(witness, dead.id));
+    }
+    await this.#runStep("nothing lost", () => this.#countKeys());
+    await this.#runStep("restart", () => this.#restartNode(dead.id));
+    if (witness !== null) await this.#runStep("rest", () => this.#checkWitnessIdle(witness));
+    await this.#runStep("hand over", () => this.#transferLeadership(dead.id));
+    await this.#runStep("grow", () => this.#addMember());
+    await this.#runStep("read", () => this.#readFromEveryServer());
+    await this.#runStep("shrink", () => this.#removeMember());
     if (nodes.running().length !== nodes.nodes.length) {
       throw new DemoError("A node is no longer running");
     }
     return this.#steps;
   }
 
-  async #step(name: string, run: () => Promise<string>): Promise<void> {
+  async #runStep(name: string, run: () => Promise<string>): Promise<void> {
     const { runtime: { clock }, onStep, pauseMs = 0, signal } = this.#options;
     const startMs = clock.nowMs();
     const detail = await run();
@@ -109,7 +111,7 @@ export class DemoTour {
   }
 
   /** Undoes all earlier faults, so that every node is running and connected. */
-  #start(): Promise<string> {
+  #startAllNodes(): Promise<string> {
     const { nodes } = this.#options;
     nodes.heal();
     for (const { id } of nodes.nodes) {
@@ -122,7 +124,7 @@ export class DemoTour {
     return Promise.resolve(`nodes ${ids.join(", ")} on ports ${ports.join(", ")}`);
   }
 
-  async #elect(): Promise<string> {
+  async #awaitLeader(): Promise<string> {
     const { cluster } = this.#options;
     this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
     const { id, term } = this.#leader;
@@ -131,8 +133,8 @@ export class DemoTour {
 
   /** Until the witness votes, killing one of two servers would lose the quorum. */
   async #awaitWitness(witness: LocalNode): Promise<string> {
-    await this.#voters(witness, { hasVote: true });
-    await this.#awaitIdle(witness);
+    await this.#awaitVotingStatus(witness, { hasVote: true });
+    await this.#awaitWitnessIdle(witness);
     return `node ${witness.id} votes but has no copy of the data; it is idle`;
   }
 
@@ -140,33 +142,33 @@ export class DemoTour {
    * With four or more servers, the remaining servers are still a majority, so the witness is active
    * only during the election.
    */
-  async #checkActive(witness: LocalNode, dead: NodeId): Promise<string> {
+  async #checkWitnessActive(witness: LocalNode, dead: NodeId): Promise<string> {
     const { nodes } = this.#options;
     const left = nodes.nodes.length - 2;
     if (2 * left > nodes.nodes.length) {
-      await this.#awaitIdle(witness);
+      await this.#awaitWitnessIdle(witness);
       return `the witness is idle: the ${left} remaining servers are a majority without it`;
     }
-    const { storedBytes } = await this.#eventually(() => this.#statusOf(witness));
+    const { storedBytes } = await this.#retryUntilTimeout(() => this.#fetchWitnessStatus(witness));
     if (storedBytes === 0) {
       throw new DemoError("The witness stores nothing, but should have the last write");
     }
     return `the witness is active and stores ${formatSize(storedBytes)} for node ${dead}`;
   }
 
-  async #checkIdle(witness: LocalNode): Promise<string> {
-    await this.#awaitIdle(witness);
+  async #checkWitnessIdle(witness: LocalNode): Promise<string> {
+    await this.#awaitWitnessIdle(witness);
     return "all servers have caught up: the witness is idle and stores nothing";
   }
 
-  #awaitIdle(witness: LocalNode): Promise<void> {
-    return this.#eventually(async () => {
-      const { isCalled, storedBytes } = await this.#statusOf(witness);
+  #awaitWitnessIdle(witness: LocalNode): Promise<void> {
+    return this.#retryUntilTimeout(async () => {
+      const { isCalled, storedBytes } = await this.#fetchWitnessStatus(witness);
       if (isCalled) throw new DemoError(`The witness stores ${storedBytes} bytes, expected none`);
     });
   }
 
-  async #statusOf({ id, address: endpoint }: LocalNode): Promise<WitnessStatus> {
+  async #fetchWitnessStatus({ id, address: endpoint }: LocalNode): Promise<WitnessStatus> {
     const { cluster } = this.#options;
     const { witness } = await cluster.status({ endpoint, timeoutMs: READ_TIMEOUT_MS });
     if (witness?.id !== id) throw new DemoError(`Node ${id} is not a witness yet`);
@@ -177,9 +179,12 @@ export class DemoTour {
    * Waits until the member's voting status equals `hasVote` and joint consensus has ended. Returns
    * the number of voters.
    */
-  #voters({ id }: LocalNode, { hasVote }: { readonly hasVote: boolean }): Promise<number> {
+  #awaitVotingStatus(
+    { id }: LocalNode,
+    { hasVote }: { readonly hasVote: boolean },
+  ): Promise<number> {
     const { cluster } = this.#options;
-    return this.#eventually(async () => {
+    return this.#retryUntilTimeout(async () => {
       const { members, isJoint } = await cluster.members({ timeoutMs: READ_TIMEOUT_MS });
       if (isJoint || members.find((member) => member.id === id)?.voter !== hasVote) {
         throw new DemoError(`Node ${id} is ${hasVote ? "not a voter yet" : "still a voter"}`);
@@ -188,7 +193,7 @@ export class DemoTour {
     });
   }
 
-  async #write(): Promise<string> {
+  async #writeDemoKeys(): Promise<string> {
     const { keyValue } = this.#options.cluster;
     const { revision } = await keyValue.put("greeting", GREETING, { timeoutMs: STEP_TIMEOUT_MS });
     const writes = Array.from(
@@ -199,12 +204,12 @@ export class DemoTour {
     return `greeting = ${GREETING} at revision ${revision}, and ${KEY_COUNT} more keys`;
   }
 
-  async #readThroughAll(): Promise<string> {
+  async #readFromEveryServer(): Promise<string> {
     const { nodes, cluster } = this.#options;
     const servers: NodeId[] = [];
     for (const { id, address } of nodes.nodes) {
       if (nodes.pidOf(id) === null || id === nodes.witness?.id) continue;
-      const read = await this.#eventually(() =>
+      const read = await this.#retryUntilTimeout(() =>
         cluster.keyValue.get("greeting", { endpoint: address, timeoutMs: READ_TIMEOUT_MS })
       );
       const value = new TextDecoder().decode(read.value);
@@ -219,12 +224,12 @@ export class DemoTour {
     return `linearizable reads return ${GREETING} on nodes ${servers.join(", ")}`;
   }
 
-  async #crash(): Promise<string> {
+  async #killLeader(): Promise<string> {
     const { nodes, cluster, runtime } = this.#options;
     this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
     const { id } = this.#leader;
     const pid = nodes.pidOf(id);
-    this.#killedMs = runtime.clock.nowMs();
+    this.#leaderKilledAtMs = runtime.clock.nowMs();
     await nodes.kill(id);
     return `SIGKILL to node ${id}, the leader (process ${pid})`;
   }
@@ -232,7 +237,7 @@ export class DemoTour {
   async #failOver(dead: Leader): Promise<string> {
     const { cluster, runtime } = this.#options;
     await cluster.keyValue.put("survived", "yes", { timeoutMs: STEP_TIMEOUT_MS });
-    const millis = Math.round(runtime.clock.nowMs() - this.#killedMs);
+    const millis = Math.round(runtime.clock.nowMs() - this.#leaderKilledAtMs);
     this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
     const { id, term } = this.#leader;
     if (id === dead.id) {
@@ -255,10 +260,10 @@ export class DemoTour {
     return `all ${KEY_COUNT + 1} keys are present on the remaining nodes`;
   }
 
-  async #restart(id: NodeId): Promise<string> {
+  async #restartNode(id: NodeId): Promise<string> {
     const { nodes, cluster } = this.#options;
     nodes.start(id);
-    const commitIndex = await this.#eventually(async () => {
+    const commitIndex = await this.#retryUntilTimeout(async () => {
       const statuses = await cluster.statusOfAll({ timeoutMs: READ_TIMEOUT_MS });
       const responses = statuses.flatMap(({ status }) => status === null ? [] : [status]);
       const own = responses.find(({ nodeId }) => nodeId === id);
@@ -276,9 +281,9 @@ export class DemoTour {
     return `node ${id} is back and has caught up to index ${commitIndex}`;
   }
 
-  async #transfer(target: NodeId): Promise<string> {
+  async #transferLeadership(target: NodeId): Promise<string> {
     const { cluster } = this.#options;
-    const { leaderId, term } = await this.#eventually(() =>
+    const { leaderId, term } = await this.#retryUntilTimeout(() =>
       cluster.transferLeadership({ target, timeoutMs: STEP_TIMEOUT_MS })
     );
     if (leaderId !== target) {
@@ -288,35 +293,37 @@ export class DemoTour {
     return `node ${leaderId} is the leader in term ${term} and has committed a write`;
   }
 
-  async #grow(): Promise<string> {
+  async #addMember(): Promise<string> {
     const { nodes, spareAddress } = this.#options;
     const node = nodes.add(spareAddress);
     nodes.start(node.id);
-    const voters = await this.#voters(node, { hasVote: true });
+    const voters = await this.#awaitVotingStatus(node, { hasVote: true });
     const joined = `node ${node.id} has joined and caught up: ${voters} voters`;
     if (nodes.witness === null) return joined;
-    await this.#voters(nodes.witness, { hasVote: false });
+    await this.#awaitVotingStatus(nodes.witness, { hasVote: false });
     return `${joined}, all servers; with an odd number of servers, the witness does not vote`;
   }
 
-  async #shrink(): Promise<string> {
+  async #removeMember(): Promise<string> {
     const { nodes, cluster } = this.#options;
     const { id } = nodes.nodes.at(-1)!;
     const ended = nodes.ended(id);
     const changes = [{ action: "remove", id, address: "", instanceId: "" } as const];
-    await this.#eventually(() => cluster.changeMembership(changes, { timeoutMs: STEP_TIMEOUT_MS }));
+    await this.#retryUntilTimeout(() =>
+      cluster.changeMembership(changes, { timeoutMs: STEP_TIMEOUT_MS })
+    );
     const { members } = await cluster.members({ timeoutMs: STEP_TIMEOUT_MS });
     await ended;
     const removed = `node ${id} was removed and has stopped`;
     if (nodes.witness === null) return `${removed}: ${members.length} voters`;
-    const voters = await this.#voters(nodes.witness, { hasVote: true });
+    const voters = await this.#awaitVotingStatus(nodes.witness, { hasVote: true });
     return `${removed}: ${voters} voters, because the witness votes again`;
   }
 
   /**
    * Retries for up to `STEP_TIMEOUT_MS`, because a newly started node does not know the leader yet.
    */
-  async #eventually<T>(attempt: () => Promise<T>): Promise<T> {
+  async #retryUntilTimeout<T>(attempt: () => Promise<T>): Promise<T> {
     const { clock } = this.#options.runtime;
     const deadlineMs = clock.nowMs() + STEP_TIMEOUT_MS;
     for (;;) {

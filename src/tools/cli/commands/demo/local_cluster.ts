@@ -65,12 +65,12 @@ export class LocalCluster {
   readonly #options: LocalClusterOptions;
   readonly #children = new Map<NodeId, ChildProcess>();
   readonly #nodes: LocalNode[];
-  readonly #paused = new Set<NodeId>();
+  readonly #pausedNodeIds = new Set<NodeId>();
   /** The partition number of each isolated node. All other nodes are in partition 0. */
   readonly #partitionByNode = new Map<NodeId, number>();
   #lastPartition = 0;
-  readonly #releaseExit: () => void;
-  #reportEnd: (id: NodeId) => void = () => {};
+  readonly #removeExitHandler: () => void;
+  #reportNodeExit: (id: NodeId) => void = () => {};
   #isStopped = false;
 
   /** Does not start any node. */
@@ -83,10 +83,10 @@ export class LocalCluster {
       const formation = position < servers.length
         ? ["--peers", peers.join(",")]
         : ["--witness", "--join", servers.join(",")];
-      return this.#describe(position + 1, { address, formation });
+      return this.#buildLocalNode(position + 1, { address, formation });
     });
-    this.unexpectedExit = new Promise((resolve) => this.#reportEnd = resolve);
-    this.#releaseExit = options.host.onExit(() => this.killAll());
+    this.unexpectedExit = new Promise((resolve) => this.#reportNodeExit = resolve);
+    this.#removeExitHandler = options.host.onExit(() => this.killAll());
   }
 
   /** The current members, in ascending order of id. */
@@ -108,7 +108,7 @@ export class LocalCluster {
 
   /** Returns the largest group of running, unpaused nodes that can reach each other. */
   largestPartition(): readonly NodeId[] {
-    const working = this.running().filter((id) => !this.#paused.has(id));
+    const working = this.running().filter((id) => !this.#pausedNodeIds.has(id));
     const sideOf = (id: NodeId): number => this.#partitionByNode.get(id) ?? 0;
     const sides = working.map((id) => working.filter((other) => sideOf(other) === sideOf(id)));
     return sides.sort((a, b) => b.length - a.length)[0] ?? [];
@@ -136,25 +136,25 @@ export class LocalCluster {
     this.#options.onStart?.([...this.#children.values()].map(({ pid }) => pid));
     child.ended.then(({ code }) => {
       if (this.#children.get(id) !== child) return;
-      this.#forget(id);
+      this.#forgetProcess(id);
       // A node exits with this code after it is removed from the cluster.
-      if (code === ExitCode.denied) this.#drop(id);
-      else this.#reportEnd(id);
+      if (code === ExitCode.denied) this.#removeNode(id);
+      else this.#reportNodeExit(id);
     });
   }
 
   stateOf(id: NodeId): NodeState {
     if (!this.#children.has(id)) return "dead";
-    return this.#paused.has(id) ? "paused" : "running";
+    return this.#pausedNodeIds.has(id) ? "paused" : "running";
   }
 
   pause(id: NodeId): void {
-    this.#paused.add(id);
+    this.#pausedNodeIds.add(id);
     this.#child(id).kill("SIGSTOP");
   }
 
   resume(id: NodeId): void {
-    this.#paused.delete(id);
+    this.#pausedNodeIds.delete(id);
     this.#child(id).kill("SIGCONT");
   }
 
@@ -181,7 +181,7 @@ export class LocalCluster {
   add(address: Address): LocalNode {
     const id = Math.max(...this.#nodes.map((node) => node.id)) + 1;
     const formation = ["--join", this.endpoints.join(",")];
-    const node = this.#describe(id, { address, formation });
+    const node = this.#buildLocalNode(id, { address, formation });
     // The id may have belonged to a removed node, so delete any old data.
     this.#options.host.files.removeDirectory(node.dataPath);
     this.#nodes.push(node);
@@ -194,15 +194,15 @@ export class LocalCluster {
 
   async kill(id: NodeId): Promise<void> {
     const child = this.#child(id);
-    this.#forget(id);
+    this.#forgetProcess(id);
     child.kill("SIGKILL");
     await child.ended;
   }
 
   async end(id: NodeId): Promise<void> {
     const child = this.#child(id);
-    this.#forget(id);
-    await this.#end([child]);
+    this.#forgetProcess(id);
+    await this.#terminateChildren([child]);
   }
 
   /** Includes paused nodes. */
@@ -223,8 +223,8 @@ export class LocalCluster {
   /** Stops all nodes gracefully, and kills any that do not exit within `STOP_TIMEOUT_MS`. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    await this.#end([...this.#children.values()]);
-    this.#releaseExit();
+    await this.#terminateChildren([...this.#children.values()]);
+    this.#removeExitHandler();
   }
 
   /** Does not wait, so that it can run in an exit hook. */
@@ -232,7 +232,7 @@ export class LocalCluster {
     for (const child of this.#children.values()) child.kill("SIGKILL");
   }
 
-  async #end(children: readonly ChildProcess[]): Promise<void> {
+  async #terminateChildren(children: readonly ChildProcess[]): Promise<void> {
     const { clock } = this.#options.runtime;
     for (const child of children) {
       child.kill("SIGTERM");
@@ -247,14 +247,14 @@ export class LocalCluster {
     clock.clearTimer(timer);
   }
 
-  #drop(id: NodeId): void {
+  #removeNode(id: NodeId): void {
     this.#nodes.splice(this.#nodes.findIndex((node) => node.id === id), 1);
     this.#partitionByNode.delete(id);
   }
 
-  #forget(id: NodeId): void {
+  #forgetProcess(id: NodeId): void {
     this.#children.delete(id);
-    this.#paused.delete(id);
+    this.#pausedNodeIds.delete(id);
   }
 
   /** Sends a node the addresses that it must block. */
@@ -270,7 +270,7 @@ export class LocalCluster {
     return child;
   }
 
-  #describe(
+  #buildLocalNode(
     id: NodeId,
     more: { readonly address: Address; readonly formation: readonly string[] },
   ): LocalNode {

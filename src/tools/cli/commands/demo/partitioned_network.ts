@@ -23,8 +23,8 @@ import type { Address } from "../../../../base/types.ts";
 export class PartitionedNetwork implements Network {
   readonly #network: Network;
   /** Includes closed connections. An entry is removed when its address is blocked. */
-  #dialed: { readonly address: Address; readonly stream: ByteStream }[] = [];
-  #blocked: readonly Address[] = [];
+  #dialedConnections: { readonly address: Address; readonly stream: ByteStream }[] = [];
+  #blockedAddresses: readonly Address[] = [];
 
   constructor(network: Network) {
     this.#network = network;
@@ -32,11 +32,13 @@ export class PartitionedNetwork implements Network {
 
   /** Replaces the list of blocked addresses, and closes the open connections to them. */
   cut(addresses: readonly Address[]): void {
-    this.#blocked = addresses;
-    for (const { address, stream } of this.#dialed) {
+    this.#blockedAddresses = addresses;
+    for (const { address, stream } of this.#dialedConnections) {
       if (addresses.includes(address)) stream.destroy();
     }
-    this.#dialed = this.#dialed.filter(({ address }) => !addresses.includes(address));
+    this.#dialedConnections = this.#dialedConnections.filter(({ address }) =>
+      !addresses.includes(address)
+    );
   }
 
   listen(options: ListenOptions): Promise<Listener> {
@@ -49,21 +51,21 @@ export class PartitionedNetwork implements Network {
 
   async connect(options: ConnectOptions): Promise<ByteStream> {
     const address = joinAddress(options);
-    this.#check(address);
+    this.#throwIfBlocked(address);
     const stream = await this.#network.connect(options);
     try {
-      this.#check(address);
+      this.#throwIfBlocked(address);
     } catch (error) {
       stream.destroy();
       throw error;
     }
-    this.#dialed.push({ address, stream });
+    this.#dialedConnections.push({ address, stream });
     return stream;
   }
 
   /** Throws EHOSTUNREACH, because ECONNREFUSED would indicate that the peer has crashed. */
-  #check(address: Address): void {
-    if (!this.#blocked.includes(address)) return;
+  #throwIfBlocked(address: Address): void {
+    if (!this.#blockedAddresses.includes(address)) return;
     throw new NetworkError("EHOSTUNREACH", `Cannot reach ${address}: the demo has cut it off`);
   }
 }

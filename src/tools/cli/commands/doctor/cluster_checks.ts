@@ -76,7 +76,7 @@ export async function checkCluster(
     ...probes.length === 0 ? addresses : [],
   ]);
   if (probes.length === 0) {
-    const check = noResponse(context, failed);
+    const check = noResponseCheck(context, failed);
     return [{ ...check, health: unknownVerdict(check.message, check.fix) }, ...names];
   }
   const view = viewCluster(statuses);
@@ -89,9 +89,9 @@ export async function checkCluster(
     checkIdentity(probes, clusterId),
     ...probes.flatMap(checkOtherCluster),
     checkVersions(probes),
-    ...checkMachine(view, verdict),
-    ...checkCode(view),
-    ...checkStuck(view, verdict),
+    ...checkMachineVersions(view, verdict),
+    ...checkMachineCode(view),
+    ...checkStuckEntries(view, verdict),
     checkLogTime(probes),
     ...checkClocks(probes),
     ...checkDrained(verdict),
@@ -104,7 +104,7 @@ export async function checkCluster(
  * This is only a warning if the user gave no endpoints, because there may be no node at the default
  * endpoint.
  */
-function noResponse(context: CommandContext, failed: readonly MemberStatus[]): Check {
+function noResponseCheck(context: CommandContext, failed: readonly MemberStatus[]): Check {
   const reasons = failed.map(({ address, error }) => error?.message ?? `${address} is unreachable`);
   const message = `no endpoint responded: ${reasons.join("; ")}`;
   const named = context.resolved.find(({ field }) => field.flag === "endpoints");
@@ -242,7 +242,7 @@ function checkVersions(probes: readonly Probe[]): Check {
 }
 
 /** Reports the members' state machine versions, if any are declared. */
-function checkMachine({ machine }: ClusterView, { findings }: HealthVerdict): Check[] {
+function checkMachineVersions({ machine }: ClusterView, { findings }: HealthVerdict): Check[] {
   if (machine === null) return [];
   const { version, members, waits, unknown } = machine;
   const has = [...members].map(([id, own]) => `node ${id} supports ${describeVersions(own)}`);
@@ -261,14 +261,14 @@ function checkMachine({ machine }: ClusterView, { findings }: HealthVerdict): Ch
   ];
 }
 
-function checkCode({ warnings }: ClusterView): Check[] {
+function checkMachineCode({ warnings }: ClusterView): Check[] {
   const found = warnings.filter((one) => !isOtherCodeFix(one));
   return found.map((message, at) =>
     warning("code", message, at === found.length - 1 ? warnings.slice(found.length) : [])
   );
 }
 
-function checkStuck(view: ClusterView, { status, findings }: HealthVerdict): Check[] {
+function checkStuckEntries(view: ClusterView, { status, findings }: HealthVerdict): Check[] {
   const exit = status === "no_quorum" ? ExitCode.noQuorum : ExitCode.condition;
   return view.stuck.map(({ nodes, reason, ...past }) => {
     const message = `${namedNodes(nodes)} ${isOrAre(nodes.length)} stuck. ${reason}`;

@@ -52,7 +52,7 @@ export async function checkDirectory(
   const checks = owners !== null && report.problems.some(({ kind }) => kind === "unreadable")
     ? owners
     : [
-      checkUse(report, path),
+      checkIdentityAndLock(report, path),
       ...owners ?? await checkOwner(context.host, path),
       checkContents(report, path),
       ...checkNeededVersions(report),
@@ -63,7 +63,7 @@ export async function checkDirectory(
 }
 
 /** Reports the node that the directory belongs to, and the process that is using it. */
-function checkUse({ identity, holder }: DirectoryReport, path: string): Check {
+function checkIdentityAndLock({ identity, holder }: DirectoryReport, path: string): Check {
   const pid = holder?.pid ?? null;
   const by = pid === null ? "another process" : `process ${pid}`;
   const use = holder === null ? "not in use" : `in use by ${by}`;

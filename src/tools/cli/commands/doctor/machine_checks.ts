@@ -101,10 +101,10 @@ export async function checkSync(
         : ["make sure that the node's user owns the directory, and check the disk for errors"],
     });
   }
-  return evaluateSync(times.sort((one, other) => one - other), isWitness);
+  return checkSyncLatency(times.sort((one, other) => one - other), isWitness);
 }
 
-function evaluateSync(times: readonly number[], isWitness: boolean): Check {
+function checkSyncLatency(times: readonly number[], isWitness: boolean): Check {
   const medianMs = times[Math.floor(times.length / 2)]!;
   const maxMs = times.at(-1)!;
   const text = `median ${medianMs.toFixed(1)}ms over ${times.length} syncs, maximum ${
@@ -137,11 +137,11 @@ export class ClockCheck {
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
     this.#startMs = runtime.clock.nowMs();
-    this.#startOffsetMs = this.#offsetMs();
+    this.#startOffsetMs = this.#wallClockOffsetMs();
   }
 
   end(): Check {
-    const driftMs = Math.abs(this.#offsetMs() - this.#startOffsetMs);
+    const driftMs = Math.abs(this.#wallClockOffsetMs() - this.#startOffsetMs);
     const watched = formatDuration(this.#runtime.clock.nowMs() - this.#startMs);
     if (driftMs <= CLOCK_DRIFT_MS) {
       return ok("clock", `the system clock did not jump during ${watched}`);
@@ -156,7 +156,7 @@ export class ClockCheck {
     );
   }
 
-  #offsetMs(): number {
+  #wallClockOffsetMs(): number {
     const { clock } = this.#runtime;
     return clock.wallMs() - clock.nowMs();
   }

@@ -42,13 +42,13 @@ export async function checkNames(
   const checks = nodes.map((node) =>
     isNameOfLoopback(node.host)
       ? checkLoopbacks(network, node)
-      : checkOwnName(node, { network, routes, nodes })
+      : checkOwnHostName(node, { network, routes, nodes })
   );
   return (await Promise.all(checks)).flat();
 }
 
 /** Returns the hosts that accept a TCP connection on `port`. */
-async function accepting(
+async function findListeningHosts(
   network: Network,
   { hosts, port }: { readonly hosts: readonly string[]; readonly port: number },
 ): Promise<string[]> {
@@ -65,7 +65,7 @@ async function accepting(
 /** Warns if a node listens on IPv4 loopback while clients connect to IPv6, or the reverse. */
 async function checkLoopbacks(network: Network, { host, port }: HostAndPort): Promise<Check[]> {
   if (!isLocalhost(host) && !LOOPBACKS.includes(host)) return [];
-  const open = await accepting(network, { hosts: LOOPBACKS, port });
+  const open = await findListeningHosts(network, { hosts: LOOPBACKS, port });
   if (open.length === 0 || open.includes(host)) return [];
   const [asked, found] = [joinAddress({ host, port }), joinAddress({ host: open[0]!, port })];
   const both =
@@ -84,7 +84,7 @@ async function checkLoopbacks(network: Network, { host, port }: HostAndPort): Pr
 /**
  * If a node's host name resolves only to loopback here, checks that other nodes can still reach it.
  */
-async function checkOwnName(
+async function checkOwnHostName(
   { host, port }: HostAndPort,
   { network, routes, nodes }: {
     readonly network: Network;
@@ -110,7 +110,7 @@ async function checkOwnName(
     if (others.length > 0) return [ok(name, `${text}, as do the host names of the other nodes`)];
     return [warning(name, `${text}: no other machine can join this node`, [hostNameFix(host)])];
   }
-  const open = await accepting(network, { hosts: [...own, ...sources], port });
+  const open = await findListeningHosts(network, { hosts: [...own, ...sources], port });
   const closed = sources.filter((source) => !open.includes(source));
   const where = (hosts: string[]): string =>
     hosts.map((one) => joinAddress({ host: one, port })).join(", ");

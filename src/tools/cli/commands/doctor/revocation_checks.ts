@@ -20,7 +20,7 @@ export function checkRevocations(statuses: readonly Reported[], own: ReadonlySet
   if (own.size === 0 && statuses.every(({ revocations }) => !revocations?.count)) return [];
   const groups = new Map<string, number[]>();
   for (const { nodeId, revocations } of statuses) {
-    const list = describe(revocations);
+    const list = describeRevocations(revocations);
     groups.set(list, [...groups.get(list) ?? [], nodeId]);
   }
   const [first] = groups.keys();
@@ -34,7 +34,7 @@ export function checkRevocations(statuses: readonly Reported[], own: ReadonlySet
       `the revocation lists differ, so a node may accept a revoked credential: ${lists}`;
     return [problem(NAME, { message, fix })];
   }
-  const local = describe({ count: own.size, digest: revocationDigest(own) });
+  const local = describeRevocations({ count: own.size, digest: revocationDigest(own) });
   if (own.size === 0 || local === first) {
     return [ok(NAME, `the revocation list is the same on ${lists}`)];
   }
@@ -48,7 +48,7 @@ export function checkRevocations(statuses: readonly Reported[], own: ReadonlySet
   ];
 }
 
-function describe(list: Reported["revocations"]): string {
+function describeRevocations(list: Reported["revocations"]): string {
   if (list === undefined) return "revocation not supported";
   return list.count === 0
     ? "no revoked ids"

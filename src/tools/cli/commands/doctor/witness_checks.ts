@@ -35,14 +35,14 @@ export function checkWitness(view: ClusterView, { findings }: HealthVerdict): Ch
   return found.length > 0 || state === "unknown" ? found : [ok(NAME, `node ${id}, ${text}`)];
 }
 
-function machineOf(address: Address): string {
+function normalizedHost(address: Address): string {
   return isLoopbackHost(hostOf(address)) ? "" : hostOf(address);
 }
 
 function checkColocation({ members, witness }: ClusterView): Check[] {
   const { id, address } = members.find((member) => member.id === witness!.id)!;
   const beside = members.filter((member) =>
-    member.id !== id && machineOf(member.address) === machineOf(address)
+    member.id !== id && normalizedHost(member.address) === normalizedHost(address)
   );
   if (beside.length === 0) return [];
   const message = `node ${id} is on the same machine as ${namedNodes(beside.map(({ id }) => id))}`;

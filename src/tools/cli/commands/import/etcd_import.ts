@@ -29,24 +29,24 @@ export class EtcdImport {
   readonly #cluster: Cluster;
   readonly #timeoutMs: number;
   /** Maps etcd lease ids to local ones. Null means that the lease has expired in etcd. */
-  readonly #leases = new Map<bigint, Index | null>();
-  readonly #copies: LeaseCopies;
-  #number = 0;
+  readonly #leaseIdsByEtcdId = new Map<bigint, Index | null>();
+  readonly #leaseCopies: LeaseCopies;
+  #lastKeyNumber = 0;
 
   constructor(source: EtcdSource, cluster: Cluster, { timeoutMs }: { readonly timeoutMs: number }) {
     this.#source = source;
     this.#cluster = cluster;
     this.#timeoutMs = timeoutMs;
-    this.#copies = new LeaseCopies(cluster, { timeoutMs });
+    this.#leaseCopies = new LeaseCopies(cluster, { timeoutMs });
   }
 
   get expired(): number {
-    return this.#copies.expired;
+    return this.#leaseCopies.expired;
   }
 
   /** Includes leases that an earlier import created. */
   get leaseCount(): number {
-    return [...this.#leases.values()].filter((id) => id !== null).length;
+    return [...this.#leaseIdsByEtcdId.values()].filter((id) => id !== null).length;
   }
 
   /**
@@ -55,10 +55,10 @@ export class EtcdImport {
    */
   async run(prefix: Uint8Array, progress: (count: number) => void): Promise<void> {
     try {
-      for await (const entries of this.#leasedLast(prefixRange(prefix))) {
+      for await (const entries of this.#pagesWithLeasedKeysLast(prefixRange(prefix))) {
         await this.#copyLeases(entries.map(({ lease }) => lease));
         for (const entry of entries) if (!await this.#put(entry)) return;
-        progress(this.#number);
+        progress(this.#lastKeyNumber);
       }
     } finally {
       await this.window.settled();
@@ -67,7 +67,7 @@ export class EtcdImport {
     await this.#copyLeases(await this.#source.leases());
   }
 
-  async *#leasedLast(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
+  async *#pagesWithLeasedKeysLast(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
     const buffered: (readonly KeyValue[])[] = [];
     let bufferedBytes = 0;
     let first: Uint8Array | null = null;
@@ -90,7 +90,9 @@ export class EtcdImport {
   }
 
   async #copyLeases(etcdIds: readonly bigint[]): Promise<void> {
-    const wanted = [...new Set(etcdIds)].filter((id) => id !== 0n && !this.#leases.has(id));
+    const wanted = [...new Set(etcdIds)].filter((id) =>
+      id !== 0n && !this.#leaseIdsByEtcdId.has(id)
+    );
     const copyNext = async (): Promise<void> => {
       try {
         for (let id = wanted.pop(); id !== undefined; id = wanted.pop()) await this.#copyLease(id);
@@ -105,13 +107,15 @@ export class EtcdImport {
   }
 
   async #put({ key, value, lease }: KeyValue): Promise<boolean> {
-    const number = this.#number += 1;
-    const leaseId = lease === 0n ? 0 : this.#leases.get(lease) ?? null;
+    const number = this.#lastKeyNumber += 1;
+    const leaseId = lease === 0n ? 0 : this.#leaseIdsByEtcdId.get(lease) ?? null;
     if (leaseId === null) {
-      this.#copies.expired += 1;
+      this.#leaseCopies.expired += 1;
       return true;
     }
-    if (leaseId !== 0) return await this.#copies.put(this.window, { number, key, value, leaseId });
+    if (leaseId !== 0) {
+      return await this.#leaseCopies.put(this.window, { number, key, value, leaseId });
+    }
     const send = () => this.#cluster.keyValue.put(key, value, { timeoutMs: this.#timeoutMs });
     return await this.window.add({ number, key, bytes: key.length + value.length, send });
   }
@@ -120,7 +124,7 @@ export class EtcdImport {
     const { ttl, grantedTtl } = await this.#source.lease(etcdId);
     // etcd truncates the remaining time to whole seconds, so add one second.
     const time = { ttlMs: 1000 * grantedTtl, remainingMs: 1000 * (ttl + 1) };
-    const id = ttl < 0 ? null : await this.#copies.grant(etcdId, time);
-    this.#leases.set(etcdId, id);
+    const id = ttl < 0 ? null : await this.#leaseCopies.grant(etcdId, time);
+    this.#leaseIdsByEtcdId.set(etcdId, id);
   }
 }

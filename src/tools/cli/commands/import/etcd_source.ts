@@ -56,9 +56,9 @@ export class EtcdSource {
   revision = 0;
   readonly #options: EtcdSourceOptions;
   readonly #name: string;
-  #limit = KEYS_FIRST;
+  #keysPerPage = KEYS_FIRST;
   /** Null before the first login, and an empty string if authentication is disabled. */
-  #token: Promise<string> | null = null;
+  #authToken: Promise<string> | null = null;
 
   constructor(options: EtcdSourceOptions) {
     this.#options = options;
@@ -67,10 +67,10 @@ export class EtcdSource {
 
   /** Throws unless the address belongs to a reachable etcd of version 3.4 or later. */
   async check(): Promise<void> {
-    const reply = await this.#request("/version");
+    const reply = await this.#httpRequest("/version");
     const version = /"etcdserver":\s*"(\d+)\.(\d+)[^"]*"/.exec(reply.text);
     if (version === null) {
-      throw this.#failure("is not an etcd server", {
+      throw this.#sourceError("is not an etcd server", {
         exit: ExitCode.refused,
         why: [`it returned status ${reply.status} for GET /version`],
         fix: [
@@ -81,7 +81,7 @@ export class EtcdSource {
     }
     const [, major, minor] = version.map(Number);
     if (major! > 3 || (major === 3 && minor! >= 4)) return;
-    throw this.#failure(`runs etcd ${major}.${minor}, which has no /v3 JSON API`, {
+    throw this.#sourceError(`runs etcd ${major}.${minor}, which has no /v3 JSON API`, {
       exit: ExitCode.refused,
       fix: [
         "upgrade etcd to 3.4 or later, or run raft start --etcd and copy the keys with " +
@@ -92,54 +92,58 @@ export class EtcdSource {
 
   /** Returns the number of keys in the range, and sets `revision` to etcd's current revision. */
   async count(keys: KvKeys): Promise<number> {
-    const { count, header } = await this.#range({ ...rangeOf(keys), countOnly: true });
+    const { count, header } = await this.#range({ ...toEtcdRange(keys), countOnly: true });
     this.revision = header?.revision ?? 0;
     return count;
   }
 
   /** Yields the keys of a range in ascending order, in pages of a few MiB. */
   async *pages(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
-    let rest = rangeOf(keys);
+    let rest = toEtcdRange(keys);
     for (;;) {
-      const { kvs, more } = await this.#page(rest);
+      const { kvs, more } = await this.#fetchPage(rest);
       if (kvs.length > 0) yield kvs;
       if (!more || kvs.length === 0) return;
       rest = { ...rest, key: endOfRange(keyRange(kvs.at(-1)!.key))! };
       const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
       const fitting = Math.ceil(ETCD_PAGE_BYTES * kvs.length / bytes);
-      this.#limit = Math.max(1, Math.min(fitting, 4 * this.#limit, KEYS_MAX));
+      this.#keysPerPage = Math.max(1, Math.min(fitting, 4 * this.#keysPerPage, KEYS_MAX));
     }
   }
 
   /** The TTLs are in seconds. The remaining TTL is negative if the lease no longer exists. */
   lease(id: bigint): Promise<LeaseTimeToLiveResponse> {
     const [request, response] = [LeaseTimeToLiveRequest, LeaseTimeToLiveResponse];
-    return this.#call("lease/timetolive", { request, response }, { id });
+    return this.#callEtcdApi("lease/timetolive", { request, response }, { id });
   }
 
   async leases(): Promise<readonly bigint[]> {
     const [request, response] = [LeaseLeasesRequest, LeaseLeasesResponse];
-    const { leases } = await this.#call("lease/leases", { request, response }, {});
+    const { leases } = await this.#callEtcdApi("lease/leases", { request, response }, {});
     return leases.map(({ id }) => id);
   }
 
-  async #page(range: Pick<RangeRequest, "key" | "rangeEnd">): Promise<RangeResponse> {
+  async #fetchPage(range: Pick<RangeRequest, "key" | "rangeEnd">): Promise<RangeResponse> {
     for (;;) {
       try {
-        return await this.#range({ ...range, revision: this.revision, limit: this.#limit });
+        return await this.#range({ ...range, revision: this.revision, limit: this.#keysPerPage });
       } catch (error) {
         const isTooLong = error instanceof NetworkError && error.code === "EMSGSIZE";
-        if (!isTooLong || this.#limit === 1) throw error;
-        this.#limit = Math.ceil(this.#limit / 8);
+        if (!isTooLong || this.#keysPerPage === 1) throw error;
+        this.#keysPerPage = Math.ceil(this.#keysPerPage / 8);
       }
     }
   }
 
   #range(request: Sendable<RangeRequest>): Promise<RangeResponse> {
-    return this.#call("kv/range", { request: RangeRequest, response: RangeResponse }, request);
+    return this.#callEtcdApi(
+      "kv/range",
+      { request: RangeRequest, response: RangeResponse },
+      request,
+    );
   }
 
-  async #call<Request, Response>(
+  async #callEtcdApi<Request, Response>(
     path: string,
     types: { request: MessageType<Request>; response: MessageType<Response> },
     request: Sendable<Request>,
@@ -148,23 +152,23 @@ export class EtcdSource {
     const { status, text } = await this.#requestAsUser(`/v3/${path}`, body);
     if (status === 200) return fromJson(types.response, parseJson(text));
     if (text.includes("user name is empty")) {
-      throw this.#failure("requires a user name and password", {
+      throw this.#sourceError("requires a user name and password", {
         exit: ExitCode.denied,
-        why: [reasonIn(text)],
+        why: [parseErrorReason(text)],
         fix: ["pass a user that can read all keys: --etcd-user NAME --etcd-password FILE"],
       });
     }
     if (text.includes("permission denied")) {
-      throw this.#failure("denied this user read access to the keys", {
+      throw this.#sourceError("denied this user read access to the keys", {
         exit: ExitCode.denied,
-        why: [reasonIn(text)],
+        why: [parseErrorReason(text)],
         fix: ["use another --etcd-user, such as root, or a --prefix that this user can read"],
       });
     }
     const isCompacted = text.includes("has been compacted");
-    throw this.#failure(`returned status ${status} for /v3/${path}`, {
+    throw this.#sourceError(`returned status ${status} for /v3/${path}`, {
       exit: ExitCode.failed,
-      why: [reasonIn(text)],
+      why: [parseErrorReason(text)],
       fix: isCompacted
         ? ["run the import again: etcd compacted the revision that was being read"]
         : [],
@@ -174,28 +178,28 @@ export class EtcdSource {
 
   async #requestAsUser(path: string, body: string): Promise<HttpReply> {
     const { user } = this.#options;
-    if (user === undefined) return await this.#request(path, body);
-    const token = this.#token ??= this.#signIn(user);
-    const reply = await this.#request(path, body, await token);
+    if (user === undefined) return await this.#httpRequest(path, body);
+    const token = this.#authToken ??= this.#signIn(user);
+    const reply = await this.#httpRequest(path, body, await token);
     if (reply.status === 200 || !TOKEN_EXPIRED.test(reply.text)) return reply;
     // Log in again only if no concurrent request has already replaced the token.
-    if (this.#token === token) this.#token = this.#signIn(user);
-    return await this.#request(path, body, await this.#token);
+    if (this.#authToken === token) this.#authToken = this.#signIn(user);
+    return await this.#httpRequest(path, body, await this.#authToken);
   }
 
   async #signIn(user: EtcdUser): Promise<string> {
     const body = JSON.stringify(toJson(AuthenticateRequest, user));
-    const { status, text } = await this.#request("/v3/auth/authenticate", body);
+    const { status, text } = await this.#httpRequest("/v3/auth/authenticate", body);
     if (status === 200) return fromJson(AuthenticateResponse, parseJson(text)).token;
     if (text.includes("authentication is not enabled")) return "";
-    throw this.#failure(`rejected the login of user "${user.name}"`, {
+    throw this.#sourceError(`rejected the login of user "${user.name}"`, {
       exit: ExitCode.denied,
-      why: [reasonIn(text)],
+      why: [parseErrorReason(text)],
       fix: ["check that the --etcd-password file contains only the password of --etcd-user"],
     });
   }
 
-  async #request(path: string, body?: string, token = ""): Promise<HttpReply> {
+  async #httpRequest(path: string, body?: string, token = ""): Promise<HttpReply> {
     const { request, host, port, tls } = this.#options;
     const limits = { timeoutMs: TIMEOUT_MS, bytesMax: ETCD_RESPONSE_BYTES_MAX };
     const headers = token === "" ? {} : { authorization: token };
@@ -203,7 +207,7 @@ export class EtcdSource {
       return await request({ host, port, tls, path, headers, ...(body && { body }), ...limits });
     } catch (error) {
       if (!(error instanceof NetworkError) || error.code === "EMSGSIZE") throw error;
-      throw this.#failure("is unreachable", {
+      throw this.#sourceError("is unreachable", {
         exit: ExitCode.unreachable,
         why: [error.message],
         fix: [
@@ -218,16 +222,16 @@ export class EtcdSource {
     }
   }
 
-  #failure(what: string, options: CommandFailureOptions): CommandFailure {
+  #sourceError(what: string, options: CommandFailureOptions): CommandFailure {
     return new CommandFailure(`"${this.#name}" ${what}`, options);
   }
 }
 
-function reasonIn(text: string): string {
+function parseErrorReason(text: string): string {
   const [, reason] = /"(?:message|error)":\s*"([^"\\]+)"/.exec(text) ?? [];
   return reason ?? text.trim();
 }
 
-function rangeOf({ key, end }: KvKeys): Pick<RangeRequest, "key" | "rangeEnd"> {
+function toEtcdRange({ key, end }: KvKeys): Pick<RangeRequest, "key" | "rangeEnd"> {
   return { key: key.length === 0 ? FIRST_KEY : key, rangeEnd: end };
 }

@@ -29,7 +29,7 @@ interface Exported {
 }
 
 /** Returns the number of printed keys, or null if the output pipe closed early. */
-async function print(
+async function printExportedKeys(
   context: CommandContext,
   batches: AsyncIterable<readonly ExportedItem[]>,
   prefix: Uint8Array,
@@ -55,7 +55,11 @@ async function exportCluster(context: CommandContext, prefix: Uint8Array): Promi
   const { source } = download;
   const keys = await withProgress(context, `exporting from ${source.address}`, (progress) => {
     const batches = exportKeyValues(stateOf(download, progress));
-    return interruptible(context, () => print(context, batches, prefix), () => download.close());
+    return interruptible(
+      context,
+      () => printExportedKeys(context, batches, prefix),
+      () => download.close(),
+    );
   }).finally(() => download.close());
   return { keys, index: source.index, origin: `node ${source.nodeId}` };
 }
@@ -71,7 +75,7 @@ async function exportFile(
     const { meta } = await verifyBackup(runtime, path);
     refuseWitnessSnapshot(file, meta);
     const batches = exportKeyValues(readBackup(runtime, path));
-    const keys = await print(context, batches, prefix);
+    const keys = await printExportedKeys(context, batches, prefix);
     return { keys, index: meta.lastIncludedIndex, origin: file };
   });
 }

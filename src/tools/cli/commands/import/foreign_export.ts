@@ -28,7 +28,7 @@ const ETCD_FIELDS: ReadonlySet<string> = new Set(["header", "kvs", "count", "mor
 /** Scans JSON documents byte by byte, to find where each array element starts and ends. */
 class ListScanner {
   /** The text of the current document so far, with all array elements replaced by a single `{}`. */
-  #skeleton = "";
+  #documentSkeleton = "";
   /** The first character of the input, `[` or `{`. Every document must start with it. */
   #firstCharacter = "";
   #depth = 0;
@@ -38,7 +38,7 @@ class ListScanner {
   #elementDepth = -1;
 
   get isBetweenDocuments(): boolean {
-    return this.#skeleton === "";
+    return this.#documentSkeleton === "";
   }
 
   get isInElement(): boolean {
@@ -51,12 +51,12 @@ class ListScanner {
       if (this.#isEscaped) this.#isEscaped = false;
       else if (byte === BACKSLASH) this.#isEscaped = true;
       else if (byte === QUOTE) this.#isInString = false;
-      return this.isInElement || this.#keep(byte);
+      return this.isInElement || this.#appendToSkeleton(byte);
     }
     if (byte <= SPACE) return true;
     if (byte === QUOTE) this.#isInString = true;
-    if (byte === OPEN_OBJECT && !this.isInElement && /(\[|\[\{\},)$/.test(this.#skeleton)) {
-      this.#skeleton = this.#skeleton.replace(/\{\},$/, "");
+    if (byte === OPEN_OBJECT && !this.isInElement && /(\[|\[\{\},)$/.test(this.#documentSkeleton)) {
+      this.#documentSkeleton = this.#documentSkeleton.replace(/\{\},$/, "");
       this.#elementDepth = this.#depth;
     }
     if (byte === OPEN_OBJECT || byte === OPEN_LIST) this.#depth += 1;
@@ -64,21 +64,21 @@ class ListScanner {
     if (this.isInElement) {
       if (this.#depth > this.#elementDepth) return true;
       this.#elementDepth = -1;
-      this.#skeleton += "{}";
+      this.#documentSkeleton += "{}";
       return true;
     }
-    if (!this.#keep(byte)) return false;
+    if (!this.#appendToSkeleton(byte)) return false;
     if (this.#depth > 0) return true;
-    const isList = isListOfKeys(this.#skeleton);
-    this.#skeleton = "";
+    const isList = isListOfKeys(this.#documentSkeleton);
+    this.#documentSkeleton = "";
     return isList;
   }
 
-  #keep(byte: number): boolean {
-    this.#skeleton += String.fromCharCode(byte);
-    this.#firstCharacter ||= this.#skeleton;
-    return this.#skeleton.startsWith(this.#firstCharacter) &&
-      this.#skeleton.length <= IMPORT_FRAME_BYTES_MAX;
+  #appendToSkeleton(byte: number): boolean {
+    this.#documentSkeleton += String.fromCharCode(byte);
+    this.#firstCharacter ||= this.#documentSkeleton;
+    return this.#documentSkeleton.startsWith(this.#firstCharacter) &&
+      this.#documentSkeleton.length <= IMPORT_FRAME_BYTES_MAX;
   }
 }
 
@@ -90,14 +90,14 @@ function isListOfKeys(frame: string): boolean {
   } catch {
     return false;
   }
-  if (!isJsonObject(document)) return isList(document);
+  if (!isJsonObject(document)) return isObjectArray(document);
   // An empty etcd export and a line of `raft export` both lack `kvs`. Check the field names, so
   // that such a line is not silently skipped.
   return Object.keys(document).every((field) => ETCD_FIELDS.has(field)) &&
-    isList(document["kvs"] ?? []);
+    isObjectArray(document["kvs"] ?? []);
 }
 
-function isList(elements: Json): boolean {
+function isObjectArray(elements: Json): boolean {
   return Array.isArray(elements) && (elements.length === 0 || isJsonObject(elements[0]));
 }
 
@@ -156,7 +156,7 @@ export function parseConsulKey(text: string): ImportedItem {
     );
   }
   const key = bytesOf(document, { field: "key", encoding: "", source: text });
-  const value = base64Of(document, { field: "value", source: text });
+  const value = decodeBase64Field(document, { field: "value", source: text });
   checkSizes({ key, value });
   const hadLease = (document["session"] ?? null) !== null;
   return { key, value, ttlMs: null, etcdLease: null, hadLease, hadFlags: flags !== 0 };
@@ -168,15 +168,15 @@ export function parseConsulKey(text: string): ImportedItem {
  */
 export function parseEtcdKey(text: string): ImportedItem {
   const document = parseObject(text);
-  const key = base64Of(document, { field: "key", source: text });
-  const value = base64Of(document, { field: "value", source: text });
+  const key = decodeBase64Field(document, { field: "key", source: text });
+  const value = decodeBase64Field(document, { field: "value", source: text });
   checkSizes({ key, value });
   const hadLease = Number(document["lease"] ?? 0) !== 0;
   return { key, value, ttlMs: null, etcdLease: null, hadLease, hadFlags: false };
 }
 
 /** etcd and Consul write an empty value as a missing or null field. */
-function base64Of(
+function decodeBase64Field(
   document: JsonObject,
   { field, source }: { readonly field: string; readonly source: string },
 ): Uint8Array {

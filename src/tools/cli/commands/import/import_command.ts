@@ -105,13 +105,15 @@ async function sendRecords(
   return result;
 }
 
-function notesOf({ unit, copies: { expired }, leases, flags, revisionNotes }: Import): string[] {
+function importNotes(
+  { unit, copies: { expired }, leases, flags, revisionNotes }: Import,
+): string[] {
   const time = unit === "line"
     ? "and now have a TTL equal to the remaining lease time"
     : "whose TTL is not in the file: these keys no longer expire";
   return [
     ...(leases === 0 ? [] : [`${leases} of the keys belonged to leases, ${time}`]),
-    ...expiredNote(expired),
+    ...expiredLeaseNote(expired),
     ...(flags === 0 ? [] : [`${flags} of the keys had Consul flags, which were not imported`]),
     ...revisionNotes ?? [],
   ];
@@ -197,22 +199,28 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
     );
   } catch (error) {
     if (copy.window.applied === 0) throw error;
-    throw partialError(error, { what: "the import is incomplete", keys: copy.window.applied });
+    throw partialImportError(error, {
+      what: "the import is incomplete",
+      keys: copy.window.applied,
+    });
   }
   const { applied: keys, failure } = copy.window;
   if (failure !== null) {
-    throw partialError(failure.error, { what: `key ${failure.number} was not imported`, keys });
+    throw partialImportError(failure.error, {
+      what: `key ${failure.number} was not imported`,
+      keys,
+    });
   }
   const { leaseCount: leases, expired } = copy;
   const copied = `${counted(keys, "key")} and ${counted(leases, "lease")}`;
   return {
     document: { keys, leases, expired, etcdRevision: source.revision },
     text: `imported ${copied}, as of revision ${source.revision}`,
-    notes: [...expiredNote(expired), ...revisionNotes],
+    notes: [...expiredLeaseNote(expired), ...revisionNotes],
   };
 }
 
-function partialError(
+function partialImportError(
   error: unknown,
   { what, keys }: { readonly what: string; readonly keys: number },
 ): CommandFailure {
@@ -230,7 +238,7 @@ function partialError(
   });
 }
 
-function expiredNote(expired: number): string[] {
+function expiredLeaseNote(expired: number): string[] {
   return expired === 0
     ? []
     : [`skipped ${counted(expired, "key")} whose lease expired during the import`];
@@ -320,7 +328,7 @@ export const importKeys = declareCommand({
     return {
       document: { keys, leases, flags },
       text: `imported ${counted(keys, "key")}`,
-      notes: notesOf(result),
+      notes: importNotes(result),
     };
   },
 });

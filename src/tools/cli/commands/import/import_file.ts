@@ -59,7 +59,7 @@ export async function openImport(
   chunks: AsyncIterable<Uint8Array>,
   { allowEmpty }: ImportOptions,
 ): Promise<ImportFile> {
-  const { head: start, all } = await peek(chunks, (head) => head.length >= MAGIC_BYTES);
+  const { head: start, all } = await peekHead(chunks, (head) => head.length >= MAGIC_BYTES);
   refuseBinary(start);
   const [, encoding] = ENCODINGS.find(([beginning]) => beginning.test(start)) ?? [];
   if (encoding === "utf-32") {
@@ -68,26 +68,28 @@ export async function openImport(
     });
   }
   const text = encoding === undefined ? all : toUtf8(all, encoding);
-  const { head, all: records } = await peek(text, (head) => !UNDECIDED.test(head));
-  if (CONSUL.test(head)) return { unit: "key", records: keysOf(records, parseConsulKey) };
+  const { head, all: records } = await peekHead(text, (head) => !UNDECIDED.test(head));
+  if (CONSUL.test(head)) {
+    return { unit: "key", records: recordsFromJsonList(records, parseConsulKey) };
+  }
   if (ETCD.test(head)) {
-    const { head: opening, all: list } = await peek(records, (head) => head.includes('"kvs"'));
+    const { head: opening, all: list } = await peekHead(records, (head) => head.includes('"kvs"'));
     const digits = ETCD_REVISION.exec(opening)?.[1];
     const revision = digits === undefined ? undefined : Math.min(Number(digits), INTEGER_MAX);
-    const keys = keysOf(list, parseEtcdKey);
-    return { unit: "key", records: allowEmpty ? keys : await withValues(keys), revision };
+    const keys = recordsFromJsonList(list, parseEtcdKey);
+    return { unit: "key", records: allowEmpty ? keys : await rejectKeysOnlyExport(keys), revision };
   }
   refuseText(head);
   const { chunks: again, map } = await readKeyMap(records);
-  if (map === null) return { unit: "line", records: linesOf(again) };
-  return { unit: "key", records: recordsOf(map) };
+  if (map === null) return { unit: "line", records: recordsFromLines(again) };
+  return { unit: "key", records: recordsFromKeyMap(map) };
 }
 
 /**
  * Rejects an etcd export in which no key has a value. It probably comes from `--keys-only`, and
  * would overwrite existing values with empty ones.
  */
-async function withValues(
+async function rejectKeysOnlyExport(
   records: AsyncGenerator<ImportRecord, void>,
 ): Promise<AsyncIterable<ImportRecord>> {
   const held: ImportRecord[] = [];
@@ -96,7 +98,7 @@ async function withValues(
     const { value: record, done } = await records.next();
     if (done && held.length === 0) return records;
     if (done) break;
-    const isGood = isReadable(record);
+    const isGood = isValidRecord(record);
     // Drop the empty records before an invalid one, because they may also come from `--keys-only`.
     if (!isGood) held.length = 0;
     held.push(record);
@@ -119,7 +121,7 @@ async function withValues(
   });
 }
 
-function isReadable({ read }: ImportRecord): boolean {
+function isValidRecord({ read }: ImportRecord): boolean {
   try {
     read();
     return true;
@@ -133,7 +135,7 @@ function isReadable({ read }: ImportRecord): boolean {
  * Reads until `isEnough` accepts the head, or `HEAD_BYTES` have been read. `all` still yields the
  * whole input.
  */
-async function peek(
+async function peekHead(
   chunks: AsyncIterable<Uint8Array>,
   isEnough: (head: string) => boolean,
 ): Promise<{ readonly head: string; readonly all: AsyncIterable<Uint8Array> }> {
@@ -172,7 +174,9 @@ async function* toUtf8(
   }
 }
 
-async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<ImportRecord, void> {
+async function* recordsFromLines(
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<ImportRecord, void> {
   for await (const { number, text, fault, endBytes } of numberLines(chunks)) {
     const read = (): ImportedItem => {
       if (fault !== null) throw new UsageError(fault);
@@ -182,13 +186,13 @@ async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Impor
   }
 }
 
-async function* recordsOf({ items, bytes }: KeyMap): AsyncGenerator<ImportRecord, void> {
+async function* recordsFromKeyMap({ items, bytes }: KeyMap): AsyncGenerator<ImportRecord, void> {
   for (const [at, item] of items.entries()) {
     yield { number: at + 1, endBytes: bytes * (at + 1) / items.length, read: () => item };
   }
 }
 
-async function* keysOf(
+async function* recordsFromJsonList(
   chunks: AsyncIterable<Uint8Array>,
   parse: (text: string) => ImportedItem,
 ): AsyncGenerator<ImportRecord, void> {

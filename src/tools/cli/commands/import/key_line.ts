@@ -82,7 +82,7 @@ interface Member {
 }
 
 /** Quotes the original text of a value, because parsing can round a number. */
-function showMember({ source, path }: Member): string {
+function jsonMemberText({ source, path }: Member): string {
   const text = sourceOfMember(source, path) ?? "missing";
   return text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text;
 }
@@ -94,7 +94,7 @@ function checkTtl(
   const isValid = typeof ttlMs === "number" && Number.isSafeInteger(ttlMs) && ttlMs >= 1;
   if (isValid && ttlMs <= TTL_MS_MAX) return;
   const wanted = isValid ? `at most ${TTL_MS_MAX}` : "a positive integer";
-  throw new UsageError(`${member.name} is ${showMember(member)}, expected ${wanted}`);
+  throw new UsageError(`${member.name} is ${jsonMemberText(member)}, expected ${wanted}`);
 }
 
 function parseEtcdLease(
@@ -103,7 +103,7 @@ function parseEtcdLease(
 ): ImportedItem["etcdLease"] {
   const etcdId = typeof text === "string" ? parseEtcdId(text) : null;
   if (etcdId === null) {
-    const found = showMember({ source, path: ["lease", "etcdId"] });
+    const found = jsonMemberText({ source, path: ["lease", "etcdId"] });
     throw new UsageError(`the etcdId of its lease is ${found}, expected 16 hexadecimal digits`);
   }
   checkTtl(ttlMs, { name: "the ttlMs of its lease", source, path: ["lease", "ttlMs"] });
@@ -152,7 +152,7 @@ export function bytesOf(
     throw new UsageError(`its "${field}" field is missing, expected a string`);
   }
   if (typeof text !== "string") {
-    const found = showMember({ source: source ?? JSON.stringify(document), path: [field] });
+    const found = jsonMemberText({ source: source ?? JSON.stringify(document), path: [field] });
     const isScalar = typeof text === "number" || typeof text === "boolean";
     const quoted = isScalar && found.length <= SHOWN_MAX ? `: "${found}"` : "";
     throw new UsageError(`its "${field}" field is ${found}, expected a string${quoted}`);

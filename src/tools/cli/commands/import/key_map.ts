@@ -65,7 +65,7 @@ function multilineError(source: string): UsageError {
   });
 }
 
-function itemOf(
+function parseMapEntry(
   name: string,
   { document, source }: { readonly document: JsonObject; readonly source: string },
 ): ImportedItem {
@@ -101,7 +101,7 @@ function itemOf(
   }
 }
 
-function mapOf(bytes: Uint8Array): KeyMap {
+function decodeKeyMap(bytes: Uint8Array): KeyMap {
   const text = toText(bytes);
   if (text === null) {
     throw new UsageError("Cannot import text that is not UTF-8", {
@@ -119,13 +119,13 @@ function mapOf(bytes: Uint8Array): KeyMap {
     });
   }
   return {
-    items: Object.keys(document).map((name) => itemOf(name, { document, source: text })),
+    items: Object.keys(document).map((name) => parseMapEntry(name, { document, source: text })),
     bytes: bytes.length,
   };
 }
 
 /** True if the line looks like a line of `raft export`, even a malformed one. */
-function isKeyLine(line: Uint8Array): boolean {
+function looksLikeExportLine(line: Uint8Array): boolean {
   const text = new TextDecoder().decode(line);
   if (text.trim() === "") return true;
   try {
@@ -159,13 +159,13 @@ export async function readKeyMap(
     const lineEnd = done ? 0 : start < 0 ? -1 : chunk.indexOf(LINE_END, start);
     if (!isMap && lineEnd >= 0) {
       const line = joinBytes(done ? buffered : [...buffered, chunk.subarray(0, lineEnd)]);
-      isMap = !isKeyLine(line);
+      isMap = !looksLikeExportLine(line);
       if (!isMap) {
         if (!done) buffered.push(chunk);
         return { map: null, chunks: again };
       }
     }
-    if (done) return { map: mapOf(joinBytes(buffered)), chunks: again };
+    if (done) return { map: decodeKeyMap(joinBytes(buffered)), chunks: again };
     buffered.push(chunk);
     count += chunk.length;
     if (count <= IMPORT_LINE_BYTES_MAX) continue;

@@ -32,9 +32,9 @@ export class LeaseCopies {
   expired = 0;
   readonly #cluster: Cluster;
   readonly #timeoutMs: number;
-  readonly #granted = new Map<bigint, Index | null>();
+  readonly #grantedLeaseIds = new Map<bigint, Index | null>();
   /** The existing leases of this cluster by etcd id. */
-  #known: Promise<ReadonlyMap<string, Index>> | null = null;
+  #existingLeaseIds: Promise<ReadonlyMap<string, Index>> | null = null;
 
   constructor(cluster: Cluster, { timeoutMs }: { readonly timeoutMs: number }) {
     this.#cluster = cluster;
@@ -43,13 +43,13 @@ export class LeaseCopies {
 
   /** Like `grant`, but cached. Returns null if the cluster is too old or has too many leases. */
   async grantIfPossible(etcdId: bigint, time: LeaseTime): Promise<Index | null> {
-    const granted = this.#granted.get(etcdId);
+    const granted = this.#grantedLeaseIds.get(etcdId);
     if (granted !== undefined) return granted;
     const id = await this.grant(etcdId, time).catch((error) => {
       if (error instanceof InvalidRequestError || error instanceof RefusedError) return null;
       throw error;
     });
-    this.#granted.set(etcdId, id);
+    this.#grantedLeaseIds.set(etcdId, id);
     return id;
   }
 
@@ -74,7 +74,7 @@ export class LeaseCopies {
       }
       // Any other conflicting id is this command's log index, which would be the lease's own id. A
       // retry gets a new index.
-      if (result.etcdId === etcdId) return await this.#knownId(etcdId);
+      if (result.etcdId === etcdId) return await this.#existingLeaseId(etcdId);
     }
   }
 
@@ -96,7 +96,7 @@ export class LeaseCopies {
     return await window.add({ number, key, bytes: key.length + value.length, send });
   }
 
-  async #listKnown(): Promise<ReadonlyMap<string, Index>> {
+  async #listExistingLeases(): Promise<ReadonlyMap<string, Index>> {
     const known = new Map<string, Index>();
     for await (const { id, etcdId } of this.#cluster.keyValue.leases()) {
       if (etcdId !== undefined) known.set(etcdId, id);
@@ -104,8 +104,10 @@ export class LeaseCopies {
     return known;
   }
 
-  async #knownId(etcdId: bigint): Promise<Index> {
-    const id = (await (this.#known ??= this.#listKnown())).get(formatEtcdId(etcdId));
+  async #existingLeaseId(etcdId: bigint): Promise<Index> {
+    const id = (await (this.#existingLeaseIds ??= this.#listExistingLeases())).get(
+      formatEtcdId(etcdId),
+    );
     if (id !== undefined) return id;
     throw new CommandFailure(
       `cannot import etcd lease ${etcdId}: another lease in this cluster has the same id`,

@@ -27,7 +27,7 @@ export async function* numberLines(
     number += 1;
     endBytes += bytes.length;
     const isTooLong = bytes.length > IMPORT_LINE_BYTES_MAX && bytes.at(-1) !== LINE_END;
-    const text = isTooLong ? null : decode(bytes);
+    const text = isTooLong ? null : decodeUtf8Line(bytes);
     const fault = isTooLong
       ? `it is longer than ${IMPORT_LINE_BYTES_MAX} bytes`
       : "it is not UTF-8";
@@ -37,7 +37,7 @@ export async function* numberLines(
   }
 }
 
-function decode(bytes: Uint8Array): string | null {
+function decodeUtf8Line(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes).replace(/\r?\n$/, "");
   } catch {

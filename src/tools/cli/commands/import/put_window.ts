@@ -22,7 +22,7 @@ export class PutWindow {
   /** The failed put with the lowest record number. */
   failure: { readonly number: number; readonly error: unknown } | null = null;
   readonly #inFlight = new Map<string, Promise<void>>();
-  #bytes = 0;
+  #inFlightBytes = 0;
 
   /**
    * Waits for capacity, but not for the response. Sends nothing and returns false if an earlier put
@@ -35,14 +35,14 @@ export class PutWindow {
       await Promise.race(this.#inFlight.values());
     }
     if (this.failure !== null) return false;
-    this.#bytes += put.bytes;
+    this.#inFlightBytes += put.bytes;
     const sent = put.send().then(() => {
       this.applied += 1;
     }, (error) => {
       const isFirst = this.failure === null || put.number < this.failure.number;
       if (isFirst) this.failure = { number: put.number, error };
     }).then(() => {
-      this.#bytes -= put.bytes;
+      this.#inFlightBytes -= put.bytes;
       this.#inFlight.delete(key);
     });
     this.#inFlight.set(key, sent);
@@ -56,6 +56,7 @@ export class PutWindow {
   #isFull(bytes: number): boolean {
     const count = this.#inFlight.size;
     if (count === 0) return false;
-    return count >= IMPORT_INFLIGHT_PUTS_MAX || this.#bytes + bytes > IMPORT_INFLIGHT_BYTES_MAX;
+    return count >= IMPORT_INFLIGHT_PUTS_MAX ||
+      this.#inFlightBytes + bytes > IMPORT_INFLIGHT_BYTES_MAX;
   }
 }

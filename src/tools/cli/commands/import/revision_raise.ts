@@ -51,7 +51,8 @@ export async function raiseRevision(
   if (isAbove && !despiteKeys) return [];
   const isLargeJump = !isAbove && above <= REVISION_ABOVE_MAX &&
     isRestoreGap(index, above + REVISION_LEAP);
-  const kept = (why: string): string[] => notRaisedNotes(context, { above, why, isLargeJump });
+  const kept = (why: string): string[] =>
+    revisionNotRaisedNotes(context, { above, why, isLargeJump });
   if (isLargeJump && !despiteKeys) return kept(EARLIER_BACKUPS);
   if (isLargeJump && !context.globals.yes) {
     throw new RefusedError(
@@ -80,7 +81,7 @@ export async function raiseRevision(
   }
 }
 
-function notRaisedNotes(
+function revisionNotRaisedNotes(
   context: CommandContext,
   { above, why, isLargeJump }: {
     readonly above: Index;

@@ -97,7 +97,7 @@ export async function fetchRecording(
     }
     const reason = "it has recorded nothing: it is not a member yet, or runs with " +
       "--black-box-bytes 0";
-    return { ...none, pages: await download(link, timeoutMs), reason };
+    return { ...none, pages: await downloadRecording(link, timeoutMs), reason };
   } catch (failure) {
     if (!(failure instanceof RaftError)) throw failure;
     return { ...none, reason: failure.message, isDown: true };
@@ -106,7 +106,7 @@ export async function fetchRecording(
   }
 }
 
-async function download(link: Link, timeoutMs: number): Promise<Uint8Array> {
+async function downloadRecording(link: Link, timeoutMs: number): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   let fromStretch = 0;
   let bytesCount = 0;

@@ -23,7 +23,7 @@ interface Collected extends BuiltIncident {
   readonly boxes: readonly FetchedRecording[];
 }
 
-async function collect(
+async function collectIncident(
   context: CommandContext,
   { paths, hasNames }: { readonly paths: readonly string[]; readonly hasNames: boolean },
 ): Promise<Collected> {
@@ -38,7 +38,7 @@ async function collect(
     }
     throw new CommandFailure("no flight recorder has any data: nothing was saved", {
       exit: ExitCode.notFound,
-      why: boxes.map(missingText),
+      why: boxes.map(missingRecordingText),
     });
   };
   return await make([...stored, ...fetched]).catch((error) => {
@@ -56,17 +56,20 @@ function hasData({ pages }: FetchedRecording): boolean {
   return sections.length > 0 || hasNewerPages;
 }
 
-function missingText({ nodeId, source, reason }: FetchedRecording): string {
+function missingRecordingText({ nodeId, source, reason }: FetchedRecording): string {
   return `${nodeId === null ? "" : `node ${nodeId} at `}${source}: ${reason}`;
 }
 
 /** Formats a duration, rounded to whole seconds, minutes or hours. */
-function spanText(ms: number): string {
+function roundedDurationText(ms: number): string {
   const unitMs = [3_600_000, 60_000].find((unit) => ms >= 3 * unit) ?? 1_000;
   return formatDuration(Math.max(1, Math.round(ms / unitMs)) * unitMs);
 }
 
-function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): CommandResult {
+function savedIncidentResult(
+  { header, bytes, nodeIds, boxes }: Collected,
+  file: string,
+): CommandResult {
   const { startsAtMs, durationMs, turnsCount: turns } = header;
   const sources = boxes.flatMap(({ source }, index) => {
     const nodeId = nodeIds[index] ?? null;
@@ -93,11 +96,11 @@ function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): C
       missing: missing.map(({ nodeId, source, reason }) => ({ nodeId, source, reason })),
     },
     text: [
-      `saved ${spanText(durationMs)} up to ${to!.replace(/\.\d+/, "")} from ` +
+      `saved ${roundedDurationText(durationMs)} up to ${to!.replace(/\.\d+/, "")} from ` +
       `${namedNodes(nodes)}: ` +
       `${formatSize(Math.ceil(bytes.length / 1024) * 1024)}${file === "-" ? "" : ` in ${file}`}`,
       ...sources.map(({ nodeId, source }) => `  node ${nodeId} from ${source}`),
-      ...missing.map((box) => `  nothing from ${missingText(box)}`),
+      ...missing.map((box) => `  nothing from ${missingRecordingText(box)}`),
       ...(missing.some(({ isDown }) => isDown)
         ? [
           "to include an unreachable node, save again with --data and that node's data " +
@@ -150,7 +153,7 @@ export const incidentSave = declareCommand({
     const interrupted = new Promise<never>((_, reject) => interrupt = reject);
     const save = async (): Promise<Collected> => {
       try {
-        const collecting = collect(context, { paths: data, hasNames: names });
+        const collecting = collectIncident(context, { paths: data, hasNames: names });
         const collected = await Promise.race([collecting, interrupted]);
         await Promise.race([target.write(collected.bytes), interrupted]);
         await target.finish();
@@ -160,7 +163,7 @@ export const incidentSave = declareCommand({
       }
     };
     const collected = await interruptible(context, save, () => interrupt(new Error("Interrupted")));
-    const result = resultOf(collected, file);
+    const result = savedIncidentResult(collected, file);
     if (file !== "-") return result;
     for (const line of result.text as readonly string[]) context.info(line);
     return { document: result.document, isPrinted: true };

@@ -52,7 +52,7 @@ export async function runIncident(context: CommandContext, file: string): Promis
       checkpoints: checkpointsCount,
       counts: { ...counts },
       findings: findings.map(({ kind, nodeId, atMs, inputs, recorded, today }) => (
-        { kind, nodeId, atMs, time: timeOf(header, atMs), inputs: [...inputs], recorded, today }
+        { kind, nodeId, atMs, time: isoTimeAt(header, atMs), inputs: [...inputs], recorded, today }
       )),
     },
     text: lines.join("\n"),
@@ -64,17 +64,17 @@ function findingLines(finding: ReplayFinding, header: IncidentHeader): string[] 
   const { kind, nodeId, atMs, inputs, recorded, today } = finding;
   const earlier = inputs.length - INPUTS_SHOWN;
   return [
-    `node ${nodeId} at ${secondsText(atMs)} (${timeOf(header, atMs)}): ${HEADLINES[kind]}`,
-    ...(earlier > 0 ? [row("input", `${counted(earlier, "input")} omitted, then`)] : []),
-    ...inputs.slice(-INPUTS_SHOWN).map((input) => row("input", input)),
-    ...(recorded === "" ? [] : [row("recorded", recorded)]),
-    row("replayed", today),
+    `node ${nodeId} at ${secondsText(atMs)} (${isoTimeAt(header, atMs)}): ${HEADLINES[kind]}`,
+    ...(earlier > 0 ? [labeledLine("input", `${counted(earlier, "input")} omitted, then`)] : []),
+    ...inputs.slice(-INPUTS_SHOWN).map((input) => labeledLine("input", input)),
+    ...(recorded === "" ? [] : [labeledLine("recorded", recorded)]),
+    labeledLine("replayed", today),
     "",
   ];
 }
 
 /** Replaces control characters, because the text comes from an untrusted file. */
-function row(label: string, text: string): string {
+function labeledLine(label: string, text: string): string {
   const short = text.length > CHARACTERS_SHOWN ? `${text.slice(0, CHARACTERS_SHOWN)}…` : text;
   return `  ${label.padEnd(10)}${short.replace(/\p{Cc}/gu, "?")}`;
 }
@@ -83,6 +83,6 @@ function secondsText(ms: number): string {
   return `${(ms / 1000).toFixed(3)}s`;
 }
 
-function timeOf({ startsAtMs }: IncidentHeader, atMs: number): string {
+function isoTimeAt({ startsAtMs }: IncidentHeader, atMs: number): string {
   return new Date(startsAtMs + atMs).toJSON() ?? "invalid time";
 }

@@ -15,7 +15,9 @@ import { readIncidentFile } from "./read_incident_file.ts";
 
 const HOST = "127.0.0.1";
 
-function resultOf(report: IncidentReport): CommandResult & { readonly text: readonly string[] } {
+function incidentReportResult(
+  report: IncidentReport,
+): CommandResult & { readonly text: readonly string[] } {
   const { startsAtMs, durationMs, verdict, outages, episodes, limits, moments, nodes } = report;
   const timeOf = (atMs: number): string => new Date(startsAtMs + atMs).toISOString();
   const wordOf = (weight: number): string => Object.keys(WEIGHTS)[weight]!;
@@ -69,7 +71,7 @@ function resultOf(report: IncidentReport): CommandResult & { readonly text: read
 }
 
 /** Prints the result, then serves the page until SIGINT or SIGTERM. */
-async function serve(
+async function serveReportPage(
   context: CommandContext,
   { page, port, result }: { page: string; port: number; result: CommandResult },
 ): Promise<void> {
@@ -145,11 +147,11 @@ export const incidentShow = declareCommand({
     const { openIncident } = await import("../../../incident/incident_file.ts");
     const { buildReport } = await import("../../../incident/report/build_report.ts");
     const report = await buildReport(await openIncident(await readIncidentFile(context, file)));
-    const result = resultOf(report);
+    const result = incidentReportResult(report);
     const isForProgram = isJson || globals.field !== undefined;
     if (isForProgram && html === undefined && port === undefined) return result;
     const page = (await import("../../../../server/pages/incident_page.ts")).incidentPage(report);
-    if (html === undefined) await serve(context, { page, port: port ?? 0, result });
+    if (html === undefined) await serveReportPage(context, { page, port: port ?? 0, result });
     else if (html === "-") await host.standardOutput.write(page);
     else {
       await host.files.replace(html, page);

@@ -94,7 +94,7 @@ function notAcquiredExit({ command }: LockRequest): ExitCode {
   return command === undefined ? ExitCode.condition : ExitCode.notAcquired;
 }
 
-async function notAcquired(
+async function notAcquiredError(
   store: KeyValueAccess,
   request: LockRequest,
 ): Promise<CommandFailure> {
@@ -159,7 +159,7 @@ async function acquire(
     if (timer !== null) runtime.clock.clearTimer(timer);
   }
   if (waitMs === 0 && context.globals.quiet && !context.isJson) return null;
-  throw await notAcquired(store, request);
+  throw await notAcquiredError(store, request);
 }
 
 export function lockVariables(

@@ -64,11 +64,11 @@ interface RunRequest {
   readonly waitMs: number | undefined;
 }
 
-function endWith(exit: number): CommandResult {
+function jobExitResult(exit: number): CommandResult {
   return { document: { state: "ran", exit }, exit, isPrinted: true };
 }
 
-function resultOf(
+function jobOutcomeResult(
   context: CommandContext,
   name: string,
   outcome: OnceOutcome<void>,
@@ -77,7 +77,7 @@ function resultOf(
     const unknown =
       `warning: the cluster did not confirm that job "${name}" is done, so the job may run again`;
     if (!outcome.isKnown) context.warn(unknown);
-    return endWith(ExitCode.ok);
+    return jobExitResult(ExitCode.ok);
   }
   const { state } = outcome;
   const by = holderText(toBytes(outcome.by));
@@ -163,14 +163,14 @@ async function runJob(context: CommandContext, request: RunRequest): Promise<Com
     const timeoutMs = waitMs ?? context.remainingMs();
     const own = { value: describeHost(host), runtime, signal: stop.signal, timeoutMs };
     const options = { withinMs, ttlMs, retries, ...own };
-    return resultOf(context, name, await runOnce(keyValue, name, options, job));
+    return jobOutcomeResult(context, name, await runOnce(keyValue, name, options, job));
   } catch (error) {
-    if (error instanceof JobFailure) return endWith(error.exit);
+    if (error instanceof JobFailure) return jobExitResult(error.exit);
     if (!(error instanceof AbortedError)) {
       if (waitMs === undefined) explainNoLeader(error);
       throw error;
     }
-    if (stoppedBy !== null) return endWith(signalExitCode(stoppedBy));
+    if (stoppedBy !== null) return jobExitResult(signalExitCode(stoppedBy));
     throw new CommandFailure(`job "${name}" did not finish within ${formatDuration(waitMs!)}`, {
       exit: ExitCode.notAcquired,
       fix: [`see where it runs: ${commandHint(context, ["lock show", toBytes(name)])}`],

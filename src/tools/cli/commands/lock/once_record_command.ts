@@ -36,7 +36,7 @@ type JobSummary = {
 const jobArgs = settings({ name: text({ placeholder: "NAME", summary: "The name of the job" }) });
 
 /** Reads a job. The summary is null if the job has no record. */
-async function inspect(
+async function readJobStatus(
   context: CommandContext,
   name: string,
 ): Promise<{ readonly state: JobState; readonly summary: JobSummary | null }> {
@@ -91,7 +91,7 @@ export const onceLs = declareCommand({
   async run(context, { arguments: { prefix = "" } }) {
     const jobs: JobSummary[] = [];
     for (const name of await jobNames(context, prefix)) {
-      const { summary } = await inspect(context, name);
+      const { summary } = await readJobStatus(context, name);
       if (summary !== null) jobs.push(summary);
     }
     const rows = jobs.map((job) => [printable(toBytes(job.name)), job.state, job.by]);
@@ -115,7 +115,7 @@ export const onceShow = declareCommand({
   },
   arguments: jobArgs,
   async run(context, { arguments: { name } }) {
-    const { summary } = await inspect(context, name);
+    const { summary } = await readJobStatus(context, name);
     if (summary === null) {
       throw new CommandFailure(`job "${name}" has no record`, {
         exit: ExitCode.notFound,
@@ -148,7 +148,7 @@ export const onceReset = declareCommand({
   arguments: jobArgs,
   async run(context, { arguments: { name } }) {
     const { keyValue } = await context.cluster();
-    const { state, summary } = await inspect(context, name);
+    const { state, summary } = await readJobStatus(context, name);
     if (summary === null) {
       return { document: { name, reset: false }, text: `job "${name}" has no record to reset` };
     }

@@ -70,12 +70,12 @@ export function decodeEntry(entry: StoredEntry, { isFull }: { isFull: boolean })
     }
     if (kind !== EntryKind.command || payload.length < COMMAND_ID_BYTES) return null;
     const bytes = payload.subarray(COMMAND_ID_BYTES);
-    if (isSessionCommand(payload)) return sessionCommand(payload, bytes, isFull);
+    if (isSessionCommand(payload)) return describeSessionCommand(payload, bytes, isFull);
     const requestId = formatRequestId(payload.slice(0, COMMAND_ID_BYTES));
     if (hasSqlMagic(bytes)) {
       return { document: { command: { type: "sqlPages" } }, text: "pages of the SQL database" };
     }
-    const { document, text } = keyValueCommand(bytes, isFull);
+    const { document, text } = describeKeyValueCommand(bytes, isFull);
     return { document: { requestId, command: document }, text };
   } catch (error) {
     // The command belongs to a custom state machine, or was written by a newer release.
@@ -123,7 +123,7 @@ export function configurationText(configuration: Configuration): string {
   ].join("; ");
 }
 
-function sessionCommand(
+function describeSessionCommand(
   payload: Uint8Array,
   bytes: Uint8Array,
   isFull: boolean,
@@ -145,35 +145,37 @@ function sessionCommand(
     const text = `${isClose ? "close" : "keep alive"} session ${session}`;
     return { document: { session, command: { type } }, text };
   }
-  const { document, text } = keyValueCommand(bytes, isFull);
+  const { document, text } = describeKeyValueCommand(bytes, isFull);
   return { document: { session, sequence, command: document }, text };
 }
 
-function keyValueCommand(bytes: Uint8Array, isFull: boolean): Decoded {
+function describeKeyValueCommand(bytes: Uint8Array, isFull: boolean): Decoded {
   const command = decodeKvCommand(bytes);
   const { type } = command;
   switch (command.type) {
     case "put": {
       const { key, value, condition, lifetime } = command;
       const life = lifetimeText(lifetime);
-      const text = `put ${shown(key)} = ${shown(value)}${life}${conditionText(condition)}`;
+      const text = `put ${bytesPreview(key)} = ${bytesPreview(value)}${life}${
+        conditionText(condition)
+      }`;
       return { document: putFields(command, isFull), text };
     }
     case "delete": {
       const { key, condition } = command;
       const document = { type, ...keyFields(key), ...conditionFields(condition, isFull) };
-      return { document, text: `del ${shown(key)}${conditionText(condition)}` };
+      return { document, text: `del ${bytesPreview(key)}${conditionText(condition)}` };
     }
     case "deletePrefix": {
       const { prefix, dryRun } = command;
-      const text = `del --prefix ${shown(prefix)}${dryRun ? " (dry run)" : ""}`;
+      const text = `del --prefix ${bytesPreview(prefix)}${dryRun ? " (dry run)" : ""}`;
       return { document: { type, ...keyFieldsAs("prefix", prefix), dryRun }, text };
     }
     case "increment": {
       const { key, amount } = command;
       return {
         document: { type, ...keyFields(key), amount },
-        text: `incr ${shown(key)} by ${amount}`,
+        text: `incr ${bytesPreview(key)} by ${amount}`,
       };
     }
     case "transaction": {
@@ -200,12 +202,12 @@ function keyValueCommand(bytes: Uint8Array, isFull: boolean): Decoded {
       return { document: { ...command }, text: `raise the revision above ${command.above}${when}` };
     }
     default:
-      return { document: { ...command }, text: numbersText(command) };
+      return { document: { ...command }, text: numericCommandText(command) };
   }
 }
 
 /** Formats the commands that have only numeric fields. */
-function numbersText(
+function numericCommandText(
   command: KvLeaseGrant | KvLeaseChange | KvCompact | KvKeepHistory | KvSetQuota,
 ): string {
   switch (command.type) {
@@ -241,7 +243,7 @@ function putFields(command: KvPut, isFull: boolean): JsonObject {
 
 function truncatedValue(value: Uint8Array, isFull: boolean): JsonObject {
   if (isFull || value.length <= SHOWN_BYTES) return valueFields(value);
-  return { ...valueFields(startOf(value)), valueBytes: value.length, valueIsCut: true };
+  return { ...valueFields(leadingBytes(value)), valueBytes: value.length, valueIsCut: true };
 }
 
 function conditionFields(condition: KvCondition, isFull: boolean): JsonObject {
@@ -261,14 +263,15 @@ function transactionText({ compares, then, else: otherwise }: KvTransaction): st
 
 function compareText(compare: KvCompare): string {
   const { keys, relation, target } = compare;
-  if (target === "value") return `${keysText(keys)} ${relation} ${shown(compare.operand)}`;
+  if (target === "value") return `${keysText(keys)} ${relation} ${bytesPreview(compare.operand)}`;
   return `${keysText(keys)} ${target} ${relation} ${compare.operand}`;
 }
 
 function stepText(step: KvOperation): string {
   switch (step.type) {
     case "put":
-      return `put ${shown(step.key)}` + (step.keepValue ? "" : ` = ${shown(step.value)}`) +
+      return `put ${bytesPreview(step.key)}` +
+        (step.keepValue ? "" : ` = ${bytesPreview(step.value)}`) +
         lifetimeText(step.lifetime);
     case "delete":
       return `del ${keysText(step.keys)}`;
@@ -280,7 +283,7 @@ function stepText(step: KvOperation): string {
 }
 
 function keysText({ key, end }: KvKeys): string {
-  return end.length === 0 ? shown(key) : `${shown(key)} to ${shown(end)}`;
+  return end.length === 0 ? bytesPreview(key) : `${bytesPreview(key)} to ${bytesPreview(end)}`;
 }
 
 function lifetimeText(lifetime: KvLifetime | undefined): string {
@@ -293,18 +296,18 @@ function lifetimeText(lifetime: KvLifetime | undefined): string {
 function conditionText(condition: KvCondition): string {
   if (condition.type === "none") return "";
   if (condition.type === "revision") return ` if revision ${condition.revision}`;
-  if (condition.type === "value") return ` if ${shown(condition.value)}`;
+  if (condition.type === "value") return ` if ${bytesPreview(condition.value)}`;
   return ` if ${condition.type}`;
 }
 
-function shown(bytes: Uint8Array): string {
+function bytesPreview(bytes: Uint8Array): string {
   if (bytes.length === 0) return '""';
   if (bytes.length <= SHOWN_BYTES) return printable(bytes);
-  return `${printable(startOf(bytes))}… (${formatSize(bytes.length)})`;
+  return `${printable(leadingBytes(bytes))}… (${formatSize(bytes.length)})`;
 }
 
 /** Returns at most the first `SHOWN_BYTES` bytes, without splitting a UTF-8 character. */
-function startOf(bytes: Uint8Array): Uint8Array {
+function leadingBytes(bytes: Uint8Array): Uint8Array {
   for (let end = SHOWN_BYTES; end > SHOWN_BYTES - 4; end -= 1) {
     const start = bytes.subarray(0, end);
     if (toText(start) !== null) return start;

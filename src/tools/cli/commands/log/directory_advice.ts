@@ -106,7 +106,7 @@ export function rejoinRefusal(
   });
 }
 
-function harmlessAdvice(problems: readonly Problem[]): string[] {
+function harmlessDamageAdvice(problems: readonly Problem[]): string[] {
   return [
     "no log entry, vote or snapshot is affected: the node can start with this directory",
     ...(problems.some(({ segment }) => segment === "hard_state")
@@ -128,7 +128,9 @@ export function directoryAdvice(report: DirectoryReport, path: string): readonly
   if (problems.length === 0) return [];
   const obstacle = obstacleOf(report);
   if (obstacle !== null) return obstacle.fix;
-  if (problems.every(({ isHarmless }) => isHarmless === true)) return harmlessAdvice(problems);
+  if (problems.every(({ isHarmless }) => isHarmless === true)) {
+    return harmlessDamageAdvice(problems);
+  }
   const keep = [
     ...(holder === null ? [] : report.identity?.isWitness ? ["stop the node"] : [
       "the node still serves the data that it has loaded: save a backup (raft snapshot save " +

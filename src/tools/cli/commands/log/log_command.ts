@@ -184,7 +184,7 @@ export const logVerify = declareCommand({
 });
 
 /** A dump is printed as JSON in every output format. */
-function item(document: () => JsonObject): Item {
+function jsonItem(document: () => JsonObject): Item {
   return { document, line: () => formatJson(document(), false).trimEnd() };
 }
 
@@ -226,7 +226,7 @@ async function dumpContents(runtime: Runtime, path: string, items: ItemPrinter):
     }
     for (const document of documents) {
       if ("fault" in document) isGood = false;
-      items.add(item(() => ({ type, ...document })));
+      items.add(jsonItem(() => ({ type, ...document })));
     }
   }
   return isGood;
@@ -240,7 +240,7 @@ async function dump(context: CommandContext, directory: string, decode: boolean)
     for (const { name, firstIndex, fileBytes, header } of view.segments) {
       const { sequence, startsLog } = header;
       const fields = { name, firstIndex, bytes: fileBytes, sequence, startsLog };
-      items.add(item(() => ({ type: "segment", ...fields })));
+      items.add(jsonItem(() => ({ type: "segment", ...fields })));
       if (items.isFull) await items.flush();
     }
     const listed = await listEntries(context, view, {
@@ -248,8 +248,8 @@ async function dump(context: CommandContext, directory: string, decode: boolean)
       to: Infinity,
       items,
       directory,
-      entry: (entry) => item(() => ({ type: "entry", ...fullEntry(entry, decode) })),
-      problem: (problem) => item(() => ({ type: "problem", ...problemFields(problem) })),
+      entry: (entry) => jsonItem(() => ({ type: "entry", ...fullEntry(entry, decode) })),
+      problem: (problem) => jsonItem(() => ({ type: "problem", ...problemFields(problem) })),
     });
     return isGood ? listed : { ...listed, exit: ExitCode.badData };
   });
@@ -278,7 +278,7 @@ const ACKNOWLEDGED =
   "this node may have acknowledged these entries: if it votes without them, it can elect a " +
   "leader that lacks them, and the cluster loses committed writes";
 
-function lostText({ lastIndexKept, lastIndex: lastIndexLost }: BadTail): string {
+function lostEntriesText({ lastIndexKept, lastIndex: lastIndexLost }: BadTail): string {
   const first = lastIndexKept + 1;
   if (lastIndexLost === null) return `an unknown number of entries starting at index ${first}`;
   return lastIndexLost === first
@@ -286,11 +286,11 @@ function lostText({ lastIndexKept, lastIndex: lastIndexLost }: BadTail): string 
     : `entries ${first} to ${lastIndexLost} (${lastIndexLost - first + 1} in total)`;
 }
 
-function tailLine({ segment, offset, bytes, fault }: BadTail): string {
+function describeBadTail({ segment, offset, bytes, fault }: BadTail): string {
   return `${formatSize(bytes)} starting at offset ${offset} of ${segment}: ${fault}`;
 }
 
-function needsConsent(tail: BadTail, directory: string): CommandFailure {
+function confirmationRequiredError(tail: BadTail, directory: string): CommandFailure {
   const command = `raft log repair ${shellPath(directory)} --truncate-tail --yes`;
   if (tail.state === "torn") {
     return new CommandFailure(
@@ -298,7 +298,7 @@ function needsConsent(tail: BadTail, directory: string): CommandFailure {
       {
         exit: ExitCode.refused,
         why: [
-          tailLine(tail),
+          describeBadTail(tail),
           "a torn tail is an incomplete write left by a crash: no acknowledged data is lost, " +
           `and the log ends at index ${tail.lastIndexKept}`,
         ],
@@ -310,9 +310,9 @@ function needsConsent(tail: BadTail, directory: string): CommandFailure {
     );
   }
   const first = tail.lastIndexKept + 1;
-  return new CommandFailure(`nothing was truncated: ${lostText(tail)} would be lost`, {
+  return new CommandFailure(`nothing was truncated: ${lostEntriesText(tail)} would be lost`, {
     exit: ExitCode.refused,
-    why: [tailLine(tail), ACKNOWLEDGED],
+    why: [describeBadTail(tail), ACKNOWLEDGED],
     fix: [
       "if the cluster has a quorum, do not truncate; repair this node from the other nodes: " +
       `raft recover rejoin --data ${shellPath(directory)}`,
@@ -321,7 +321,7 @@ function needsConsent(tail: BadTail, directory: string): CommandFailure {
   });
 }
 
-function notAtTail(
+function damageNotAtTailError(
   finding: Extract<TailFinding, { type: "elsewhere" }>,
   directory: string,
 ): CommandFailure {
@@ -348,7 +348,7 @@ function notAtTail(
 }
 
 /** Truncation needs `--yes`. For a damaged tail, `confirm` must also equal the first lost index. */
-async function repair(
+async function repairLogTail(
   context: CommandContext,
   directory: string,
   confirm: number | undefined,
@@ -367,11 +367,11 @@ async function repair(
     "reading the log",
     (onProgress) => cutTail(runtime, directory, { decide, onProgress }),
   );
-  return resultOf(found!, file, directory);
+  return repairResult(found!, file, directory);
 }
 
-function resultOf(finding: TailFinding, file: string | null, directory: string): CommandResult {
-  if (finding.type === "elsewhere") throw notAtTail(finding, directory);
+function repairResult(finding: TailFinding, file: string | null, directory: string): CommandResult {
+  if (finding.type === "elsewhere") throw damageNotAtTailError(finding, directory);
   if (finding.type === "clean") {
     const { lastIndex } = finding;
     return {
@@ -380,7 +380,7 @@ function resultOf(finding: TailFinding, file: string | null, directory: string):
     };
   }
   const { tail } = finding;
-  if (file === null) throw needsConsent(tail, directory);
+  if (file === null) throw confirmationRequiredError(tail, directory);
   const { state, segment, offset, bytes, lastIndexKept, lastIndex: lastIndexLost } = tail;
   const lost = state === "torn"
     ? { firstIndexLost: null, lastIndexLost: null }
@@ -399,7 +399,7 @@ function resultOf(finding: TailFinding, file: string | null, directory: string):
     text: `truncated ${formatSize(bytes)} from ${segment}: the log now ends at index ` +
       `${lastIndexKept}; the removed bytes are saved in ${directory}/${file}`,
     notes: state === "torn" ? [] : [
-      `warning: removed ${lostText(tail)} from the log; ${ACKNOWLEDGED}`,
+      `warning: removed ${lostEntriesText(tail)} from the log; ${ACKNOWLEDGED}`,
       "fix: if the cluster has a quorum, do not start this node yet; first run: raft recover " +
       `rejoin --data ${shellPath(directory)}`,
     ],
@@ -442,6 +442,6 @@ export const logRepair = declareCommand({
         fix: [`check the directory first: raft log verify ${shellPath(directory)}`],
       });
     }
-    return repair(context, directory, confirm);
+    return repairLogTail(context, directory, confirm);
   },
 });

@@ -50,7 +50,7 @@ export async function oldFile(
   if (isSame && old === undefined) {
     return { path: null, notes: [`${started}, which now contains the new code: ${PASS_OLD}`] };
   }
-  const ran = data === undefined ? null : await otherCodeAt(context, data, machine);
+  const ran = data === undefined ? null : await lastCodeIfDifferent(context, data, machine);
   if (ran !== null) {
     return {
       path,
@@ -68,7 +68,7 @@ export async function oldFile(
  * Returns the name of the code that the node ran last, or null if it matches the given code. A data
  * directory records its code only if the state machine declares no versions.
  */
-async function otherCodeAt(
+async function lastCodeIfDifferent(
   context: CommandContext,
   data: string,
   { stateMachine, code }: UserMachine,

@@ -46,7 +46,7 @@ interface Saved {
   readonly configuration: Configuration;
 }
 
-async function save(
+async function writeDownloadToTarget(
   context: CommandContext,
   { download, target }: { readonly download: SnapshotDownload; readonly target: Target },
 ): Promise<Saved> {
@@ -68,7 +68,7 @@ async function save(
 }
 
 /** Downloads a snapshot. An interrupt at any point leaves no partial file. */
-async function take(
+async function downloadSnapshot(
   context: CommandContext,
   target: Target,
 ): Promise<Saved & { readonly source: SnapshotSource }> {
@@ -80,7 +80,7 @@ async function take(
     try {
       download = await Promise.race([openDownload(context), interrupted]);
       const { source } = download;
-      return { source, ...await save(context, { download, target }) };
+      return { source, ...await writeDownloadToTarget(context, { download, target }) };
     } finally {
       download?.close();
       await target.discard();
@@ -123,7 +123,7 @@ export const snapshotSave = declareCommand({
   }),
   async run(context, { arguments: { file: named }, options: { overwrite } }) {
     const { file, target } = await openTarget(context, { what: "snapshot", named, overwrite });
-    const { source, checksum, configuration } = await take(context, target);
+    const { source, checksum, configuration } = await downloadSnapshot(context, target);
     const { nodeId, index, term, totalBytes: bytes, clusterId } = source;
     const machineVersion = machineVersionOf(configuration);
     const { uncommittedEntries } = source;
@@ -286,16 +286,16 @@ export const snapshotInspect = declareCommand({
   },
 });
 
-function faultOf(error: Error): SnapshotFault | null {
+function findSnapshotFault(error: Error): SnapshotFault | null {
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
     if (cause instanceof SnapshotFault) return cause;
   }
   return null;
 }
 
-function badFile(file: string, error: BadDataError): CommandResult {
+function badSnapshotResult(file: string, error: BadDataError): CommandResult {
   const kind = error instanceof NewerFormatError ? "newer_format" : "bad_snapshot";
-  const offset = faultOf(error)?.offset ?? 0;
+  const offset = findSnapshotFault(error)?.offset ?? 0;
   const problem = { segment: file, offset, kind, message: error.message };
   return {
     document: { ok: false, file, problems: [problem] },
@@ -337,7 +337,7 @@ export const snapshotVerify = declareCommand({
             : machineVersionText(meta.configuration)),
       };
     } catch (error) {
-      if (error instanceof BadDataError) return badFile(file, error);
+      if (error instanceof BadDataError) return badSnapshotResult(file, error);
       throw error;
     }
   },

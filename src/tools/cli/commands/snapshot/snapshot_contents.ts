@@ -28,7 +28,7 @@ export async function readSnapshotFile<Result>(
 ): Promise<Result> {
   const { host } = context;
   const read = async (copy: string): Promise<Result> => {
-    refuseForeignBackup(await headOf(await context.runtime(), copy));
+    refuseForeignBackup(await readFileMagic(await context.runtime(), copy));
     return await readFile(copy);
   };
   const isInput = path === "-";
@@ -44,7 +44,7 @@ export async function readSnapshotFile<Result>(
   });
 }
 
-async function headOf(runtime: Runtime, path: string): Promise<string> {
+async function readFileMagic(runtime: Runtime, path: string): Promise<string> {
   const file = await runtime.files.open(path, "read");
   try {
     const head = new Uint8Array(MAGIC_BYTES);

@@ -10,7 +10,10 @@ import { requireMember } from "../../cluster/member_change.ts";
 import { declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 
-function unreachable({ id, address }: ClusterMember, cause: UnreachableError): CommandFailure {
+function nodeUnreachableError(
+  { id, address }: ClusterMember,
+  cause: UnreachableError,
+): CommandFailure {
   return new CommandFailure(`node ${id} is unreachable: no snapshot was taken`, {
     exit: ExitCode.unreachable,
     why: requestReportOf(cause)?.why ?? [cause.message],
@@ -48,7 +51,7 @@ export const snapshotTrigger = declareCommand({
         text: `node ${member.id} has a snapshot of everything up to index ${index}`,
       };
     } catch (error) {
-      if (error instanceof UnreachableError) throw unreachable(member, error);
+      if (error instanceof UnreachableError) throw nodeUnreachableError(member, error);
       if (!(error instanceof UnknownOutcomeError)) throw error;
       throw new CommandFailure("the request timed out: the node may still be taking the snapshot", {
         exit: ExitCode.unknownOutcome,

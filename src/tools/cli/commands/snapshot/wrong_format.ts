@@ -57,7 +57,7 @@ const BINARY_FILES: readonly {
 
 /** Rejects input for `raft import` that has a known unsupported format. */
 export function refuseBinary(head: string): void {
-  const file = formatOf(head);
+  const file = detectBinaryFormat(head);
   if (file !== undefined) {
     throw new UsageError(`Cannot import ${file.what}`, { fix: [file.fix].flat() });
   }
@@ -65,12 +65,12 @@ export function refuseBinary(head: string): void {
 
 /** Rejects an etcd or Consul backup that was passed as a raft snapshot. */
 export function refuseForeignBackup(head: string): void {
-  const file = formatOf(head);
+  const file = detectBinaryFormat(head);
   if (file?.isBackup !== true) return;
   throw new BadDataError(`Cannot use ${file.what} as a raft snapshot`, [file.fix].flat());
 }
 
-function formatOf(head: string): typeof BINARY_FILES[number] | undefined {
+function detectBinaryFormat(head: string): typeof BINARY_FILES[number] | undefined {
   return BINARY_FILES.find(({ magic, offset }) => head.startsWith(magic, offset));
 }
 

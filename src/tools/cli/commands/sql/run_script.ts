@@ -70,7 +70,7 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
       fix: ["end the transaction with COMMIT, or check that the input is complete"],
     });
   } catch (error) {
-    throw locate(asFailure(error), progress);
+    throw withScriptPosition(asFailure(error), progress);
   } finally {
     await stream.close();
   }
@@ -83,7 +83,7 @@ interface Progress {
   committedLine: number;
 }
 
-function locate(failure: CommandFailure, progress: Progress): CommandFailure {
+function withScriptPosition(failure: CommandFailure, progress: Progress): CommandFailure {
   const { line, transactionLine, committedLine } = progress;
   const why = [...failure.why];
   if (transactionLine > 0 && failure.applied !== "unknown") {

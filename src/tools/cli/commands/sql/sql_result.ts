@@ -23,7 +23,7 @@ export interface StatementResult {
 }
 
 /** A number that a JSON parser would round or reject becomes a string. */
-function jsonOf(cell: Value): Json {
+function cellToJson(cell: Value): Json {
   switch (cell.type) {
     case "null":
       return null;
@@ -41,7 +41,7 @@ function jsonOf(cell: Value): Json {
 
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
-function textOf(cell: Value): string | null {
+function cellToText(cell: Value): string | null {
   if (cell.type === "null") return null;
   if (cell.type === "float") return String(cell.value).replace(/^-?\d+$/, "$&.0");
   if (cell.type !== "blob") return cell.value;
@@ -58,10 +58,10 @@ export async function printResult(
   const columns = cols.map(({ name }) => name);
   if (columns.length === 0 && (field === undefined ? !context.isJson : field !== "changes")) return;
   if (context.isJson || field !== undefined) {
-    const document = { columns, rows: rows.map((row) => row.map(jsonOf)), changes };
+    const document = { columns, rows: rows.map((row) => row.map(cellToJson)), changes };
     return await (field === undefined ? context.emit(document) : context.print({ document }));
   }
-  const cells = rows.map((row) => row.map(textOf));
+  const cells = rows.map((row) => row.map(cellToText));
   const { isTerminal } = context.host.standardOutput;
   const shown = (text: string | null): string => printable(toBytes(text ?? "NULL"));
   if (output === "text" && (isListing || !isTerminal)) {

@@ -75,7 +75,7 @@ interface Outcome {
 export class SqlStream {
   readonly #send: SendCall;
   #baton: string | null = null;
-  #loss: CommandFailure | null = null;
+  #streamLostError: CommandFailure | null = null;
   #isInTransaction = false;
 
   constructor(send: SendCall) {
@@ -89,7 +89,7 @@ export class SqlStream {
 
   /** A lost stream fails every statement, because a new one would lack its state. */
   get isLost(): boolean {
-    return this.#loss !== null;
+    return this.#streamLostError !== null;
   }
 
   /** Runs statements in one request, up to the first error. Never rejects. */
@@ -97,7 +97,7 @@ export class SqlStream {
     statements: readonly string[],
     { closes = false, ...options }: CallOptions & { readonly closes?: boolean } = {},
   ): Promise<Outcome> {
-    if (this.#loss !== null) return { results: [], failure: this.#loss };
+    if (this.#streamLostError !== null) return { results: [], failure: this.#streamLostError };
     const steps = statements.map((sql, step) => ({
       stmt: { sql, want_rows: true },
       ...(step > 0 && { condition: { type: "ok", step: step - 1 } }),
@@ -111,14 +111,17 @@ export class SqlStream {
       if (batch.error ?? state.error) throw sqlFailure(batch.error ?? state.error);
       this.#isInTransaction = !state.response.is_autocommit;
       if (baton === null && !closes) {
-        this.#loss = sqlFailure({ code: "STREAM_EXPIRED", message: "The stream was closed" });
+        this.#streamLostError = sqlFailure({
+          code: "STREAM_EXPIRED",
+          message: "The stream was closed",
+        });
       }
       const { step_results: results, step_errors: errors } = batch.response.result;
       const error: SqlError | undefined = errors.find(Boolean);
       return { results: results.filter(Boolean), failure: error ? sqlFailure(error) : null };
     } catch (error) {
-      this.#loss = asFailure(error);
-      return { results: [], failure: this.#loss };
+      this.#streamLostError = asFailure(error);
+      return { results: [], failure: this.#streamLostError };
     }
   }
 

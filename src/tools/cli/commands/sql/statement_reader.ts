@@ -25,8 +25,8 @@ export interface Statement {
 }
 
 export class StatementReader {
-  #rest = "";
-  #line = 1;
+  #unparsedText = "";
+  #lineNumber = 1;
   #isInStatement = false;
 
   get isInStatement(): boolean {
@@ -35,35 +35,35 @@ export class StatementReader {
 
   /** Returns the statements that `chunk` completes. The last one of the input needs no semicolon. */
   push(chunk: string, { isEnd = false } = {}): Statement[] {
-    if (this.#rest.length > SQL_REQUEST_BYTES_MAX) {
-      throw new CommandFailure(`line ${this.#line}: The statement is too long`, {
+    if (this.#unparsedText.length > SQL_REQUEST_BYTES_MAX) {
+      throw new CommandFailure(`line ${this.#lineNumber}: The statement is too long`, {
         exit: ExitCode.refused,
         fix: ["check for a missing quote or semicolon, or load the data with raft sql import"],
       });
     }
-    this.#rest += chunk;
+    this.#unparsedText += chunk;
     if (this.#isInStatement && !isEnd && !chunk.includes(";")) return [];
-    if (isEnd) checkLastComment(this.#rest);
+    if (isEnd) checkLastComment(this.#unparsedText);
     const statements: Statement[] = [];
-    for (let span; (span = findStatement(this.#rest, 0)) !== null;) {
-      this.#take(span.start);
-      const line = this.#line;
-      const dotCommand = /^\.[^\n]*\n?/.exec(this.#rest)?.[0];
+    for (let span; (span = findStatement(this.#unparsedText, 0)) !== null;) {
+      this.#consumeText(span.start);
+      const line = this.#lineNumber;
+      const dotCommand = /^\.[^\n]*\n?/.exec(this.#unparsedText)?.[0];
       const isComplete = isEnd || (dotCommand?.endsWith("\n") ?? span.hasSemicolon);
       this.#isInStatement = !isComplete && dotCommand === undefined;
       if (!isComplete) break;
-      const text = this.#take(dotCommand?.length ?? span.end - span.start);
+      const text = this.#consumeText(dotCommand?.length ?? span.end - span.start);
       const word = /^\.?\w*/.exec(text)![0];
-      const isLast = isEnd && findStatement(this.#rest, 0) === null;
+      const isLast = isEnd && findStatement(this.#unparsedText, 0) === null;
       statements.push({ text, keyword: dotCommand ? word : word.toUpperCase(), line, isLast });
     }
     return statements;
   }
 
-  #take(length: number): string {
-    const text = this.#rest.slice(0, length);
-    this.#rest = this.#rest.slice(length);
-    this.#line += text.split("\n").length - 1;
+  #consumeText(length: number): string {
+    const text = this.#unparsedText.slice(0, length);
+    this.#unparsedText = this.#unparsedText.slice(length);
+    this.#lineNumber += text.split("\n").length - 1;
     return text;
   }
 }

@@ -67,7 +67,7 @@ const LISTEN_FIND = "0.0.0.0:7238";
 /** One late heartbeat must not start an election. */
 const HEARTBEATS_IN_ELECTION_TIMEOUT_MIN = 3;
 
-function formationOf({ bootstrap, peers, join, learner }: StartValues): Formation {
+function formationFromFlags({ bootstrap, peers, join, learner }: StartValues): Formation {
   const given = [
     ...(bootstrap ? ["--bootstrap"] : []),
     ...(peers === undefined ? [] : ["--peers"]),
@@ -150,7 +150,7 @@ function checkWitness(values: StartValues, known: OwnMembership | null): void {
   );
 }
 
-function ownEntry({ id, peers }: StartValues): Peer | undefined {
+function ownPeerEntry({ id, peers }: StartValues): Peer | undefined {
   const own = peers?.find((peer) => peer.id === id);
   if (peers !== undefined && own === undefined) {
     const ids = peers.map((peer) => peer.id).join(", ");
@@ -164,7 +164,7 @@ function ownEntry({ id, peers }: StartValues): Peer | undefined {
   return own;
 }
 
-function advertiseOf(
+function chooseAdvertiseAddress(
   values: StartValues,
   { listen, own, known }: {
     readonly listen: Address;
@@ -196,7 +196,7 @@ function advertiseOf(
  * bootstrapped, because the node may have moved. The original list is ignored: it may stay in a
  * systemd unit forever, with outdated addresses.
  */
-function editedAddress(
+function addressFromEditedPeers(
   { id, peers }: StartValues,
   known: OwnMembership | null,
 ): Address | undefined {
@@ -250,7 +250,7 @@ function checkPorts(listen: Address, { http, etcd, api }: StartValues): void {
   const taken = [{ flag: "--listen", address: listen }];
   for (const [flag, address] of [["--api", api], ["--etcd", etcd], ["--http", http]] as const) {
     if (address === undefined) continue;
-    const other = taken.find((one) => conflicts(one.address, address));
+    const other = taken.find((one) => listenAddressesConflict(one.address, address));
     if (other !== undefined) {
       throw cannotUse(
         `${address} for both ${other.flag} and ${flag}`,
@@ -262,15 +262,16 @@ function checkPorts(listen: Address, { http, etcd, api }: StartValues): void {
 }
 
 /** True if the two addresses cannot both be bound. Port 0 selects any free port. */
-function conflicts(one: Address, other: Address): boolean {
+function listenAddressesConflict(one: Address, other: Address): boolean {
   const { host, port } = parseAddress(one);
   const second = parseAddress(other);
-  const isSameHost = host === second.host || covers(one, second.host) || covers(other, host);
+  const isSameHost = host === second.host || wildcardCoversHost(one, second.host) ||
+    wildcardCoversHost(other, host);
   return isSameHost && port === second.port && port !== 0;
 }
 
 /** The IPv4 wildcard does not cover IPv6 hosts. */
-function covers(address: Address, host: string): boolean {
+function wildcardCoversHost(address: Address, host: string): boolean {
   return isWildcard(address) && !(address.startsWith("0.0.0.0:") && host.includes(":"));
 }
 
@@ -326,15 +327,16 @@ export function planNode(values: StartValues, known: OwnMembership | null = null
   checkTiming(values);
   checkWitness(values, known);
   // `--peers`, `--bootstrap` and `--join` apply only to the first start.
-  const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
+  const formation: Formation = known === null ? formationFromFlags(values) : { kind: "existing" };
   // A restored node has no recorded address yet, so it takes its address from `--peers`.
   const restores = (values.restore ?? values.restoreFrom) !== undefined;
   const isNew = known === null || (known.address === null && restores);
-  const own = isNew ? ownEntry(values) : undefined;
-  const listen = values.listen ?? editedAddress(values, known) ?? known?.address ?? own?.address ??
+  const own = isNew ? ownPeerEntry(values) : undefined;
+  const listen = values.listen ?? addressFromEditedPeers(values, known) ?? known?.address ??
+    own?.address ??
     LISTEN_DEFAULT;
   checkPorts(listen, values);
-  const advertise = advertiseOf({ ...values, listen }, { listen, own, known });
+  const advertise = chooseAdvertiseAddress({ ...values, listen }, { listen, own, known });
   const knownAs = values.advertise === undefined ? known?.address ?? null : null;
   if (formation.kind === "join") checkJoin(formation.endpoints, advertise);
   return {
@@ -400,12 +402,12 @@ export async function listenOf(
   return listen;
 }
 
-function nameOf({ field, source }: ResolvedField): string {
+function settingNameInSource({ field, source }: ResolvedField): string {
   if (source === "environment") return field.environment ?? field.flag;
   return source === "file" ? field.fileKey : `--${field.flag}`;
 }
 
-async function usageErrorOf(call: () => unknown): Promise<string | null> {
+async function catchUsageMessage(call: () => unknown): Promise<string | null> {
   try {
     await call();
     return null;
@@ -432,15 +434,16 @@ export async function startErrors(
     raw[field.key] = value;
     const shape = { [field.key]: startSettings.shape[field.key as keyof StartValues] };
     const group = settings(shape);
-    const check = (): unknown => checkSettings({ group, raw, nameOf: () => nameOf(one) });
-    const message = await usageErrorOf(check);
+    const check = (): unknown =>
+      checkSettings({ group, raw, nameOf: () => settingNameInSource(one) });
+    const message = await catchUsageMessage(check);
     if (message !== null) errors.push(message);
   }
   // The conflict checks need `--id` or `--find`, which the user may still pass on the command line.
   if (errors.length > 0 || (raw["id"] ?? raw["find"]) === undefined) return errors;
   const values = checkSettings({ group: startSettings, raw, nameOf: ({ flag }) => `--${flag}` });
   const known = await readMembership(await context.runtime(), dataPathOf(values)).catch(() => null);
-  const message = await usageErrorOf(() =>
+  const message = await catchUsageMessage(() =>
     hasFixedId(values) ? planNode(values, known) : planWithFind(values, known)
   );
   return message === null ? [] : [message];

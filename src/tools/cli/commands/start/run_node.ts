@@ -151,7 +151,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
   try {
     node = await Raft.start({ ...planned.options, signal: starting.signal });
     releaseSignals ??= handleStopSignals(context, run, stop);
-    await serve(context, { ...run, node, planned });
+    await runUntilStopped(context, { ...run, node, planned });
     return node.nodeId;
   } catch (error) {
     if (starting.signal.aborted && error instanceof AbortedError) {
@@ -170,7 +170,7 @@ interface StartedRun extends NodeRun {
 }
 
 /** Reports readiness after the start and after each restart, until the node stops. */
-async function serve(context: CommandContext, run: StartedRun): Promise<void> {
+async function runUntilStopped(context: CommandContext, run: StartedRun): Promise<void> {
   const { node, values, logger } = run;
   const releaseReload = context.host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
   const reportFailed = new Promise<never>((_, reject) => {

@@ -130,7 +130,7 @@ async function openMonitor(
  * With `--stop-with-input`, the parent process controls the node through standard input, and
  * `stopRequested` resolves when that input closes.
  */
-async function runtimeOf(
+async function createNodeRuntime(
   { host, runtime }: CommandContext,
   { stopWithInput }: StartValues,
 ): Promise<{ readonly runtime: Runtime; readonly stopRequested?: Promise<void> }> {
@@ -208,7 +208,7 @@ export const start = declareCommand({
     // unhandled SIGHUP would kill the process.
     const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
     try {
-      const run = { values, logger, monitor, ...await runtimeOf(context, values) };
+      const run = { values, logger, monitor, ...await createNodeRuntime(context, values) };
       const nodeId = await runNode(context, run);
       return { document: { nodeId, stopped: true }, isPrinted: true };
     } finally {

@@ -37,7 +37,7 @@ interface ImportError extends Error {
   readonly position?: { readonly file: string; readonly line: number; readonly column: number };
 }
 
-function explainImport(path: string, thrown: unknown): UsageError {
+function explainImportError(path: string, thrown: unknown): UsageError {
   const error = (thrown instanceof AggregateError ? thrown.errors[0] : thrown) as ImportError;
   const { position, message = String(thrown), name } = error ?? {};
   const missing = /Cannot find package '([^']+)'/.exec(message)?.[1];
@@ -81,7 +81,7 @@ async function makeMachine(path: string, exported: unknown): Promise<StateMachin
       const make = exported as MachineMaker;
       machine = isClass(make) ? new make() : await make();
     } catch (thrown) {
-      throw explainImport(path, thrown);
+      throw explainImportError(path, thrown);
     }
   }
   const isObject = typeof machine === "object" && machine !== null;
@@ -143,7 +143,7 @@ export function machineMaker(
     copy += 1;
     const options = { path, libraryName: "raft", library, copy };
     const module = await host.importModule(options).catch((thrown) => {
-      throw explainImport(path, thrown);
+      throw explainImportError(path, thrown);
     });
     return await makeMachine(path, module["default"]);
   };
@@ -209,7 +209,7 @@ export async function loadUserMachine(context: CommandContext, path: string): Pr
   await host.files.read(path);
   const options = { path, libraryName: "raft", library: program.library };
   const module = await host.importModule(options).catch((thrown) => {
-    throw explainImport(path, thrown);
+    throw explainImportError(path, thrown);
   });
   const stateMachine = await makeMachine(path, module["default"]);
   const previous = lastMachines.get(module["default"] as object);

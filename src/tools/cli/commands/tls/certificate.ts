@@ -88,20 +88,20 @@ export class Certificate {
   }
 
   get isForServers(): boolean {
-    return this.#isFor(ExtendedKeyUsage.serverAuth);
+    return this.#allowsExtendedKeyUsage(ExtendedKeyUsage.serverAuth);
   }
 
   get isForClients(): boolean {
-    return this.#isFor(ExtendedKeyUsage.clientAuth);
+    return this.#allowsExtendedKeyUsage(ExtendedKeyUsage.clientAuth);
   }
 
   /** The TLS 1.3 handshake requires this key usage. */
   get isForSigning(): boolean {
-    return this.#mayBeUsedFor(KeyUsageFlags.digitalSignature);
+    return this.#allowsKeyUsage(KeyUsageFlags.digitalSignature);
   }
 
   get isForCertificates(): boolean {
-    return this.#mayBeUsedFor(KeyUsageFlags.keyCertSign);
+    return this.#allowsKeyUsage(KeyUsageFlags.keyCertSign);
   }
 
   /** The public key in SPKI format. */
@@ -169,12 +169,12 @@ export class Certificate {
     return rules.filter(([isBroken]) => isBroken).map(([, fault]) => fault);
   }
 
-  #isFor(purpose: ExtendedKeyUsage): boolean {
+  #allowsExtendedKeyUsage(purpose: ExtendedKeyUsage): boolean {
     const usages = this.#x509.getExtension(ExtendedKeyUsageExtension)?.usages;
     return usages === undefined || usages.includes(purpose);
   }
 
-  #mayBeUsedFor(usage: KeyUsageFlags): boolean {
+  #allowsKeyUsage(usage: KeyUsageFlags): boolean {
     const usages = this.#x509.getExtension(KeyUsagesExtension)?.usages;
     return usages === undefined || (usages & usage) !== 0;
   }

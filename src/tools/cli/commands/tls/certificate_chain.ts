@@ -35,8 +35,10 @@ export async function findChain({ presented, trusted }: ChainParts): Promise<Cha
     if (isTop) return { certificates, untrustedReason: null };
     if (next === undefined) {
       const untrustedReason = named.length === 0
-        ? `the certificate of "${last.issuer}", which issued ${nameOf(last)}, is missing`
-        : `${nameOf(last)} was signed by a different key than that of the available CA ` +
+        ? `the certificate of "${last.issuer}", which issued ${quotedSubjectName(last)}, is missing`
+        : `${
+          quotedSubjectName(last)
+        } was signed by a different key than that of the available CA ` +
           `"${last.issuer}"`;
       return { certificates, untrustedReason };
     }
@@ -44,20 +46,24 @@ export async function findChain({ presented, trusted }: ChainParts): Promise<Cha
   }
 }
 
-function nameOf({ commonName, subject }: Certificate): string {
+function quotedSubjectName({ commonName, subject }: Certificate): string {
   return `"${commonName || subject}"`;
 }
 
 export function authorityFaults({ certificates }: Chain): string[] {
   return certificates.slice(1).flatMap((one, below) => {
-    if (!one.isAuthority) return [`${nameOf(one)} signed a certificate, but is not a CA`];
+    if (!one.isAuthority) {
+      return [`${quotedSubjectName(one)} signed a certificate, but is not a CA`];
+    }
     if (!one.isForCertificates) {
-      return [`${nameOf(one)} is not allowed to sign certificates (key usage)`];
+      return [`${quotedSubjectName(one)} is not allowed to sign certificates (key usage)`];
     }
     if (one.pathLengthMax < below) {
       const allowed = counted(one.pathLengthMax, "intermediate CA");
       return [
-        `${nameOf(one)} allows ${allowed} below it (path length), but the chain has ${below}`,
+        `${
+          quotedSubjectName(one)
+        } allows ${allowed} below it (path length), but the chain has ${below}`,
       ];
     }
     return [];

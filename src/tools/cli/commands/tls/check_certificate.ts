@@ -36,7 +36,7 @@ export interface CheckOptions {
 }
 
 /** A problem that would make a peer reject the connection. */
-function refusal(name: string, message: string, ...fix: readonly string[]): Check {
+function deniedCheck(name: string, message: string, ...fix: readonly string[]): Check {
   return problem(name, { message, fix, exit: ExitCode.denied });
 }
 
@@ -56,7 +56,7 @@ function timeLeft({ expiresAtMs }: Certificate, nowMs: number): string {
   return `${formatTimeLeft(expiresAtMs - nowMs)} left, until ${dayOf(expiresAtMs)}`;
 }
 
-function renewalOf(certificate: Certificate): string {
+function renewalAdvice(certificate: Certificate): string {
   const { commonName, isAuthority } = certificate;
   const node = isAuthority ? null : nodeNamedBy(certificate) ?? hostNamedBy(certificate);
   const other = `raft tls ${isAuthority ? "ca" : `client ${commonName}`} --renew`;
@@ -64,7 +64,7 @@ function renewalOf(certificate: Certificate): string {
     "certificate";
 }
 
-function checkTime(
+function checkValidityPeriod(
   certificate: Certificate,
   { name, nowMs }: CheckOptions,
   holder: string,
@@ -72,10 +72,10 @@ function checkTime(
   const { startsAtMs, expiresAtMs } = certificate;
   if (expiresAtMs <= nowMs) {
     const message = `${holder}: expired on ${dayOf(expiresAtMs)}`;
-    return refusal(name, message, renewalOf(certificate), clockFix(nowMs));
+    return deniedCheck(name, message, renewalAdvice(certificate), clockFix(nowMs));
   }
   if (startsAtMs > nowMs) {
-    return refusal(
+    return deniedCheck(
       name,
       `${holder}: not valid before ${new Date(startsAtMs).toISOString()}`,
       clockFix(nowMs),
@@ -83,7 +83,7 @@ function checkTime(
   }
   const text = `${holder}; ${timeLeft(certificate, nowMs)}`;
   const isDue = isRenewalDue(certificate, { nowMs, isAuthority: certificate.isAuthority });
-  return isDue ? warning(name, text, [renewalOf(certificate)]) : ok(name, text);
+  return isDue ? warning(name, text, [renewalAdvice(certificate)]) : ok(name, text);
 }
 
 function checkUsage(certificate: Certificate, { name, holder, address }: CheckOptions): Check[] {
@@ -131,7 +131,7 @@ function checkUsage(certificate: Certificate, { name, holder, address }: CheckOp
     [certificate.signatureHash === "SHA-1", "it has an insecure SHA-1 signature", "SHA-256"],
   ];
   return rules.filter(([isBroken]) => isBroken)
-    .map(([, fault, want]) => refusal(name, fault, `reissue the certificate with ${want}`));
+    .map(([, fault, want]) => deniedCheck(name, fault, `reissue the certificate with ${want}`));
 }
 
 /**
@@ -144,7 +144,10 @@ export async function checkCertificate(
   options: CheckOptions,
 ): Promise<Check[]> {
   const own = presented[0]!;
-  const checks = [checkTime(own, options, describeHolder(own)), ...checkUsage(own, options)];
+  const checks = [
+    checkValidityPeriod(own, options, describeHolder(own)),
+    ...checkUsage(own, options),
+  ];
   return trusted === null ? checks : [...checks, ...await checkChain(presented, trusted, options)];
 }
 
@@ -157,7 +160,7 @@ async function checkChain(
   const chain = await findChain({ presented, trusted });
   const { certificates, untrustedReason } = chain;
   if (untrustedReason !== null) {
-    return [refusal(
+    return [deniedCheck(
       name,
       untrustedReason,
       "if an intermediate CA is missing, append its certificate to the node or client certificate",
@@ -166,11 +169,11 @@ async function checkChain(
   }
   const [fault] = authorityFaults(chain);
   if (fault !== undefined) {
-    return [refusal(name, fault, "contact the operator of that certificate authority")];
+    return [deniedCheck(name, fault, "contact the operator of that certificate authority")];
   }
   // `checkAuthorities` checks the dates of the trusted CAs.
   const times = certificates.slice(1).filter((one) => !trusted.includes(one))
-    .map((one) => checkTime(one, { ...options, name }, `authority "${one.commonName}"`))
+    .map((one) => checkValidityPeriod(one, { ...options, name }, `authority "${one.commonName}"`))
     .filter(({ status }) => status !== "ok");
   const strict = certificates.flatMap((one) =>
     one.faults.map((found) =>
@@ -187,8 +190,8 @@ async function checkChain(
 
 export function checkAuthorities(trusted: readonly Certificate[], options: CheckOptions): Check[] {
   return trusted.map((one) => {
-    if (one.isAuthority) return checkTime(one, options, `authority "${one.commonName}"`);
-    return refusal(
+    if (one.isAuthority) return checkValidityPeriod(one, options, `authority "${one.commonName}"`);
+    return deniedCheck(
       options.name,
       `"${one.commonName}" is not a certificate authority`,
       "replace it with the certificate of the CA that signs the node and client certificates",

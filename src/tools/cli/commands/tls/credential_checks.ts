@@ -52,10 +52,10 @@ export class CredentialChecks {
     const { directory = ".", caFile, certificateFile, keyFile } = files;
     if (certificateFile === undefined || keyFile === undefined) {
       return await this.checkDirectory(directory, files).catch((error) =>
-        this.#record(directory, error)
+        this.#recordFileError(directory, error)
       );
     }
-    await this.#checkList(files);
+    await this.#checkRevocationList(files);
     const pair = { certificate: certificateFile, key: keyFile };
     await this.#checkFiles(caFile ?? `${directory}/ca.crt`, [pair]);
   }
@@ -68,14 +68,14 @@ export class CredentialChecks {
         key: `${directory}/${name}.key`,
         holder,
       }));
-    await this.#checkList(flags ?? { directory });
+    await this.#checkRevocationList(flags ?? { directory });
     const authorities = await this.#checkFiles(`${directory}/ca.crt`, pairs);
     if (names.includes("ca.key") && authorities !== null) {
       await this.#checkKey(`${directory}/ca.key`, authorities, "ca.crt");
     }
   }
 
-  async #checkList(files: TlsFiles): Promise<void> {
+  async #checkRevocationList(files: TlsFiles): Promise<void> {
     const path = revokedFileOf(files);
     try {
       const content = await this.#context.host.files.read(path);
@@ -83,7 +83,7 @@ export class CredentialChecks {
       this.found.push(ok(baseName(path), counted(this.revoked.size, "revoked id")));
     } catch (error) {
       const isAbsent = error instanceof FileError && error.code === "ENOENT";
-      if (!isAbsent || files.revokedFile !== undefined) this.#record(path, error);
+      if (!isAbsent || files.revokedFile !== undefined) this.#recordFileError(path, error);
     }
   }
 
@@ -98,13 +98,13 @@ export class CredentialChecks {
 
   /** Returns the CA certificates, or null if the CA file is unusable. */
   async #checkFiles(ca: string, pairs: readonly Pair[]): Promise<Certificate[] | null> {
-    const trusted = await this.#read(ca, "certificate", parseCertificates);
+    const trusted = await this.#readPemFile(ca, "certificate", parseCertificates);
     if (trusted !== null) {
       const options = { name: baseName(ca), nowMs: this.#nowMs };
       this.found.push(...checkAuthorities(trusted, options));
     }
     for (const { certificate, key, holder } of pairs) {
-      const presented = await this.#read(certificate, "certificate", parseCertificates);
+      const presented = await this.#readPemFile(certificate, "certificate", parseCertificates);
       const name = baseName(certificate);
       if (presented !== null) {
         const options = { name, nowMs: this.#nowMs, holder };
@@ -123,11 +123,11 @@ export class CredentialChecks {
     try {
       readPrivateKey(readPem(content, { path, wanted: "private key" }));
       this.found.push(ok(name, "a valid private key"));
-      return await this.#checkMode(path);
+      return await this.#checkKeyPermissions(path);
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
     }
-    const presented = await this.#read(path, "certificate", parseCertificates);
+    const presented = await this.#readPemFile(path, "certificate", parseCertificates);
     if (presented === null) return;
     this.found.push(
       ...presented[0]!.isAuthority
@@ -143,7 +143,7 @@ export class CredentialChecks {
     const timeoutMs = this.#context.remainingMs();
     let served: Uint8Array[];
     try {
-      const own = files === undefined ? null : await this.#readOwn(files);
+      const own = files === undefined ? null : await this.#readClientCredentials(files);
       served = await servedCertificates({ ...address, timeoutMs, own });
     } catch (error) {
       if (!(error instanceof NetworkError)) throw error;
@@ -157,7 +157,9 @@ export class CredentialChecks {
     }
     const presented = served.map((content) => new Certificate(new Uint8Array(content).buffer));
     const ca = authoritiesFileOf(files);
-    const trusted = ca === null ? null : await this.#read(ca, "certificate", parseCertificates);
+    const trusted = ca === null
+      ? null
+      : await this.#readPemFile(ca, "certificate", parseCertificates);
     const options = {
       name,
       nowMs: this.#nowMs,
@@ -169,23 +171,27 @@ export class CredentialChecks {
   }
 
   /** Returns null if the client's credentials are unusable, because the file checks report that. */
-  async #readOwn(source: TlsFiles): Promise<TlsOptions | null> {
+  async #readClientCredentials(source: TlsFiles): Promise<TlsOptions | null> {
     const runtime = await this.#context.runtime();
     const credentials = new Credentials(source, { ...runtime, holder: "client" });
     return await credentials.latest().catch(() => null);
   }
 
-  async #read<T>(path: string, wanted: PemContent, parse: (pem: string) => T): Promise<T | null> {
+  async #readPemFile<T>(
+    path: string,
+    wanted: PemContent,
+    parse: (pem: string) => T,
+  ): Promise<T | null> {
     try {
       const content = await this.#context.host.files.read(path);
       return parse(readPem(content, { path, wanted }));
     } catch (error) {
-      this.#record(path, error);
+      this.#recordFileError(path, error);
       return null;
     }
   }
 
-  #record(path: string, error: unknown): void {
+  #recordFileError(path: string, error: unknown): void {
     if (!(error instanceof Error)) throw error;
     const name = baseName(path);
     const { message } = error;
@@ -206,13 +212,13 @@ export class CredentialChecks {
   }
 
   async #checkKey(path: string, of: readonly Certificate[] | null, file: string): Promise<void> {
-    const key = await this.#read(path, "private key", readPrivateKey);
+    const key = await this.#readPemFile(path, "private key", readPrivateKey);
     if (key === null) return;
     if (of !== null) this.found.push(checkKey(key, of, { name: baseName(path), file }));
-    await this.#checkMode(path);
+    await this.#checkKeyPermissions(path);
   }
 
-  async #checkMode(path: string): Promise<void> {
+  async #checkKeyPermissions(path: string): Promise<void> {
     const { mode = 0 } = await this.#context.host.resources.ownership(path) ?? {};
     if ((mode & OTHERS_READ) === 0) return;
     this.found.push(

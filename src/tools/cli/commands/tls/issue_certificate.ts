@@ -58,7 +58,7 @@ export async function newPrivateKey(): Promise<string> {
 }
 
 export function pemOfKey(pkcs8: Uint8Array): string {
-  return `${PemConverter.encode(asSource(pkcs8), "PRIVATE KEY")}\n`;
+  return `${PemConverter.encode(toBufferSource(pkcs8), "PRIVATE KEY")}\n`;
 }
 
 export function createAuthority(
@@ -87,13 +87,13 @@ async function signSelf(
     readonly validity: Validity;
   },
 ): Promise<Certificate> {
-  const identifier = await SubjectKeyIdentifierExtension.create(asSource(key.publicKey));
+  const identifier = await SubjectKeyIdentifierExtension.create(toBufferSource(key.publicKey));
   const made = await X509CertificateGenerator.create({
-    ...datesOf(nowMs, nowMs + validMs),
+    ...validityDates(nowMs, nowMs + validMs),
     subject,
     issuer: subject,
-    publicKey: asSource(key.publicKey),
-    ...await signing(key, algorithm),
+    publicKey: toBufferSource(key.publicKey),
+    ...await importSigningKey(key, algorithm),
     extensions: [
       new BasicConstraintsExtension(true, 0, true),
       new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
@@ -111,21 +111,21 @@ export async function issueCertificate(
 ): Promise<Certificate> {
   const { hosts, isForServers, publicKey, nowMs, validMs } = spec;
   const { clientAuth, serverAuth } = ExtendedKeyUsage;
-  const names = hosts.map((value) => ({ type: isAddress(value) ? "ip" : "dns", value }) as const);
+  const names = hosts.map((value) => ({ type: isIpAddress(value) ? "ip" : "dns", value }) as const);
   const authorityKey = certificate.keyId === null
-    ? await AuthorityKeyIdentifierExtension.create(asSource(certificate.publicKey))
+    ? await AuthorityKeyIdentifierExtension.create(toBufferSource(certificate.publicKey))
     : new AuthorityKeyIdentifierExtension(certificate.keyId);
   const made = await X509CertificateGenerator.create({
-    ...datesOf(nowMs, Math.min(nowMs + validMs, certificate.expiresAtMs)),
+    ...validityDates(nowMs, Math.min(nowMs + validMs, certificate.expiresAtMs)),
     subject: subjectOf(spec),
     issuer: certificate.subjectName,
-    publicKey: asSource(publicKey),
-    ...await signing(key, certificate.keyAlgorithm),
+    publicKey: toBufferSource(publicKey),
+    ...await importSigningKey(key, certificate.keyAlgorithm),
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
       new ExtendedKeyUsageExtension(isForServers ? [serverAuth, clientAuth] : [clientAuth]),
-      await SubjectKeyIdentifierExtension.create(asSource(publicKey)),
+      await SubjectKeyIdentifierExtension.create(toBufferSource(publicKey)),
       authorityKey,
       ...names.length === 0 ? [] : [new SubjectAlternativeNameExtension(names)],
     ],
@@ -133,7 +133,7 @@ export async function issueCertificate(
   return new Certificate(made.rawData);
 }
 
-function datesOf(nowMs: number, expiresAtMs: number): { notBefore: Date; notAfter: Date } {
+function validityDates(nowMs: number, expiresAtMs: number): { notBefore: Date; notAfter: Date } {
   return { notBefore: new Date(nowMs - CLOCK_TOLERANCE_MS), notAfter: new Date(expiresAtMs) };
 }
 
@@ -142,21 +142,21 @@ function subjectOf({ name, cluster, units }: Subject): Record<string, string[]>[
   return [...organization, ...units.map((unit) => ({ OU: [unit] })), { CN: [name] }];
 }
 
-async function signing(
+async function importSigningKey(
   { pkcs8 }: PrivateKeyForms,
   keyAlgorithm: Algorithm,
 ): Promise<{ signingKey: CryptoKey; signingAlgorithm: Algorithm }> {
   const signingAlgorithm = { ...keyAlgorithm, hash: "SHA-256" };
-  const key = asSource(pkcs8);
+  const key = toBufferSource(pkcs8);
   const signingKey = await crypto.subtle.importKey("pkcs8", key, signingAlgorithm, false, ["sign"]);
   return { signingKey, signingAlgorithm };
 }
 
 /** Copies the bytes, because Web Crypto does not accept shared memory. */
-function asSource(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
+function toBufferSource(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes);
 }
 
-function isAddress(host: string): boolean {
+function isIpAddress(host: string): boolean {
   return host.includes(":") || /^\d+(?:\.\d+){3}$/.test(host);
 }

@@ -47,23 +47,23 @@ export interface Holder {
   readonly newKey: boolean;
 }
 
-function certificatesIn(content: Uint8Array, path: string): Certificate[] {
+function parseCertificateFile(content: Uint8Array, path: string): Certificate[] {
   return parseCertificates(readPem(content, { path, wanted: "certificate" }));
 }
 
-function keyIn(content: Uint8Array, path: string): PrivateKeyForms {
+function parseKeyFile(content: Uint8Array, path: string): PrivateKeyForms {
   return readPrivateKey(readPem(content, { path, wanted: "private key" }));
 }
 
 /** Returns the existing certificates with `renew`, and null without it. */
-async function readPrevious(
+async function readCertificatesToRenew(
   files: UserFiles,
   kind: string,
   { out, renew }: IssueOptions,
 ): Promise<Certificate[] | null> {
   const path = `${out}/${kind}.crt`;
   const content = await readIfExists(files, path);
-  if (renew && content !== null) return certificatesIn(content, path);
+  if (renew && content !== null) return parseCertificateFile(content, path);
   if (renew) {
     throw new CommandFailure(`Cannot renew the certificate: "${path}" does not exist`, {
       exit: ExitCode.notFound,
@@ -100,8 +100,8 @@ async function readAuthority(
       fix: ["create one: raft tls ca", "or pass the directory that contains it"],
     });
   }
-  const key = keyIn(keyContent, keyPath);
-  const trusted = certificatesIn(content, certificatePath);
+  const key = parseKeyFile(keyContent, keyPath);
+  const trusted = parseCertificateFile(content, certificatePath);
   const certificate = trusted.find((one) => one.hasKey(key.publicKey));
   if (certificate?.isAuthority === true) return { certificate, key, trusted };
   throw new CommandFailure(
@@ -131,7 +131,7 @@ export async function readValidAuthority(
  * Returns the new contents of a holder's `ca.crt`, or null if it needs no change. On renewal,
  * previously trusted CAs stay in the file, so that the CA can be rotated without downtime.
  */
-async function newlyTrusted(
+async function updatedCaBundle(
   files: UserFiles,
   wanted: readonly Certificate[],
   { out, renew }: IssueOptions,
@@ -139,7 +139,7 @@ async function newlyTrusted(
   const path = `${out}/ca.crt`;
   const content = await readIfExists(files, path);
   if (content === null) return wanted;
-  const before = certificatesIn(content, path);
+  const before = parseCertificateFile(content, path);
   if (wanted.every((one) => before.some(({ pem }) => pem === one.pem))) return null;
   if (renew) {
     const isReplaced = (one: Certificate) => wanted.some((other) => other.hasKey(one.publicKey));
@@ -160,7 +160,7 @@ export async function writeAuthority(
   options: IssueOptions,
 ): Promise<CommandResult> {
   const { out } = options;
-  const before = await readPrevious(files, "ca", options);
+  const before = await readCertificatesToRenew(files, "ca", options);
   let trusted: readonly Certificate[];
   if (before === null) {
     const key = await newPrivateKey();
@@ -174,7 +174,10 @@ export async function writeAuthority(
     trusted = authority.trusted.map((one) => one === authority.certificate ? renewed : one);
   }
   await files.replace(`${out}/ca.crt`, pemOf(trusted));
-  return resultOf(trusted[0]!, { out, written: ["ca.crt", ...before === null ? ["ca.key"] : []] });
+  return issuedCertificateResult(trusted[0]!, {
+    out,
+    written: ["ca.crt", ...before === null ? ["ca.key"] : []],
+  });
 }
 
 export async function writeCertificate(
@@ -186,8 +189,8 @@ export async function writeCertificate(
   const { kind, name, newKey } = holder;
   const authority = await readValidAuthority(files, ca, options.nowMs);
   const authorityEndsMs = authority.certificate.expiresAtMs;
-  const trusted = await newlyTrusted(files, authority.trusted, options);
-  const [before] = await readPrevious(files, kind, options) ?? [];
+  const trusted = await updatedCaBundle(files, authority.trusted, options);
+  const [before] = await readCertificatesToRenew(files, kind, options) ?? [];
   if (before !== undefined && before.commonName !== name) {
     throw new CommandFailure(
       `"${out}/${kind}.crt" was not issued to ${name}: nothing was changed`,
@@ -241,7 +244,7 @@ export async function writeCertificate(
         "raft tls ca --renew",
     );
   }
-  const result = resultOf(certificate, { out, written });
+  const result = issuedCertificateResult(certificate, { out, written });
   return { ...result, document: { ...result.document, id }, notes };
 }
 
@@ -249,7 +252,7 @@ function pemOf(certificates: readonly Certificate[]): string {
   return certificates.map(({ pem }) => pem).join("");
 }
 
-function resultOf(
+function issuedCertificateResult(
   certificate: Certificate,
   { out, written }: { readonly out: string; readonly written: readonly string[] },
 ): CommandResult {

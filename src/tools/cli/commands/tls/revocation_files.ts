@@ -73,7 +73,7 @@ export async function revoke(
   const what = name === null ? kind : `${kind} of ${JSON.stringify(name)}`;
   const comment = `${kind === "id" ? "" : `${what}, `}revoked on ${dayOf(runtime.clock.wallMs())}`;
   const written: string[] = [];
-  const lock = await lockList(context, ca);
+  const lock = await lockRevocationList(context, ca);
   let isNew: boolean;
   try {
     // Read all lists first, so that nothing is changed if one of them is damaged.
@@ -93,7 +93,7 @@ export async function revoke(
     document: { id, kind, name, new: isNew, list, files: written },
     text: [`${isNew ? "revoked" : "already revoked"}: ${what}`, `id: ${id}`],
     notes: [
-      ...await issuerNotes(files, { credential, ca }),
+      ...await wrongIssuerNotes(files, { credential, ca }),
       `next: copy ${list} to the TLS directory of every node, then run raft doctor`,
     ],
   };
@@ -121,7 +121,7 @@ async function holderDirectories({ files }: Runtime, ca: string): Promise<string
  * Without the lock, one of two concurrent commands would overwrite the other's entry. The wait has
  * no limit, because the holder may be on a slow disk, and the lock ends with its process.
  */
-async function lockList(context: CommandContext, ca: string): Promise<FileLock> {
+async function lockRevocationList(context: CommandContext, ca: string): Promise<FileLock> {
   const { files, clock } = await context.runtime();
   for (;;) {
     context.signal.throwIfAborted();
@@ -138,7 +138,7 @@ async function lockList(context: CommandContext, ca: string): Promise<FileLock> 
 }
 
 /** Detects the directory of another cluster's CA. */
-async function issuerNotes(
+async function wrongIssuerNotes(
   files: UserFiles,
   { credential, ca }: { readonly credential: RevokedCredential; readonly ca: string },
 ): Promise<string[]> {

@@ -42,9 +42,9 @@ export async function findCredential(
 ): Promise<RevokedCredential> {
   if (what === "-") {
     const content = await readStandardInput(host, FORMS_FIX, TLS_FILE_BYTES_MAX);
-    return credentialIn(content, "standard input");
+    return credentialFromFile(content, "standard input");
   }
-  const given = fromText(what);
+  const given = credentialFromText(what);
   if (given !== null) return given;
   const folders = what === "" ? [] : [what, `${ca}/${what}`];
   const paths = folders.flatMap((folder) => CERTIFICATE_FILES.map((name) => `${folder}/${name}`));
@@ -54,7 +54,7 @@ export async function findCredential(
       if (error instanceof FileError && absent.includes(error.code)) return null;
       throw error;
     });
-    if (content !== null) return credentialIn(content, `"${path}"`);
+    if (content !== null) return credentialFromFile(content, `"${path}"`);
   }
   const shown = what.includes("eyJ") || what.length > 200 ? "the argument" : `"${what}"`;
   throw new CommandFailure(`Cannot revoke ${shown}: it is not an id, and there is no such file`, {
@@ -63,11 +63,11 @@ export async function findCredential(
   });
 }
 
-function credentialIn(content: Uint8Array, source: string): RevokedCredential {
+function credentialFromFile(content: Uint8Array, source: string): RevokedCredential {
   const pem = () => readPem(content, { path: source, wanted: "certificate" });
   const chain = orElse(() => parseCertificates(pem()), []);
   const [leaf, ...others] = chain.filter(({ isAuthority }) => !isAuthority);
-  if (others.length > 0) throw several("certificates");
+  if (others.length > 0) throw multipleCredentialsError("certificates");
   if (leaf !== undefined) {
     const above = chain.filter((one) => one !== leaf);
     return { id: leaf.id, kind: "certificate", name: leaf.commonName, chain: [leaf, ...above] };
@@ -78,7 +78,7 @@ function credentialIn(content: Uint8Array, source: string): RevokedCredential {
       fix: ["to stop trusting a CA, remove it from ca.crt on all nodes and clients"],
     });
   }
-  const found = fromText(decodeText(content));
+  const found = credentialFromText(decodeText(content));
   if (found !== null) return found;
   throw new CommandFailure(`Cannot find a complete certificate, token or id in ${source}`, {
     exit: ExitCode.badData,
@@ -86,14 +86,14 @@ function credentialIn(content: Uint8Array, source: string): RevokedCredential {
   });
 }
 
-function fromText(text: string): RevokedCredential | null {
+function credentialFromText(text: string): RevokedCredential | null {
   const id = credentialIdOf(text.trim());
   if (id !== null) {
     return { id, kind: id.startsWith("key:") ? "certificate" : "id", name: null, chain: [] };
   }
   const [payload, ...others] = new Set(Array.from(text.matchAll(TOKEN), (match) => match[1]!));
   if (payload === undefined) return null;
-  if (others.length > 0) throw several("tokens");
+  if (others.length > 0) throw multipleCredentialsError("tokens");
   const bytes = fromBase64(payload);
   const claims = typeof bytes === "number"
     ? null
@@ -108,7 +108,7 @@ function fromText(text: string): RevokedCredential | null {
   });
 }
 
-function several(what: string): CommandFailure {
+function multipleCredentialsError(what: string): CommandFailure {
   return new CommandFailure(`Cannot revoke several ${what} at once: nothing was changed`, {
     exit: ExitCode.refused,
     fix: ["run the command once for each of them"],

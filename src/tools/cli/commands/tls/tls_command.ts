@@ -65,7 +65,7 @@ const issueSettings = {
   }),
 };
 
-function checkName(name: string, what: string): void {
+function checkNameLength(name: string, what: string): void {
   if ([...name].length <= NAME_CHARACTERS_MAX) return;
   throw new UsageError(`Cannot use "${name}" as ${what}: it is too long`, {
     fix: [`use at most ${NAME_CHARACTERS_MAX} characters`],
@@ -81,7 +81,7 @@ async function issueOptions(
 }
 
 /** `usage` is the command to suggest for using the certificate, without `--tls-dir`. */
-async function issueFor(
+async function issueHolderCertificate(
   context: CommandContext,
   options: SettingValues<typeof issueSettings>,
   { usage, folder, ...holder }: Omit<Holder, "newKey"> & { usage: string; folder: string },
@@ -121,7 +121,7 @@ export const tlsCa = declareCommand({
     renew,
   }),
   async run(context, { options: { cluster, ...options } }) {
-    checkName(`${cluster} CA`, "the name of a certificate authority");
+    checkNameLength(`${cluster} CA`, "the name of a certificate authority");
     const { writeAuthority } = await import("./issued_files.ts");
     const issue = await issueOptions(context, options);
     const result = await writeAuthority(context.host.files, cluster, issue);
@@ -157,7 +157,13 @@ export const tlsIssue = declareCommand({
   run(context, { arguments: { id }, options: { san: hosts, ...options } }) {
     const name = `node-${id}`;
     const usage = `raft start --id ${id}`;
-    return issueFor(context, options, { name, kind: "node", hosts, folder: name, usage });
+    return issueHolderCertificate(context, options, {
+      name,
+      kind: "node",
+      hosts,
+      folder: name,
+      usage,
+    });
   },
 });
 
@@ -185,9 +191,9 @@ export const tlsHost = declareCommand({
   options: settings(issueSettings),
   async run(context, { arguments: { hosts }, options }) {
     const name = `${HOST_NAME_PREFIX}${hosts[0]}`;
-    checkName(name, "the name of a certificate (derived from the first host)");
+    checkNameLength(name, "the name of a certificate (derived from the first host)");
     const keepsHosts = options.renew && hosts.length === 1;
-    return await issueFor(context, options, {
+    return await issueHolderCertificate(context, options, {
       name,
       kind: "node",
       hosts: keepsHosts ? undefined : hosts,
@@ -202,7 +208,7 @@ const clientRole = optional(
 );
 
 function checkClientName(name: string): void {
-  checkName(name, "the name of a client");
+  checkNameLength(name, "the name of a client");
   const id = nodeNamedBy({ commonName: name });
   if (id !== null) {
     throw new UsageError(
@@ -250,7 +256,13 @@ export const tlsClient = declareCommand({
       throw new UsageError(`Cannot use "${name}" as a directory name`, { fix: ["add --out DIR"] });
     }
     const usage = "raft status";
-    return await issueFor(context, options, { name, kind: "client", role, folder: name, usage });
+    return await issueHolderCertificate(context, options, {
+      name,
+      kind: "client",
+      role,
+      folder: name,
+      usage,
+    });
   },
 });
 

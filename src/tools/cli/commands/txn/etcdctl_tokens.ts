@@ -58,11 +58,11 @@ export function splitStep(
   isComplete: (words: readonly string[]) => boolean,
 ): string[] {
   const words: string[] = [];
-  for (let at = find(NOT_BLANK, line, 0); at < line.length;) {
+  for (let at = nextMatchIndex(NOT_BLANK, line, 0); at < line.length;) {
     if (line[at] === "#" && isComplete(words)) break;
     const { text, end } = readWord(line, at);
     words.push(text);
-    at = find(NOT_BLANK, line, end);
+    at = nextMatchIndex(NOT_BLANK, line, end);
   }
   return words;
 }
@@ -84,7 +84,7 @@ export function splitCompare(line: string): CompareWords | null {
 }
 
 /** There is always a match, because each pattern also matches the end of the line. */
-function find(pattern: RegExp, line: string, start: number): number {
+function nextMatchIndex(pattern: RegExp, line: string, start: number): number {
   pattern.lastIndex = start;
   return pattern.exec(line)!.index;
 }
@@ -92,7 +92,7 @@ function find(pattern: RegExp, line: string, start: number): number {
 function readWord(line: string, start: number): Word {
   if (line[start] === '"') return readGoString(line, start);
   if (line[start] === "'") return readLiteral(line, start);
-  const end = find(BLANK, line, start);
+  const end = nextMatchIndex(BLANK, line, start);
   return { text: line.slice(start, end), end };
 }
 
@@ -117,7 +117,7 @@ function readLiteral(line: string, start: number): Word {
 function readGoString(line: string, start: number): Word {
   let text = "";
   for (let at = start + 1;;) {
-    const stop = find(QUOTE_OR_ESCAPE, line, at);
+    const stop = nextMatchIndex(QUOTE_OR_ESCAPE, line, at);
     text += line.slice(at, stop);
     if (line[stop] === '"') return { text, end: stop + 1 };
     if (stop + 1 >= line.length) throw unclosedQuote('"');

@@ -41,8 +41,8 @@ export function changeInput(change: KvChange, withPrevious: boolean): {
   const { op, key, value, revision } = change;
   return {
     environment: {
-      RAFT_WATCH_KEY: variableOf(key),
-      RAFT_WATCH_VALUE: variableOf(value),
+      RAFT_WATCH_KEY: toEnvironmentValue(key),
+      RAFT_WATCH_VALUE: toEnvironmentValue(value),
       RAFT_WATCH_OP: OP_NAMES[op],
       RAFT_WATCH_REVISION: String(revision),
     },
@@ -54,7 +54,7 @@ export function changeInput(change: KvChange, withPrevious: boolean): {
  * Leaves the variable unset if it cannot hold the bytes, so the command never sees an altered
  * value.
  */
-function variableOf(bytes: Uint8Array): string | undefined {
+function toEnvironmentValue(bytes: Uint8Array): string | undefined {
   if (bytes.length > VARIABLE_BYTES_MAX || bytes.includes(0)) return undefined;
   return toText(bytes) ?? undefined;
 }

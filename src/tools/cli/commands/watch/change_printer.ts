@@ -40,7 +40,7 @@ const ALL_FIELDS: JsonObject = {
 export class ChangePrinter implements ChangeHandler {
   readonly #clock: Clock;
   readonly #withPrevious: boolean;
-  readonly #items: ItemPrinter;
+  readonly #itemPrinter: ItemPrinter;
   readonly #hadReader: boolean;
   #isFlushDue = false;
   #failure: unknown = null;
@@ -50,8 +50,8 @@ export class ChangePrinter implements ChangeHandler {
     if (field !== undefined) readField(ALL_FIELDS, field);
     this.#clock = clock;
     this.#withPrevious = withPrevious;
-    this.#items = context.items();
-    this.#hadReader = !this.#items.isAbandoned;
+    this.#itemPrinter = context.items();
+    this.#hadReader = !this.#itemPrinter.isAbandoned;
   }
 
   /**
@@ -59,16 +59,16 @@ export class ChangePrinter implements ChangeHandler {
    * start, because the watch is then used only to wait for a change.
    */
   get isOver(): boolean {
-    return this.#hadReader && this.#items.isAbandoned;
+    return this.#hadReader && this.#itemPrinter.isAbandoned;
   }
 
   async handle(change: KvChange): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
-    this.#items.add({
+    this.#itemPrinter.add({
       document: () => changeDocument(change, this.#withPrevious),
       line: () => changeLine(change),
     });
-    if (this.#items.isFull) return await this.#flush();
+    if (this.#itemPrinter.isFull) return await this.#flush();
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
     this.#clock.defer(() => this.#flush().catch((error: unknown) => this.#failure = error));
@@ -82,7 +82,7 @@ export class ChangePrinter implements ChangeHandler {
   async #flush(): Promise<void> {
     this.#isFlushDue = false;
     try {
-      await this.#items.flush();
+      await this.#itemPrinter.flush();
     } catch (error) {
       // Not every change has the field that `--field` names.
       if (!(error instanceof NoSuchFieldError)) throw error;

@@ -43,45 +43,45 @@ export interface ChangeRunnerOptions {
 
 export class ChangeRunner implements ChangeHandler {
   readonly #options: ChangeRunnerOptions;
-  #next: KvChange | null = null;
+  #pendingChange: KvChange | null = null;
   #child: ProcessGroup | null = null;
   /** True if the child is being stopped on purpose. Its exit code is then not reported. */
   #isStopping = false;
-  #work: Promise<void> | null = null;
+  #runLoopPromise: Promise<void> | null = null;
   /** The exit code of the last run that was not stopped. */
-  #exit = 0;
+  #lastExitCode = 0;
 
   constructor(options: ChangeRunnerOptions) {
     this.#options = options;
   }
 
   get isOver(): boolean {
-    return isUnrunnable(this.#exit);
+    return isUnrunnable(this.#lastExitCode);
   }
 
   async handle(change: KvChange): Promise<void> {
     const { mode } = this.#options;
-    this.#next = change;
+    this.#pendingChange = change;
     if (mode === "restart") this.#stopChild();
-    this.#work ??= this.#run();
-    if (mode === "queue") await this.#work;
+    this.#runLoopPromise ??= this.#runPendingChanges();
+    if (mode === "queue") await this.#runLoopPromise;
   }
 
   /** In `restart` mode, only the next change would otherwise terminate the command. */
   abort(): void {
     if (this.#options.mode !== "restart") return;
-    this.#next = null;
+    this.#pendingChange = null;
     this.#stopChild();
   }
 
   async end(): Promise<CommandResult> {
-    await this.#work;
-    return { document: { exit: this.#exit }, exit: this.#exit, isPrinted: true };
+    await this.#runLoopPromise;
+    return { document: { exit: this.#lastExitCode }, exit: this.#lastExitCode, isPrinted: true };
   }
 
   /** Does not signal the command, because this process's signals are already forwarded to it. */
   stop(): void {
-    this.#next = null;
+    this.#pendingChange = null;
     this.#isStopping = true;
   }
 
@@ -89,17 +89,21 @@ export class ChangeRunner implements ChangeHandler {
     this.#child?.signal("SIGKILL");
   }
 
-  async #run(): Promise<void> {
+  async #runPendingChanges(): Promise<void> {
     const { host, command, withPrevious, ended } = this.#options;
-    for (let change = this.#next; change !== null && !this.isOver; change = this.#next) {
-      this.#next = null;
+    for (
+      let change = this.#pendingChange;
+      change !== null && !this.isOver;
+      change = this.#pendingChange
+    ) {
+      this.#pendingChange = null;
       this.#child = startChild(host, { command, ...changeInput(change, withPrevious) });
       const exit = await this.#child.ended;
       this.#child = null;
-      if (!this.#isStopping) ended(this.#exit = exit);
+      if (!this.#isStopping) ended(this.#lastExitCode = exit);
       this.#isStopping = false;
     }
-    this.#work = null;
+    this.#runLoopPromise = null;
   }
 
   #stopChild(): void {

@@ -227,7 +227,7 @@ const STATE_TEXTS: Readonly<Record<State, { awaited: string; reached: string }>>
 };
 
 /** Returns the reason why the member has not reached `state` yet, or null if it has. */
-function missing(membership: Membership, id: NodeId, state: State): string | null {
+function memberWaitReason(membership: Membership, id: NodeId, state: State): string | null {
   const { members, isJoint, commitIndex, witness, spares, applyBehind } = membership;
   const member = members.find((other) => other.id === id);
   if (isJoint && state !== "caught-up") return "a membership change is in progress";
@@ -260,7 +260,7 @@ function missing(membership: Membership, id: NodeId, state: State): string | nul
  * Returns a message if the member has not applied the log up to `index`. It queries the member
  * directly, because an older or a restarted node may not have reported its index to the leader.
  */
-async function unapplied(
+async function applyWaitReason(
   context: CommandContext,
   { members, witness }: Membership,
   { id, index }: { readonly id: NodeId; readonly index: Index },
@@ -297,8 +297,11 @@ export const waitMember = declareCommand({
       what: `node ${id} ${STATE_TEXTS[state].awaited}`,
       poll: async (): Promise<Poll> => {
         const membership = await cluster.members({ timeoutMs: context.remainingMs() });
-        const reason = missing(membership, id, state) ??
-          await unapplied(context, membership, { id, index: index ??= membership.commitIndex });
+        const reason = memberWaitReason(membership, id, state) ??
+          await applyWaitReason(context, membership, {
+            id,
+            index: index ??= membership.commitIndex,
+          });
         if (reason !== null) return { missing: reason };
         const { configurationIndex } = membership;
         const document = { id, state, configurationIndex };

@@ -61,7 +61,7 @@ interface Goal {
   readonly value: Uint8Array;
 }
 
-function goalOf(until: string | undefined): Goal | null {
+function parseUntilFlag(until: string | undefined): Goal | null {
   if (until === undefined) return null;
   const at = until.indexOf("=");
   if (at < 0) {
@@ -101,7 +101,7 @@ function openWatch(
 }
 
 /** True if the key had the `--until` value before the first change that the watch will deliver. */
-async function isReached(
+async function isGoalAlreadyReached(
   context: CommandContext,
   { keyValue, watch, goal }: {
     readonly keyValue: KeyValueAccess;
@@ -120,7 +120,7 @@ async function isReached(
  */
 type Ending = "met" | "unwanted" | "ended";
 
-async function follow(
+async function handleChanges(
   watch: KeyValueWatch,
   { count, goal, handler }: {
     readonly count: number | undefined;
@@ -181,7 +181,11 @@ function reportOutages(context: CommandContext, clock: Clock, watch: KeyValueWat
 }
 
 /** Closes the watch at `--timeout`. Returns a function that cancels the timer. */
-function limitTime(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
+function closeWatchAtTimeout(
+  context: CommandContext,
+  clock: Clock,
+  watch: KeyValueWatch,
+): () => void {
   let cancel: (() => void) | null = () => {};
   // Wait until a node accepts the watch, because an earlier timeout must fail the command.
   watch.ready().then(() => {
@@ -208,7 +212,7 @@ function explainCompacted(error: unknown): never {
   });
 }
 
-async function handlerOf(
+async function createChangeHandler(
   context: CommandContext,
   { command, flags: { previous: withPrevious, execMode: mode = "queue" } }: {
     readonly command: readonly string[] | undefined;
@@ -246,13 +250,13 @@ function checkProgram(
   }
 }
 
-function hasCondition({ count, until }: WatchFlags): boolean {
+function hasStopCondition({ count, until }: WatchFlags): boolean {
   return count !== undefined || until !== undefined;
 }
 
 /** Without `--count` or `--until`, the timeout is the normal end of the watch. */
-function checkDone({ globals }: CommandContext, flags: WatchFlags): void {
-  if (!hasCondition(flags)) return;
+function throwIfConditionUnmet({ globals }: CommandContext, flags: WatchFlags): void {
+  if (!hasStopCondition(flags)) return;
   const { count, until } = flags;
   const what = until ?? (count === 1 ? "a change" : `${count} changes`);
   throw new CommandFailure(
@@ -299,11 +303,11 @@ export const watch = declareCommand({
   }),
   options: watchOptions,
   async run(context, { arguments: { key, command }, options: flags }) {
-    const goal = goalOf(flags.until);
+    const goal = parseUntilFlag(flags.until);
     checkProgram(context, command, flags);
     const { keyValue } = await context.cluster();
     const { clock } = await context.runtime();
-    const handler = await handlerOf(context, { command, flags });
+    const handler = await createChangeHandler(context, { command, flags });
     const watch = openWatch(keyValue, { key, flags, options: readOptions(context) });
     if (key !== undefined && flags.end === undefined) void hintAtPrefix(context, key);
     let stopExit = 0;
@@ -315,19 +319,19 @@ export const watch = declareCommand({
     const releases = [
       onStopSignals(context, stop, () => handler.kill?.()),
       reportOutages(context, clock, watch),
-      limitTime(context, clock, watch),
+      closeWatchAtTimeout(context, clock, watch),
       ...(command === undefined ? [context.host.onReaderGone(() => watch.close())] : []),
     ];
     try {
       const mayHold = goal !== null && !flags.initial;
-      const ending = mayHold && await isReached(context, { keyValue, watch, goal })
+      const ending = mayHold && await isGoalAlreadyReached(context, { keyValue, watch, goal })
         ? "met"
-        : await follow(watch, { count: flags.count, goal, handler });
+        : await handleChanges(watch, { count: flags.count, goal, handler });
       if (ending === "ended") handler.abort?.();
       const result = await handler.end();
       if (stopExit !== 0) return { ...result, exit: stopExit };
-      if (ending === "ended") checkDone(context, flags);
-      const isCut = ending === "unwanted" && command === undefined && hasCondition(flags);
+      if (ending === "ended") throwIfConditionUnmet(context, flags);
+      const isCut = ending === "unwanted" && command === undefined && hasStopCondition(flags);
       return isCut ? { ...result, exit: BROKEN_PIPE_EXIT } : result;
     } catch (error) {
       // Otherwise the program would overlap with the one that the next `raft watch` starts.
