@@ -26,7 +26,7 @@ interface EventSource {
       readonly after: number;
       readonly waitMs: number;
     },
-  ): Promise<Omit<EventsResponse, "correlationId">>;
+  ): Promise<Pick<EventsResponse, "nodeId" | "events">>;
 }
 
 export interface EventFollowerOptions {

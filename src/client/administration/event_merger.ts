@@ -97,7 +97,7 @@ export class EventMerger {
   #votersWaitReason: string | undefined = undefined;
 
   /** `nowMs` is the wall-clock time at which the response arrived. */
-  add({ nodeId, events }: EventsResponse, nowMs: number): void {
+  add({ nodeId, events }: Pick<EventsResponse, "nodeId" | "events">, nowMs: number): void {
     for (const { number, name, message, ageMs, details } of events) {
       // The event number is the node's wall-clock time. Prefer it, because it matches the node's
       // log.

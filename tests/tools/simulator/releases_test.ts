@@ -100,7 +100,7 @@ describe("simulateStateMachine with earlier releases", () => {
       [[() => till(1, 3)], /leaves version 3 active: it supports versions 1 to 2.*oldest first/],
       [firstTill, /earlierReleases must be an array/],
       [[firstTill()], /earlierReleases\[0\] .* expected a function/],
-      [[() => ({})], /what earlierReleases\[0\] returned: apply is undefined/],
+      [[() => ({})], /earlierReleases\[0\]: apply is undefined/],
     ];
     for (const [earlierReleases, message] of wrong) {
       const run = simulateStateMachine({ ...good, ...{ earlierReleases } as object });
