@@ -92,12 +92,12 @@ const minority: Lesson = {
     },
     {
       when: ({ picture }) => unreachableNodes(picture).length > 0,
-      text: "A node that is down does not respond. The leader keeps retrying, but does not wait " +
+      text: "An unreachable node does not respond. The leader keeps retrying, but does not wait " +
         "for that node.",
     },
   ],
   goal: {
-    task: "Commit a command while two nodes are down.",
+    task: "Commit a command while two nodes are unreachable.",
     hint:
       "Select a node and kill it, then kill a second one. Send the leader a command and press " +
       "Play. If you killed the leader, wait until a new one is elected.",
@@ -179,7 +179,8 @@ const oldTerm: Lesson = {
         "node. A majority has the entry, but it is not committed yet.",
     },
     {
-      text: "Node 5 is down. It was the leader in term 2 and has a different entry at that " +
+      text:
+        "Node 5 is unreachable. It was the leader in term 2 and has a different entry at that " +
         "index. A node rejects a candidate whose log ends in an older term than its own. The " +
         "log of node 5 ends in a newer term, so nodes 3 and 4 would vote for it.",
     },

@@ -61,7 +61,7 @@ function applyAction(cluster: WorldCluster, action: Action): string {
 }
 
 function kill(cluster: WorldCluster, node: NodeId): string {
-  if (!cluster.node(node).isUp) return `Node ${node} is already down`;
+  if (!cluster.node(node).isUp) return `Node ${node} is already unreachable`;
   cluster.crash(node);
   breakNodeConnections(cluster, node);
   return `Node ${node} is killed`;
@@ -106,7 +106,7 @@ function heal(cluster: WorldCluster): void {
 function expireElectionTimer(cluster: WorldCluster, node: NodeId): string {
   const { isUp } = cluster.node(node);
   if (!isUp || cluster.node(node).core.isLeader) {
-    return `Node ${node} ${isUp ? "is the leader" : "is down"}, so it has no election timer`;
+    return `Node ${node} ${isUp ? "is the leader" : "was killed"}, so it has no election timer`;
   }
   cluster.node(node).fire("election");
   return `The election timer of node ${node} expires`;
@@ -114,7 +114,7 @@ function expireElectionTimer(cluster: WorldCluster, node: NodeId): string {
 
 function propose(cluster: WorldCluster, node: NodeId, text: string): string {
   if (!cluster.node(node).isUp) {
-    return `Node ${node} is down and cannot accept "${text}"`;
+    return `Node ${node} is unreachable and cannot accept "${text}"`;
   }
   const { core } = cluster.node(node);
   const refusals = cluster.node(node).refusals.length;
