@@ -57,7 +57,7 @@ describe("idempotencyKey", () => {
     assert.equal(await world.result(other.add(7, { idempotencyKey: undefined })), 2);
   });
 
-  it("is not used up by an invalid input, and cannot be reused for a different input", async () => {
+  it("can be used again after an invalid input, but not for a different input after a success", async () => {
     const { world, client } = await start();
     assert.ok(await world.settle(client.add(0.5, KEY)) instanceof InvalidRequestError);
     assert.equal(await world.result(client.add(1, KEY)), 1);

@@ -91,7 +91,7 @@ describe("a retry with a command id", () => {
     assert.deepEqual([error.code, error.applied], ["refused", "no"]);
   });
 
-  it("is distinguished from the first attempt of a session command, which is reported as not applied if it is never sent", async () => {
+  it("is not assumed for a new session command: if never sent, it is reported as not applied", async () => {
     const world = new RecipeWorld(3);
     const { runtime } = world.client("user");
     using client = new RaftClient(runtime, { endpoints: world.cluster.addresses });

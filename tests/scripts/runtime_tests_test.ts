@@ -39,12 +39,12 @@ describe("sampleRuntimeTests", () => {
   const adapter = "tests/base/runtime/own_test.ts";
   const all = [adapter, "a", "b", "c"];
 
-  it("selects every file in a round", () => {
+  it("selects every file in a full test run (a round)", () => {
     const coverage = { kind: "round", number: 1 } as const;
     assert.deepEqual(sampleRuntimeTests(all, { runtime: "node", coverage }), all);
   });
 
-  it("selects the adapters' tests in every slice, and each other file once in three slices", () => {
+  it("selects the adapter tests in every partial run, and each other file in one run of three", () => {
     const samplesOf = (runtime: "node" | "deno") =>
       [3, 4, 5].map((number) =>
         sampleRuntimeTests(all, { runtime, coverage: { kind: "slice", number } })

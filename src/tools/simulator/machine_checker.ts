@@ -172,7 +172,7 @@ export class MachineChecker {
         this.#apply(instance, { command, context, label: agendaOf(machine)?.describe(command) }),
       tick: (context) => void this.#apply(instance, { command: "tick", context }),
       query: (query, context) => {
-        this.#checkCall(instance, "answers a query", context);
+        this.#checkCall(instance, "runs a query", context);
         return machine.query(query, context);
       },
       takeSnapshot: (...args) => {
@@ -365,7 +365,7 @@ export class MachineChecker {
     const query = this.#options.queries[at - 1];
     const asked = query === undefined
       ? "returned"
-      : `answers the query ${describeBytes(query)} with`;
+      : `responds to the query ${describeBytes(query)} with`;
     const past = instance.hasRestored
       ? "restored a snapshot earlier"
       : "also applied the whole log";
@@ -444,7 +444,9 @@ export class MachineChecker {
       `${
         this.#describeInstance(instance)
       } has restored a snapshot to a state that the cluster never had: it ` +
-        `answers the queries with ${describe(found)}, but after the last entry the results were ` +
+        `responds to the queries with ${
+          describe(found)
+        }, but after the last entry the results were ` +
         `${describe(last)}`,
     );
   }

@@ -55,7 +55,7 @@ describe("a client with endpoints in two clusters", () => {
     client.close();
   });
 
-  it("waits for slow endpoints outside the first cluster that responds, and so detects the second cluster before it sends a command", async () => {
+  it("waits for slow endpoints before its first command, and so detects the second cluster", async () => {
     const { cluster, client } = await split();
     for (const id of [2, 3]) cluster.node(id).delayMs = 1_500;
     await checkRefused(cluster, client.propose(COMMAND));

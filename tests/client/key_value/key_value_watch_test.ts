@@ -126,7 +126,7 @@ describe("KeyValueClient.watch", () => {
     });
   }
 
-  it("advances the watch's revision on progress broadcasts from the node, but only while its watch request is active", async () => {
+  it("applies a node's progress broadcast only to the watches that are active on that node", async () => {
     const world = await WatchedWorld.start(1);
     const { cluster, client, store } = world;
     const watches = ["a", "b", "c", "d"].map((key) => store.watch(key));

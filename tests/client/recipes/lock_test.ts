@@ -194,7 +194,7 @@ describe("a cluster outage longer than the lease TTL", () => {
     });
   }
 
-  it("does not make acquireLock return a lock with an almost expired lease: the waiter renews its lease first", async () => {
+  it("makes a waiter renew its almost expired lease before acquireLock returns", async () => {
     const world = new RecipeWorld(14);
     const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const machine = world.client("waiting");

@@ -267,7 +267,7 @@ describe("runOnce if the cluster refuses to store the job's result", () => {
     assert.deepEqual(await world.ended([runner, world.call()]), ["done", "here"]);
   });
 
-  it("does not treat the job as done because of an earlier run's leftover keys if an older client has since started another attempt", async () => {
+  it("runs the job again if an older client left an unfinished attempt after a completed run", async () => {
     const world = await formed(16);
     const first = world.call();
     (await world.run(1)).end("here");

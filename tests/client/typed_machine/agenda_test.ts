@@ -83,7 +83,7 @@ describe("timers", () => {
     });
   });
 
-  it("do not repeat or block others if their command throws", async () => {
+  it("do not fire again, and do not block other timers, if their command throws", async () => {
     const test = testStateMachine(alarms, { now: 0 });
     await test.client.set(["broken", { at: 1 }]);
     await test.client.set(["next", { at: 2 }]);
@@ -188,7 +188,7 @@ describe("effects", () => {
   });
 });
 
-describe("version", () => {
+describe("version() of a state machine definition", () => {
   it("changes the state type, and keeps operations and pending timers", async () => {
     const second = alarms
       .version(2, (old, { schedule }) => {
@@ -240,7 +240,7 @@ describe("version", () => {
     await test.client.set(["a", { at: 1 }]);
   });
 
-  it("must follow the previous version, and return a state", () => {
+  it("rejects a skipped version number, and a migration that does not return a state", () => {
     assert.throws(() => alarms.version(3), InvalidRequestError);
     assert.throws(() => testStateMachine(alarms.version(2, ({ rung }) => rung.reverse())));
     // @ts-expect-error A number is not a state.

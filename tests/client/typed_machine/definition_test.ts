@@ -62,7 +62,7 @@ const testOptions = {
 
 stateMachineContract({ name: "a typed", ...testOptions });
 
-describe("a definition", () => {
+describe("a state machine from defineStateMachine", () => {
   it("runs in Raft.start, and is upgraded after a hold ends", async () => {
     const dataPath = mkdtempSync(join(tmpdir(), "raft-typed-"));
     const options = { dataPath, formation: { kind: "bootstrap" } } as const;

@@ -95,7 +95,7 @@ describe("live queries on a node", () => {
     [({ user }) => assert.fail(`${user.age = 2}`), ""],
   ];
 
-  it("runs only the queries that have read a changed part, once for equal subscriptions", () => {
+  it("reruns a query only if data that it read has changed, and once for identical subscriptions", () => {
     for (const [write, expected] of writes) {
       const runs: string[] = [];
       const definition = defineStateMachine(initial).command("write", write)

@@ -42,11 +42,11 @@ function run(state: object, handler: (state: Loose, context: Loose) => unknown, 
   return { machine, result: apply(machine, entryOf(machine, definition.encode.run())) };
 }
 
-describe("the clock and the randomness of a handler", () => {
+describe("the time and the random values in a command handler", () => {
   // Stored logs replay with these values, so they must never change.
   const PINNED = [1e12, 0.4729857369861219, "a7ced7e8-6794-4510-81e7-114209402ad9", 19, 84, 23];
 
-  it("come from the stamp, through the globals and through the context", () => {
+  it("come from the log entry, whether the handler uses globals or its context", () => {
     const draw = (
       { now, random, randomUUID, getRandomValues }: Loose,
     ) => [now(), random(), randomUUID(), ...getRandomValues(new Uint8Array(3))];
@@ -78,23 +78,23 @@ describe("the clock and the randomness of a handler", () => {
     assert.ok(kept() > STAMP.wallMs);
   });
 
-  it("do not stay in a library's pool of random bytes", () => {
+  it("are overwritten in a library's buffer of random bytes after the handler returns", () => {
     const pools = [new Uint8Array(256), new Uint8Array(256)];
     const used = pools.map((pool) => run({}, () => [...crypto.getRandomValues(pool)]).result);
     assert.deepEqual(used[0], used[1]);
     assert.notDeepEqual(pools[0], pools[1]);
   });
 
-  it("do not prevent a handler from storing its context in the state", () => {
+  it("are left out if a handler returns its context as a result", () => {
     assert.deepEqual(run({}, (_, context) => context).result, { ...CONTEXT, version: 1 });
   });
 
-  it("are unavailable through the context in a data format without stamps", () => {
+  it("are unavailable through the context if the data format does not store them in entries", () => {
     const error = thrownBy(() => run({}, (_, { now }) => now(), 8), HandlerError);
     assert.equal(error.handlerCode, "format_too_old");
   });
 
-  it("never go back in time, and ignore a clock that no majority confirms", async () => {
+  it("use a clock that never goes back, and that ignores a time which no majority confirms", async () => {
     const definition = defineStateMachine({}).command("now", () => Date.now());
     const now = (machine: TypedMachine, stamp: object) =>
       apply(machine, entryOf(machine, definition.encode.now(), stamp));
@@ -108,7 +108,7 @@ describe("the clock and the randomness of a handler", () => {
   });
 });
 
-describe("the schema of a stamped command", () => {
+describe("the input schema of a command that the leader stamps with a time and a random seed", () => {
   it("runs only on the leader", () => {
     const ids: string[] = [];
     const schema = z.object({}).transform(() => ids[ids.length] = randomUUID());
@@ -117,7 +117,7 @@ describe("the schema of a stamped command", () => {
     assert.deepEqual([apply(machineOf(definition), entry)], ids);
   });
 
-  it("runs on every node with the leader's values if its output cannot be stored", () => {
+  it("runs on every node with the leader's time and seed if its output cannot be serialized", () => {
     const seen = new Set<string>();
     for (
       const wrap of [(id: string) => [new URL(`id:${id}`)], (id: string) => Array(2).fill([id])]
@@ -139,7 +139,7 @@ describe("the schema of a stamped command", () => {
     assert.equal(seen.size, 1);
   });
 
-  it("leaves the caller's bytes recoverable, and the entry readable as a plain request", () => {
+  it("produces an entry that contains the original request bytes and parses as the same JSON", () => {
     const space = fc.constantFrom("", " ", "\n", " \t\r", "\t");
     const property = fc.property(fc.string(), fc.json(), space, space, (text, json, one, other) => {
       fc.pre(!json.includes("$"));
@@ -165,7 +165,7 @@ describe("the schema of a stamped command", () => {
   });
 });
 
-describe("a request of a newer definition", () => {
+describe("a request from a client with a newer state machine definition", () => {
   const cents = z.object({ cents: z.int() });
   const generated = cents.extend({ id: z.string().default(() => randomUUID()) });
   const renamed = cents.transform(({ cents }) => ({ amount: cents }));
@@ -206,7 +206,7 @@ describe("a request of a newer definition", () => {
     });
   }
 
-  it("does not repeat the ids of a library that keeps a pool of random bytes", () => {
+  it("gets unique default ids from a library that buffers random bytes", () => {
     const pool: bigint[] = [];
     const nextId = () => {
       if (pool.length === 0) pool.push(...crypto.getRandomValues(new BigUint64Array(7)));
@@ -228,7 +228,7 @@ describe("a request of a newer definition", () => {
   });
 });
 
-describe("the hash of the writes", () => {
+describe("the hash of a handler's writes to the state", () => {
   const state = { a: { n: 0 }, b: { n: 0 }, list: [1, 2, 3], one: [1], set: new Set([1, 2]) };
   const hashOf = (handler: (state: Loose) => unknown) =>
     run(state, handler).machine.stateHash().value;
@@ -272,11 +272,11 @@ describe("the hash of the writes", () => {
   });
 });
 
-describe("the views of format 10", () => {
+describe("the state proxies that a handler receives in data format 10", () => {
   const state = { due: new Date(5), map: new Map([[1, { n: 1 }]]), set: new Set([1]), list: [1] };
   const copyDate = ({ due }: Loose) => new due.constructor(+due).setTime(6);
 
-  it("can be recognized and copied as date-fns and lodash do", () => {
+  it("pass the type checks and copy operations that date-fns and lodash use", () => {
     assert.equal(run(state, copyDate).result, 6);
     const copies = run(state, ({ map, set }) =>
       types.isMap(map) && set instanceof Set &&
@@ -289,12 +289,12 @@ describe("the views of format 10", () => {
     assert.deepEqual(run(state, (view) => structuredClone(view)).result, state);
   });
 
-  it("do not change the result of an older entry", () => {
+  it("keep their old behavior for an entry of an older format", () => {
     thrownBy(() => run(state, copyDate, 8), HandlerError);
     assert.equal(run(state, ({ map }) => map instanceof Map, 8).result, false);
   });
 
-  it("discard the changes of a promise, and report them without throwing", async () => {
+  it("discard and log changes made after the handler has returned, without throwing", async () => {
     const { error: log } = console;
     let [reportCount, late] = [0, Promise.resolve<unknown>(null)];
     console.error = () => reportCount += 1;

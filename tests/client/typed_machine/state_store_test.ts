@@ -168,7 +168,7 @@ describe("a streamed snapshot of a StateStore", () => {
     assertSameBytes(bytesOf(store), bytesOf(storeOf({ kept: true })));
   });
 
-  it("keeps the order of keys that move while their log is compacted", () => {
+  it("keeps the order of a large set whose keys are repeatedly deleted and added again", () => {
     const prng = new Prng(1);
     const store = storeOf(new Set(range(LARGE)));
     for (const step of range(3 * LARGE)) {

@@ -111,7 +111,7 @@ describe("rehearse with a definition", () => {
     }
   });
 
-  it("accepts node:crypto in a schema, but not in upgrade", async () => {
+  it("allows random values from node:crypto in a schema, but reports them in an upgrade hook", async () => {
     const world = await worldOf(first);
     for (const [place, expected] of [["inSchema", []], ["inUpgrade", ["deterministic"]]] as const) {
       const createMachine = releasesOf({ [place]: nodeRandom }).second;
@@ -120,7 +120,7 @@ describe("rehearse with a definition", () => {
     }
   });
 
-  it("reports a changed handler with the caller's command", async () => {
+  it("reports a changed handler, and shows the command as the client sent it", async () => {
     const world = await worldOf(second);
     const createMachine = releasesOf({ inHandler: () => 0 }).second;
     const { faults } = await world.rehearse({ createMachine, createOldMachine: second });
@@ -128,7 +128,7 @@ describe("rehearse with a definition", () => {
     assert.deepEqual(found, [["same_rules", JSON.stringify({ order })]]);
   });
 
-  it("stamps the entries of an older format after the rehearsed upgrade", async () => {
+  it("supplies a time and a seed when it replays old-format entries with the next version", async () => {
     const define = (options?: DefinitionOptions<State>) =>
       defineStateMachine<State>({}, options).command("touch", (state) => state.order = 1);
     const createMachine = define({

@@ -144,7 +144,7 @@ describe("a typed state machine", () => {
     assert.deepEqual(world.machine.state, { byId: [] });
   });
 
-  it("reports an error that a handler throws from the state", () => {
+  it("returns the code of a thrown error object that is stored in the state", () => {
     const world = scripted({ closed: { message: "Closed", code: "closed" } });
     const fail = (state: Loose) => {
       throw state.closed;
@@ -180,7 +180,7 @@ describe("a typed state machine", () => {
     assert.deepEqual(world.machine.state, { count: 0, date: new Date(0) });
   });
 
-  it("returns the code of a handler's error, but no text of the JavaScript engine", () => {
+  it("returns a handler's own error, but hides error messages of the JavaScript engine", () => {
     const world = scripted({});
     const soldOut = Object.assign(new Error("Sold out"), { code: "sold_out" });
     const error = thrownBy(() => world.change(() => assert.fail(soldOut)), HandlerError);

@@ -40,7 +40,7 @@ describe("Pages", () => {
     assert.ok(Math.max(...pages.dirty) < 200);
   });
 
-  it("retains the recording sections that contain or adjoin a fault, and retains fault-free sections only if they are recent", () => {
+  it("keeps recent sections, and older ones only if they contain a fault or are next to one", () => {
     const pages = new Pages(100 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 200; number += 1) {
       add(pages, number, { atMs: number * BLACK_BOX_CALM_MS / 2, hasFault: number === 7 });
@@ -48,7 +48,7 @@ describe("Pages", () => {
     assert.deepEqual(numbersIn(readAll(pages)), [6, 7, 8, 198, 199, 200]);
   });
 
-  it("keeps half of its pages for the newest recorded sections, even if older sections that recorded a fault could fill them all", () => {
+  it("reserves half of its pages for the newest sections, however many older ones contain faults", () => {
     const pages = new Pages(12 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 60; number += 1) add(pages, number, { hasFault: number < 30 });
     assert.deepEqual(numbersIn(readAll(pages)), [25, 26, 27, 28, 29, 30, 55, 56, 57, 58, 59, 60]);

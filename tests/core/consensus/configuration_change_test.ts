@@ -213,7 +213,7 @@ describe("planChange", () => {
       assert.match(ask(voting, {}).refusal!.message, /another data directory \(none, /);
     });
 
-    it("rejects a rejoin request that names as its previous data directory one that the configuration does not record for the member", () => {
+    it("rejects a request that names the wrong previous data directory", () => {
       const { refusal } = ask(voters123, { replaces: ["older"] });
       assert.match(refusal!.message, /with another data directory .* replaces older/);
     });
@@ -694,7 +694,7 @@ describe("planChange for a member that suspends its vote", () => {
     assert.match(outcome(pair, suspend(9), { isUp: (id) => id !== 9 }), waits);
   });
 
-  it("defers a second suspension until the first member votes again, but is not blocked by an added member that has not joined", () => {
+  it("waits until an earlier suspended member votes again, but not for a member that never joined", () => {
     const down = facts({ down: [4, 5] });
     assert.equal(
       outcome(after(five, suspend(5), down), suspend(4), down),

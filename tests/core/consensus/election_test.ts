@@ -229,7 +229,7 @@ describe("election", () => {
     assert.equal(node.timers.has("election"), true);
   });
 
-  it("starts no early pre-vote for an unreachable leader after new leader contact, a rival's campaign, a lease promise, or a storage or state fault", () => {
+  it("skips the early pre-vote if the leader is back, a rival campaigns or this node cannot lead", () => {
     const cases: Record<string, (node: CoreNode) => void> = {
       "heard again": (node) => node.receive(4, appendEntries({ term: 2 })),
       "a later term": (node) => node.receive(3, requestVote({ term: 3 })),

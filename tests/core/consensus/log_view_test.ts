@@ -150,7 +150,7 @@ describe("durability", () => {
     assert.equal(new Durability(7).durableIndex, 7);
   });
 
-  it("completed(n) advances the durable index over all entries appended by write batches with sequence numbers up to n", () => {
+  it("completed(n) marks the entries of all write batches up to number n as durable", () => {
     const durability = new Durability(0);
     durability.appended(1, 2);
     durability.appended(2, 5);

@@ -94,7 +94,7 @@ describe("how the leader activates and idles the witness", () => {
     assert.equal(cluster.checker.committed.at(-1)?.payload, "a");
   });
 
-  it("after the witness goes idle, waits one election timeout before reactivating it if a server has not stored the no-op that idled it", () => {
+  it("does not reactivate a newly idle witness for one election timeout if only a no-op is pending", () => {
     const cluster = activeWitness();
     const leader = cluster.node(1);
     cluster.restart(2);
@@ -156,7 +156,7 @@ describe("how the leader activates and idles the witness", () => {
     assert.deepEqual(votersSoFar(cluster), ["1", "1 2 and the witness"]);
   });
 
-  it("a new leader compacts the log of a witness with full storage up to its own no-op, even after the witness rejected an append", () => {
+  it("a new leader empties the log of a full witness, even if that witness missed entries", () => {
     const cluster = activeWitness();
     cluster.restart(2);
     cluster.heartbeat(1);

@@ -148,7 +148,7 @@ describe("witness", () => {
     assert.deepEqual(cluster.inFlight, []);
   });
 
-  it("as leader, hands over to the up-to-date server without committing first if the other surviving server is too far behind to catch up", () => {
+  it("as leader, transfers leadership to the most up-to-date server even if it cannot commit", () => {
     const cluster = idleWitness(4);
     stop(cluster, 4);
     write(cluster, "without 4");

@@ -60,7 +60,7 @@ describe("ClusterClock", () => {
       assert.deepEqual(await world.warnings(), ["clock_skew 1"]);
     });
 
-    it(`counts the witness, also after a failover to a server that is ${direction}`, async () => {
+    it(`uses the witness's clock to outvote a server whose clock is ${direction}, even as leader`, async () => {
       const world = new ClockWorld();
       await world.formWithWitness(TYPED);
       world.host(2).clock.stepWall(errorMs);
@@ -99,7 +99,7 @@ describe("ClusterClock", () => {
     assert.deepEqual(await world.warnings(), []);
   });
 
-  it("exchanges no clocks in a key-value cluster", async () => {
+  it("does not warn about clock skew in a key-value cluster", async () => {
     const world = new ClockWorld();
     world.host(2).clock.stepWall(DAY_MS);
     await world.form();

@@ -137,13 +137,13 @@ describe("leadership transfer by a driver", () => {
 });
 
 describe("stale reads by a new leader", () => {
-  it("serves them after it loses its quorum before the first heartbeat", async () => {
+  it("are served even if the leader loses its quorum before the first heartbeat", async () => {
     const world = await startLeader();
     while (world.consensus.isLeader) await world.expire("quorum");
     assert.equal(world.queryResults.get(world.query("stale")), "answered");
   });
 
-  it("measures the age from the election, because acknowledgements can be delayed", async () => {
+  it("report the time since the election as the data's age, because acknowledgements can be late", async () => {
     const world = await electLeader();
     world.clock.atMs += 40;
     assert.equal(world.driver.stateAgeMs, Infinity);
@@ -151,7 +151,7 @@ describe("stale reads by a new leader", () => {
     assert.equal(world.driver.stateAgeMs, 40);
   });
 
-  it("does not treat its state as fresh after an election if another leader commits its no-op", async () => {
+  it("do not count as fresh if another leader commits this leader's no-op", async () => {
     const world = await electLeader();
     await world.receive(2, { ...heartbeatOf2(3), leaderCommit: 2 });
     await world.saved();

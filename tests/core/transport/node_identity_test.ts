@@ -49,7 +49,7 @@ describe("a node certificate", () => {
     assert.match(nameProblem(client, 2)!, /is for clients/);
   });
 
-  it("of a peer is rejected if it and the local node's certificate name different clusters", () => {
+  it("is rejected if it names a different cluster than the local node's certificate", () => {
     const own = certificate("node-1", { organization: "orders" });
     const accepts = (name: string, organization: string): boolean =>
       clusterProblem(own, certificate(name, { organization })) === null;

@@ -59,7 +59,7 @@ describe("TrustedConnections", () => {
     assert.ok(TLS_RELOAD_MS + DISTRUSTED_GRACE_MS < 10_000);
   });
 
-  it("delivers no data of a peer whose handshake finished after it lost trust", () => {
+  it("closes a new connection without delivering data if its peer is no longer trusted", () => {
     const { events, distrusted, connections, open } = setUp();
     distrusted.add("late");
     connections.recheckAll();

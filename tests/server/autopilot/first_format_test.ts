@@ -22,8 +22,8 @@ async function beginBootstrap(optionsOfFirst = {}): Promise<FleetWorld> {
   return world;
 }
 
-describe("the first format of a cluster that uses discovery", () => {
-  it("is the newest, so an initial member that is destroyed early blocks no upgrade", async () => {
+describe("the initial data format of a cluster that uses discovery", () => {
+  it("is the newest format, even if an initial member is destroyed during bootstrap", async () => {
     const world = await beginBootstrap();
     world.retire(world.machines.findLast((machine) => !hasIdentity(machine))!);
     await world.until(() => world.machines.some(({ hasLeader }) => hasLeader), "a node leads");
@@ -41,7 +41,7 @@ describe("the first format of a cluster that uses discovery", () => {
     });
   }
 
-  it("does not change if an initial member restarts with holdFormat after the agreement", async () => {
+  it("stays the newest format if the initial members restart with holdFormat during bootstrap", async () => {
     const world = await beginBootstrap();
     for (const machine of world.machines) {
       machine.crash("kill");

@@ -32,7 +32,7 @@ async function probesBack(dial: Partial<Hello>): Promise<boolean> {
 }
 
 describe("StartupProbes", () => {
-  it("probes back a node that connected to it, if that node dialed this node's own host name or an IP address", async () => {
+  it("probes a node that connected to it through its own host name or an IP address", async () => {
     assert.equal(await probesBack({ dialedAddress: "own:7238" }), true);
     assert.equal(await probesBack({ dialedAddress: "10.0.0.1:7238" }), true);
     assert.equal(await probesBack({}), true);

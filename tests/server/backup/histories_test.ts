@@ -104,7 +104,7 @@ describe("backups of several clusters with the same name at one destination", ()
     }
   });
 
-  it("the backups of a cluster that started empty while the backup share was unmounted become latest only after the original is retired", async () => {
+  it("do not count an accidentally empty cluster as the latest until the original is retired", async () => {
     const [world, real, empty] = await loseCluster(4);
     await world.pass(11_000);
     assert.equal(await isHealthy(world, 2), false);
@@ -128,7 +128,7 @@ describe("backups of several clusters with the same name at one destination", ()
     assert.equal(await isHealthy(world, 2), false);
   });
 
-  it("a restore picks the cluster with the data over a later empty one, even if the empty one restarts or membership records are damaged", async () => {
+  it("restore the cluster with data instead of a later empty one, even if records are damaged", async () => {
     const [world, real] = await loseCluster(5);
     world.stopAll();
     await backUpAndStop(world, 2);

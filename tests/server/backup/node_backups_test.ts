@@ -72,7 +72,7 @@ describe("BackupSchedule after a change of leader", () => {
     assert.deepEqual((await backups()).map(({ number }) => number), [1, 2]);
   });
 
-  it("takes over from a slow writer, whose late backup does not become the latest", async () => {
+  it("starts a new backup if the old leader's is slow, and does not make the slow one the latest", async () => {
     const { world, state, schedules, release, backups, latest } = await deposedWriter();
     await world.pass(EVERY_MS / 2);
     assert.deepEqual(state.begun, [1, 1, 2]);

@@ -56,7 +56,7 @@ class RescueWorld extends ClusterWorld {
 const namesRecovery = (error: unknown): boolean =>
   error instanceof RefusedError && error.fix.some((step) => step.includes("raft recover apply"));
 
-describe("a stale snapshot", () => {
+describe("a snapshot download with stale consistency", () => {
   for (const [what, hasSnapshot] of [["an older", true], ["no", false]] as const) {
     it(`is refused by a node that restarted without a quorum and has ${what} snapshot`, async () => {
       const world = await RescueWorld.written("restarted", hasSnapshot);
@@ -101,7 +101,7 @@ describe("a stale snapshot", () => {
     ]);
   });
 
-  it("reports an acknowledged entry that the survivor does not know to be committed", async () => {
+  it("counts an acknowledged entry as uncommitted if the surviving node missed its commit", async () => {
     const world = await RescueWorld.written("uncommitted");
     const leader = world.cluster.leader!;
     const [survivor, other] = world.others(leader);

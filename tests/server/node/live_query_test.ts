@@ -164,7 +164,7 @@ describe("a live query in a cluster", () => {
     await assert.rejects(world.result(first), { code: "too_large" });
   });
 
-  it("is refused by the key-value store, as a key watch is by a typed state machine", async () => {
+  it("is rejected by the key-value store, and a typed state machine rejects a key watch", async () => {
     const [store, typed] = [new LiveWorld(5, {}), new LiveWorld(5)];
     const refusal = { code: "invalid_request" };
     await assert.rejects(

@@ -162,25 +162,35 @@ describe("the SQL store's routes", () => {
     }
   });
 
-  it("return a cursor whose baton works on every node for its owner", { skip }, async () => {
-    const skipped = { stmt: { sql: "SELECT 2" }, condition: { type: "ok", step: 1 } };
-    const text = '"rows":[],[{"type"],"affected_row_count"],[{';
-    const texts = [`SELECT -1e999 AS rows UNION ALL SELECT '${text}'`, "wrong", "SELECT 1 WHERE 0"];
-    const steps = [...texts.map((sql) => ({ stmt: { sql } })), skipped];
-    const response = await sqlFetch(nodes[2]!)("http://raft/v3/cursor", {
-      method: "POST",
-      body: JSON.stringify({ batch: { steps } }),
-    });
-    const [, ...entries] = (await response.text()).trim().split("\n").map((one) => JSON.parse(one));
-    const types = entries.map(({ type }) => type);
-    assert.equal(types.join(), "step_begin,row,row,step_end,step_error,step_begin,step_end");
-    assert.equal(entries[2].row[0].value, text);
-    assert.equal(entries[1].row[0].value, -Infinity);
-    const { baton } = (await send("POST /v3/cursor", { body: '{"batch":{"steps":[]}}' })).json;
-    const body = JSON.stringify({ baton, requests: [CLOSE] });
-    await assertError(send(PIPELINE, { body, token: tokens.operator }), [400, "BATON_INVALID"]);
-    assert.equal(codeOf((await send(PIPELINE, { body, node: nodes[0]! })).json), "ok");
-  });
+  it(
+    "return a cursor whose stream the same client can continue on any node",
+    { skip },
+    async () => {
+      const skipped = { stmt: { sql: "SELECT 2" }, condition: { type: "ok", step: 1 } };
+      const text = '"rows":[],[{"type"],"affected_row_count"],[{';
+      const texts = [
+        `SELECT -1e999 AS rows UNION ALL SELECT '${text}'`,
+        "wrong",
+        "SELECT 1 WHERE 0",
+      ];
+      const steps = [...texts.map((sql) => ({ stmt: { sql } })), skipped];
+      const response = await sqlFetch(nodes[2]!)("http://raft/v3/cursor", {
+        method: "POST",
+        body: JSON.stringify({ batch: { steps } }),
+      });
+      const [, ...entries] = (await response.text()).trim().split("\n").map((one) =>
+        JSON.parse(one)
+      );
+      const types = entries.map(({ type }) => type);
+      assert.equal(types.join(), "step_begin,row,row,step_end,step_error,step_begin,step_end");
+      assert.equal(entries[2].row[0].value, text);
+      assert.equal(entries[1].row[0].value, -Infinity);
+      const { baton } = (await send("POST /v3/cursor", { body: '{"batch":{"steps":[]}}' })).json;
+      const body = JSON.stringify({ baton, requests: [CLOSE] });
+      await assertError(send(PIPELINE, { body, token: tokens.operator }), [400, "BATON_INVALID"]);
+      assert.equal(codeOf((await send(PIPELINE, { body, node: nodes[0]! })).json), "ok");
+    },
+  );
 
   it("handle a request of the maximum size, and a large response", { skip }, async () => {
     const body = once("SELECT hex(zeroblob(7800000))").padEnd(SQL_REQUEST_BYTES_MAX);

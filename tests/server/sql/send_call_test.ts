@@ -63,7 +63,7 @@ async function setUp(route: string = "directly") {
 for (const route of ["directly", "through a follower", "from a node"]) {
   describe(`deliverCall ${route}`, () => {
     for (const fault of ["killed", "paused"]) {
-      it(`retries only reads outside a stream if the leader is ${fault}`, async () => {
+      it(`retries a standalone read, but not a write or an open stream, if the leader is ${fault}`, async () => {
         const { world, cluster, leader, service, send } = await setUp(route);
         service.delayMs = 100;
         const codes = Promise.all([WRITE, CONTINUATION, READ].map(send));
@@ -99,7 +99,7 @@ for (const route of ["directly", "through a follower", "from a node"]) {
 }
 
 describe("a call whose reply is lost", () => {
-  it("is not sent again if its BEGIN may have failed", async () => {
+  it("has an unknown outcome if its BEGIN may have failed, so that its write may have committed", async () => {
     const value = { type: "null" };
     const cases = [
       [{ sql: "BEGIN", args: [], named_args: [] }, "UNAVAILABLE"],

@@ -79,7 +79,7 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([inbound(member(4, "ab"))], { own: { knownClusterId: "ab" } }), "join");
   });
 
-  it("joins a cluster that is known only from the backup destination if its latest configuration has this node's address", () => {
+  it("joins a cluster found through its backups only if that cluster lists this node's address", () => {
     for (const source of ["recorded", "inbound"] as const) {
       const [before, after] = [memberOf("ab", [2, 4, 5], 7), memberOf("ab", [4, 5], 9)];
       const seeing = (...results: Probe["result"][]) =>
@@ -91,7 +91,7 @@ describe("decideStartup with discovery", () => {
     }
   });
 
-  it("joins a cluster from the backup destination together with a node at a configured address", () => {
+  it("joins a cluster found through its backups if a configured peer is joining it too", () => {
     const recorded = probe(4, memberOf("ab", [3, 4]), { source: "recorded" });
     const joining = peer(3, { knownClusterId: "ab" });
     assert.equal(codeOf([joining, recorded], { backups }), "join");
@@ -113,7 +113,7 @@ describe("decideStartup with discovery", () => {
     }
   });
 
-  it("lets a drill join or replace only another drill", () => {
+  it("never lets a node in a restore drill join or replace a real cluster", () => {
     const drill = { backups: { ...backups, allowNew: false, restoreFrom: "original" } };
     const drillId = toDrillId("0".repeat(32));
     assert.equal(codeOf([member(1, drillId)], drill), "join");
@@ -183,7 +183,7 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([...two, rival]), "others_create");
   });
 
-  it("adopts the initial member list that peers have already stored, if bootstrap can still complete with it and it has the expected size", () => {
+  it("adopts the initial member list that peers have stored, if it is usable and has the right size", () => {
     const open = { founders: membersOf(2, 3, 4), isWritten: true };
     const expected = { action: "propose", members: open.founders, lacking: [], restores: false };
     assert.deepEqual(decide([peer(1), peer(3, open), peer(4, open)]), expected);

@@ -71,7 +71,7 @@ describe("rehearse", () => {
     assert.match(fault.command!, /^stock item\d+ 3$/);
   });
 
-  it("counts the commands whose results would change in the next state machine version, and does not apply those that version rejects", async () => {
+  it("counts the commands that the next version would reject or give a different result", async () => {
     const world = await tradedShop();
     const { ok, next } = await world.rehearse({
       createMachine: () => ({

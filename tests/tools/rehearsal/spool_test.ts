@@ -14,7 +14,7 @@ const large = (middle: string) =>
   encode("a".repeat(REHEARSAL_MEMORY_BYTES_MAX) + middle + "z".repeat(999));
 
 describe("Spool", () => {
-  it("keeps one file for each distinct large content, until the scope ends", async () => {
+  it("stores identical large contents in one temporary file, and closes it when its scope ends", async () => {
     let openCount = 0;
     const createFile = () => {
       const file = systemTemporaryFiles.createFile();

@@ -27,7 +27,7 @@ export function checkRead({ committedIndex, index, servedBy, label }: ReadObserv
   if (index >= committedIndex) return;
   throw new PropertyViolation(
     "Read recency",
-    `"${label}" was answered by node ${servedBy} as of index ${index}, but index ` +
+    `"${label}" was served by node ${servedBy} as of index ${index}, but index ` +
       `${committedIndex} was already committed when the read began`,
   );
 }

@@ -369,7 +369,7 @@ export class FleetMachine {
     const isAssigned = fields["code"] === "id_assigned";
     // Only messages about membership changes have a `nodes` field.
     if (level === "error" || this.node === null || "nodes" in fields) {
-      this.#addToTimeline(`says: ${[message, reason ?? nodeId].filter(Boolean).join(": ")}`);
+      this.#addToTimeline(`logs: ${[message, reason ?? nodeId].filter(Boolean).join(": ")}`);
     }
     if (!isAssigned) return;
     const before = this.#assignedId;

@@ -56,7 +56,7 @@ class TypedWorld extends AdviceWorld {
 }
 
 describe("the state comparison of a typed state machine", () => {
-  it("stops a node whose number differs in the last bit, and names the command", async () => {
+  it("stops a node whose state differs by one bit of a number, and names the command", async () => {
     const world = new TypedWorld();
     world.definitions.set(3, typedMachine(() => 1 + Number.EPSILON));
     await world.form(3, TYPED);
@@ -76,7 +76,7 @@ describe("the state comparison of a typed state machine", () => {
     assert.match((await world.divergences())[0]!.message, /\(commands: store\)/);
   });
 
-  it("detects a changed handler in a quiet cluster, and stops only the first node", async () => {
+  it("detects a changed handler without new commands, and stops only the first node that runs it", async () => {
     const world = new TypedWorld();
     await world.form(3, TYPED);
     await world.command("store");
@@ -102,7 +102,7 @@ describe("the state comparison of a typed state machine", () => {
     await world.assertDiverged([3]);
   });
 
-  it("stops no node that differed before the upgrade, even after more differences", async () => {
+  it("stops no node if the replicas had already diverged before the format upgrade", async () => {
     const world = new TypedWorld();
     world.definitions.set(3, typedMachine(() => 2));
     await world.upgradeAfterStore();

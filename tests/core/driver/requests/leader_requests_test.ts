@@ -18,7 +18,7 @@ function replaced(target: number | null): Promise<unknown> {
 }
 
 describe("LeaderRequests", () => {
-  it("resolves a leadership transfer that has no specific target with the result of the transfer that replaces it", async () => {
+  it("gives a transfer without a target the result of a later transfer that replaces it", async () => {
     assert.deepEqual(await replaced(null), { leaderId: 3, term: 5 });
   });
 

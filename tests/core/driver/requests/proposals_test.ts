@@ -132,7 +132,7 @@ describe("Proposals", () => {
     assert.deepEqual(found, [null, 0, 1, 2, null, 3, null]);
   });
 
-  it("throws if a later log index is applied while an earlier proposal is still pending, instead of completing the wrong proposal", () => {
+  it("throws if an applied index skips a pending proposal", () => {
     const proposals = new Proposals();
     proposals.logged(new Proposer().batch(2), 5);
     assert.throws(() => proposals.takeLogged(7), AssertionError);

@@ -58,8 +58,8 @@ class ShopWorld extends ClusterWorld {
   }
 }
 
-describe("a leader that stamps commands", () => {
-  it("deduplicates a retry that has a new default, or that the schema now rejects", async () => {
+describe("a leader that adds a time and a random seed to commands", () => {
+  it("deduplicates a retry even if the schema would now generate other defaults or reject it", async () => {
     const world = new ShopWorld(1, { nodeCount: 3, createMachine: first, mustAgree: true });
     const client = first.client(world.remote);
     const dueMs = await world.result(client.now()) + 3_000;

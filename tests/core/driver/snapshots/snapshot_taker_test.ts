@@ -165,7 +165,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, 2 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("takes the next snapshot once log replay would take too long, with a limit that is higher after a large snapshot", async () => {
+  it("allows a longer log replay time before the next snapshot if the last snapshot was large", async () => {
     const world = new TakerWorld();
     world.store.totalBytes = 1e9;
     world.assertDueAt(10, SNAPSHOT_REPLAY_MS);
@@ -181,7 +181,7 @@ describe("SnapshotTaker with a slow state machine", () => {
     world.assertDueAt(20, 2.125 * SNAPSHOT_REPLAY_MS);
   });
 
-  it("tolerates three times the log replay time before it takes a snapshot if snapshotEvery is three times the default", () => {
+  it("triples the allowed log replay time if snapshotEvery is three times the default", () => {
     const world = new TakerWorld({ snapshotEvery: 3 * SNAPSHOT_EVERY_DEFAULT });
     world.assertDueAt(10, 3 * SNAPSHOT_REPLAY_MS);
   });

@@ -220,7 +220,7 @@ describe("command digests in format 9", () => {
     );
   });
 
-  it("differ between commands whose fields are the same numbers in another structure", () => {
+  it("differ between commands that have the same bytes split into different fields", () => {
     const world = new World(new KeyValueStore(), FULL_HASH_FORMAT);
     checkReuse(world, { type: "keepHistory", changesMax: 1, bytesMax: 1 }, [
       { type: "delete", key: Uint8Array.of(15), condition: NO_CONDITION },

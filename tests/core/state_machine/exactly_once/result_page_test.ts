@@ -44,7 +44,7 @@ describe("ResultPage", () => {
     }
   });
 
-  it("keeps no unused space for details once it is full", () => {
+  it("allocates no unused bytes once it is full", () => {
     for (const length of [24, 64]) {
       const page = new ResultPage();
       for (let index = 1; page.hasSpace; index += 1) {
@@ -56,7 +56,7 @@ describe("ResultPage", () => {
     }
   });
 
-  it("returns and writes each record unchanged, however similar its neighbors are", () => {
+  it("stores each record exactly, even if adjacent records differ in only one field", () => {
     // Few distinct values make neighbors equal in all fields but one.
     const integer = fc.constantFrom(1, 2, 2 ** 31, 2 ** 32 + 1, 2 ** 53 - 1);
     const result = fc.tuple(
@@ -97,8 +97,8 @@ describe("ResultPage", () => {
   });
 });
 
-describe("the reused result of a put", () => {
-  it("stays unchanged for callers of apply and applyEntry", () => {
+describe("the result buffer of a put", () => {
+  it("is not overwritten by a later put if apply or applyEntry returned it", () => {
     const put = encodePlainPut(Uint8Array.of(1), Uint8Array.of(2));
     const contexts = [1, 2, 3].map((index) => ({ index, term: 1, logTimeMs: 7 }));
     const expected = contexts.map(({ index }) => encodePutResult(index, index === 1));

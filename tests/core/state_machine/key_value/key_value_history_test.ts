@@ -314,7 +314,7 @@ describe("the history of the key-value store", () => {
     assert.equal(replica.state(before + 1).size, keys - first);
   });
 
-  it("keeps a revision that alone exceeds the history size limit until the next revision is written", async () => {
+  it("keeps the latest revision even if it exceeds the size limit, until the next write", async () => {
     for (const prefix of ["", "k"]) {
       const replica = started({ changesMax: 100 });
       for (let i = 0; i < 101; i += 1) replica.put(`k${i}`, "");
@@ -349,7 +349,7 @@ describe("the history of the key-value store", () => {
     assert.deepEqual(other.stateHash(), store.stateHash());
   });
 
-  it("stays identical on the original and on a replica restored from a snapshot while new writes evict the restored changes", async () => {
+  it("evicts the same changes on a replica restored from a snapshot as on the original", async () => {
     const replica = started({ changesMax: 100 });
     // The value is large, so that a few copies fill a page.
     const value = "v".repeat(9_000);

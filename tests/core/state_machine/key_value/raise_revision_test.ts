@@ -19,7 +19,7 @@ function lastAfter(...commands: KvCommand[]): number {
 }
 
 describe("the command raiseRevision", () => {
-  it("raises the revision of an empty store, raises that of a non-empty store only with the despiteKeys option, and is idempotent", () => {
+  it("is idempotent, and needs the despiteKeys option if the store has keys", () => {
     assert.equal(lastAfter(raise(500)), RAISED);
     assert.equal(lastAfter(put("a"), deletePrefix(""), raise(500), put("a")), RAISED + 1);
     assert.equal(lastAfter(put("a"), raise(500)), 11);
@@ -53,7 +53,7 @@ describe("the command raiseRevision", () => {
     assert.notEqual(one.store.stateHash().value, other.store.stateHash().value);
   });
 
-  it("keeps revisions assigned after a restore from backup far above all earlier ones, even if they were raised by a large amount", () => {
+  it("keeps revisions increasing after a restore from backup, even after a very large raise", () => {
     const afterRestore = (above: number): number => {
       const replica = new Replica();
       replica.apply(raise(above));

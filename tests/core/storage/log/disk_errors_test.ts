@@ -307,7 +307,7 @@ describe("a log without free disk space", () => {
     });
   });
 
-  it("waits rather than use disk space reserved with keepFree, but ignores a reservation that exceeded the free space when it was made", async () => {
+  it("does not use space reserved with keepFree, unless the reservation never fitted on the disk", async () => {
     await onFullDisk("kept", async (machine, log) => {
       log.watchShortage(() => {});
       const append = (firstIndex: number) =>

@@ -56,7 +56,7 @@ test("a spare segment file is filled with zeros in advance while the log's write
   });
 });
 
-test("a spare segment file is preallocated without zero-filling while writes are large, and zero-filled again once they are small", async () => {
+test("spare segment files are zero-filled only while writes are small, as the write size changes", async () => {
   await onLog(async (log, spares) => {
     await append(log, 30, 20_000);
     const large = { ...spares };

@@ -21,7 +21,7 @@ function send(builder: ByteBuilder, stream: ReturnType<typeof sink>, value: numb
 }
 
 describe("A byte builder that sends to a stream", () => {
-  it("sends the right bytes if sizes repeat, also after it has moved to new memory", () => {
+  it("sends the right bytes for repeated message sizes, whether or not it can reuse its buffer", () => {
     const builder = new ByteBuilder(64);
     const prng = new Prng("sizes");
     for (let value = 1; value < 256; value += 1) {

@@ -102,7 +102,7 @@ describe("HTTP API port", () => {
     assert.equal(parseEvents(watch.body)[0]!.event, "progress");
   });
 
-  it("gives each put of a batch its own revision, although the store reuses results", async () => {
+  it("returns the correct revision for each of many concurrent puts", async () => {
     await using leader = await start(90);
     const store = new KeyValueClient(leader);
     const keys = Array.from({ length: 16 }, (_, number) => `key${number}`);
@@ -217,7 +217,7 @@ describe("HTTP API port", () => {
     assert.equal(await status("GET /readyz"), 200);
   });
 
-  it("never resumes a watch from an event that a restore has discarded", async () => {
+  it("refuses to resume a watch from an event that was lost in a restore from backup", async () => {
     const destination = mkdtempSync(join(folder, "backups-"));
     const write = async (node: Raft) => {
       const then = ["a", "b"].map((put) => ({ put, value: "" }));

@@ -99,7 +99,7 @@ describe("HTTP leases and locks", () => {
     assert.equal(await store.getItem("service"), null);
   });
 
-  it("gives a free lock to a half-closed client, but does not let it wait", async () => {
+  it("grants a free lock to a client that half-closed its connection, but never queues that client", async () => {
     const acquire = async () => {
       const socket = connect({ ...splitAtPort(learner.apiAddress!)!, allowHalfOpen: true });
       socket.end(requestBytes(`POST /v1/locks/half?lease=${await grant()}&wait=1h`, {}));
@@ -168,7 +168,7 @@ describe("HTTP leases and locks", () => {
     assert.equal((await send("POST /v1/txn", { body })).succeeded, false);
   });
 
-  it("keeps the position and the token of a request that is repeated on another node", async () => {
+  it("keeps the queue position and fencing token if a lock request is retried on another node", async () => {
     const holder = await acquireLock(store, "again", LONG);
     const line = `POST /v1/locks/again?lease=${await grant()}&wait=1h`;
     const lost = await open(line);

@@ -298,7 +298,7 @@ describe("HTTP API routes", () => {
     }
   });
 
-  it("applies one of two racing writes with a list of ETags, and replays its result", async () => {
+  it("applies only one of two concurrent If-Match writes, and returns the same result to its retry", async () => {
     const { revision } = await store.put("race", "old");
     const put = (body: string) =>
       send("PUT /v1/kv/race?ttl=1h", {
@@ -463,7 +463,7 @@ describe("HTTP API routes", () => {
     assert.equal((await resume("?consistency=stale", later)).status, 410);
   });
 
-  it("sends temporary errors to an EventSource as events, and others as a status", async () => {
+  it("reports temporary errors to an EventSource as events, and permanent ones as an HTTP status", async () => {
     const faults = [
       ["overloaded", new errors.OverloadedError("a")],
       ["no_quorum", new errors.NoQuorumError("a")],
@@ -524,7 +524,7 @@ describe("HTTP API routes", () => {
     assert.equal(nodes.custom.readings().watches!.count, 0);
   });
 
-  it("allows a same-origin web page only to subscribe", async () => {
+  it("lets a same-origin web page subscribe to live queries, and denies it all other routes", async () => {
     const headers = { "sec-fetch-site": "same-origin" };
     for (const line of [...READS, ...WRITES]) {
       const { status } = await send(line, { headers, until: "data:" });

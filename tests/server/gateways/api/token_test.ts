@@ -128,7 +128,7 @@ describe("bearer tokens", () => {
     assert.deepEqual(logged.filter((line) => line.includes("eyJ")), []);
   });
 
-  it("restricts a token that is named after a role, like a certificate", async () => {
+  it("denies writes to a token that is named `reader` or has the reader role", async () => {
     const statusOf = async (words: string) =>
       (await send("PUT /v1/kv/a", await issue(words))).status;
     assert.equal(await statusOf("reader"), 403);

@@ -65,7 +65,7 @@ describe("etcd port", () => {
     assert.match(await told, /"created":true.*\n.*server stopped/);
   });
 
-  it("gives each put of a batch its own revision, although the store reuses results", async () => {
+  it("returns the correct revision for each of many concurrent puts", async () => {
     await using node = await Raft.start(optionsOf(71));
     await node.ready("leader", { timeoutMs: 30_000 });
     const store = new KeyValueClient(node);
@@ -78,7 +78,7 @@ describe("etcd port", () => {
     assert.deepEqual(revisions, stored.map((item) => item!.revision));
   });
 
-  it("includes the keys before an empty value in HashKV", async () => {
+  it("changes HashKV if a key changes, even if a later key has an empty value", async () => {
     await using node = await Raft.start(optionsOf(70));
     await node.ready("leader", { timeoutMs: 30_000 });
     const store = new KeyValueClient(node);

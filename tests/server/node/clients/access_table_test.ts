@@ -257,7 +257,7 @@ describe("the table of expected permissions", () => {
   });
 
   // Only a command id from an older release can return the cached result of another command.
-  it("is enforced for a cached result", () => {
+  it("is enforced when a retry would return a result from the deduplication cache", () => {
     const store = new KeyValueStore();
     const apply = (command: KvCommand, index: number) =>
       store.apply(encodeKvCommand(command), { index, term: 1, logTimeMs: 1 } as ApplyContext);

@@ -33,7 +33,7 @@ async function restartAll(world: TlsWorld): Promise<void> {
 }
 
 describe("the access rules that a server enforces", () => {
-  it("include a rule that a follower has stored when the quorum is lost", async () => {
+  it("include a rule that is in a follower's log but not yet applied when the quorum is lost", async () => {
     const world = await TlsWorld.open();
     const { leader, follower } = world;
     const { lastIndex } = world.node(follower).status();
@@ -44,7 +44,7 @@ describe("the access rules that a server enforces", () => {
     assert.equal(world.node(follower).status().appliedIndex, lastIndex);
   });
 
-  it("reflect an unapplied removal of a rule, unless its expected revision is outdated", async () => {
+  it("omit a rule whose removal is in the log but not yet applied, unless that removal will fail", async () => {
     const world = await TlsWorld.open();
     await world.setRules(RULE);
     await assert.rejects(world.result(world.store.setAccess({ rules: [], revision: 0 })));
@@ -56,7 +56,7 @@ describe("the access rules that a server enforces", () => {
     assert.equal(await isOpen(world, 1), true);
   });
 
-  it("are unknown if an import in the log has raised their revisions", async () => {
+  it("count as unknown after a restart without a quorum if the log has a raiseRevision command", async () => {
     const world = await TlsWorld.open();
     const raise = encodeKvCommand({ type: "raiseRevision", above: 1_000, despiteKeys: true });
     await world.result(world.node(world.leader).propose(raise));
@@ -89,7 +89,7 @@ describe("the access rules that a server enforces", () => {
     assert.equal(await isOpen(world, leader), false);
   });
 
-  it("end only the forbidden watches after a snapshot from the leader", async () => {
+  it("are updated by a snapshot from the leader, which ends only the watches that they forbid", async () => {
     const world = await TlsWorld.open(() => ({ trailingEntries: 0 }));
     await world.setRules(RULE, { ...RULE, name: "old" });
     const { leader, follower } = world;

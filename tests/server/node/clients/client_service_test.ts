@@ -163,7 +163,7 @@ describe("ClientService", () => {
     assert.deepEqual(answers, wanted);
   });
 
-  it("announces a blocking query once, and again only after it has sent a response", async () => {
+  it("sends one notice before a batch of blocking queries, and a new one for the next batch", async () => {
     const world = await ServiceWorld.start();
     world.backend.protocol = KEEPALIVE_PROTOCOL;
     const client = await world.connect();

@@ -152,7 +152,7 @@ describe("a node whose join endpoints or peer list point to a cluster other than
     await checkWarned(world, await start(world, { formation: { kind: "peers", peers } }));
   });
 
-  it("is not advised to join the other cluster if that cluster is only one of its own peers, started on the wrong data directory", async () => {
+  it("is not advised to join if the other cluster is a peer that runs on the wrong data directory", async () => {
     const world = await MembershipWorld.grown("stray", 3);
     world.start(2);
     world.kill(1);

@@ -190,7 +190,7 @@ describe("checkHello", () => {
     assert.equal(check(21, forming), "wrongInstance");
   });
 
-  it("rejects a handshake for a member id that has no data directory recorded yet, even from the node that had that id", () => {
+  it("rejects a member id with no recorded data directory, unless the peer's configuration is newer", () => {
     const free: HelloPolicy = { ...policy, instanceOf: () => "" };
     const check = (configurationIndex: number) =>
       checkHello({ ...peer, configurationIndex }, free).refusal;

@@ -85,7 +85,7 @@ describe("members", () => {
     assert.deepEqual(saved.map(({ born }) => born), [true]);
   });
 
-  it("a node with an outdated log accepts a rejoined member's new data directory on redial, having seen it in an earlier handshake", () => {
+  it("a lagging node remembers a rejoined member's new data directory from an earlier handshake", () => {
     const { members, node } = membersOf({ directory: { identity: { ...JOINING, joinIndex: 1 } } });
     const learn = (index: number): void => {
       const known = { index, configuration: configurationOf([1, 2, 4]) };

@@ -23,7 +23,7 @@ async function restoredElsewhere(seed: number): Promise<BackupWorld> {
 }
 
 describe("RevisionFloor", () => {
-  it("remembers the other side's revision across a restart, without a backup destination", async () => {
+  it("raises the revision above that of a stopped fork after a restart, even without backups", async () => {
     const world = await restoredElsewhere(1);
     world.startNode(1, PLAIN);
     await world.pass(8_000);
@@ -35,7 +35,7 @@ describe("RevisionFloor", () => {
     assert.ok(await put(world, 1) > token);
   });
 
-  it("raises the revision above a retired cluster that never ran at the same time", async () => {
+  it("raises the revision above that of a retired fork, even if the two never ran at the same time", async () => {
     const world = await restoredElsewhere(2);
     const token = await put(world, 2);
     world.stopAll();
@@ -45,7 +45,7 @@ describe("RevisionFloor", () => {
     assert.ok(await put(world, 1) > token);
   });
 
-  it("keeps the history if an unrelated cluster with the same name had lower revisions", async () => {
+  it("does not raise the revision for an unrelated cluster with the same name and lower revisions", async () => {
     const world = await BackupWorld.create(4);
     world.startNode(1, AUTOMATIC);
     await world.nextBackup();
@@ -62,7 +62,7 @@ describe("RevisionFloor", () => {
     assert.ok(await put(world, 1) < 100);
   });
 
-  it("keeps the revisions of a cluster that replaced another one with --new", async () => {
+  it("does not raise the revision of a cluster that was started with --new", async () => {
     const world = await restoredElsewhere(3);
     world.stopAll();
     world.startNode(3, `${PLAIN} --backup ${SHARE} --new`);

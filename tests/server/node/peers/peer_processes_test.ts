@@ -44,7 +44,7 @@ const ORIGINALS: Record<string, (world: CloneWorld) => Host> = {
     world.add({ nodeId: 3, witness: true, formation: { ...JOIN, learner: false } }),
 };
 
-describe("PeerProcesses", () => {
+describe("PeerProcesses (two processes that run on copies of one data directory)", () => {
   for (const [role, choose] of Object.entries(ORIGINALS)) {
     for (const hasSameAddress of [false, true]) {
       const where = hasSameAddress ? "the same" : "another";
@@ -104,7 +104,7 @@ describe("PeerProcesses", () => {
   for (const role of ["leader", "follower"] as const) {
     for (const hasSameAddress of [false, true]) {
       const where = hasSameAddress ? "the same" : "another";
-      it(`stops a returning ${role} that lacks committed entries, and keeps its copy at ${where} address`, async () => {
+      it(`stops the original ${role} if it lacks committed entries that its copy at ${where} address has`, async () => {
         // The seed determines which process has the smaller id. In the last run, the copy leads.
         for (let seed = 1; seed <= 3; seed += 1) {
           const world = await CloneWorld.form(3, seed);
@@ -129,7 +129,7 @@ describe("PeerProcesses", () => {
     }
   }
 
-  it("keeps the copy if the original returns while a peer's first probe of it is still pending", async () => {
+  it("stops the outdated original even if it reconnects while peers are still probing it", async () => {
     for (let seed = 1; seed <= 4; seed += 1) {
       const world = await CloneWorld.form(3, seed);
       const original = world.follower;
@@ -147,7 +147,7 @@ describe("PeerProcesses", () => {
     }
   });
 
-  it("keeps a returning process that lacks no committed entry, and stops its copy", async () => {
+  it("stops the copy if the original reconnects and has all committed entries", async () => {
     const world = await CloneWorld.form(3);
     await world.pass(1_000);
     const original = world.follower;
@@ -237,7 +237,7 @@ describe("OwnProcess", () => {
   });
 });
 
-describe("proposePair", () => {
+describe("proposePair (which of two processes with the same identity keeps running)", () => {
   /** The observer has committed entry 20. Entries 1 to 10 have term 1, and the others term 2. */
   function survivorOf(earlier: number[], later: number[] | null, voterIds = [1, 2, 3]): string {
     const seen = (id: string, startedAtMs: number, state: number[] | null) => {
@@ -255,18 +255,18 @@ describe("proposePair", () => {
     return proposePair(...processes, { nodeId: 1, consensus }).survivorId;
   }
 
-  it("keeps the later process if either commit index shows that the earlier one lacks an entry", () => {
+  it("keeps the newer process if the older one lacks a committed entry", () => {
     assert.equal(survivorOf([20, 2, 20, 2], [21, 2, 21, 2]), "later");
     assert.equal(survivorOf([12, 2, 12, 2], [15, 2, 0, 0]), "later");
     assert.equal(survivorOf([30, 1, 10, 1], [15, 2, 15, 2]), "later");
   });
 
-  it("keeps the earlier process if the additional entries of the later one are not committed", () => {
+  it("keeps the older process if it lacks only uncommitted entries", () => {
     assert.equal(survivorOf([20, 2, 15, 2], [25, 3, 20, 2]), "earlier");
     assert.equal(survivorOf([10, 1, 10, 1], [30, 1, 10, 1]), "earlier");
   });
 
-  it("keeps the earlier process of the only voter, and if a process reports no log", () => {
+  it("keeps the older process if the node is the only voter, or if the newer one reports no log", () => {
     assert.equal(survivorOf([20, 2, 20, 2], [21, 3, 21, 3], [1]), "earlier");
     assert.equal(survivorOf([10, 1, 10, 1], null), "earlier");
   });

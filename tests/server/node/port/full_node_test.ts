@@ -128,7 +128,7 @@ describe("A node at its connection limit", () => {
     }
   });
 
-  it("forwards the writes of more client names than it has reserved connections", async () => {
+  it("accepts forwarded writes from more distinct clients than it has reserved connections", async () => {
     const world = await FullWorld.start(3);
     const { certificates } = world.world.network;
     for (const { machine: { name } } of world.cluster.nodes) {

@@ -271,7 +271,7 @@ describe("Port", () => {
     await world.until(() => world.accepted.length === 1);
   });
 
-  it("rejects clients earlier if forwarding uses their file descriptors", async () => {
+  it("accepts fewer clients while forwarding connections use up file descriptors", async () => {
     const world = new PortWorld("outbound");
     world.world.network.openFilesMax = 48;
     const { connections, clients } = (await world.start()).port;

@@ -85,9 +85,9 @@ function wrapper(): StateMachine {
 }
 
 for (const [kind, other] of [["custom", "keyValue"], ["keyValue", "custom"]] as const) {
-  describe(`data of the kind ${kind}`, () => {
+  describe(`a data directory of a ${kind} state machine`, () => {
     for (const source of ["record", "log", "snapshot"]) {
-      it(`is recognized by its ${source}, and a wrong start leaves it unchanged`, async () => {
+      it(`is recognized by its ${source}, and is unchanged after a start with the wrong state machine`, async () => {
         const world = new KindWorld(source);
         await world.startAlone(STARTS[kind]);
         await world.write(kind);
@@ -103,7 +103,7 @@ for (const [kind, other] of [["custom", "keyValue"], ["keyValue", "custom"]] as 
       });
     }
 
-    it("refuses a joining server of the other kind, but not a witness", async () => {
+    it("refuses a joining server with another kind of state machine, but accepts a witness", async () => {
       const world = new KindWorld("join");
       world.start(1, { ...STARTS[kind], formation: { kind: "bootstrap" } });
       await world.assertRefused(2, STARTS[other]);
@@ -117,7 +117,7 @@ for (const [kind, other] of [["custom", "keyValue"], ["keyValue", "custom"]] as 
       ]);
     });
 
-    it("keeps its kind through a rejoin and a recovery", async () => {
+    it("keeps its recorded state machine kind after a rejoin and a recovery", async () => {
       const world = new KindWorld("repair");
       const formation = {
         kind: "peers",
@@ -142,7 +142,7 @@ for (const [kind, other] of [["custom", "keyValue"], ["keyValue", "custom"]] as 
 }
 
 describe("a data directory of the key-value store", () => {
-  it("accepts either kind until it has data", async () => {
+  it("can switch to a custom state machine and back until it has data", async () => {
     const world = new KindWorld("empty");
     for (const kind of ["keyValue", "custom", "keyValue", "custom"] as const) {
       await world.startAlone(STARTS[kind]);
@@ -151,7 +151,7 @@ describe("a data directory of the key-value store", () => {
     await world.assertRefused(1, STARTS.keyValue);
   });
 
-  it("starts without a recorded state machine kind although its log begins with a stray command", async () => {
+  it("is recognized from its log, even if the first command is not a key-value command", async () => {
     const world = new KindWorld("stray");
     await world.startAlone(STARTS.keyValue);
     await world.write("custom");

@@ -60,7 +60,7 @@ describe("A node with a persistent state machine", () => {
     });
   }
 
-  it("saves on a request from within apply, and still recognizes a retry", async () => {
+  it("saves its state if apply calls save(), and deduplicates that command after a restart", async () => {
     const world = await savedWorld();
     const ledger = world.ledger();
     let saved!: Promise<void>;
@@ -110,7 +110,7 @@ describe("A node with a persistent state machine", () => {
     }
   });
 
-  it("transfers leadership for a rebuild, in a cluster with a witness", async () => {
+  it("transfers leadership if it must rebuild damaged files, in a cluster with a witness", async () => {
     const world = new LedgerWorld({ nodeCount: 3, witness: true });
     await world.until(() => world.cluster.isSeated(3), "a witness");
     await world.write(3);
@@ -122,7 +122,7 @@ describe("A node with a persistent state machine", () => {
     assert.ok(!world.node(3).machine.disk.list("data").includes("machine_state"));
   });
 
-  it("rebuilds at the next start if no majority confirms its state", async () => {
+  it("rebuilds its state at the next start if the two nodes of a cluster have diverged", async () => {
     const world = new LedgerWorld({ nodeCount: 2, mustAgree: false });
     await world.write(1);
     await world.check();
@@ -225,7 +225,7 @@ describe("A node with a persistent state machine", () => {
     await world.result(taken);
   });
 
-  it("replaces a damaged snapshot after a resumed start", async () => {
+  it("replaces a damaged snapshot after it restarts from its saved files", async () => {
     const world = await savedWorld();
     const path = corruptSnapshot(world);
     await world.restart();

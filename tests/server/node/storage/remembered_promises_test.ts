@@ -66,7 +66,7 @@ describe("a node's promise not to vote during a leader lease", () => {
     }
   });
 
-  it("binds a restarted node for the saved promise duration, at least one election timeout, unless the saved duration is zero", () => {
+  it("lasts at least one election timeout after a restart, unless the saved duration is zero", () => {
     const waits = [0, null, 1_000, 300, 20_000].map((promiseMs) =>
       startupPromiseMsOf({ promiseMs }, { electionTimeoutMs: 1_000 })
     );

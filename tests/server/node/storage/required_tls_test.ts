@@ -69,7 +69,7 @@ describe("a data directory that last ran with required TLS", () => {
       assert.notDeepEqual(await readTlsFlags(runtime.files, folder), []);
     }));
 
-  it("records TLS in its snapshots, and keeps it in the start command of the health report", () =>
+  it("records TLS use in snapshots, and adds --tls-dir to the start command in the health report", () =>
     afterTls(async (path) => {
       await using node = await start(path, { tls });
       await new KeyValueClient(node).put("key", "value");

@@ -47,7 +47,7 @@ describe("the names of keys", () => {
     assert.equal(names.bytesOf(ids[1]!)[0], 1);
   });
 
-  it("link to each level, but to at most eight", () => {
+  it("are split into at most eight breadcrumb links", () => {
     const labelsOf = (key: string) => new KeyNames().trailOf(bytesOf(key)).map((one) => one.label);
     assert.deepEqual(labelsOf("/a//b"), ["/", "a/", "/"]);
     assert.deepEqual(labelsOf("a/b/c/d/e/f/g/h/i/").slice(0, 2), ["a/b/", "c/"]);

@@ -145,7 +145,7 @@ describe("access to the key browser", () => {
     assert.deepEqual(await world.codes(ann, ["/live/keys?prefix=web/"]), ["denied"]);
   });
 
-  it("shows the changed keys to the token only if it may read every key", async () => {
+  it("includes recent key changes only if the HTTP token may read every key", async () => {
     const world = await PagesWorld.open();
     const changes = async () => (await world.get<LiveView>("/live")).changes;
     assert.notEqual(await changes(), null);

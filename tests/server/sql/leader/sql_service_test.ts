@@ -60,7 +60,7 @@ describe("the SQL service", () => {
     assert.deepEqual(await list(), [2]);
   });
 
-  it("limits the wait for a busy transaction, and the age of that transaction", async () => {
+  it("expires a transaction that stays active too long, and times out the write that waits for it", async () => {
     const { host, send, run } = await started();
     let open = await run("BEGIN");
     const queued = send("INSERT 1; close");
@@ -124,7 +124,7 @@ describe("the SQL service", () => {
     assert.notEqual(host.damage.length, 0);
   });
 
-  it("accepts a baton once, and only from its owner", async () => {
+  it("accepts a baton (stream token) only once, and only from the client that received it", async () => {
     const { run } = await started();
     const open = await run("BEGIN");
     for (const caller of [{ ...WRITER, name: "other" }, { ...WRITER, may: "read" } as const]) {

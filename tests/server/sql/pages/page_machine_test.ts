@@ -36,7 +36,7 @@ async function opened(seed = 1) {
 }
 
 describe("PageMachine", () => {
-  it("ignores a change for another version, and a part of another change", async () => {
+  it("ignores a page write with the wrong database version, change id or part number", async () => {
     const { machine } = await opened();
     assert.ok(write(machine, [2], 1, {}));
     const before = digestOf(machine);
@@ -46,7 +46,7 @@ describe("PageMachine", () => {
     assert.deepEqual(digestOf(machine), before);
   });
 
-  it("completes a change whose first part came with a snapshot", async () => {
+  it("completes a multi-part change whose first part was restored from a snapshot", async () => {
     const [one, other] = [await opened(), await opened()];
     write(one.machine, [2], 7, {});
     await other.host.run(other.machine.restoreSnapshot(stream(snapshotOf(one.machine))));

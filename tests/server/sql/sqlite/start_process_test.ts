@@ -104,7 +104,7 @@ describe("startSqliteProcess", () => {
     await child.expect([["SELECT count(*) FROM t", "0"]]);
   });
 
-  test("writes to the WAL only with permission", async (child, { path }) => {
+  test("leaves the WAL unchanged if a request is not allowed to write", async (child, { path }) => {
     await child.expect([["INSERT INTO t VALUES (1)"]]);
     const wal = readFileSync(`${path}-wal`);
     const hidden = "SELECT * FROM pragma_optimize(0x10002)";
@@ -206,7 +206,7 @@ describe("startSqliteProcess", () => {
     await child.expect([[counters, "3,2,2"]], { stream: 2 ** 40 });
   });
 
-  test("lets DROP TABLE change other tables only if the stream asks for it", async (child) => {
+  test("cascades DROP TABLE to other tables only after an explicit PRAGMA foreign_keys = ON", async (child) => {
     const create = [["CREATE TABLE t (a UNIQUE)"], ["INSERT INTO t VALUES (1)"]] as const;
     await child.expect([
       create[1],

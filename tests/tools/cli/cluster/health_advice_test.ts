@@ -72,7 +72,7 @@ describe("the advice of the health report", () => {
     }
   });
 
-  it("of a node that lost its disk offers a replacement only if the others have a quorum", async () => {
+  it("suggests replacing a node that lost its disk only if the others have a quorum", async () => {
     const world = new AdviceWorld();
     for (const id of [1, 2, 3]) world.up(id, `--id ${id} ${PEERS}`);
     await world.ready(3);

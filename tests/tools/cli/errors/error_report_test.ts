@@ -47,7 +47,7 @@ const report = new RequestReport({
 });
 
 describe("reportError", () => {
-  it("does not count voters that await admission as responding, unless all voters await it", () => {
+  it("counts voters that wait for a leader to admit them separately, unless all voters wait", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const [first, ...others] = report.observations;
     const waiting = others.map((other) => ({ ...other, reached: true, waits: true }));

@@ -314,7 +314,7 @@ describe("a setting as a flag, a variable and a key of the configuration file", 
     assert.deepEqual(await show(globals.flag!), await show(globals.variable!));
   });
 
-  it("exists for every flag of a node, except the listed ones", () => {
+  it("is available in all three forms for every node flag, apart from the listed exceptions", () => {
     const fields = [globalSettings, startSettings].flatMap(fieldsOf);
     assert.deepEqual(
       fields.filter(({ isConfigurable }) => !isConfigurable).map(({ flag }) => flag).join(" "),

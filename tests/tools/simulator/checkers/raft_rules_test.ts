@@ -292,7 +292,7 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onCommit({ ...commit, configurations }), /not durable/);
   });
 
-  it("accepts a commit that has a quorum only in the previous configuration, if the configuration changed in the same event", () => {
+  it("accepts a commit by the previous configuration's quorum during a configuration change", () => {
     const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
     const next = configurationAt(3, members(1, 2, 3, 4), members(1, 2, 3));
     const commit = commitOf(2, 2, three, next);

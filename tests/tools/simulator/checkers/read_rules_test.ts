@@ -29,7 +29,7 @@ describe("Read recency", () => {
     checkRead({ committedIndex: 7, index: 7, servedBy: 1, label: "read of a" });
     assert.throws(
       () => checkRead({ committedIndex: 8, index: 7, servedBy: 1, label: "read of a" }),
-      /"read of a" was answered by node 1 as of index 7/,
+      /"read of a" was served by node 1 as of index 7/,
     );
   });
 });

@@ -52,7 +52,7 @@ class Node {
 }
 
 describe("NodeRules", () => {
-  it("accepts a commit index that a leader advanced in the same event in which it stepped down, but no unjustified commit after that", () => {
+  it("accepts a leader's commit at the moment it steps down, but not a later one", () => {
     const node = new Node(formation(), createBatch({ firstIndex: 2, count: 1, term: 2 }));
     node.becomes("leader", 2);
     node.commitIndex = 2;

@@ -16,7 +16,7 @@ describe("runHealth", () => {
 });
 
 describe("describeCoverage", () => {
-  it("sums each item over the seeds, in one line for each group", () => {
+  it("adds up the coverage counts of all seeds, and prints one line per group", () => {
     const seeds = [{ "b: y": 1, "a: x": 2 }, { "b: y": 3, "b: x": 1 }];
     assert.deepEqual(describeCoverage(seeds), ["a: x (2)", "b: x (1), y (4)"]);
   });

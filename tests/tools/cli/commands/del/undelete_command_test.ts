@@ -293,7 +293,7 @@ describe("raft undelete", () => {
     assert.equal((await world.type([...ALL, "-q", "--yes"])).errors, "");
   });
 
-  it("checks the history only for the key prefix in the saved deletion file, and warns if changes since the deletion were compacted", async () => {
+  it("warns if the history no longer has all changes to the prefix since the deletion", async () => {
     const world = await new UndoWorld(11).fill({ keys: 30, changesMax: 20 });
     const deleted = await world.type("del --prefix k");
     assert.match(decoder.decode(world.admin.disk.content(world.files[0]!)!), /^.*"key":"k"\}\n/);

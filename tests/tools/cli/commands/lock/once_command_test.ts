@@ -37,7 +37,7 @@ describe("raft once", () => {
   const faults: Readonly<Record<string, (context: Context) => void>> = {
     "its machine dies": ({ first }) => first.machine.crash("kill"),
     "CMD is killed": ({ work }) => work.signal("SIGKILL"),
-    "it is stopped, and CMD ends with 0 by that": ({ world, first, work }) => {
+    "it is stopped, and CMD then exits with code 0": ({ world, first, work }) => {
       world.ignoresSigterm = true;
       first.host.signal("SIGTERM");
       world.world.scheduler.schedule(() => work.end(0), 100);

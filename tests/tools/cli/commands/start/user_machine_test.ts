@@ -41,7 +41,7 @@ function loadBy(
 }
 
 describe("a user-defined state machine", () => {
-  it("can be a definition", async () => {
+  it("can be the result of defineStateMachine", async () => {
     const counter = defineStateMachine({ total: 0 }).command("add", (state) => state.total += 1);
     const { stateMachine } = await load(counter);
     assert.equal(stateMachine.refusal!(counter.encode.add()), null);
@@ -58,7 +58,7 @@ describe("a user-defined state machine", () => {
     }
   });
 
-  it("starts empty after a restart in one process, also with state in module variables", async () => {
+  it("starts empty after an in-process restart, even if it keeps state in module variables", async () => {
     let count = 0;
     class Counter extends Echo {
       override apply(): Uint8Array {

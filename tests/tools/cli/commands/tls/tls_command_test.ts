@@ -159,7 +159,7 @@ describe("raft tls revoke", () => {
       .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
 
   itWithCa(
-    "lists a certificate in every TLS directory, and a renewal replaces its key",
+    "adds a certificate to every revocation list, and renewing it creates a new key",
     async (dir) => {
       await dir.make("issue 1 --ca @tls");
       const { id } = JSON.parse((await dir.make("client web --ca @tls -o json")).output);
@@ -183,22 +183,25 @@ describe("raft tls revoke", () => {
     },
   );
 
-  itWithCa("lists tokens from concurrent commands, and never prints one", async (dir) => {
-    const ids = ["1", "2", "3", "4"].map((digit) => digit.repeat(32));
-    const tokens = ids.map((jti) => tokenWith({ sub: "ci", jti }));
-    writeFileSync(dir.path("token"), `Bearer ${tokens[0]}\r\n`);
-    const runs = await Promise.all([
-      ...["@token", "-", tokens[2], ids[3]].map((what) =>
-        dir.run(`revoke ${what} --ca @tls`, tokens[1])
-      ),
-      dir.run(`revoke ${tokenWith({ sub: "ci" })} --ca @tls`),
-      dir.run(`revoke ${tokens[0]!.slice(0, 40)} --ca @tls`),
-    ]);
-    assert.deepEqual(runs.map(({ exit }) => exit), [0, 0, 0, 0, 9, 3]);
-    const list = dir.read("tls/revoked.txt");
-    assert.deepEqual(new Set(idsIn(list)), new Set(ids));
-    for (const { output, errors } of runs) assert.doesNotMatch(output + errors + list, /eyJ/);
-  });
+  itWithCa(
+    "records all tokens that concurrent commands revoke, and never prints a token",
+    async (dir) => {
+      const ids = ["1", "2", "3", "4"].map((digit) => digit.repeat(32));
+      const tokens = ids.map((jti) => tokenWith({ sub: "ci", jti }));
+      writeFileSync(dir.path("token"), `Bearer ${tokens[0]}\r\n`);
+      const runs = await Promise.all([
+        ...["@token", "-", tokens[2], ids[3]].map((what) =>
+          dir.run(`revoke ${what} --ca @tls`, tokens[1])
+        ),
+        dir.run(`revoke ${tokenWith({ sub: "ci" })} --ca @tls`),
+        dir.run(`revoke ${tokens[0]!.slice(0, 40)} --ca @tls`),
+      ]);
+      assert.deepEqual(runs.map(({ exit }) => exit), [0, 0, 0, 0, 9, 3]);
+      const list = dir.read("tls/revoked.txt");
+      assert.deepEqual(new Set(idsIn(list)), new Set(ids));
+      for (const { output, errors } of runs) assert.doesNotMatch(output + errors + list, /eyJ/);
+    },
+  );
 
   itWithCa("changes nothing for a CA, a key, an unknown name or a damaged list", async (dir) => {
     await dir.make("client web --ca @tls");

@@ -85,7 +85,7 @@ describe("a transaction in etcdctl syntax", () => {
     }
   });
 
-  it("support for etcdctl syntax leaves the if/then/else syntax unchanged: its words are still quoted as in a shell", () => {
+  it("does not affect the shell-style quoting of the if/then/else syntax", () => {
     const { then } = parseTransactionText(`then put k a\\ "b"'c' #d`);
     assert.deepEqual(then, [put("a bc")]);
   });
