@@ -9,3 +9,13 @@ export const BUN_SETTINGS: Readonly<Record<string, string>> = {
   "BUN_JSC_useConcurrentGC": "0",
   "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "640000",
 };
+
+/**
+ * Makes Bun optimize only very hot code. A node optimizes early by default, which does not pay off
+ * in the few seconds that it runs in an end-to-end test.
+ */
+export const LAZY_JIT_SETTINGS: Readonly<Record<string, string>> = {
+  "BUN_JSC_thresholdForOptimizeAfterWarmUp": "5000",
+  "BUN_JSC_thresholdForOptimizeSoon": "5000",
+  "BUN_JSC_useFTLJIT": "0",
+};

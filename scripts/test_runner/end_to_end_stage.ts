@@ -6,6 +6,7 @@
  */
 import { join } from "node:path";
 import process from "node:process";
+import { LAZY_JIT_SETTINGS } from "./bun_settings.ts";
 import { findFiles } from "./find_files.ts";
 import { installPackage } from "./install_package.ts";
 import { runTests } from "./run_tests.ts";
@@ -25,13 +26,20 @@ const PROCESSES = 4;
 
 /** The slowest groups, longest first. They start first so that they do not delay the end. */
 const slowest = [
-  ...["guides", "agenda_kills", "package", "examples", "kubernetes", "sql_operations"],
-  ...["cli_demo", "http_lock", "commands", "live_page", "chaos", "tls", "full_disk"],
-  ...["strace_failure", "autopilot", "mixed_runtimes", "sql_orms", "durability_crash"],
+  ...["guides", "agenda_kills", "sql_orms", "package", "examples", "self_managed_service"],
+  ...["sql_operations", "chaos", "kubernetes", "http_lock", "cli_demo", "live_page", "commands"],
+  ...["tls", "autopilot", "full_disk", "strace_failure", "mixed_runtimes", "http_api"],
+  ...["durability_crash", "wire_capture", "failover", "operations", "sqlite_storage"],
 ];
 
 /** How many processes share a group. In one process, the guides would outlast all other groups. */
-const SHARDS: Readonly<Record<string, number>> = { guides: 2 };
+const SHARDS: Readonly<Record<string, number>> = { guides: 3 };
+
+/**
+ * These groups check a node's engine settings or its memory use, or are the only test of the binary
+ * in their tier. They always run with the default JIT settings. In a round, every group does.
+ */
+const DEFAULT_JIT_GROUPS = ["cli_start", "programs", "hostile_http2", "hostile_port", "smoke"];
 
 const packageFolder = ({ scratch }: StageContext): string => join(scratch, "package");
 
@@ -78,7 +86,9 @@ export async function runEndToEnd(
   const results: StageResult[] = [];
   const work = async (): Promise<void> => {
     for (const [i, { group, own, shard, shards }] of waiting) {
+      const hasDefaultJit = context.coverage.kind === "round" || DEFAULT_JIT_GROUPS.includes(group);
       const variables = {
+        ...hasDefaultJit ? {} : LAZY_JIT_SETTINGS,
         // The pid keeps concurrent runs of the test suite on different ports.
         TEST_PORT_BLOCK: String(process.pid + i),
         TEST_SHARD: `${shard}/${shards}`,

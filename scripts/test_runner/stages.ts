@@ -106,6 +106,14 @@ export const stages: readonly Stage[] = [
   // not disturb them.
   slowUnitStage,
   simulatorStage("bun"),
+  simulatorStage("node"),
+  simulatorStage("deno"),
+  sampleStage,
+  commandStage(
+    { name: "pages", summary: "npm run docs has no warning", tier: "extended" },
+    ["bun", "scripts/docs.ts"],
+  ),
+  // These stages use real timers, so they start as late as possible.
   runtimeUnitStage("node"),
   runtimeUnitStage("deno"),
   pureUnitStage("node"),
@@ -117,16 +125,9 @@ export const stages: readonly Stage[] = [
     ["deno", "check"],
   ),
   docsStage,
-  commandStage(
-    { name: "pages", summary: "npm run docs has no warning", tier: "extended" },
-    ["bun", "scripts/docs.ts"],
-  ),
   smokeStage,
   contractStage("node"),
   contractStage("deno"),
   tidyStage,
-  sampleStage,
-  simulatorStage("node"),
-  simulatorStage("deno"),
   tracesStage,
 ];

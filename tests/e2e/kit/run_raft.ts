@@ -8,6 +8,7 @@ import { Buffer } from "node:buffer";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { LAZY_JIT_SETTINGS } from "../../../scripts/test_runner/bun_settings.ts";
 import { WAIT_MAX_MS } from "./eventually.ts";
 import { OwnProcess } from "./own_process.ts";
 import { tlsVariables } from "./tls_everywhere.ts";
@@ -27,10 +28,15 @@ export const raftCommand: readonly string[] = process.env["E2E_RAFT_COMMAND"]?.s
  */
 const timing = { RAFT_ELECTION_TIMEOUT: "10s", RAFT_STOP_TIMEOUT: `${WAIT_MAX_MS}ms` };
 
-/** Returns the test environment, without inherited variables that would affect `raft`. */
+/**
+ * Returns the test environment. Of the inherited variables that affect `raft`, it keeps only the
+ * JIT settings of the test runner.
+ */
 export function cleanEnvironment(): Record<string, string | undefined> {
   const kept = Object.entries(process.env)
-    .filter(([name]) => !/^(?:RAFT_|BUN_|NODE_|FORCE_COLOR)/.test(name));
+    .filter(([name]) =>
+      name in LAZY_JIT_SETTINGS || !/^(?:RAFT_|BUN_|NODE_|FORCE_COLOR)/.test(name)
+    );
   return { ...Object.fromEntries(kept), NO_COLOR: "1", ...timing, ...tlsVariables };
 }
 

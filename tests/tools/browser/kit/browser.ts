@@ -23,7 +23,8 @@ export async function launchBrowser(): Promise<Browser> {
   // Chromium's sandbox needs privileges that root in a container does not have.
   return await chromium.launch({
     executablePath,
-    args: ["--no-sandbox"],
+    // An emulated GPU is slower than drawing without one.
+    args: ["--no-sandbox", "--disable-gpu", "--disable-software-rasterizer"],
     timeout: WAIT_MAX_MS,
   });
 }
