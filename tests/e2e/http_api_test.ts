@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
 import { detectRuntime, RaftClient } from "../../mod.ts";
+import { valuesOf } from "../kit/slice.ts";
 import { parseEvents } from "../server/gateways/api/api_messages.ts";
 import { elapse, eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
@@ -12,12 +13,12 @@ import { OwnProcess } from "./kit/own_process.ts";
 import { cleanEnvironment, raftCommand } from "./kit/run_raft.ts";
 import { plainVariables } from "./kit/tls_everywhere.ts";
 
-const INCREMENTS = 10_000;
+const INCREMENTS = valuesOf({ whole: 10_000, slice: 1_500 }).numRuns;
 const WRITERS = 32;
 const KILLS = 4;
 const RETRY_MS = 20;
 
-it("counts 10,000 retried increments exactly, and a watch sees each one once", {
+it(`counts ${INCREMENTS} retried increments exactly, and a watch sees each one once`, {
   timeout: TEST_TIMEOUT_MS,
 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), "raft-api-"));

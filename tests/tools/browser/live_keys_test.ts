@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { after } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import { acquireLock, KeyValueClient, Raft, RaftMonitor, runOnce } from "../../../mod.ts";
+import { sliceOf } from "../../kit/slice.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, openLink } from "./kit/browser.ts";
 import { SCREENS, screenshot } from "./kit/screens.ts";
@@ -123,7 +124,7 @@ describeInBrowser("the key browser", (test) => {
     }
   });
 
-  for (const viewport of SCREENS) {
+  for (const viewport of sliceOf(SCREENS, { oneIn: 2 })) {
     test(`navigates 100,000 keys at ${viewport.width} px`, async (browser) => {
       const { page, close } = await open(browser, `token=${TOKEN}`, viewport);
       const link = (name: string) => page.getByRole("link", { name, exact: true });

@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import type { Browser, Locator, Page } from "playwright-core";
 import type { LiveView } from "../../../src/core/wire/messages/live_view.ts";
 import { figuresOf } from "../../../src/tools/browser/live/figures.ts";
+import { sliceOf } from "../../kit/slice.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
 import { MockCluster } from "./kit/live_views.ts";
@@ -56,7 +57,7 @@ const styleOf = (page: Page, selector: string, property: string): Promise<string
   page.evaluate(`getComputedStyle(document.querySelector("${selector}")).${property}`);
 
 describeInBrowser("the overview", (test) => {
-  for (const viewport of SCREENS) {
+  for (const viewport of sliceOf(SCREENS, { oneIn: 2 })) {
     test(`shows the figures and a failed node at ${viewport.width} px`, async (browser) => {
       const cluster = new MockCluster();
       const { page, close } = await open(browser, cluster, { viewport });

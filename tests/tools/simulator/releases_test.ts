@@ -10,7 +10,7 @@ import {
   simulateStateMachine,
   StateMachineSimulationError,
 } from "../../../src/tools/testing/mod.ts";
-import { RELEASE_SEEDS, seedsOf } from "../../kit/slice.ts";
+import { RELEASE_SEEDS, seedsOf, sliceOf } from "../../kit/slice.ts";
 import { firstTill, through, till, trialOf } from "./release_trials.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
@@ -81,7 +81,7 @@ describe("simulateStateMachine with earlier releases", () => {
     });
   }
 
-  for (const [mistake, [releases, found]] of Object.entries(mistakes)) {
+  for (const [mistake, [releases, found]] of sliceOf(Object.entries(mistakes), { oneIn: 3 })) {
     it(`detects ${mistake}`, async () => {
       // Without faults there is no shrinking, which would take many runs. The seed decides which
       // check fails first, and so the message.

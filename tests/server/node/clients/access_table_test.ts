@@ -26,6 +26,7 @@ import {
   type RulesState,
 } from "../../../../src/server/node/clients/access_decision.ts";
 import { ActiveRules } from "../../../../src/server/node/clients/active_rules.ts";
+import { sliceOf } from "../../../kit/slice.ts";
 import {
   COMMANDS,
   etcdMethods,
@@ -190,7 +191,7 @@ async function checkTable(rules: Rules, hasQuorum: boolean): Promise<void> {
     );
   }
   const checkPlace = async (place: Place, id: NodeId): Promise<void> => {
-    for (const person of PEOPLE) {
+    for (const person of sliceOf(PEOPLE, { oneIn: 3 })) {
       const client = world.client(person.name, person.role);
       const cell = { world, client, person, id, leases: { kept, revocable: revocable.pop()! } };
       const attempts = [

@@ -35,7 +35,7 @@ describe("A node with a persistent state machine", () => {
     it(`discards files ${name}`, () => run(SEED));
   }
 
-  for (const seed of seedsOf({ whole: 12, slice: 2 })) {
+  for (const seed of seedsOf({ whole: 12, slice: 1 })) {
     it(`matches a reference model under random faults, seed ${seed}`, async () => {
       const machines = seed % 2 === 0
         ? { createMachine: () => new ShortLedger() }

@@ -13,6 +13,7 @@ import { startSettings } from "../../../../src/core/config/start_settings.ts";
 import { storeSettings } from "../../../../src/core/config/store_settings.ts";
 import type { Catalogue, Command } from "../../../../src/tools/cli/command.ts";
 import { LineSession } from "../../../../src/tools/cli/line_session.ts";
+import { sliceOf } from "../../../kit/slice.ts";
 import { skip as lacksSqlite } from "../../../server/sql/sqlite/child_kit.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
@@ -208,7 +209,7 @@ async function compareSources(given: Given, observe: Observe): Promise<boolean> 
 }
 
 describe("a setting as a flag, a variable and a key of the configuration file", () => {
-  for (const field of configurable(startSettings)) {
+  for (const field of sliceOf(configurable(startSettings), { oneIn: 3 })) {
     const skip = /^(?:store|sql-)/.test(field.flag) && lacksSqlite;
     it(`has the same effect on raft start: --${field.flag}`, { skip }, async () => {
       for (const line of START_LINES) {
