@@ -212,7 +212,7 @@ describe("PeerLink", () => {
   for (
     const [name, bytes, reason] of [
       ["bytes that are no message", new TextEncoder().encode("HTTP/1.1 400 Bad"), /HTTP/],
-      ["a second hello reply", replyBytes(replyOf(2)), /sent a helloReply instead/],
+      ["a second handshake reply", replyBytes(replyOf(2)), /sent a helloReply instead/],
     ] as const
   ) {
     it(`closes the connection and redials on ${name} (bug: crash on malformed input)`, async () => {

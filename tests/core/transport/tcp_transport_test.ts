@@ -233,11 +233,11 @@ describe("TcpTransport", () => {
     const [name, bytes, reason] of [
       ["garbage", new Uint8Array(100).fill(0x77), /segments: expected exactly 1/],
       [
-        "a second hello",
+        "a second handshake",
         encodePeerMessage({ type: "hello", hello: helloFrom(2, 1) }),
         /sent a hello twice/,
       ],
-      ["a hello reply", replyBytes(replyOf(2)), /sent a helloReply twice/],
+      ["a handshake reply", replyBytes(replyOf(2)), /sent a helloReply twice/],
       [
         "a flipped bit",
         encodePeerMessage(readRequest(7)).map((byte, i) => i === 33 ? byte ^ 0x10 : byte),

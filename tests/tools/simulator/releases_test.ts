@@ -43,7 +43,7 @@ const mistakes: Record<string, [releases: (() => StateMachine)[], found: RegExp]
     ],
     /\(earlierReleases\[0\]\) cannot read a snapshot of version 1, .*: No form 1/,
   ],
-  "a new command that does not say its version": [
+  "a new command that does not declare its version": [
     [() => firstTill({ isCareless: true }), second(() => ({ versionOf: undefined }))],
     /diverged at entry \d+, "\\"double\\""/,
   ],
@@ -51,7 +51,7 @@ const mistakes: Record<string, [releases: (() => StateMachine)[], found: RegExp]
     [firstTill, second(() => ({ upgrade: () => assert.fail("no such field") }))],
     /upgrade threw \(createMachine\): no such field/,
   ],
-  "an earlier release that throws, where nothing is to be mended": [
+  "an earlier release that throws, if mendsThrows is not set": [
     [() => firstTill({ throwsAt: 13 }), () => till(1, 2)],
     /apply failed on "13" \(earlierReleases\[0\]\): 13 is unlucky/,
   ],

@@ -130,7 +130,7 @@ const foreign: readonly { name: string; bytes: Uint8Array; reason: RegExp }[] = 
   },
   { name: "a frame of nothing", bytes: frameHeader(1, 0), reason: /message of 0 words/ },
   {
-    name: "a hello with a flipped bit",
+    name: "a handshake with a flipped bit",
     bytes: HELLO.map((byte, i) => i === HELLO.length - 9 ? byte ^ 4 : byte),
     reason: /Checksum mismatch/,
   },
