@@ -7,6 +7,9 @@ export const BUN_SETTINGS: Readonly<Record<string, string>> = {
   "MIMALLOC_PURGE_DELAY": "10000",
   "BUN_JSC_largeHeapSize": "67108864",
   "BUN_JSC_useConcurrentGC": "0",
+  "BUN_JSC_numberOfGCMarkers": "1",
+  "BUN_JSC_thresholdForOptimizeAfterWarmUp": "5000",
+  "BUN_JSC_thresholdForOptimizeSoon": "5000",
   "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "640000",
 };
 

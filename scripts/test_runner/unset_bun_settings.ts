@@ -5,4 +5,8 @@
 import process from "node:process";
 import { BUN_SETTINGS } from "./bun_settings.ts";
 
-for (const name of Object.keys(BUN_SETTINGS)) delete process.env[name];
+const names = Object.keys(BUN_SETTINGS);
+// An end-to-end test has only some of these variables, and passes them on to its nodes.
+if (names.every((name) => name in process.env)) {
+  for (const name of names) delete process.env[name];
+}
