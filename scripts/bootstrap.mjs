@@ -42,14 +42,20 @@ function isInstalled() {
   ) && spawnSync(bun, ["--version"]).status === 0;
 }
 
-function install() {
-  console.error("bootstrap: installing the pinned dependencies with npm ci");
-  const result = spawnSync(windows ? "npm.cmd" : "npm", ["ci", "--no-fund", "--no-audit"], {
+function runNpmCi(...flags) {
+  return spawnSync(windows ? "npm.cmd" : "npm", ["ci", "--no-fund", "--no-audit", ...flags], {
     cwd: root,
     // Redirect npm's output to stderr, because stdout belongs to the script.
     stdio: ["ignore", 2, 2],
     shell: windows,
   });
+}
+
+function install() {
+  console.error("bootstrap: installing the pinned dependencies with npm ci");
+  let result = runNpmCi("--prefer-offline");
+  // The cached metadata of a package may be older than the pinned version.
+  if (result.status !== 0 && result.signal === null) result = runNpmCi();
   if (result.status !== 0) {
     console.error(`bootstrap: npm ci failed: ${result.error?.message ?? `exit ${result.status}`}`);
     process.exit(result.status ?? 1);
