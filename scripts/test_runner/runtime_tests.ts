@@ -27,7 +27,7 @@ const testsOfPrograms = /^tests\/tools\/cli\/child\//;
 const testsOfBun = /^tests\/(?:scripts|fuzz|tools\/(?:cli|simulator|testing))\//;
 
 /** In a slice, Node and Deno each run one in this many of the files that only use the runtime. */
-const SAMPLE_ONE_IN = 3;
+const SAMPLE_ONE_IN = 5;
 
 function testsRuntimeDirectly(file: string): boolean {
   return testsOfRuntimes.test(file) || testsOfPrograms.test(file) || file === testOfEncodings;

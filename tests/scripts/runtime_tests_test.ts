@@ -37,19 +37,19 @@ describe("findRuntimeTests", () => {
 
 describe("sampleRuntimeTests", () => {
   const adapter = "tests/base/runtime/own_test.ts";
-  const all = [adapter, "a", "b", "c"];
+  const all = [adapter, "a", "b", "c", "d", "e"];
 
   it("selects every file in a full test run (a round)", () => {
     const coverage = { kind: "round", number: 1 } as const;
     assert.deepEqual(sampleRuntimeTests(all, { runtime: "node", coverage }), all);
   });
 
-  it("selects the adapter tests in every partial run, and each other file in one run of three", () => {
+  it("selects the adapter tests in every partial run, and each other file in one run of five", () => {
     const samplesOf = (runtime: "node" | "deno") =>
-      [3, 4, 5].map((number) =>
+      [5, 6, 7, 8, 9].map((number) =>
         sampleRuntimeTests(all, { runtime, coverage: { kind: "slice", number } })
       );
-    assert.deepEqual(samplesOf("node"), [[adapter, "a"], [adapter, "b"], [adapter, "c"]]);
-    assert.deepEqual(samplesOf("deno"), [[adapter, "b"], [adapter, "c"], [adapter, "a"]]);
+    assert.deepEqual(samplesOf("node"), [..."abcde"].map((file) => [adapter, file]));
+    assert.deepEqual(samplesOf("deno"), [..."bcdea"].map((file) => [adapter, file]));
   });
 });

@@ -10,10 +10,13 @@ import { simulate } from "../../src/tools/simulator/simulation.ts";
 import { drawCorePlan } from "../kit/core_plan.ts";
 import { runCores } from "../kit/core_run.ts";
 import { drain } from "../kit/microtask_drain.ts";
-import { CLUSTER_MS, SEED, seedsOf } from "../kit/slice.ts";
+import { CLUSTER_MS, seedsOf } from "../kit/slice.ts";
 
 /** About one disaster seed in six loses all disks and restores a backup. */
 const RESTORE_SEEDS_MAX = 200;
+
+/** The search starts at a seed that is known to do so, because each attempt takes seconds. */
+const RESTORE_SEED = 15;
 
 describe("simulator sample", () => {
   for (const witness of [false, true]) {
@@ -35,7 +38,7 @@ describe("simulator sample", () => {
   }
 
   it("a cluster that loses all disks restores its backup", async () => {
-    for (let seed = SEED; seed < SEED + RESTORE_SEEDS_MAX; seed += 1) {
+    for (let seed = RESTORE_SEED; seed < RESTORE_SEED + RESTORE_SEEDS_MAX; seed += 1) {
       if (!drawDisasterPlan(seed).restore?.startsWith("--restore")) continue;
       const { result, lines } = (await runDisasters(seed, { drain }))!;
       const replay = `replay: raft simulate ${result.replay?.join(" ")}`;
