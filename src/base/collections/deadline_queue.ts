@@ -13,14 +13,14 @@
 import { assert } from "../assert.ts";
 import type { LogTimeMs } from "../types.ts";
 
-/** Only the queue may modify `queuedDeadlineMs` and `heapIndex`. */
+/** Only the queue may modify `queuedMs` and `queuePlace`. */
 export interface QueuedDeadline {
   /** Call `deadlineChanged` on the queue after changing this. */
   readonly deadlineMs: LogTimeMs;
   /** The deadline by which the heap orders this item. It is never later than `deadlineMs`. */
-  queuedDeadlineMs: LogTimeMs;
+  queuedMs: LogTimeMs;
   /** -1 if the item is not queued. */
-  heapIndex: number;
+  queuePlace: number;
 }
 
 export class DeadlineQueue<Item extends QueuedDeadline> {
@@ -37,39 +37,39 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
   }
 
   add(item: Item): void {
-    assert(item.heapIndex === -1, () => `an item is queued twice, at ${item.heapIndex}`);
-    item.queuedDeadlineMs = item.deadlineMs;
+    assert(item.queuePlace === -1, () => `an item is queued twice, at ${item.queuePlace}`);
+    item.queuedMs = item.deadlineMs;
     this.#heap.push(item);
     this.#siftUp(item, this.#heap.length - 1);
   }
 
   remove(item: Item): void {
     const index = this.#indexOf(item);
-    item.heapIndex = -1;
+    item.queuePlace = -1;
     const last = this.#heap.pop()!;
     if (last === item) return;
     this.#siftUp(last, index);
-    this.#siftDown(last, last.heapIndex);
+    this.#siftDown(last, last.queuePlace);
   }
 
   deadlineChanged(item: Item): void {
     const index = this.#indexOf(item);
-    if (item.deadlineMs >= item.queuedDeadlineMs) return;
-    item.queuedDeadlineMs = item.deadlineMs;
+    if (item.deadlineMs >= item.queuedMs) return;
+    item.queuedMs = item.deadlineMs;
     this.#siftUp(item, index);
   }
 
   first(): Item | undefined {
     for (;;) {
       const item = this.#heap[0];
-      if (item === undefined || item.queuedDeadlineMs === item.deadlineMs) return item;
+      if (item === undefined || item.queuedMs === item.deadlineMs) return item;
       assert(
-        item.queuedDeadlineMs < item.deadlineMs,
+        item.queuedMs < item.deadlineMs,
         () =>
-          `the queued deadline ${item.queuedDeadlineMs} is not before ` +
+          `the queued deadline ${item.queuedMs} is not before ` +
           `the current deadline ${item.deadlineMs}`,
       );
-      item.queuedDeadlineMs = item.deadlineMs;
+      item.queuedMs = item.deadlineMs;
       this.#siftDown(item, 0);
     }
   }
@@ -80,7 +80,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     for (const pending = [0]; pending.length > 0 && count < max;) {
       const at = pending.pop()!;
       const item = this.#heap[at];
-      if (item === undefined || item.queuedDeadlineMs > timeMs) continue;
+      if (item === undefined || item.queuedMs > timeMs) continue;
       if (item.deadlineMs <= timeMs) count += 1;
       pending.push(2 * at + 1, 2 * at + 2);
     }
@@ -88,13 +88,13 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
   }
 
   #indexOf(item: Item): number {
-    const index = item.heapIndex;
+    const index = item.queuePlace;
     assert(this.#heap[index] === item, () => `position ${index} of the queue holds another item`);
     return index;
   }
 
   #isBefore(a: Item, b: Item): boolean {
-    if (a.queuedDeadlineMs !== b.queuedDeadlineMs) return a.queuedDeadlineMs < b.queuedDeadlineMs;
+    if (a.queuedMs !== b.queuedMs) return a.queuedMs < b.queuedMs;
     return this.#tieBreaker(a, b);
   }
 
@@ -105,11 +105,11 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
       const parent = heap[(at - 1) >> 1]!;
       if (!this.#isBefore(item, parent)) break;
       heap[at] = parent;
-      parent.heapIndex = at;
+      parent.queuePlace = at;
       at = (at - 1) >> 1;
     }
     heap[at] = item;
-    item.heapIndex = at;
+    item.queuePlace = at;
   }
 
   #siftDown(item: Item, index: number): void {
@@ -122,10 +122,10 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
       const child = heap[next]!;
       if (!this.#isBefore(child, item)) break;
       heap[at] = child;
-      child.heapIndex = at;
+      child.queuePlace = at;
       at = next;
     }
     heap[at] = item;
-    item.heapIndex = at;
+    item.queuePlace = at;
   }
 }

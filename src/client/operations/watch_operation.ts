@@ -104,7 +104,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     const result = this.#sharedProgress?.result ?? null;
     if (result === null || result === this.#lastProgress) return;
     this.#lastProgress = result;
-    this.#reader.onResult(result as Bytes);
+    this.#reader.told(result as Bytes);
   }
 
   /** Later progress notifications from the current node do not apply to this watch. */
@@ -158,7 +158,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
         if (!this.#isEstablished) this.#onStarted(atMs);
         this.#lastProgress = this.#sharedProgress?.result ?? null;
         if (this.endpoint !== null) this.host.finder.refreshMembers(atMs, this.endpoint);
-        return this.#reader.onResult(this.host.slab.detach(answer.result));
+        return this.#reader.told(this.host.slab.detach(answer.result));
       case "errorAnswer":
         if (answer.code === "overloaded") this.#limiter.respondedMs = atMs;
         if (

@@ -151,7 +151,7 @@ export class Agenda {
     this.#timers.delete(key);
     if (timer === null) return;
     const { name, input, timeMs, deadlineMs } = timer;
-    const [sequence, queuedDeadlineMs] = [this.#nextTimerSequence++, deadlineMs];
+    const [sequence, queuedMs] = [this.#nextTimerSequence++, deadlineMs];
     const queued = {
       key,
       name,
@@ -159,8 +159,8 @@ export class Agenda {
       timeMs,
       deadlineMs,
       sequence,
-      queuedDeadlineMs,
-      heapIndex: -1,
+      queuedMs,
+      queuePlace: -1,
     };
     this.#timers.set(key, queued);
     this.#timerQueue.add(queued);

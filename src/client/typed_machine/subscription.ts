@@ -55,7 +55,7 @@ export class Subscription implements LiveQuery<unknown> {
     const reader: WatchReader = {
       isSubscription: true,
       request: () => encodeLiveMessage({ index: this.#latestResultIndex, body: query }),
-      onResult: (bytes) => this.#receive(bytes),
+      told: (bytes) => this.#receive(bytes),
       lost: () => {},
       failed: (error) => this.#fail(error),
     };

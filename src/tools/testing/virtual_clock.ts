@@ -27,15 +27,15 @@ export class VirtualClock {
       callback,
       deadlineMs,
       sequence: this.#sequence++,
-      queuedDeadlineMs: 0,
-      heapIndex: -1,
+      queuedMs: 0,
+      queuePlace: -1,
     };
     this.#queue.add(timer);
     return timer;
   }
 
   clearTimer(timer: TimerHandle): void {
-    if ((timer as VirtualTimer).heapIndex >= 0) this.#queue.remove(timer as VirtualTimer);
+    if ((timer as VirtualTimer).queuePlace >= 0) this.#queue.remove(timer as VirtualTimer);
   }
 
   defer(callback: () => void): void {

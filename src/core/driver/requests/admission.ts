@@ -151,15 +151,15 @@ export class Admission {
   }
 
   #authorizationError({ sink, commandId, command }: Proposal): RaftError | null {
-    const { authorizer = null } = sink;
-    if (authorizer === null) return null;
+    const { judge = null } = sink;
+    if (judge === null) return null;
     const { isLeader } = this.#driver;
-    if (authorizer.usesAccessRules && isLeader && !this.#hasAppliedEarlierTerms) {
+    if (judge.isByRules && isLeader && !this.#hasAppliedEarlierTerms) {
       return new OverloadedError(
         "Cannot check the command's permissions until the new leader has applied its log",
       );
     }
-    const denied = authorizer.commandError(commandId, command);
+    const denied = judge.commandError(commandId, command);
     // A follower redirects instead of denying, because it may not have applied the permission yet.
     return denied === null || isLeader ? denied : this.#leaderContact.notLeader();
   }

@@ -365,7 +365,7 @@ export class Reads {
       if (this.#options.gate.isTooEarly(query.query)) {
         return rejectQuery(query, this.#parts.tooEarlyError());
       }
-      const denied = query.sink.authorizer?.queryError(query.query) ?? null;
+      const denied = query.sink.judge?.queryError(query.query) ?? null;
       if (denied !== null) return rejectQuery(query, denied);
       const mayBlock = !this.#options.gate.answersInParts;
       if (mayBlock && query.sink.beforeBlockingQuery?.() === false) {

@@ -47,9 +47,9 @@ export interface LeaderHint {
  */
 export interface Authorizer {
   /** True if access rules apply to this client. Unapplied entries may change those rules. */
-  readonly usesAccessRules: boolean;
+  readonly isByRules: boolean;
   /** Returns the command id to log. For a new session, the id includes the client's identity. */
-  commandIdToLog(id: Uint8Array): Uint8Array;
+  ownId(id: Uint8Array): Uint8Array;
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null;
   /** Checks a result from the deduplication cache, which another client may have produced. */
   replayError(result: Uint8Array): RaftError | null;
@@ -60,7 +60,7 @@ export interface Authorizer {
 
 interface Sink {
   /** If omitted or null, the client may do everything. */
-  readonly authorizer?: Authorizer | null;
+  readonly judge?: Authorizer | null;
 }
 
 /**

@@ -212,7 +212,7 @@ export class Watches {
     this.#readers.set(sink, reader);
     this.hasReaders = true;
     const { consistency, maxAgeMs } = freshness;
-    const isChecked = (sink.authorizer ?? null) !== null;
+    const isChecked = (sink.judge ?? null) !== null;
     const kept = isChecked ? request.slice() : null;
     const watch: OpenWatch = { consistency, maxAgeMs, request: kept, handle: null };
     this.#armPeriodicCheck();
@@ -228,7 +228,7 @@ export class Watches {
         reads.watchCount -= 1;
         if (!isOpen()) return;
         if (!this.#options.gate.watches!.isOn) return fail(this.#parts.tooEarlyError());
-        const denied = sink.authorizer?.watchError(request) ?? null;
+        const denied = sink.judge?.watchError(request) ?? null;
         if (denied !== null) return fail(denied);
         try {
           const { appliedIndex } = this.#driver;
@@ -318,7 +318,7 @@ export class Watches {
     this.#isAccessRecheckDue = this.#driver.isRestoring;
     if (this.#isAccessRecheckDue) return;
     this.failAll(({ request, handle }, sink) =>
-      request === null || handle === null ? null : sink.authorizer?.watchError(request) ?? null
+      request === null || handle === null ? null : sink.judge?.watchError(request) ?? null
     );
   }
 

@@ -292,8 +292,8 @@ export class SessionTable {
       resultBytes: 0,
       resultsHash: 0,
       results: new Map(),
-      queuedDeadlineMs: 0,
-      heapIndex: -1,
+      queuedMs: 0,
+      queuePlace: -1,
     };
     this.#sessions.set(number, session);
     this.#byNonce.set(nonce, session);

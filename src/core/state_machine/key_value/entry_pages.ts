@@ -154,12 +154,12 @@ export class EntryPages {
     return this.#allocatedBytes;
   }
 
-  /** Pins the pages until {@linkcode EntryPages.unpin} is called. */
-  pin(): void {
+  /** Pins the pages until {@linkcode EntryPages.letGo} is called. */
+  hold(): void {
     this.#pinCount += 1;
   }
 
-  unpin(): void {
+  letGo(): void {
     assert(this.#pinCount > 0, "tried to unpin pages that are not pinned");
     this.#pinCount -= 1;
   }
@@ -260,7 +260,7 @@ export class EntryPages {
    * Prefetches three cache lines per entry. The return value only prevents the compiler from
    * removing the reads.
    */
-  prefetch(ids: Int32Array, count: number): number {
+  touch(ids: Int32Array, count: number): number {
     let sum = 0;
     for (let at = 0; at < count; at += 1) {
       if (ids[at] === NO_ENTRY) continue;
@@ -306,7 +306,7 @@ export class EntryPages {
   }
 
   /** Marks a key as deleted by history change number `change`. */
-  markDeleted(id: EntryId, change: number): void {
+  markGone(id: EntryId, change: number): void {
     const { words } = this.#pageOf(id);
     words[wordOffsetInPage(id) + FLAGS]! |= DELETED;
     words[wordOffsetInPage(id) + GENERATION] = change;
@@ -316,12 +316,12 @@ export class EntryPages {
     return (this.#pageOf(id).words[wordOffsetInPage(id) + FLAGS]! & DEAD) !== 0;
   }
 
-  isDeleted(id: EntryId): boolean {
+  isGone(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOffsetInPage(id) + FLAGS]! & DELETED) !== 0;
   }
 
   /** True if the entry holds the current value of an existing key. */
-  isCurrent(id: EntryId): boolean {
+  isThere(id: EntryId): boolean {
     return (this.#pageOf(id).words[wordOffsetInPage(id) + FLAGS]! & (DEAD | DELETED)) === 0;
   }
 
@@ -375,7 +375,7 @@ export class EntryPages {
 
   /**
    * Returns the number of snapshot views created before the entry was last written. After
-   * `markDeleted`, returns the number of the deleting change instead.
+   * `markGone`, returns the number of the deleting change instead.
    */
   generation(id: EntryId): number {
     return this.#pageOf(id).words[wordOffsetInPage(id) + GENERATION]!;

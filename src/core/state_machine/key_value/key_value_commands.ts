@@ -300,7 +300,7 @@ function applyRaiseRevision(
   if ((despiteKeys || table.count === 0) && !isFarAbove(history.lastRevision, above)) {
     const raised = Math.max(revision, above + REVISION_LEAP);
     history.revisionOffset += raised - revision;
-    history.skipToRevision(raised);
+    history.leapTo(raised);
     // Clients of the imported store know the earlier revisions with different contents.
     history.compact(raised);
   }

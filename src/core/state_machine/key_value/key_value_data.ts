@@ -103,7 +103,7 @@ export function* deleteKeys(
   revision: Index,
 ): LongWork<number> {
   const { table, leases } = data;
-  if (!table.history.isEnabled && isEverything(keys)) {
+  if (!table.history.isOn && isEverything(keys)) {
     const { count } = table;
     table.clear();
     leases.detachAll();

@@ -82,7 +82,7 @@ export interface HistoryView {
   readonly revisionOffset: number;
   readonly bounds: HistoryBounds;
   /** The reader increments this after each change, so that memory can be freed early. */
-  readCount: number;
+  drawnCount: number;
   /** Must be called exactly once. */
   readonly close: () => void;
 }
@@ -95,7 +95,7 @@ interface EntryStorage {
 export class KeyValueHistory {
   /**
    * The first change that this node's watches may still need. Compacting from there on calls
-   * {@linkcode KeyValueHistory.beforeCompact} first. This field is not replicated.
+   * {@linkcode KeyValueHistory.beforeForget} first. This field is not replicated.
    */
   watchedFrom = Infinity;
   /**
@@ -103,7 +103,7 @@ export class KeyValueHistory {
    * {@linkcode KeyValueHistory.watchedFrom} to `end`. It runs in the middle of a log entry, so it
    * must not modify the store.
    */
-  beforeCompact: ((end: number) => void) | null = null;
+  beforeForget: ((end: number) => void) | null = null;
   /**
    * A log entry's revision minus its index. Only an import raises it above 0 (cluster format 5).
    */
@@ -152,11 +152,11 @@ export class KeyValueHistory {
   }
 
   /** True if changes are being recorded, which requires cluster format 3 or later. */
-  get isEnabled(): boolean {
+  get isOn(): boolean {
     return this.#isEnabled;
   }
 
-  /** The revision of the last change, or a later revision that was set by `skipToRevision`. */
+  /** The revision of the last change, or a later revision that was set by `leapTo`. */
   get lastRevision(): Index {
     return this.#lastRevision;
   }
@@ -206,7 +206,7 @@ export class KeyValueHistory {
   }
 
   /** Returns the number of the first change at or after `revision`, or `end` if there is none. */
-  firstChangeFrom(revision: Index): number {
+  firstOf(revision: Index): number {
     let start = this.#firstChangeNumber;
     let end = this.#nextChangeNumber;
     while (start < end) {
@@ -250,7 +250,7 @@ export class KeyValueHistory {
   }
 
   /** Advances the latest revision without recording a change. */
-  skipToRevision(revision: Index): void {
+  leapTo(revision: Index): void {
     assert(
       revision > this.#lastRevision,
       () => `the last revision ${this.#lastRevision} is not before the new revision ${revision}`,
@@ -289,7 +289,7 @@ export class KeyValueHistory {
   versionOf(id: EntryId, revision: Index): EntryId {
     const pages = this.#pages;
     if (pages.createRevision(id) > revision) return NO_ENTRY;
-    if (pages.isDeleted(id)) {
+    if (pages.isGone(id)) {
       const deletedAt = this.#revisions[pages.generation(id) & this.#ringMask]!;
       if (deletedAt <= revision) return NO_ENTRY;
     }
@@ -312,7 +312,7 @@ export class KeyValueHistory {
 
   /**
    * Call this before overwriting an entry. Returns the number of the change. If the entry moves,
-   * report its new id with `setWrittenEntry`.
+   * report its new id with `wrote`.
    */
   overwriting(id: EntryId, revision: Index): number {
     const pages = this.#pages;
@@ -324,7 +324,7 @@ export class KeyValueHistory {
   }
 
   /** Sets the entry that a change wrote, if the change is retained. */
-  setWrittenEntry(number: number, id: EntryId): void {
+  wrote(number: number, id: EntryId): void {
     if (number < this.#firstChangeNumber || number >= this.#nextChangeNumber) return;
     this.#writtenEntries[number & this.#ringMask] = id;
     this.#pages.setChange(id, number);
@@ -337,11 +337,11 @@ export class KeyValueHistory {
     assert(before < revision, "a key is written and removed at revision {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
     this.#makeSpace(revision, bytes);
-    pages.markDeleted(id, this.#appendChange(revision, OPS.indexOf(op), id, NO_ENTRY, bytes));
+    pages.markGone(id, this.#appendChange(revision, OPS.indexOf(op), id, NO_ENTRY, bytes));
   }
 
   /** Switches to the new storage of a cleared table. */
-  useStorage({ pages, order }: EntryStorage): void {
+  moveTo({ pages, order }: EntryStorage): void {
     assert(!this.#isEnabled, "tried to replace the storage of an active history");
     this.#pages = pages;
     this.#keyOrder = order;
@@ -351,7 +351,7 @@ export class KeyValueHistory {
   view(): HistoryView {
     const pages = this.#pages;
     this.#linkOverwrittenEntries();
-    pages.pin();
+    pages.hold();
     const view: HistoryView = {
       pages,
       revisions: this.#copyRingInOrder(
@@ -375,10 +375,10 @@ export class KeyValueHistory {
       lastRevision: this.#lastRevision,
       revisionOffset: this.revisionOffset,
       bounds: this.bounds,
-      readCount: 0,
+      drawnCount: 0,
       close: () => {
         this.#views = this.#views.filter((other) => other !== view);
-        pages.unpin();
+        pages.letGo();
       },
     };
     this.#views.push(view);
@@ -386,15 +386,15 @@ export class KeyValueHistory {
   }
 
   /** Makes this history a placeholder for `other`, with the same metadata but no changes. */
-  copyMetadataFrom(other: KeyValueHistory): void {
-    if (other.isEnabled) this.restoreHeader(other);
+  standFor(other: KeyValueHistory): void {
+    if (other.isOn) this.restoreBeginning(other);
     this.#bytes = other.bytes;
     this.watchedFrom = other.watchedFrom;
-    this.beforeCompact = other.beforeCompact;
+    this.beforeForget = other.beforeForget;
   }
 
   /** Initializes the history from a snapshot header. Call `restore` for each change afterwards. */
-  restoreHeader(
+  restoreBeginning(
     { start, keptFrom, lastRevision, bounds }:
       & Pick<HistoryView, "keptFrom" | "lastRevision" | "bounds">
       & {
@@ -410,7 +410,7 @@ export class KeyValueHistory {
 
   /**
    * Appends a change from a snapshot, and returns its number. Report the entry that it wrote later
-   * with `setWrittenEntry`.
+   * with `wrote`.
    *
    * @param op An index into `OPS`.
    * @param previous A newly allocated entry, or `NO_ENTRY`.
@@ -419,7 +419,7 @@ export class KeyValueHistory {
     const isNew = previous === NO_ENTRY;
     const bytes = CHANGE_BYTES + (isNew ? 0 : this.#pages.contentBytes(previous));
     if (op !== PUT) {
-      this.#pages.markDeleted(previous, this.#nextChangeNumber);
+      this.#pages.markGone(previous, this.#nextChangeNumber);
       this.#keyOrder.add(previous);
     }
     return this.#appendChange(revision, op, previous, NO_ENTRY, bytes);
@@ -600,15 +600,15 @@ export class KeyValueHistory {
   /** True if an open view has not read this change yet. Later changes do not need its copy. */
   #isUnreadByView(number: number): boolean {
     for (let at = 0; at < this.#views.length; at += 1) {
-      const { end, ops, readCount } = this.#views[at]!;
-      if (number < end && number >= end - ops.length + readCount) return true;
+      const { end, ops, drawnCount } = this.#views[at]!;
+      if (number < end && number >= end - ops.length + drawnCount) return true;
     }
     return false;
   }
 
   #compactOldest(): void {
     const revision = this.#revisions[this.#firstChangeNumber & this.#ringMask]!;
-    if (this.#firstChangeNumber >= this.watchedFrom) this.beforeCompact?.(this.#lastRevisionStart);
+    if (this.#firstChangeNumber >= this.watchedFrom) this.beforeForget?.(this.#lastRevisionStart);
     let number = this.#firstChangeNumber;
     do {
       const slot = number & this.#ringMask;

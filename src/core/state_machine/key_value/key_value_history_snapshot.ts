@@ -69,7 +69,7 @@ export function* encodeHistory(
     writer.putInteger(attachment?.leaseId ?? 0);
     writer.putInteger(attachment?.deadlineMs ?? 0);
     pages.writeTo(writer, entry, !isNew);
-    view.readCount = at + 1;
+    view.drawnCount = at + 1;
     for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
   }
   if (view.revisionOffset > 0) writer.putInteger(view.revisionOffset);
@@ -112,7 +112,7 @@ export class HistoryRestorer {
       if (id === NO_ENTRY || table.revisionOf(id) !== table.history.revisionOf(number)) {
         throw this.#corruptError(`change ${number} is not the latest change of its key`);
       }
-      table.history.setWrittenEntry(number, id);
+      table.history.wrote(number, id);
     }
   }
 
@@ -141,7 +141,7 @@ export class HistoryRestorer {
     }
     const bounds = { changesMax, bytesMax };
     const start = end - count;
-    this.#table.history.restoreHeader({ start, keptFrom, lastRevision, bounds });
+    this.#table.history.restoreBeginning({ start, keptFrom, lastRevision, bounds });
     this.#lastRevision = 0;
     this.#changesLeft = count;
     return true;
@@ -181,7 +181,7 @@ export class HistoryRestorer {
         version,
         attachment: isAttached ? createAttachment(name, until) : null,
       });
-      if (writer !== undefined) history.setWrittenEntry(writer, previous);
+      if (writer !== undefined) history.wrote(writer, previous);
     }
     const number = history.restore(revision, op, previous);
     if (op === PUT || op === PUT_AFTER_EXPIRY) this.#lastChangeByKey.set(name, number);

@@ -76,7 +76,7 @@ export function runKeyValueQuery(
     case "access":
     case "quota":
     case "copy":
-      return table.history.isEnabled ? queryHistory(data, query, { revision, nowMs }) : NO_HISTORY;
+      return table.history.isOn ? queryHistory(data, query, { revision, nowMs }) : NO_HISTORY;
     default:
       return unreachable(query);
   }

@@ -194,7 +194,7 @@ export class KeyValueStore implements HookedStateMachine {
    * @ignore
    */
   get hasNeverHadKey(): boolean {
-    return this.appliesInParts && this.history.isEnabled && this.history.lastRevision === 0;
+    return this.appliesInParts && this.history.isOn && this.history.lastRevision === 0;
   }
 
   /**
@@ -513,7 +513,7 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** Sets the cluster format. From format 3 on, the store records a history of changes. */
   useFormat(format: Format): void {
-    if (format >= HISTORY_FORMAT_MIN && !this.history.isEnabled) this.history.begin(this.#revision);
+    if (format >= HISTORY_FORMAT_MIN && !this.history.isOn) this.history.begin(this.#revision);
     this.#format = format;
     this.#recordRevisionJump();
   }
@@ -542,7 +542,7 @@ export class KeyValueStore implements HookedStateMachine {
     if (this.#format < JUMP_FORMAT_MIN || !isRestoreGap(history.lastRevision, this.#revision)) {
       return;
     }
-    history.skipToRevision(this.#revision);
+    history.leapTo(this.#revision);
   }
 
   /** Returns a hash of the store's whole state. See {@linkcode StateMachine.stateHash}. */
@@ -555,7 +555,7 @@ export class KeyValueStore implements HookedStateMachine {
     hash = hashInteger(hash, table.hash);
     hash = hashInteger(hash, leases.hash);
     const { history } = table;
-    if (!history.isEnabled) return { version: HASH_VERSION, value: finishHash(hash) >>> 0 };
+    if (!history.isOn) return { version: HASH_VERSION, value: finishHash(hash) >>> 0 };
     hash = hashInteger(hash, history.hash);
     hash = hashInteger(hash, settings.hash);
     if (this.#format < FULL_HASH_FORMAT) {
@@ -606,7 +606,7 @@ export class KeyValueStore implements HookedStateMachine {
     const { nowMs } = leases;
     const state = { entries, leases: leases.view(), nowMs, revision: this.#revision };
     const main = withCleanup(encodeKeyValueStore(state, memory), () => entries.close());
-    if (!table.history.isEnabled) return { main, apart: null };
+    if (!table.history.isOn) return { main, apart: null };
     const changes = table.history.view();
     const apart = prependSettings(
       encodeSettings(settings, leases.etcdIds()),
@@ -644,8 +644,8 @@ export class KeyValueStore implements HookedStateMachine {
   /** Replaces the state with a snapshot. If the promise rejects, the state is unchanged. */
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const { table, leases, settings, revision } = await restoreKeyValueStore(chunks);
-    const { watchedFrom, beforeCompact } = this.history;
-    Object.assign(table.history, { watchedFrom, beforeCompact });
+    const { watchedFrom, beforeForget } = this.history;
+    Object.assign(table.history, { watchedFrom, beforeForget });
     this.#data = { table, leases, settings };
     this.#revision = revision;
     this.#remainingWork = null;

@@ -140,7 +140,7 @@ export class KeyValueTable {
     if (found === NO_ENTRY) {
       const fields = { createRevision: revision, revision, version: 1, attachment };
       const id = this.#insert(key, value, fields);
-      if (this.history.isEnabled) this.#pages.setChange(id, this.history.created(id, revision));
+      if (this.history.isOn) this.#pages.setChange(id, this.history.created(id, revision));
     } else {
       const range = { valueStart: 0, valueEnd: value.length };
       this.#overwrite(found, value, range, revision, attachment);
@@ -168,7 +168,7 @@ export class KeyValueTable {
     pages.writeKey(id, keyHash, bytes, keyStart);
     const sum = pages.writeValue(id, bytes, valueStart, valueEnd);
     const fields = this.#fillReusedFields(revision, revision, 1, null);
-    if (this.history.isEnabled) fields.change = this.history.created(id, revision);
+    if (this.history.isOn) fields.change = this.history.created(id, revision);
     this.#writeFieldsAndHash(id, sum, fields);
     this.#keyIndex.add(keyHash, id);
     this.#keyOrder.add(id);
@@ -181,7 +181,7 @@ export class KeyValueTable {
    */
   prefetch(hashes: Int32Array, count: number): number {
     this.#keyIndex.prefetch(hashes, count);
-    return this.#pages.prefetch(hashes, count);
+    return this.#pages.touch(hashes, count);
   }
 
   /** The table must be empty. It cannot be read until `endRestore` has been called. */
@@ -243,13 +243,13 @@ export class KeyValueTable {
     this.#contentBytes -= pages.contentBytes(id);
     this.#subtractHash(id);
     this.#keyIndex.remove(pages.keyHash(id), id);
-    if (this.history.isEnabled) this.history.removing(id, op, revision);
+    if (this.history.isOn) this.history.removing(id, op, revision);
     else this.#keyOrder.remove(id);
   }
 
   /** Only allowed without a history, because the history must record each deleted key. */
   clear(): void {
-    assert(!this.history.isEnabled, "tried to clear the table while its history is active");
+    assert(!this.history.isOn, "tried to clear the table while its history is active");
     // Replace the storage instead of clearing it, so that open views can keep reading it.
     this.#pages = new EntryPages();
     this.#keyIndex = new KeyIndex(this.#pages);
@@ -258,7 +258,7 @@ export class KeyValueTable {
     this.#hash = 0;
     this.#emptyValuesHash = 0;
     this.#contentBytes = 0;
-    this.history.useStorage({ pages: this.#pages, order: this.#keyOrder });
+    this.history.moveTo({ pages: this.#pages, order: this.#keyOrder });
   }
 
   /** Returns an empty table that reports the same key count, size and revisions. */
@@ -266,7 +266,7 @@ export class KeyValueTable {
     const placeholder = new KeyValueTable();
     placeholder.#keyIndex = new KeyIndex(placeholder.#pages, this.count);
     placeholder.#contentBytes = this.#contentBytes;
-    placeholder.history.copyMetadataFrom(this.history);
+    placeholder.history.standFor(this.history);
     return placeholder;
   }
 
@@ -288,14 +288,14 @@ export class KeyValueTable {
     }
     const cursor = new KeyCursor(pages, this.#keyOrder.runs(), keys.key, endOfRange(keys));
     // Another reader can trigger a merge that frees entries that this cursor has yet to visit.
-    pages.pin();
+    pages.hold();
     try {
       for (let id = cursor.next(); id !== NO_ENTRY; id = cursor.next()) {
-        if (isNow) yield pages.isCurrent(id) ? id : NO_ENTRY;
+        if (isNow) yield pages.isThere(id) ? id : NO_ENTRY;
         else yield pages.isDead(id) ? NO_ENTRY : history.versionOf(id, revision);
       }
     } finally {
-      pages.unpin();
+      pages.letGo();
     }
   }
 
@@ -306,19 +306,19 @@ export class KeyValueTable {
     const isNow = revision === 0 || revision >= history.lastRevision;
     const cursor = new KeyCursor(pages, this.#keyOrder.runs(), keys.key, endOfRange(keys));
     let count = 0;
-    pages.pin();
+    pages.hold();
     try {
       for (const ids of cursor.rest()) {
         for (const id of ids) {
           const exists = isNow
-            ? pages.isCurrent(id)
+            ? pages.isThere(id)
             : !pages.isDead(id) && history.versionOf(id, revision) !== NO_ENTRY;
           if (exists) count += 1;
         }
         yield;
       }
     } finally {
-      pages.unpin();
+      pages.letGo();
     }
     return count;
   }
@@ -355,7 +355,7 @@ export class KeyValueTable {
     );
     this.#contentBytes += valueEnd - valueStart - pages.valueBytes(found);
     this.#subtractHash(found);
-    if (this.history.isEnabled) fields.change = this.history.overwriting(found, revision);
+    if (this.history.isOn) fields.change = this.history.overwriting(found, revision);
     if (pages.fits(found, valueEnd - valueStart)) {
       this.#writeFieldsAndHash(found, pages.writeValue(found, bytes, valueStart, valueEnd), fields);
     } else this.#reallocateEntry(found, bytes.subarray(valueStart, valueEnd), fields);
@@ -403,7 +403,7 @@ export class KeyValueTable {
     this.#keyIndex.replace(keyHash, { from, to });
     this.#keyOrder.remove(from);
     this.#keyOrder.add(to);
-    if (this.history.isEnabled) this.history.setWrittenEntry(fields.change, to);
+    if (this.history.isOn) this.history.wrote(fields.change, to);
   }
 
   /** For an existing entry, the caller must have subtracted the old hash from the table's hash. */
@@ -481,7 +481,7 @@ export class KeyValueView {
     this.count = options.count;
     this.generation = options.generation;
     this.#cursor = new KeyCursor(options.pages, options.runs, FIRST_KEY);
-    options.pages.pin();
+    options.pages.hold();
   }
 
   /** Returns the next entry in key order, or `NO_ENTRY`. It is valid until the table changes. */
@@ -497,7 +497,7 @@ export class KeyValueView {
         this.#lastCopy = copy;
         return copy;
       }
-      const isUnchanged = pages.isCurrent(id) && pages.generation(id) <= this.generation;
+      const isUnchanged = pages.isThere(id) && pages.generation(id) <= this.generation;
       if (!isUnchanged) continue;
       this.#lastReturnedId = id;
       return id;
@@ -526,7 +526,7 @@ export class KeyValueView {
     this.#freeLastCopy();
     for (const copy of this.#preservedCopies.values()) this.pages.discard(copy);
     this.#preservedCopies.clear();
-    this.pages.unpin();
+    this.pages.letGo();
     this.#options.ended(this);
   }
 

@@ -163,17 +163,17 @@ class Watch implements WatchHandle, IndexedItem {
 
 export type WatchedHistory = Pick<
   KeyValueHistory,
-  | "isEnabled"
+  | "isOn"
   | "lastRevision"
   | "keptFrom"
   | "start"
   | "end"
-  | "firstChangeFrom"
+  | "firstOf"
   | "revisionOf"
   | "keyOf"
   | "change"
   | "watchedFrom"
-  | "beforeCompact"
+  | "beforeForget"
 >;
 
 export class KeyValueWatches implements MachineWatches {
@@ -227,7 +227,7 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   get isOn(): boolean {
-    return this.#getHistory().isEnabled;
+    return this.#getHistory().isOn;
   }
 
   get count(): number {
@@ -409,7 +409,7 @@ export class KeyValueWatches implements MachineWatches {
       this.#removeUnsynced(group);
       this.#addUnsynced(group, {
         revision,
-        number: isLost ? synced.number : history.firstChangeFrom(revision),
+        number: isLost ? synced.number : history.firstOf(revision),
       });
     }
   }
@@ -418,7 +418,7 @@ export class KeyValueWatches implements MachineWatches {
     this.#syncedCursor = position;
     const history = this.#getHistory();
     history.watchedFrom = position.number;
-    history.beforeCompact = this.#beforeCompact;
+    history.beforeForget = this.#beforeCompact;
   }
 
   /** Includes the groups whose readers can accept messages. Returns null if there are none. */
@@ -537,9 +537,7 @@ export class KeyValueWatches implements MachineWatches {
 
   #groupForStartRevision(revision: Index, topic: Topic, reader: WatchReader): WatchGroup {
     const synced = this.#syncedCursor;
-    const number = revision > synced.revision
-      ? Infinity
-      : this.#getHistory().firstChangeFrom(revision);
+    const number = revision > synced.revision ? Infinity : this.#getHistory().firstOf(revision);
     if (number === synced.number) {
       const found = topic.synced.find((group) => group.reader === reader);
       if (found !== undefined) return found;

@@ -14,7 +14,7 @@ import type { KeyValueHistory } from "./key_value_history.ts";
 
 type HistoryReader = Pick<
   KeyValueHistory,
-  "lastRevision" | "keptFrom" | "start" | "end" | "firstChangeFrom" | "revisionOf"
+  "lastRevision" | "keptFrom" | "start" | "end" | "firstOf" | "revisionOf"
 >;
 
 /**
@@ -29,7 +29,7 @@ export function revisionAfterRollback(
   from: Index,
   last: { readonly index: Index; readonly command: Index },
 ): Index | null {
-  const number = history.firstChangeFrom(from);
+  const number = history.firstOf(from);
   const isLast = number === history.end;
   const { lastRevision } = history;
   // The last case is for a history that does not record the restore, because of an older build.

@@ -191,11 +191,11 @@ export class DataDirectory {
 
   /**
    * Calls `changed` with a description if the directory disappears from its path, and with null
-   * after it is back. The check runs before writes and on each call to `check`.
+   * after it is back. The check runs before writes and on each call to `look`.
    *
    * @ignore
    */
-  watchPlace(changed: (loss: string | null) => void): { check(): Promise<unknown> } {
+  watchPlace(changed: (loss: string | null) => void): { look(): Promise<unknown> } {
     this.#ownDirectory.hold(null);
     this.#ownDirectory.changed = changed;
     return this.#ownDirectory;

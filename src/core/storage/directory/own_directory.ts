@@ -61,7 +61,7 @@ export class OwnDirectory {
   }
 
   /** Returns what happened to the directory, or null if it is not known to have moved. */
-  async check(): Promise<string | null> {
+  async look(): Promise<string | null> {
     this.#checkCount += 1;
     const number = this.#checkCount;
     const fault = await this.#findLossReason();
@@ -98,7 +98,7 @@ export class OwnDirectory {
       ? await this.#directoryAnchor?.isInPlace() ?? null
       : null;
     if (isInPlace === true) return;
-    const loss = await this.check();
+    const loss = await this.look();
     if (loss !== null) throw new LostDirectoryError(path, loss);
   }
 

@@ -144,7 +144,7 @@ export class ClusterCalls {
       let hasStarted = false;
       let correlationId = 0;
       const sink: WatchSink = {
-        authorizer,
+        judge: authorizer,
         clientName,
         connection,
         get takesMore(): boolean {

@@ -204,13 +204,13 @@ export class ClientAuthorizer implements Authorizer {
   }
 
   /** True if access rules may apply to this client. */
-  get usesAccessRules(): boolean {
+  get isByRules(): boolean {
     // With a certificate, assume so, because the first rule may not be applied yet.
     return (this.#options.machine !== null && this.#caller !== null) ||
       this.#facts.rules !== "none";
   }
 
-  commandIdToLog(id: Uint8Array): Uint8Array {
+  ownId(id: Uint8Array): Uint8Array {
     return this.#caller === null ? id : withOwner(id, this.#caller.name);
   }
 

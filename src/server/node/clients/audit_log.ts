@@ -81,7 +81,7 @@ export class AuditLog {
   #auditingSink(command: AdministrativeCommand, sink: ProposalSink): ProposalSink {
     const [action, details] = describeCommand(command, this.#machine!.rules.rules);
     return {
-      authorizer: sink.authorizer ?? null,
+      judge: sink.judge ?? null,
       client: sink.client ?? sink,
       clientName: sink.clientName,
       proposalApplied: (correlationId, outcome) => {

@@ -170,7 +170,7 @@ export interface ClientServiceConnectionOptions {
 
 export class ClientServiceConnection
   implements ByteStreamHandler, ProposalSink, QuerySink, WatchSink, Holder {
-  readonly authorizer: ClientAuthorizer | null;
+  readonly judge: ClientAuthorizer | null;
   readonly #options: ClientServiceConnectionOptions;
   readonly #stream: ByteStream;
   readonly #node: Requests;
@@ -221,7 +221,7 @@ export class ClientServiceConnection
   #eventWaitsCount = 0;
 
   constructor(options: ClientServiceConnectionOptions) {
-    this.authorizer = options.authorizer;
+    this.judge = options.authorizer;
     this.#options = options;
     this.#stream = options.stream;
     this.#node = options.node;
@@ -474,8 +474,8 @@ export class ClientServiceConnection
       );
     }
     const denied = message.type === "changeMembership"
-      ? this.authorizer?.membershipError(message.changes)
-      : this.authorizer?.errorOf(message.type);
+      ? this.judge?.membershipError(message.changes)
+      : this.judge?.errorOf(message.type);
     if (denied) return this.#writeError(message.correlationId, denied);
     const { correlationId } = message;
     switch (message.type) {
@@ -525,7 +525,7 @@ export class ClientServiceConnection
     if (!this.#admit(correlationId)) return;
     if (command.length >= LARGE_COMMAND_BYTES && !this.#admitLarge(correlationId, command)) return;
     this.#leader.proposeTo(
-      this.authorizer?.commandIdToLog(commandId) ?? commandId,
+      this.judge?.ownId(commandId) ?? commandId,
       command,
       this,
       correlationId,
@@ -611,7 +611,7 @@ export class ClientServiceConnection
 
   /** Access rules allow only operators to read the size of the store. */
   #activity(): NodeActivity {
-    const usage = this.authorizer?.usesAccessRules ? undefined : this.#node.usage?.();
+    const usage = this.judge?.isByRules ? undefined : this.#node.usage?.();
     return { ...this.#node.activity(), ...(usage && { usage }) };
   }
 

@@ -25,7 +25,7 @@ export function watchDirectory({ clock, directory, stopped }: Deps, driver: Driv
     clock.unref?.(timer);
   };
   const check = async (): Promise<void> => {
-    await watcher.check();
+    await watcher.look();
     if (!hasStopped) schedule();
   };
   schedule();

@@ -107,7 +107,7 @@ class ObservedStore extends KeyValueStore {
 
   override useFormat(format: Format): void {
     super.useFormat(format);
-    if (this.history.isEnabled) this.#referenceStore.historyFrom ??= this.history.keptFrom;
+    if (this.history.isOn) this.#referenceStore.historyFrom ??= this.history.keptFrom;
   }
 }
 

@@ -81,9 +81,9 @@ test("EntryPages does not leak the memory of entry copies that are released whil
     history.push(pages.copy(id));
   };
   const rounds = Array.from({ length: 5 }, () => {
-    pages.pin();
+    pages.hold();
     for (let i = 0; i < 1_000; i += 1) overwrite();
-    pages.unpin();
+    pages.letGo();
     for (let i = 0; i < 9_000; i += 1) overwrite();
     return pages.bytes;
   });

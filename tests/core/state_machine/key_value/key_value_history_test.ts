@@ -126,7 +126,7 @@ class Replica {
   /** Captures the current state, even if the chunks are read later. */
   snapshot(): Iterable<Uint8Array> & Iterator<Uint8Array, void> {
     const { table, leases, settings, revision } = this;
-    const changes = this.history.isEnabled ? this.history.view() : null;
+    const changes = this.history.isOn ? this.history.view() : null;
     const etcdIds = leases.etcdIds();
     const view = { entries: table.view(), leases: leases.view(), nowMs: leases.nowMs };
     return (function* () {
@@ -396,12 +396,12 @@ describe("the history of the key-value store", () => {
     }
   });
 
-  it("calls beforeCompact before it evicts watched changes", () => {
+  it("calls beforeForget before it evicts watched changes", () => {
     const replica = started({ changesMax: 3 });
     const { history } = replica;
     const notified: string[] = [];
     history.watchedFrom = 0;
-    history.beforeCompact = (end) => {
+    history.beforeForget = (end) => {
       for (let number = history.watchedFrom; number < end; number += 1) {
         notified.push(textOf(history.change(number).entry!.value));
       }

@@ -88,13 +88,13 @@ describe("OwnDirectory", () => {
     own.hold({ isInPlace: async () => true });
     const losses = recordLosses(own);
     const before = files.contents.get("/data/identity")!;
-    await own.check();
+    await own.look();
     assert.deepEqual(losses, []);
     files.contents.set("/data/identity", files.contents.get("/other/identity")!);
-    await own.check();
+    await own.look();
     assert.match(losses[0] ?? "", /was replaced by another directory/);
     files.contents.set("/data/identity", before);
-    await own.check();
+    await own.look();
     assert.equal(losses[1], null);
     await directory.close();
   });
@@ -110,15 +110,15 @@ describe("OwnDirectory", () => {
     const stamped = Object.assign(Object.create(counting), { stamp: async () => stamp });
     const own = new OwnDirectory({ ...files.runtime, files: stamped }, "/data", instanceId);
     own.hold({ isInPlace: async () => isInPlace });
-    for (let look = 0; look < 3; look += 1) assert.equal(await own.check(), null);
+    for (let look = 0; look < 3; look += 1) assert.equal(await own.look(), null);
     assert.equal(reads, 1);
     isInPlace = false;
-    assert.match(await own.check() ?? "", /was replaced/);
+    assert.match(await own.look() ?? "", /was replaced/);
     isInPlace = true;
-    assert.equal(await own.check(), null);
+    assert.equal(await own.look(), null);
     files.contents.set("/data/identity", files.contents.get("/other/identity")!);
     stamp = "second";
-    for (let look = 0; look < 2; look += 1) assert.match(await own.check() ?? "", /was replaced/);
+    for (let look = 0; look < 2; look += 1) assert.match(await own.look() ?? "", /was replaced/);
   });
 
   it("still reports the data directory as replaced if an older check finishes late and finds it in place", async () => {
@@ -127,7 +127,7 @@ describe("OwnDirectory", () => {
     const directory = new OwnDirectory(files.runtime, "/data", "another instance");
     directory.hold({ isInPlace: () => new Promise((resolve) => answers.push(resolve)) });
     const losses = recordLosses(directory);
-    const [early, late] = [directory.check(), directory.check()];
+    const [early, late] = [directory.look(), directory.look()];
     answers[1]!(false);
     await late;
     answers[0]!(true);

@@ -139,7 +139,7 @@ export class ClusterClient implements EtcdClient {
 
   watch(watch: KvWatch, listener: WatchListener): OpenWatch {
     const sink: WatchSink = {
-      authorizer: this.#retryLoop.authorizer,
+      judge: this.#retryLoop.judge,
       clientName: this.#retryLoop.clientName,
       connection: this.#connection,
       get takesMore(): boolean {
